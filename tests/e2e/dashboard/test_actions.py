@@ -157,6 +157,7 @@ def test_overview_retries_failure(page, served):
     assert [run["RetryOf"] for run in runs_of(served, "again")] == [failed, ""]
 
 
+@pytest.mark.usefixtures("failing_requests")  # an update may ask for what has just been removed
 def test_cancel_and_delete_ask_first(page, served):
     run = served.trigger("stopped")
     visit(page, f"{served.url}/#/stopped/{run}")
@@ -238,6 +239,7 @@ def test_queue_is_limited(page, served):
     expect(page.locator(".figures strong").first).to_have_text("3")
 
 
+@pytest.mark.usefixtures("failing_requests")  # an update may ask for what has just been removed
 def test_schedule_is_added_run_paused_and_removed(page, served):
     visit(page, f"{served.url}/#schedules")
     page.get_by_label("Job of the new schedule").select_option("timed")

@@ -35,7 +35,7 @@ def served(tmp_path_factory):
 
 @pytest.fixture
 def start(served):
-    """Starts runs, which end with the test."""
+    """Starts runs, which are deleted after the test. List it before `page`, so that the page is closed by then."""
     started = []
 
     def start_run(job, *arguments):
@@ -102,7 +102,7 @@ def test_rows_stay_while_runs_are_selected(page, served):
     expect(page.locator("tbody tr")).to_have_text([re.compile(later)])
 
 
-def test_output_follows_until_scrolled(page, served, start):
+def test_output_follows_until_scrolled(start, page, served):
     visit(page, f"{served.url}/#/counts/{start('counts')}")
     output = page.get_by_role("log")
     expect(output).to_contain_text("line 203")
@@ -125,7 +125,7 @@ def test_navigation_keeps_scroll_position(page, served):
     expect(card(page, "Queued").get_by_role("link", name=run)).to_be_in_viewport()
 
 
-def test_long_queue_hides_neither_oldest_nor_running(page, served, start):
+def test_long_queue_hides_neither_oldest_nor_running(start, page, served):
     running, oldest = start("busy"), served.trigger("job-39")
     post(served, "/jobs", [{"Name": name} for name in ("busy", "job-3", "job-4") for _ in range(200)])
     visit(page, served.url)
@@ -139,7 +139,7 @@ def test_long_queue_hides_neither_oldest_nor_running(page, served, start):
     post(served, "/runs/delete?job=busy&status=Queued")
 
 
-def test_long_texts_fit_narrow_screen(page, served, start):
+def test_long_texts_fit_narrow_screen(start, page, served):
     run = start(LONG_NAME, "x" * 500)
     page.set_viewport_size({**NARROW, "width": 360})
     for view in ("/", f"/{LONG_NAME}", f"runs?job={LONG_NAME}", f"/{LONG_NAME}/{run}"):
@@ -150,7 +150,7 @@ def test_long_texts_fit_narrow_screen(page, served, start):
         assert page.evaluate("[scrollX, document.documentElement.scrollWidth]") == [0, 360]
 
 
-def test_endless_output_does_not_block_page(page, served, start):
+def test_endless_output_does_not_block_page(start, page, served):
     page.goto(f"{served.url}/#/floods/{start('floods')}")
     expect(card(page, "Output")).to_contain_text("This is the end of the output")
     page.wait_for_timeout(2000)
@@ -158,7 +158,7 @@ def test_endless_output_does_not_block_page(page, served, start):
     expect(page.get_by_role("heading", name="Overview")).to_be_visible()
 
 
-def test_hidden_tab_makes_no_requests(page, served, start):
+def test_hidden_tab_makes_no_requests(start, page, served):
     page.add_init_script("window.isHidden = true; Object.defineProperty(document, 'hidden', { get: () => isHidden })")
     sent, closed = [], []
     page.on("request", lambda request: request.resource_type == "fetch" and sent.append(request))
@@ -179,7 +179,7 @@ def test_hidden_tab_makes_no_requests(page, served, start):
     expect(page.get_by_role("log")).to_contain_text(f"line {lines + 5}")
 
 
-def test_ten_windows_share_six_connections(context, served, start):
+def test_ten_windows_share_six_connections(start, context, served):
     # Playwright gives every page the focus. On a desktop, only one window has it.
     context.add_init_script("document.hasFocus = () => window.hasFocus === true")
     run, pages = start("counts"), [context.new_page() for _ in range(10)]
@@ -205,7 +205,7 @@ def test_only_end_of_log_is_read(page, served):
 
 
 @pytest.mark.usefixtures("failing_requests")
-def test_page_works_without_history(page, served, start):
+def test_page_works_without_history(start, page, served):
     run = start("counts")
     problem = {"detail": "The history is being rebuilt."}
     page.route(

@@ -1,4 +1,4 @@
-"""What each view shows of a day of history, at both widths and in both themes. No test here changes anything."""
+"""What each view shows of a day of history, at both widths and in both themes."""
 
 import csv
 import re
@@ -117,11 +117,23 @@ def test_schedule_shows_instants_and_ledger(page, shown):
     expect(card(page, "Next instants").get_by_role("listitem").first).to_contain_text(":30:00 UTC+5:30")
     listed = row(card(page, "Ledger"), "Fired").first.get_by_role("link")
     listed.click()
+    expect(card(page, "Output")).to_be_visible()
     fact(page, "Schedule").get_by_role("link").click()
     expect(page).to_have_url(shown.views()["schedule"])
     page.get_by_role("link", name="All its runs").click()
     expect(listed_ids(page).first).to_be_visible()
     assert set(page.locator("td a.job").all_inner_texts()) == {"backup"}
+
+
+def test_skipped_instant_is_made_up(page, shown):
+    visit(page, shown.views()["schedule"])
+    [skipped] = [
+        fire for fire in shown.call("GET", f"/job-schedules/backup/{shown.schedule}/fires")["Fires"] if not fire["Id"]
+    ]
+    row(page, "Skipped").get_by_role("button", name="Make up").click()
+    expect(row(page, "Made up")).to_contain_text(local(skipped["Instant"], "%H:%M:%S"))
+    expect(row(page, "Made up")).to_contain_text("Succeeded")
+    expect(page.get_by_role("button", name="Make up")).to_have_count(0)
 
 
 def test_runs_are_filtered(page, shown):

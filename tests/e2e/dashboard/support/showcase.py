@@ -26,7 +26,15 @@ from slimjobs.eventlog.events.runs import (
     RunSucceeded,
     run_id_text,
 )
-from slimjobs.eventlog.events.schedules import Author, Plan, ScheduleAdded, ScheduleFired, schedule_id_text
+from slimjobs.eventlog.events.schedules import (
+    Author,
+    Plan,
+    ScheduleAdded,
+    ScheduleFired,
+    ScheduleSkipped,
+    SkipReason,
+    schedule_id_text,
+)
 from slimjobs.eventlog.raft.types import Entry, EntryKind
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage
@@ -148,6 +156,9 @@ class PastDay:
             first - 1, ScheduleAdded(schedule, "backup", Source.API, plan, first, author=Author.INTERNAL), actor=WEB
         )
         for at in range(first, now - 2 * MINUTE, HOUR):
+            if at == first + 20 * HOUR:
+                self.add(at + 5 * MINUTE, ScheduleSkipped(schedule, at, at, 1, SkipReason.DEADLINE, at + HOUR))
+                continue
             self.run(
                 "backup", at, plan.overrides.args, Actor(ActorKind.SCHEDULE, schedule=schedule, instant=at), 30 * SECOND
             )

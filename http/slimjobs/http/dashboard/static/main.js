@@ -32,7 +32,11 @@ const sourcesOf = (view) => [...view.required, ...view.awaited, ...view.optional
 function errorPage(view, error) {
   const title = { 403: "Not allowed", 404: "Not found" }[error.status] ?? "Unavailable";
   const canSignIn = error.isRefusal && !service.caller.Internal && service.caller.SignIn;
-  return [pageHeader(title, null, canSignIn && button("Sign in", openSignIn, { kind: "primary" })), notice("error", "neutral", error.message), view.drawMissing?.()];
+  return [
+    pageHeader(title, null, canSignIn && button("Sign in", openSignIn, { kind: "primary" })),
+    notice("error", "neutral", error.message),
+    view.drawMissing?.(),
+  ];
 }
 
 function draw() {
@@ -45,9 +49,18 @@ function draw() {
     return;
   }
   const failed = view.required.find((source) => source.value === undefined);
-  const outdated = service.state === "live" && sourcesOf(view).find((source) => source.error && source.value !== undefined);
+  const outdated =
+    service.state === "live" && sourcesOf(view).find((source) => source.error && source.value !== undefined);
   const content = failed ? errorPage(view, failed.error) : view.draw();
-  render(main, h("div", { class: "stack", key: path }, outdated && notice("outdated", "waiting", `Parts of this page are out of date. ${outdated.error.message}`), content));
+  render(
+    main,
+    h(
+      "div",
+      { class: "stack", key: path },
+      outdated && notice("outdated", "waiting", `Parts of this page are out of date. ${outdated.error.message}`),
+      content,
+    ),
+  );
   if (failed) view.pause?.();
   else if (!document.hidden) view.afterDraw?.(main);
   if (visit.isShown) return;
@@ -60,7 +73,8 @@ function draw() {
 function updateSources() {
   const { view } = visit;
   if (document.hidden || service.state === "connecting" || service.state === "lost") return;
-  for (const source of sourcesOf(view)) source.update(service.index).then((hasRead) => hasRead && view === visit.view && draw());
+  for (const source of sourcesOf(view))
+    source.update(service.index).then((hasRead) => hasRead && view === visit.view && draw());
 }
 
 function openUrl() {
@@ -73,7 +87,12 @@ function openUrl() {
   if (!history.state) history.replaceState(Math.random(), "");
   // Another filter or period of the same view leaves the scroll position alone.
   const staysInPlace = path === previous?.path && !query.continue && !previous.isLaterPage;
-  visit = visits.get(history.state) ?? { path, view: createView(), scrollY: staysInPlace ? undefined : 0, isLaterPage: Boolean(query.continue) };
+  visit = visits.get(history.state) ?? {
+    path,
+    view: createView(),
+    scrollY: staysInPlace ? undefined : 0,
+    isLaterPage: Boolean(query.continue),
+  };
   Object.assign(visit, { beganAt: performance.now(), isShown: false });
   visits.set(history.state, visit);
   if (visits.size > MAX_VISITS) visits.delete(visits.keys().next().value);
@@ -115,7 +134,9 @@ signals.addEventListener("refresh", () => {
   draw();
   poll();
 });
-signals.addEventListener("expired", () => toast("The service no longer accepts your token, so you are signed out.", "bad"));
+signals.addEventListener("expired", () =>
+  toast("The service no longer accepts your token, so you are signed out.", "bad"),
+);
 addEventListener("hashchange", openUrl);
 document.addEventListener("visibilitychange", () => (document.hidden ? visit.view.pause?.() : poll()));
 document.getElementById("skip").addEventListener("click", () => main.querySelector("h1")?.focus());

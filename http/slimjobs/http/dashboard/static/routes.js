@@ -45,7 +45,10 @@ const ROUTES = [
 
 const unknownView = () => ({
   title: "Not found",
-  draw: () => [pageHeader("Not found"), h("p", null, "No view has this address. Go to the ", link("#/", "overview"), ".")],
+  draw: () => [
+    pageHeader("Not found"),
+    h("p", null, "No view has this address. Go to the ", link("#/", "overview"), "."),
+  ],
 });
 
 /** Release 0.1.0 lists the runs of a job with one status at `#/NAME?STATUS`. */

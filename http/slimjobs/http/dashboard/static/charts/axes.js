@@ -35,7 +35,10 @@ export function roundUp(value) {
 export const valueAxis = (top, height, format) =>
   [0, 0.5, 1].map((share) => {
     const y = height * (1 - share);
-    return [svg("line", { class: "grid", x1: 0, x2: "100%", y1: y, y2: y }), svg("text", { x: -8, y: y + 4, "text-anchor": "end" }, share ? format(top * share) : "0")];
+    return [
+      svg("line", { class: "grid", x1: 0, x2: "100%", y1: y, y2: y }),
+      svg("text", { x: -8, y: y + 4, "text-anchor": "end" }, share ? format(top * share) : "0"),
+    ];
   });
 
 function timeAxis(range, height) {
@@ -61,7 +64,12 @@ export const chart = (summary, range, height, ...marks) =>
     "div",
     { class: "chart" },
     hiddenText(summary),
-    svg("svg", { width: "100%", height: height + AXIS_HEIGHT, "aria-hidden": "true" }, svg("g", null, timeAxis(range, height)), marks),
+    svg(
+      "svg",
+      { width: "100%", height: height + AXIS_HEIGHT, "aria-hidden": "true" },
+      svg("g", null, timeAxis(range, height)),
+      marks,
+    ),
   );
 
 /** Marks that have a tooltip and lead somewhere. */
@@ -69,4 +77,8 @@ export const markLink = (key, href, tip, ...marks) => svg("a", { key, href, tabi
 
 /** `entries` are `[tone, text]`. */
 export const legend = (entries) =>
-  h("ul", { class: "legend" }, entries.map(([tone, text]) => h("li", null, h("span", { class: `swatch ${tone}` }), text)));
+  h(
+    "ul",
+    { class: "legend" },
+    entries.map(([tone, text]) => h("li", null, h("span", { class: `swatch ${tone}` }), text)),
+  );

@@ -6,20 +6,35 @@ import { note } from "../parts/widgets.js";
 import { TIME_STEPS, chart, legend, markLink, roundUp, span, valueAxis } from "./axes.js";
 
 const HEIGHT = 104;
-const LAYERS = [["Max", "faint"], ["P90", "medium"], ["P50", ""]];
+const LAYERS = [
+  ["Max", "faint"],
+  ["P90", "medium"],
+  ["P50", ""],
+];
 
-export const durationsLegend = () => legend([["busy", "Median"], ["busy medium", "90%"], ["busy faint", "Longest"]]);
+export const durationsLegend = () =>
+  legend([
+    ["busy", "Median"],
+    ["busy medium", "90%"],
+    ["busy faint", "Longest"],
+  ]);
 
 /** @param {"WaitMilliseconds" | "RunMilliseconds"} key */
 export function durationsChart(stats, key, urlOf) {
   const rows = stats.rows.filter((row) => row[key]);
   if (!rows.length) return note("No run ended in this period.");
   const longest = Math.max(...rows.map((row) => row[key].Max));
-  const half = longest <= SECOND ? roundUp(longest / 2) : (TIME_STEPS.find((step) => 2 * step >= longest) ?? longest / 2);
+  const half =
+    longest <= SECOND ? roundUp(longest / 2) : (TIME_STEPS.find((step) => 2 * step >= longest) ?? longest / 2);
   const bars = rows.map(({ From: from, To: to, [key]: values }) => {
     const layers = LAYERS.map(([name, strength]) => {
       const height = Math.max(2, (HEIGHT * values[name]) / (2 * half));
-      return svg("rect", { class: `mark busy ${strength}`, ...span(stats, from, to, 0.14), y: HEIGHT - height, height });
+      return svg("rect", {
+        class: `mark busy ${strength}`,
+        ...span(stats, from, to, 0.14),
+        y: HEIGHT - height,
+        height,
+      });
     });
     const tip = `median ${duration(values.P50)}, 90% ${duration(values.P90)}, longest ${duration(values.Max)}`;
     const area = svg("rect", { class: "area", ...span(stats, from, to), y: 0, height: HEIGHT });

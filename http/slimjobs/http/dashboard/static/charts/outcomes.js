@@ -7,13 +7,25 @@ import { chart, legend, markLink, percentage, positionIn, roundUp, span, valueAx
 
 const HEIGHT = 104;
 const MIN_BAR_HEIGHT = 2; // one failure among thousands of runs stays visible
-const SERIES = [["failed", "bad"], ["succeeded", "good"], ["stopped", "neutral"]];
+const SERIES = [
+  ["failed", "bad"],
+  ["succeeded", "good"],
+  ["stopped", "neutral"],
+];
 
 const compact = new Intl.NumberFormat("en", { notation: "compact" });
-const describe = ({ succeeded, failed, stopped }) =>
-  `${number(succeeded)} succeeded, ${number(failed)} failed${stopped ? `, ${number(stopped)} cancelled or deleted` : ""}`;
 
-export const outcomesLegend = () => legend([["good", "Succeeded"], ["bad", "Failed"], ["neutral", "Cancelled or deleted"]]);
+function describe({ succeeded, failed, stopped }) {
+  const rest = stopped ? `, ${number(stopped)} cancelled or deleted` : "";
+  return `${number(succeeded)} succeeded, ${number(failed)} failed${rest}`;
+}
+
+export const outcomesLegend = () =>
+  legend([
+    ["good", "Succeeded"],
+    ["bad", "Failed"],
+    ["neutral", "Cancelled or deleted"],
+  ]);
 
 /**
  * @param stats the value of a `statsSource`
@@ -34,9 +46,22 @@ export function outcomesChart(stats, urlOf, marked) {
       return svg("rect", { class: `mark ${tone}`, ...span(stats, step.from, step.to, 0.14), y, height });
     });
     const area = svg("rect", { class: "area", ...span(stats, step.from, step.to), y: 0, height: HEIGHT });
-    return markLink(step.from, urlOf(step.from, step.to), `${shortTime(step.from)} to ${shortTime(step.to)}\n${describe(step)}`, area, parts);
+    return markLink(
+      step.from,
+      urlOf(step.from, step.to),
+      `${shortTime(step.from)} to ${shortTime(step.to)}\n${describe(step)}`,
+      area,
+      parts,
+    );
   });
   const x = marked && percentage(positionIn(stats, marked));
   const marker = x && svg("line", { class: "marker", x1: x, x2: x, y1: -4, y2: HEIGHT + 4 });
-  return chart(`Outcomes over time: ${describe(totals(stats.rows))}.`, stats, HEIGHT, valueAxis(top, HEIGHT, compact.format), bars, marker);
+  return chart(
+    `Outcomes over time: ${describe(totals(stats.rows))}.`,
+    stats,
+    HEIGHT,
+    valueAxis(top, HEIGHT, compact.format),
+    bars,
+    marker,
+  );
 }

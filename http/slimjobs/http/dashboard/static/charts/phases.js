@@ -24,18 +24,37 @@ function intervalsOf(run) {
   const intervals = [{ name: "In the queue", tone: "waiting", from: run.InQueueTimestamp, to: -1 }];
   for (const wait of run.Waits.toSorted((one, other) => rank(one) - rank(other))) {
     const tone = wait.Kind === "Cap" || wait.Kind === "Ahead" ? "waiting" : "waiting medium";
-    intervals.push({ name: WAITS[wait.Kind] ?? wait.Kind, tone, from: wait.Since, to: wait.Until, detail: wait.Detail, ids: wait.Ids });
+    intervals.push({
+      name: WAITS[wait.Kind] ?? wait.Kind,
+      tone,
+      from: wait.Since,
+      to: wait.Until,
+      detail: wait.Detail,
+      ids: wait.Ids,
+    });
   }
   if (run.StartTimestamp < 0) return intervals;
   intervals.push({ name: "Starting", tone: "neutral", from: run.StartTimestamp, to: -1 });
   for (const attempt of run.AttemptList.filter((each) => each.FinishTimestamp >= 0)) {
-    const isLast = attempt === run.AttemptList.at(-1) && (attempt.ExitCode === 0 || hasEnded(run)) && run.Reason !== "Cancelled";
-    intervals.push({ name: isLast ? "Finishing" : "Waiting to retry", tone: "neutral medium", from: attempt.FinishTimestamp, to: -1 });
+    const isLast =
+      attempt === run.AttemptList.at(-1) && (attempt.ExitCode === 0 || hasEnded(run)) && run.Reason !== "Cancelled";
+    intervals.push({
+      name: isLast ? "Finishing" : "Waiting to retry",
+      tone: "neutral medium",
+      from: attempt.FinishTimestamp,
+      to: -1,
+    });
   }
   run.Events.forEach((event, index) => {
     if (event.Type !== "ImageNotPulled") return;
     const end = run.Events.slice(index).find(({ Type }) => Type === "ImageWaitEnded" || Type === "AttemptStarted");
-    intervals.push({ name: "Pulling the image", tone: "busy medium", from: event.At, to: end?.At ?? -1, detail: event.Detail });
+    intervals.push({
+      name: "Pulling the image",
+      tone: "busy medium",
+      from: event.At,
+      to: end?.At ?? -1,
+      detail: event.Detail,
+    });
   });
   for (const attempt of run.AttemptList) {
     const isOver = attempt.FinishTimestamp >= 0;
@@ -74,7 +93,13 @@ export function phasesChart(run) {
   const phases = phasesOf(run, range);
   const took = ({ from, to }) => (to === range.to && !hasEnded(run) ? elapsed : duration)(Math.max(0, to - from));
   const bars = phases.map((phase) =>
-    svg("rect", { class: `mark run ${phase.tone}`, ...span(range, phase.from, phase.to), height: HEIGHT, rx: 3, "data-tip": `${phase.name}: ${took(phase)}` }),
+    svg("rect", {
+      class: `mark run ${phase.tone}`,
+      ...span(range, phase.from, phase.to),
+      height: HEIGHT,
+      rx: 3,
+      "data-tip": `${phase.name}: ${took(phase)}`,
+    }),
   );
   const rows = phases.map((phase) =>
     h(
@@ -83,8 +108,17 @@ export function phasesChart(run) {
       h("span", null, h("span", { class: `swatch ${phase.tone}` }), phase.name),
       h("strong", null, took(phase)),
       h("span", { class: "quiet" }, time(phase.from)),
-      h("span", { class: "quiet" }, joined([phase.detail, ...(phase.ids ?? []).slice(0, MAX_LINKS).map((id) => runLink(null, id))])),
+      h(
+        "span",
+        { class: "quiet" },
+        joined([phase.detail, ...(phase.ids ?? []).slice(0, MAX_LINKS).map((id) => runLink(null, id))]),
+      ),
     ),
   );
-  return h("div", { class: "phases" }, svg("svg", { width: "100%", height: HEIGHT, "aria-hidden": "true" }, bars), h("ol", null, rows));
+  return h(
+    "div",
+    { class: "phases" },
+    svg("svg", { width: "100%", height: HEIGHT, "aria-hidden": "true" }, bars),
+    h("ol", null, rows),
+  );
 }

@@ -14,7 +14,9 @@ const LABELLED_HEIGHT = 14;
 
 /** Shows the time from the first of these runs until now, but nothing before `earliest`. */
 export function slotsChart(runs, slots, earliest) {
-  const started = runs.filter((run) => run.StartTimestamp >= 0).sort((one, other) => one.StartTimestamp - other.StartTimestamp);
+  const started = runs
+    .filter((run) => run.StartTimestamp >= 0)
+    .sort((one, other) => one.StartTimestamp - other.StartTimestamp);
   if (!started.length) return note("No run held a slot in this period.");
   const to = Math.max(now(), ...started.map((run) => run.FinishTimestamp));
   const range = { from: Math.min(to - 10 * SECOND, Math.max(earliest, started[0].StartTimestamp)), to };
@@ -30,12 +32,24 @@ export function slotsChart(runs, slots, earliest) {
     const row = { y: index * pitch, height: pitch * 0.8, rx: 2 };
     const bars = lane.map((run) => {
       const took = duration(Math.min(to, endOf(run)) - run.StartTimestamp);
-      const tip = `${statusOf(run)}, ${took} from ${shortTime(run.StartTimestamp)}\n${shorten(joinWords(run.Args), 80) || run.Id}`;
-      const bar = svg("rect", { class: `mark run ${toneOf(statusOf(run))}`, ...span(range, run.StartTimestamp, endOf(run)), ...row });
+      const name = shorten(joinWords(run.Args), 80) || run.Id;
+      const tip = `${statusOf(run)}, ${took} from ${shortTime(run.StartTimestamp)}\n${name}`;
+      const bar = svg("rect", {
+        class: `mark run ${toneOf(statusOf(run))}`,
+        ...span(range, run.StartTimestamp, endOf(run)),
+        ...row,
+      });
       return markLink(run.Id, runUrl(run.Job, run.Id), tip, bar);
     });
-    const label = pitch >= LABELLED_HEIGHT && svg("text", { x: -8, y: row.y + row.height / 2 + 4, "text-anchor": "end" }, `Slot ${index + 1}`);
+    const label =
+      pitch >= LABELLED_HEIGHT &&
+      svg("text", { x: -8, y: row.y + row.height / 2 + 4, "text-anchor": "end" }, `Slot ${index + 1}`);
     return svg("g", { class: "lane" }, label, svg("rect", { class: "track", x: 0, width: "100%", ...row }), bars);
   });
-  return chart(`${count(started.length, "run")} in ${count(lanes.length, "slot")}.`, range, pitch * lanes.length, marks);
+  return chart(
+    `${count(started.length, "run")} in ${count(lanes.length, "slot")}.`,
+    range,
+    pitch * lanes.length,
+    marks,
+  );
 }

@@ -18,8 +18,14 @@ export function outcomeStrip(runs) {
     const height = run && statusOf(run) === "Failed" ? HEIGHT : 12;
     const shape = { x: (STRIP_LENGTH - 1 - age) * PITCH, y: (HEIGHT - height) / 2, width: PITCH - 2, height, rx: 1.5 };
     if (!run) return svg("rect", { class: "track", ...shape });
-    const tip = `${statusOf(run)} at ${shortTime(run.FinishTimestamp)}${statusOf(run) === "Failed" ? `\n${run.Reason}` : ""}`;
-    return markLink(run.Id, runUrl(run.Job, run.Id), tip, svg("rect", { class: `mark ${toneOf(statusOf(run))}`, ...shape }));
+    const reason = statusOf(run) === "Failed" ? `\n${run.Reason}` : "";
+    const tip = `${statusOf(run)} at ${shortTime(run.FinishTimestamp)}${reason}`;
+    return markLink(
+      run.Id,
+      runUrl(run.Job, run.Id),
+      tip,
+      svg("rect", { class: `mark ${toneOf(statusOf(run))}`, ...shape }),
+    );
   });
   const failed = runs.filter((run) => statusOf(run) === "Failed").length;
   return h(

@@ -40,9 +40,14 @@ export function markField(control, message) {
 /** Shows each part of an error at its field and the rest below the form, or clears them all. */
 function showError(form, error) {
   const controls = controlsOf(form);
-  const controlOf = ({ pointer }) => controls.find(({ name }) => `${pointer}/`.toLowerCase().startsWith(`/${name.toLowerCase()}/`));
+  const controlOf = ({ pointer }) =>
+    controls.find(({ name }) => `${pointer}/`.toLowerCase().startsWith(`/${name.toLowerCase()}/`));
   const errors = error?.errors.length ? error.errors : error ? [{ pointer: "", detail: error.message }] : [];
-  const textAt = (control) => errors.filter((each) => controlOf(each) === control).map((each) => each.detail).join("\n");
+  const textAt = (control) =>
+    errors
+      .filter((each) => controlOf(each) === control)
+      .map((each) => each.detail)
+      .join("\n");
   for (const control of controls) markField(control, textAt(control));
   render(form.querySelector(".form-error"), textAt(undefined));
   const invalid = form.querySelectorAll("[aria-invalid]");
@@ -93,7 +98,11 @@ export function openDialog({ title, action, submit, isDestructive, secondary }, 
     h("h2", { id: "dialog-title" }, title),
     h("div", { class: "dialog-body" }, content),
     h("p", { class: "form-error", role: "alert" }),
-    buttons(close, secondary && button(secondary.text, () => attempt(secondary.run)), h("button", { class: isDestructive ? "destructive" : "primary" }, action)),
+    buttons(
+      close,
+      secondary && button(secondary.text, () => attempt(secondary.run)),
+      h("button", { class: isDestructive ? "destructive" : "primary" }, action),
+    ),
   );
   const dialog = h("dialog", { "aria-labelledby": "dialog-title" }, form);
   dialog.addEventListener("close", () => dialog.remove());

@@ -15,7 +15,8 @@ const NUMBERS = ["Priority", "BackoffLimit", "TtlSecondsAfterFinished"];
 export const numberOrText = (text) => (/^\s*-?\d{1,15}\s*$/.test(text) ? Number(text) : text);
 
 /** A field for a time in the viewer's zone. */
-export const timeField = (label, name, hint) => field(label, input(name, { type: "datetime-local" }), `${hint} Your time, now ${offset(now())}.`);
+export const timeField = (label, name, hint) =>
+  field(label, input(name, { type: "datetime-local" }), `${hint} Your time, now ${offset(now())}.`);
 
 function argumentsField(definition, args) {
   const { Command: program, Args: usual } = definition;
@@ -30,7 +31,19 @@ function argumentsField(definition, args) {
   };
   const value = args && joinWords(args) !== joinWords(usual) ? joinWords(args) : "";
   const update = () => element.querySelector(".hint").replaceChildren(h("span", null, hint(control.value)));
-  const control = h("textarea", { name: "Args", class: "mono", rows: 1, placeholder: joinWords(usual), spellcheck: "false", autocapitalize: "off", on: { input: update } }, value);
+  const control = h(
+    "textarea",
+    {
+      name: "Args",
+      class: "mono",
+      rows: 1,
+      placeholder: joinWords(usual),
+      spellcheck: "false",
+      autocapitalize: "off",
+      on: { input: update },
+    },
+    value,
+  );
   // An <input> would drop the line breaks of arguments, but Enter should submit as it does there.
   control.addEventListener("keydown", (event) => {
     if (event.key !== "Enter" || event.shiftKey || event.isComposing) return;
@@ -50,51 +63,100 @@ export function overrideFields(definition, { args, canDelay, more } = {}) {
   const may = (key) => !allowed || allowed.some((entry) => entry.split("/")[0] === key);
   const maxPriority = isInternal() ? MAX_PRIORITY : definition.MaxPriority;
   const maxDelay = isInternal() ? MAX_DELAY_MS : definition.MaxDelaySeconds * SECOND;
-  const variables = allowed?.filter((entry) => entry.startsWith("Environments/")).map((entry) => entry.slice("Environments/".length));
+  const variables = allowed
+    ?.filter((entry) => entry.startsWith("Environments/"))
+    .map((entry) => entry.slice("Environments/".length));
   const resources = ["Requests", "Limits"].map((kind) =>
     fieldRow(
       ...Object.entries(definition.Resources?.[kind] ?? {}).map(([name, most]) =>
-        field(`${name} ${kind.slice(0, -1).toLowerCase()}`, input(`Resources/${kind}/${name.replaceAll("/", "~1")}`, { placeholder: most }), `At most ${most}.`),
+        field(
+          `${name} ${kind.slice(0, -1).toLowerCase()}`,
+          input(`Resources/${kind}/${name.replaceAll("/", "~1")}`, { placeholder: most }),
+          `At most ${most}.`,
+        ),
       ),
     ),
   );
   const rare = [
     may("Environments") &&
-      field("Variables", h("textarea", { name: "Environments", class: "mono", rows: 2, spellcheck: "false", autocapitalize: "off" }), [
-        "One NAME=value per line.",
-        variables?.length > 0 && !allowed.includes("Environments") && ` Allowed: ${variables.join(", ")}.`,
-      ]),
+      field(
+        "Variables",
+        h("textarea", { name: "Environments", class: "mono", rows: 2, spellcheck: "false", autocapitalize: "off" }),
+        [
+          "One NAME=value per line.",
+          variables?.length > 0 && !allowed.includes("Environments") && ` Allowed: ${variables.join(", ")}.`,
+        ],
+      ),
     may("Image") &&
       definition.ImagesWhitelist.length > 0 &&
-      field("Image", input("Image", { placeholder: definition.Image }), ["Allowed: ", joined(definition.ImagesWhitelist.map((each) => h("code", null, each)), ", ")]),
+      field("Image", input("Image", { placeholder: definition.Image }), [
+        "Allowed: ",
+        joined(
+          definition.ImagesWhitelist.map((each) => h("code", null, each)),
+          ", ",
+        ),
+      ]),
     ...(may("Resources") ? resources : []),
     fieldRow(
-      may("BackoffLimit") && field("Retries", input("BackoffLimit", { inputmode: "numeric", placeholder: definition.BackoffLimit }), "Of failed attempts."),
+      may("BackoffLimit") &&
+        field(
+          "Retries",
+          input("BackoffLimit", { inputmode: "numeric", placeholder: definition.BackoffLimit }),
+          "Of failed attempts.",
+        ),
       may("TtlSecondsAfterFinished") &&
-        field("Keep for", input("TtlSecondsAfterFinished", { inputmode: "numeric", placeholder: definition.TtlSecondsAfterFinished }), "Seconds after its end."),
+        field(
+          "Keep for",
+          input("TtlSecondsAfterFinished", { inputmode: "numeric", placeholder: definition.TtlSecondsAfterFinished }),
+          "Seconds after its end.",
+        ),
     ),
     fieldRow(
-      may("DependsOn") && field("Depends on", input("DependsOn", { placeholder: definition.DependsOn.join(", ") }), "Services, with commas."),
-      may("RestartPolicy") && field("Restart policy", select({ name: "RestartPolicy" }, [["", "As defined"], ["Never", "Never"], ["OnFailure", "OnFailure"]])),
+      may("DependsOn") &&
+        field(
+          "Depends on",
+          input("DependsOn", { placeholder: definition.DependsOn.join(", ") }),
+          "Services, with commas.",
+        ),
+      may("RestartPolicy") &&
+        field(
+          "Restart policy",
+          select({ name: "RestartPolicy" }, [
+            ["", "As defined"],
+            ["Never", "Never"],
+            ["OnFailure", "OnFailure"],
+          ]),
+        ),
     ),
     more,
   ].filter(Boolean);
   return [
     may("Args") ? argumentsField(definition, args) : h("p", null, "This job does not take arguments from you."),
     fieldRow(
-      may("Priority") && field("Priority", input("Priority", { placeholder: 0 }), `From -${MAX_PRIORITY} to ${maxPriority}; higher starts first.`),
-      canDelay && may("NotBefore") && maxDelay > 0 && timeField("Not before", "NotBefore", `At most ${duration(maxDelay)} ahead.`),
+      may("Priority") &&
+        field(
+          "Priority",
+          input("Priority", { placeholder: 0 }),
+          `From -${MAX_PRIORITY} to ${maxPriority}; higher starts first.`,
+        ),
+      canDelay &&
+        may("NotBefore") &&
+        maxDelay > 0 &&
+        timeField("Not before", "NotBefore", `At most ${duration(maxDelay)} ahead.`),
     ),
     rare.length > 0 && h("details", null, h("summary", null, "More options"), h("div", { class: "dialog-body" }, rare)),
   ];
 }
 
 function variablesOf(text) {
-  return text.split(/\r?\n/).filter((line) => line.trim()).map((line) => {
-    const [, name, value] = line.match(/^([^=]*)=(.*)$/s) ?? [];
-    if (name === undefined) throw fieldError("Environments", `This line has no "=": ${line}`);
-    return { name: name.trim(), value };
-  });
+  return text
+    .split(/\r?\n/)
+    .filter((line) => line.trim())
+    .map((line) => {
+      const [, name, value] = line.match(/^([^=]*)=(.*)$/s) ?? [];
+      if (name === undefined) throw fieldError("Environments", `This line has no "=": ${line}`);
+      return { name: name.trim(), value };
+    });
 }
 
 function argumentsOf(line) {

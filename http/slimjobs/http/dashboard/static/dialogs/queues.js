@@ -11,7 +11,10 @@ const commonFields = () => [
   timeField("Until", "Until", "Optional."),
 ];
 
-const bodyOf = ({ Reason, Until }) => ({ Reason: Reason.trim() || undefined, Until: Until ? new Date(Until).getTime() : undefined });
+const bodyOf = ({ Reason, Until }) => ({
+  Reason: Reason.trim() || undefined,
+  Until: Until ? new Date(Until).getTime() : undefined,
+});
 
 export function openPause({ Name: name }) {
   const submit = async (values) => {

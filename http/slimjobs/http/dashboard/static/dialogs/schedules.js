@@ -10,7 +10,11 @@ import { field, fieldRow, input, markField, openDialog } from "./dialog.js";
 import { numberOrText, overrideFields, overridesOf } from "./overrides.js";
 
 const TYPING_PAUSE_MS = 250;
-const POLICIES = [["Allow", "Start another run"], ["Forbid", "Skip this instant"], ["Replace", "Replace that run"]];
+const POLICIES = [
+  ["Allow", "Start another run"],
+  ["Forbid", "Skip this instant"],
+  ["Replace", "Replace that run"],
+];
 
 /** The next instants of an expression, as the service computes them. */
 export async function nextInstants(schedule, timeZone, count) {
@@ -18,7 +22,11 @@ export async function nextInstants(schedule, timeZone, count) {
 }
 
 export const instantList = (instants) =>
-  h("ol", { class: "instants" }, instants.map((at) => h("li", { key: at }, h("span", null, fullTime(at)), quiet(relative(at)))));
+  h(
+    "ol",
+    { class: "instants" },
+    instants.map((at) => h("li", { key: at }, h("span", null, fullTime(at)), quiet(relative(at)))),
+  );
 
 export function openAddSchedule(job, definition) {
   const preview = h("div", { class: "preview", role: "status" });
@@ -56,22 +64,38 @@ export function openAddSchedule(job, definition) {
   };
   const more = fieldRow(
     field("If an earlier run is unfinished", select({ name: "ConcurrencyPolicy" }, POLICIES, "Allow")),
-    field("Starting deadline", input("StartingDeadlineSeconds", { inputmode: "numeric" }), "Seconds that an instant may be late."),
+    field(
+      "Starting deadline",
+      input("StartingDeadlineSeconds", { inputmode: "numeric" }),
+      "Seconds that an instant may be late.",
+    ),
   );
   showHint();
   openDialog(
     { title: `Add a schedule to ${job}`, action: "Add schedule", submit },
     fieldRow(field("Schedule", expression, "Minute, hour, day, month, weekday; or @daily."), field("Time zone", zone)),
-    h("datalist", { id: "zones" }, [...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])].map((value) => h("option", { value }))),
+    h(
+      "datalist",
+      { id: "zones" },
+      [...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])].map((value) => h("option", { value })),
+    ),
     preview,
     overrideFields(definition, { more }),
   );
 }
 
+/** Triggers the run that a schedule did not start at this instant. */
+export const makeUp = ({ Name: job, Id: id }, instant) =>
+  perform(`make up ${id}`, async () => {
+    const { Id } = await create(`job-schedules/${job}/${id}/run`, { query: { for: instant } });
+    return [`Triggered ${job}: `, runLink(job, Id)];
+  });
+
 /** The buttons for one schedule. Only its source can remove one that is declared. */
 export function scheduleButtons({ Name: job, Id: id, Schedule: expression, Paused: isPaused, Source: source }, kind) {
   const path = `job-schedules/${job}/${id}`;
-  const runNow = () => perform(path, async () => [`Triggered ${job}: `, runLink(job, (await create(`${path}/run`)).Id)]);
+  const runNow = () =>
+    perform(path, async () => [`Triggered ${job}: `, runLink(job, (await create(`${path}/run`)).Id)]);
   const toggle = () =>
     perform(path, async () => {
       await send("POST", `${path}/${isPaused ? "resume" : "pause"}`);
@@ -85,8 +109,19 @@ export function scheduleButtons({ Name: job, Id: id, Schedule: expression, Pause
   const remove = () =>
     openDialog(
       { title: "Remove this schedule?", action: "Remove schedule", submit, isDestructive: true },
-      h("p", null, `${job} will no longer run at `, h("code", null, expression), ". Its past runs stay in the history."),
+      h(
+        "p",
+        null,
+        `${job} will no longer run at `,
+        h("code", null, expression),
+        ". Its past runs stay in the history.",
+      ),
     );
-  const named = (text, click, key) => button(text, click, { kind, key, label: `${text}: schedule ${expression} of ${job}` });
-  return [named("Run now", runNow), named(isPaused ? "Resume" : "Pause", toggle, "toggle"), source === "Api" && named("Remove", remove)];
+  const named = (text, click, key) =>
+    button(text, click, { kind, key, label: `${text}: schedule ${expression} of ${job}` });
+  return [
+    named("Run now", runNow),
+    named(isPaused ? "Resume" : "Pause", toggle, "toggle"),
+    source === "Api" && named("Remove", remove),
+  ];
 }

@@ -10,7 +10,8 @@ const SERVICE_ACCOUNT_COMMAND = "kubectl create token NAME --audience slimfaas";
 export function openSignIn() {
   const submit = async (values) => {
     const token = values.Token.trim();
-    if (!/^[!-~]+$/.test(token)) throw fieldError("Token", token ? "A token has only ASCII characters, and no spaces." : "Enter a token.");
+    if (!/^[!-~]+$/.test(token))
+      throw fieldError("Token", token ? "A token has only ASCII characters, and no spaces." : "Enter a token.");
     const caller = await identify(token);
     if (caller.TokenRefused) throw fieldError("Token", "The service does not accept this token.");
     if (!caller.Internal) throw fieldError("Token", caller.Reason);
@@ -22,9 +23,17 @@ export function openSignIn() {
     h("p", null, "You see only public jobs. ", service.caller.Reason),
     field("Token", input("Token", { type: "password", autocomplete: "current-password" }), [
       service.caller.TokenKinds.includes("Named") && "Your token from the service's access token file. ",
-      service.caller.TokenKinds.includes("ServiceAccount") && ["For a service account: ", h("code", null, SERVICE_ACCOUNT_COMMAND)],
+      service.caller.TokenKinds.includes("ServiceAccount") && [
+        "For a service account: ",
+        h("code", null, SERVICE_ACCOUNT_COMMAND),
+      ],
     ]),
-    h("label", { class: "check" }, h("input", { type: "checkbox", name: "Lasting" }), "Stay signed in, also in other tabs"),
+    h(
+      "label",
+      { class: "check" },
+      h("input", { type: "checkbox", name: "Lasting" }),
+      "Stay signed in, also in other tabs",
+    ),
   );
 }
 

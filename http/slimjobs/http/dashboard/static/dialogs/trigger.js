@@ -21,7 +21,9 @@ export function openTrigger(job, definition, args) {
     return [`Triggered ${job}: `, runLink(job, Id)];
   };
   const options = { title: `Trigger ${job}`, action: "Trigger", submit, secondary: { text: "Check", run: check } };
-  openDialog(options, overrideFields(definition, { args, canDelay: true }), verdict)?.addEventListener("input", () => render(verdict));
+  openDialog(options, overrideFields(definition, { args, canDelay: true }), verdict)?.addEventListener("input", () =>
+    render(verdict),
+  );
 }
 
 /** Opens the form with the arguments of a run, and today's definition of its job. */

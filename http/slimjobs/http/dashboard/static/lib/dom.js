@@ -1,7 +1,7 @@
 // Creates elements, and brings the document in line with them.
 //
 // A view builds all its elements anew whenever something changes. `patch` then copies only the differences into the
-// document, so that focus, selection, scroll positions and typed text survive. Strings always become text, never markup.
+// document, so that focus, selection, scroll positions and typed text survive. Strings become text, never markup.
 
 const HANDLED_EVENTS = ["click", "change", "input", "submit"];
 
@@ -21,7 +21,8 @@ function build(element, attributes, children) {
 
 /**
  * An HTML element. Attributes and children that are null or false are left out. Two attributes are special:
- * `key` identifies the element among its siblings across updates, and `on` maps event types to `(event, element) => ...`.
+ * `key` identifies the element among its siblings across updates, and `on` maps event types to handlers, which get the
+ * event and the element. The children of an element with `data-unmanaged` are left alone.
  */
 export const h = (name, attributes, ...children) => build(document.createElement(name), attributes, children);
 

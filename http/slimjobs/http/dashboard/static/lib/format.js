@@ -37,7 +37,9 @@ export function clock(ms) {
 export function offset(ms) {
   const minutes = -new Date(ms).getTimezoneOffset();
   const size = Math.abs(minutes);
-  return minutes ? `UTC${minutes < 0 ? "-" : "+"}${Math.floor(size / 60)}${size % 60 ? `:${pad(size % 60)}` : ""}` : "UTC";
+  return minutes
+    ? `UTC${minutes < 0 ? "-" : "+"}${Math.floor(size / 60)}${size % 60 ? `:${pad(size % 60)}` : ""}`
+    : "UTC";
 }
 
 /** The time, with as much of the date as differs from today's. */

@@ -85,10 +85,14 @@ export async function pollService() {
     await updateCaller();
     try {
       service.index = await logIndex(null, LEADER_TIMEOUT_MS);
-    } catch {
+    } catch (error) {
+      if (error.status === 429) throw error;
       // A linearizable read needs a leader, a stale one only this node.
       service.index = await logIndex("stale", NODE_TIMEOUT_MS);
-      state = await request("HEAD", "ready").then(() => "live", () => "leaderless");
+      await request("HEAD", "ready", { signal: AbortSignal.timeout(NODE_TIMEOUT_MS) }).catch((unready) => {
+        if (unready.status !== 503) throw unready;
+        state = "leaderless";
+      });
     }
     service.seenAt = now();
   } catch (error) {

@@ -13,7 +13,8 @@ export function splitWords(line) {
   while (part.lastIndex < line.length) {
     const next = line[part.lastIndex];
     const match = part.exec(line);
-    if (!match) throw new SyntaxError(next === "\\" ? "Nothing follows the last backslash." : `The quote ${next} is not closed.`);
+    if (!match)
+      throw new SyntaxError(next === "\\" ? "Nothing follows the last backslash." : `The quote ${next} is not closed.`);
     const [, space, single, double, escaped, plain] = match;
     if (escaped === "\n") continue;
     if (!space) {

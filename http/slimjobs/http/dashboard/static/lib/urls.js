@@ -1,4 +1,4 @@
-// The URLs of the views. Those of jobs begin with `#/`, the others do not, so that no job's name can be taken for a view.
+// The URLs of the views. Those of jobs begin with `#/`, the others do not, so a job may be called `runs`.
 
 /** "?a=1", without the parameters that are null or empty. */
 export function queryString(parameters = {}) {

@@ -22,7 +22,9 @@ function fieldChange({ Field: field, From: before, To: after }) {
 function fieldChanges({ Fields: fields }) {
   if (!fields.length) return null;
   const list = h("ul", { class: "differences" }, fields.map(fieldChange));
-  return fields.length > MAX_OPEN_FIELDS ? h("details", null, h("summary", null, count(fields.length, "field")), list) : list;
+  return fields.length > MAX_OPEN_FIELDS
+    ? h("details", null, h("summary", null, count(fields.length, "field")), list)
+    : list;
 }
 
 const summary = ({ Kind: kind, Action: action }) => `${kind} ${action.replaceAll(/(?<=.)[A-Z]/g, " $&").toLowerCase()}`;
@@ -32,7 +34,11 @@ export const changesTable = (changes, hasSubject) =>
     [
       { title: "Time", kind: "plain", cell: (change) => time(change.At) },
       { title: "Change", kind: "plain", cell: summary },
-      hasSubject && { title: "Of", kind: "plain name", cell: (change) => (change.Job ? jobLink(change.Job) : change.Name) },
+      hasSubject && {
+        title: "Of",
+        kind: "plain name",
+        cell: (change) => (change.Job ? jobLink(change.Job) : change.Name),
+      },
       { title: "Fields", kind: "text plain wide", cell: fieldChanges },
       isInternal() && { title: "By", kind: "name", cell: (change) => callerName(change.Caller) },
     ],

@@ -6,7 +6,10 @@ import { joinWords } from "../lib/shell.js";
 import { command, facts, jobLink, joined } from "./widgets.js";
 
 const lines = (texts) => texts.length > 0 && texts.map((text) => h("div", null, h("code", null, text)));
-const quantities = (byName) => Object.entries(byName ?? {}).map((pair) => pair.join(" ")).join(", ");
+const quantities = (byName) =>
+  Object.entries(byName ?? {})
+    .map((pair) => pair.join(" "))
+    .join(", ");
 const jobLinks = (names) => names?.length > 0 && joined(names.map(jobLink), ", ");
 const seconds = (value) => (value == null ? null : value ? duration(value * SECOND) : "0 s");
 

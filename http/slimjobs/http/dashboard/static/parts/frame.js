@@ -15,7 +15,12 @@ const SECTIONS = [
   ["Changes", "#changes"],
   ["Events", "#events"],
 ];
-const STATES = { connecting: ["Connecting", "neutral"], live: ["Live", "good"], leaderless: ["No leader", "waiting"], lost: ["Offline", "bad"] };
+const STATES = {
+  connecting: ["Connecting", "neutral"],
+  live: ["Live", "good"],
+  leaderless: ["No leader", "waiting"],
+  lost: ["Offline", "bad"],
+};
 const THEME_KEY = "slimjobs.theme";
 const NOTICEABLE_LAG = 1000;
 
@@ -33,20 +38,39 @@ function switchTheme() {
 function viewer() {
   const { caller } = service;
   if (!caller) return null;
-  if (!caller.Internal) return [h("span", { "data-tip": caller.Reason }, badge("Public jobs only")), caller.SignIn && button("Sign in", openSignIn, { kind: "small" })];
-  return [caller.Name && h("span", { class: "viewer" }, caller.Name), storedToken() && button("Sign out", signOut, { kind: "small" })];
+  if (!caller.Internal)
+    return [
+      h("span", { "data-tip": caller.Reason }, badge("Public jobs only")),
+      caller.SignIn && button("Sign in", openSignIn, { kind: "small" }),
+    ];
+  return [
+    caller.Name && h("span", { class: "viewer" }, caller.Name),
+    storedToken() && button("Sign out", signOut, { kind: "small" }),
+  ];
 }
 
 function member(each) {
   const isLeader = each.Name === service.cluster.Leader;
-  const role = isLeader ? "leader" : isUnreachable(each) ? "unreachable" : each.LagEntries > NOTICEABLE_LAG && `${number(each.LagEntries)} records behind`;
-  return h("li", { key: each.Name }, h("span", { class: `dot ${isUnreachable(each) ? "bad" : "good"}` }), each.Name, role && [" ", quiet(role)]);
+  const role = isLeader
+    ? "leader"
+    : isUnreachable(each)
+      ? "unreachable"
+      : each.LagEntries > NOTICEABLE_LAG && `${number(each.LagEntries)} records behind`;
+  return h(
+    "li",
+    { key: each.Name },
+    h("span", { class: `dot ${isUnreachable(each) ? "bad" : "good"}` }),
+    each.Name,
+    role && [" ", quiet(role)],
+  );
 }
 
 function warning() {
-  if (service.state === "leaderless") return "There is no leader, so the service accepts no changes. This is what one node knows, which may be behind.";
+  if (service.state === "leaderless")
+    return "There is no leader, so the service accepts no changes. This is what one node knows, which may be behind.";
   if (service.state !== "lost") return "";
-  return `The service does not respond. ${service.seenAt >= 0 ? `This is its state at ${clock(service.seenAt)}. ` : ""}Retrying…`;
+  const shown = service.seenAt >= 0 ? `This is its state at ${clock(service.seenAt)}. ` : "";
+  return `The service does not respond. ${shown}Retrying…`;
 }
 
 /** @param {string} section the name of the current section */
@@ -54,11 +78,19 @@ export function drawFrame(section) {
   const part = (id) => document.getElementById(id);
   const [state, tone] = STATES[service.state];
   document.documentElement.dataset.theme = localStorage.getItem(THEME_KEY) ?? "";
-  render(part("sections"), SECTIONS.map(([name, href]) => h("a", { href, "aria-current": name === section && "page" }, name)));
+  render(
+    part("sections"),
+    SECTIONS.map(([name, href]) => h("a", { href, "aria-current": name === section && "page" }, name)),
+  );
   render(
     part("session"),
     h("span", { key: "state", class: "state" }, h("span", { class: `dot ${tone}` }), state),
-    h("span", { key: "zone", class: "zone", "data-tip": `Times are in ${ZONE}` }, hiddenText("Times are in "), offset(Date.now())),
+    h(
+      "span",
+      { key: "zone", class: "zone", "data-tip": `Times are in ${ZONE}` },
+      hiddenText("Times are in "),
+      offset(Date.now()),
+    ),
     viewer(),
     button(icon("theme"), switchTheme, { kind: "plain", key: "theme", label: `Switch to the ${otherTheme()} theme` }),
   );

@@ -26,7 +26,9 @@ export const oldestWait = (job) => (job.OldestQueuedTimestamp >= 0 ? elapsed(now
 
 /** When the first of its schedules fires; -1 if none will. */
 export function nextInstant(job) {
-  const instants = job.Schedules.filter((each) => !each.Paused && each.NextExecutionTimestamp >= 0).map((each) => each.NextExecutionTimestamp);
+  const instants = job.Schedules.filter((each) => !each.Paused && each.NextExecutionTimestamp >= 0).map(
+    (each) => each.NextExecutionTimestamp,
+  );
   return instants.length ? Math.min(...instants) : -1;
 }
 
@@ -60,12 +62,29 @@ export const describeRestriction = ({ Limit: limit, Since: since, Until: until, 
 /** The figures of these jobs. With a `name`, they lead to the runs of that job only. */
 export function summary(jobs, stats, period, name) {
   const { succeeded, failed } = totals(stats?.rows ?? []);
-  const [longest] = jobs.filter((job) => job.Queued).sort((one, other) => one.OldestQueuedTimestamp - other.OldestQueuedTimestamp);
+  const [longest] = jobs
+    .filter((job) => job.Queued)
+    .sort((one, other) => one.OldestQueuedTimestamp - other.OldestQueuedTimestamp);
   const list = (status, from) => runsUrl({ job: name, status, from });
   return figures([
-    { label: "Running", value: number(sum(jobs, "Occupied")), detail: `of ${count(sum(jobs, "NumberParallelJob"), "slot")}`, href: list(ACTIVE) },
-    { label: "Queued", value: number(sum(jobs, "Queued")), detail: longest ? `oldest for ${oldestWait(longest)}` : "nothing waits", href: list("Queued") },
-    { label: "Succeeded", value: stats ? number(succeeded) : "…", detail: `in the last ${period.text}`, href: list("Succeeded", stats?.from) },
+    {
+      label: "Running",
+      value: number(sum(jobs, "Occupied")),
+      detail: `of ${count(sum(jobs, "NumberParallelJob"), "slot")}`,
+      href: list(ACTIVE),
+    },
+    {
+      label: "Queued",
+      value: number(sum(jobs, "Queued")),
+      detail: longest ? `oldest for ${oldestWait(longest)}` : "nothing waits",
+      href: list("Queued"),
+    },
+    {
+      label: "Succeeded",
+      value: stats ? number(succeeded) : "…",
+      detail: `in the last ${period.text}`,
+      href: list("Succeeded", stats?.from),
+    },
     {
       label: "Failed",
       value: stats ? number(failed) : "…",

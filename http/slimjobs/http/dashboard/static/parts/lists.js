@@ -15,33 +15,71 @@ export const jobNamesSource = () =>
 
 /** The filters with these names from a URL's query. Times that cannot be read go on, for the service to refuse. */
 export function filterOf(query, names) {
-  const valueOf = (name) => (["from", "to", "activeAt", "queuedAt"].includes(name) && parseTime(query[name])) || query[name];
+  const valueOf = (name) =>
+    (["from", "to", "activeAt", "queuedAt"].includes(name) && parseTime(query[name])) || query[name];
   return Object.fromEntries(names.filter((name) => query[name]).map((name) => [name, valueOf(name)]));
 }
 
-export const filterField = (label, control, kind) => h("label", { key: label, class: kind }, h("span", null, label), control);
+export const filterField = (label, control, kind) =>
+  h("label", { key: label, class: kind }, h("span", null, label), control);
 
 export const textFilter = (label, name, query, placeholder, kind) =>
-  filterField(label, h("input", { type: "search", name, value: query[name] ?? "", placeholder, autocomplete: "off", spellcheck: "false" }), kind);
+  filterField(
+    label,
+    h("input", {
+      type: "search",
+      name,
+      value: query[name] ?? "",
+      placeholder,
+      autocomplete: "off",
+      spellcheck: "false",
+    }),
+    kind,
+  );
 
 export const timeFilter = (label, name, query) =>
-  filterField(label, h("input", { type: "datetime-local", step: 1, name, value: inputTime(parseTime(query[name])) }), "time");
+  filterField(
+    label,
+    h("input", { type: "datetime-local", step: 1, name, value: inputTime(parseTime(query[name])) }),
+    "time",
+  );
 
 export const choiceFilter = (label, name, query, choices) =>
-  filterField(label, select({ name, on: { change: (_, element) => element.form.requestSubmit() } }, [["", "All"], ...choices], query[name]));
+  filterField(
+    label,
+    select(
+      { name, on: { change: (_, element) => element.form.requestSubmit() } },
+      [["", "All"], ...choices],
+      query[name],
+    ),
+  );
 
-export const jobFilter = (query, names) => choiceFilter("Job", "job", query, (names.value ?? []).map((name) => [name, name]));
+export const jobFilter = (query, names) =>
+  choiceFilter(
+    "Job",
+    "job",
+    query,
+    (names.value ?? []).map((name) => [name, name]),
+  );
 
 /** A form that puts its values into the URL. */
 export function filterForm(fields) {
   const submit = (_, form) => {
-    const valueOf = ({ type, value }) => (type === "datetime-local" && value ? new Date(value).getTime() : value.trim());
-    const values = Object.fromEntries([...form.elements].filter(({ name }) => name).map((control) => [control.name, valueOf(control)]));
+    const valueOf = ({ type, value }) =>
+      type === "datetime-local" && value ? new Date(value).getTime() : value.trim();
+    const values = Object.fromEntries(
+      [...form.elements].filter(({ name }) => name).map((control) => [control.name, valueOf(control)]),
+    );
     navigate(urlWith({ ...values, continue: null }));
   };
   const { path, query } = currentUrl();
   const clear = Object.keys(query).length > 0 && h("a", { class: "button", href: `#${path}` }, "Clear");
-  return h("form", { class: "filters", role: "search", on: { submit } }, fields, buttons(h("button", null, "Search"), clear));
+  return h(
+    "form",
+    { class: "filters", role: "search", on: { submit } },
+    fields,
+    buttons(h("button", null, "Search"), clear),
+  );
 }
 
 /** The cursor of the page before each page that was seen. The service has only cursors that lead on. */
@@ -51,7 +89,16 @@ export function pager(cursor, next) {
   if (next) previousCursors.set(next, cursor);
   const step = (text, to) => h("a", { key: text, class: "button", href: urlWith({ continue: to }) }, text);
   const previous = cursor && previousCursors.get(cursor);
-  return (cursor || next) && h("nav", { class: "pager", "aria-label": "Pages" }, cursor && step("Newest", null), previous && step("Newer", previous), next && step("Older", next));
+  return (
+    (cursor || next) &&
+    h(
+      "nav",
+      { class: "pager", "aria-label": "Pages" },
+      cursor && step("Newest", null),
+      previous && step("Newer", previous),
+      next && step("Older", next),
+    )
+  );
 }
 
 export const csvButton = (path, filter) =>

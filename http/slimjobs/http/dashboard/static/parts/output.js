@@ -32,7 +32,7 @@ export class OutputReader {
   #shown = "";
   #writeTimer;
 
-  /** Shows this attempt in the element, and reads it if that is due. Called after each drawing of the view. */
+  /** Shows this attempt in the element, and reads it if that is due. Called after each drawing. */
   show(element, path, attempt, isActive) {
     if (attempt !== this.#attempt) Object.assign(this, { text: "", message: "Loading…", isKept: false, isCut: false });
     if (attempt !== this.#attempt || element !== this.#element) {
@@ -65,7 +65,7 @@ export class OutputReader {
       this.isKept = response.headers.get("X-SlimFaas-Output") === "kept";
       this.message = follow ? "No output yet." : this.message;
       let [text, isCut] = ["", response.headers.has("X-SlimFaas-Truncated")];
-      for (let chunk; !(chunk = await reader.read()).done; ) {
+      for (let chunk; !(chunk = await reader.read()).done;) {
         signal.throwIfAborted();
         text += chunk.value;
         if (text.length > MAX_CHARACTERS) [text, isCut] = [text.slice(-MAX_CHARACTERS / 2), true];
@@ -103,7 +103,8 @@ export class OutputReader {
     const isAtEnd = element.scrollTop + element.clientHeight >= element.scrollHeight - 8;
     const selection = getSelection();
     if (text.startsWith(this.#shown)) element.append(text.slice(this.#shown.length));
-    else if (isAtEnd && (selection.isCollapsed || !selection.containsNode(element, true))) element.replaceChildren(text);
+    else if (isAtEnd && (selection.isCollapsed || !selection.containsNode(element, true)))
+      element.replaceChildren(text);
     else return;
     this.#shown = text;
     if (isAtEnd) element.scrollTop = element.scrollHeight;

@@ -17,7 +17,10 @@ const PERIODS = [
 export const periodOf = (query) => PERIODS.find(({ name }) => name === query.period) ?? PERIODS[2];
 
 export const periodChoice = (current) =>
-  segments("Period", PERIODS.map((period) => [period.name, urlWith({ period: period.name }), period === current]));
+  segments(
+    "Period",
+    PERIODS.map((period) => [period.name, urlWith({ period: period.name }), period === current]),
+  );
 
 /** The period in whole steps, the last of which contains `end`. */
 export function rangeOf({ step, steps }, end = now()) {
@@ -29,7 +32,10 @@ export function rangeOf({ step, steps }, end = now()) {
 export const statsSource = (period, job, end) =>
   new Source(async () => {
     const range = rangeOf(period, end);
-    return { ...range, rows: await getJson("stats", { job, from: range.from, to: range.to, step: range.step / SECOND }) };
+    return {
+      ...range,
+      rows: await getJson("stats", { job, from: range.from, to: range.to, step: range.step / SECOND }),
+    };
   }, 10 * SECOND);
 
 export function totals(rows) {

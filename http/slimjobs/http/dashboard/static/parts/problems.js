@@ -13,16 +13,22 @@ const MAX_OPEN = 6;
 /** One failure long ago is no problem. A job is listed if its last run failed, or this share of its recent ones. */
 const FAILING_SHARE = 0.2;
 
-const item = (key, tone, text, control) => h("li", { key }, h("span", { class: tone }, icon(tone === "bad" ? "bad" : "warning")), h("p", null, text), control);
+const item = (key, tone, text, control) =>
+  h("li", { key }, h("span", { class: tone }, icon(tone === "bad" ? "bad" : "warning")), h("p", null, text), control);
 
 function failing(job, recent) {
   const runs = recent.filter((run) => statusOf(run) !== "Cancelled");
   const failed = runs.filter((run) => run.Status === "Failed");
   const isLast = failed.length > 0 && failed[0] === runs[0];
   if (!isLast && (failed.length < 2 || failed.length < FAILING_SHARE * runs.length)) return null;
-  const share = runs.length > 1 ? `failed in ${failed.length} of its last ${runs.length} runs, most recently ` : "failed ";
+  const share =
+    runs.length > 1 ? `failed in ${failed.length} of its last ${runs.length} runs, most recently ` : "failed ";
   const text = [jobLink(job.Name), ` ${share}`, ago(failed[0].FinishTimestamp), "."];
-  const control = h("a", { class: "button small", href: runUrl(failed[0].Job, failed[0].Id), "aria-label": `Open failure of ${job.Name}` }, "Open failure");
+  const control = h(
+    "a",
+    { class: "button small", href: runUrl(failed[0].Job, failed[0].Id), "aria-label": `Open failure of ${job.Name}` },
+    "Open failure",
+  );
   return { isLast, element: item(`failing ${job.Name}`, isLast ? "bad" : "waiting", text, control) };
 }
 
@@ -34,7 +40,10 @@ function notPulling(job) {
 
 function paused(job) {
   const control = isInternal() && button("Resume", () => resume(job), { kind: "small", label: `Resume ${job.Name}` });
-  return job.Pause && item(`paused ${job.Name}`, "waiting", [jobLink(job.Name), " ", describeRestriction(job.Pause)], control);
+  return (
+    job.Pause &&
+    item(`paused ${job.Name}`, "waiting", [jobLink(job.Name), " ", describeRestriction(job.Pause)], control)
+  );
 }
 
 /** @param {(job: string) => object[]} recentOf the latest ended runs of a job */
@@ -52,6 +61,7 @@ export function problemList({ Definitions: jobs, Problems: problems }, recentOf)
   const rest = items.slice(MAX_OPEN);
   return [
     h("ul", { class: "problems" }, items.slice(0, MAX_OPEN)),
-    rest.length > 0 && h("details", null, h("summary", null, `${rest.length} more`), h("ul", { class: "problems" }, rest)),
+    rest.length > 0 &&
+      h("details", null, h("summary", null, `${rest.length} more`), h("ul", { class: "problems" }, rest)),
   ];
 }

@@ -1,19 +1,43 @@
 // Schedules in a table, and the next instants and the ledger of one.
 
-import { nextInstants, instantList, scheduleButtons } from "../dialogs/schedules.js";
+import { instantList, makeUp, nextInstants, scheduleButtons } from "../dialogs/schedules.js";
 import { getJson } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { count, duration } from "../lib/format.js";
-import { ago, badge, buttons, command, jobLink, joined, note, quiet, runLink, scheduleLink, status, statusOf, table, time } from "./widgets.js";
+import { count, duration, fullTime } from "../lib/format.js";
+import { isInternal } from "../lib/service.js";
+import {
+  ago,
+  badge,
+  button,
+  buttons,
+  command,
+  jobLink,
+  joined,
+  note,
+  quiet,
+  runLink,
+  scheduleLink,
+  status,
+  statusOf,
+  table,
+  time,
+} from "./widgets.js";
 
 export const schedulesTable = (schedules, hasJob) =>
   table(
     [
-      { title: "Schedule", kind: "lead", cell: (each) => [scheduleLink(each.Name, each.Id, each.Schedule), each.Paused && badge("Paused", "waiting")] },
+      {
+        title: "Schedule",
+        kind: "lead",
+        cell: (each) => [scheduleLink(each.Name, each.Id, each.Schedule), each.Paused && badge("Paused", "waiting")],
+      },
       hasJob && { title: "Job", kind: "plain name", cell: (each) => jobLink(each.Name) },
       { title: "Time zone", kind: "plain", cell: (each) => each.TimeZone },
       { title: "Arguments", kind: "text plain wide", cell: (each) => command(each.Args, 120) },
-      { title: "Next", cell: ({ Paused, NextExecutionTimestamp: next }) => !Paused && next >= 0 && [time(next), " ", quiet(ago(next))] },
+      {
+        title: "Next",
+        cell: ({ Paused, NextExecutionTimestamp: next }) => !Paused && next >= 0 && [time(next), " ", quiet(ago(next))],
+      },
       { title: "Last", cell: (each) => time(each.LastExecutionTimestamp) },
       { title: "Source", kind: "optional", cell: (each) => each.Source },
       { title: "Actions", kind: "controls", cell: (each) => buttons(scheduleButtons(each, "small")) },
@@ -35,19 +59,42 @@ export async function loadInstants(schedule, nextCount, pastCount) {
   return { schedule, next, fires: fires.map((fire) => ({ ...fire, run: runs.find((run) => run.Id === fire.Id) })) };
 }
 
-export const nextList = ({ schedule, next }) => [schedule.Paused && note("These are skipped while it is paused."), instantList(next)];
+export const nextList = ({ schedule, next }) => [
+  schedule.Paused && note("These are skipped while it is paused."),
+  instantList(next),
+];
 
 function fireDetail(fire) {
   const late = fire.Outcome === "Late" && `by ${duration(fire.LateMilliseconds)}`;
-  return joined([late, fire.Reason, fire.Count > 1 && [`${count(fire.Count, "instant")} until `, time(fire.Until)]], ", ");
+  return joined(
+    [late, fire.Reason, fire.Count > 1 && [`${count(fire.Count, "instant")} until `, time(fire.Until)]],
+    ", ",
+  );
+}
+
+/** Of several skipped instants in one row, the button makes up for the last. */
+function makeUpButton(schedule, fire, fires) {
+  const instant = fire.Count > 1 ? fire.Until : fire.Instant;
+  if (!isInternal() || fires.some((other) => other.Id && other.Instant === instant)) return null;
+  const text = fire.Count > 1 ? "Make up last" : "Make up";
+  return button(text, () => makeUp(schedule, instant), { kind: "small", label: `${text}: ${fullTime(instant)}` });
 }
 
 export const ledgerTable = ({ schedule, fires }) =>
   table(
     [
       { title: "Instant", kind: "plain", cell: (fire) => time(fire.Instant) },
-      { title: "Outcome", kind: "text plain", cell: (fire) => h("span", null, fire.Outcome, " ", quiet(fireDetail(fire))) },
-      { title: "Run", kind: "plain", cell: (fire) => fire.Id && runLink(schedule.Name, fire.Id) },
+      {
+        title: "Outcome",
+        kind: "text plain",
+        cell: (fire) =>
+          h("span", null, fire.Outcome === "MadeUp" ? "Made up" : fire.Outcome, " ", quiet(fireDetail(fire))),
+      },
+      {
+        title: "Run",
+        kind: "plain",
+        cell: (fire) => (fire.Id ? runLink(schedule.Name, fire.Id) : makeUpButton(schedule, fire, fires)),
+      },
       { title: "Status", kind: "plain", cell: (fire) => fire.run && status(statusOf(fire.run)) },
     ],
     fires,

@@ -24,7 +24,8 @@ const TONES = {
   Queued: "waiting",
 };
 
-export const icon = (name) => svg("svg", { class: "icon", viewBox: "0 0 16 16", "aria-hidden": "true" }, svg("path", { d: ICONS[name] }));
+export const icon = (name) =>
+  svg("svg", { class: "icon", viewBox: "0 0 16 16", "aria-hidden": "true" }, svg("path", { d: ICONS[name] }));
 
 /** The status of a run. A cancelled run has the status `Failed`, but nothing went wrong with it. */
 export const statusOf = (run) => (run.Status === "Failed" && run.Reason === "Cancelled" ? "Cancelled" : run.Status);
@@ -44,10 +45,12 @@ export const runLink = (job, id) => h("a", { class: "id", href: runUrl(job, id) 
 export const scheduleLink = (job, id, text = id) => h("a", { class: "id", href: scheduleUrl(job, id) }, text);
 
 /** The items with a separator between them. */
-export const joined = (items, separator = " ") => items.filter(Boolean).flatMap((item, index) => (index ? [separator, item] : [item]));
+export const joined = (items, separator = " ") =>
+  items.filter(Boolean).flatMap((item, index) => (index ? [separator, item] : [item]));
 
 /** Words as a shell would take them. */
-export const command = (words, length = Infinity) => (words?.length ? h("code", null, shorten(joinWords(words), length)) : null);
+export const command = (words, length = Infinity) =>
+  words?.length ? h("code", null, shorten(joinWords(words), length)) : null;
 
 /** A time, with all of it in a tooltip. */
 export const time = (ms, format = shortTime) =>
@@ -63,7 +66,7 @@ export function callerName(caller) {
   return name ? `${name}${caller.Kind === "External" ? " (external)" : ""}` : caller.Kind;
 }
 
-/** @param {{kind?: string, label?: string, key?: string}} options `label` is the name for screen readers, if the text is ambiguous */
+/** @param {{kind?: string, label?: string, key?: string}} options `label` is the name for screen readers */
 export const button = (text, click, { kind, label, key = text } = {}) =>
   h("button", { type: "button", key, class: kind, "aria-label": label, on: { click } }, text);
 
@@ -94,12 +97,22 @@ export const pageHeader = (title, details, ...controls) =>
 
 /** A titled section. `aside` stands opposite the title. */
 export const card = (title, aside, ...children) =>
-  h("section", { class: "card", key: title, "aria-label": title }, h("header", null, h("h2", null, title), aside), children);
+  h(
+    "section",
+    { class: "card", key: title, "aria-label": title },
+    h("header", null, h("h2", null, title), aside),
+    children,
+  );
 
 export const columns = (...cards) => h("div", { class: "columns", key: cards.find(Boolean)?.dataset.key }, cards);
 
 /** A wide column and a narrow one, each with one card or several. */
-export const withAside = (...both) => h("div", { class: "columns with-aside", key: "with-aside" }, both.map((cards) => h("div", { class: "stack" }, cards)));
+export const withAside = (...both) =>
+  h(
+    "div",
+    { class: "columns with-aside", key: "with-aside" },
+    both.map((cards) => h("div", { class: "stack" }, cards)),
+  );
 
 /** Figures in a row. Each is `{label, value, detail, href, tone}`. */
 export const figures = (items) =>
@@ -107,7 +120,13 @@ export const figures = (items) =>
     "div",
     { class: "figures" },
     items.map(({ label, value, detail, href, tone }) =>
-      h(href ? "a" : "div", { href }, h("span", null, label), h("strong", { class: tone }, value), h("small", null, detail)),
+      h(
+        href ? "a" : "div",
+        { href },
+        h("span", null, label),
+        h("strong", { class: tone }, value),
+        h("small", null, detail),
+      ),
     ),
   );
 
@@ -116,34 +135,49 @@ export const facts = (pairs) =>
   h(
     "dl",
     { class: "facts" },
-    pairs.filter(([, value]) => value || value === 0).map(([name, value]) => h("div", { key: name }, h("dt", null, name), h("dd", null, value))),
+    pairs
+      .filter(([, value]) => value || value === 0)
+      .map(([name, value]) => h("div", { key: name }, h("dt", null, name), h("dd", null, value))),
   );
 
 /**
  * A table. On a narrow screen each row becomes a block, in which the cells have their titles as labels.
  *
- * A column is `{title, cell, kind, head}`, or false to leave it out. `cell` makes the content for a row; `head` replaces
- * the title. `kind` has classes: "lead" (first line of the block), "text" (wraps), "number", "plain" (no label),
- * "controls", and "optional" (left out on a narrow screen).
+ * A column is `{title, cell, kind, head}`, or false to leave it out. `cell` makes the content for a row, and `head`
+ * replaces the title. `kind` has the classes of its cells:
+ *
+ * - "number", "name" (may be cut), "text" (wraps), "wide", "select", "controls"
+ * - on a narrow screen: "lead" (comes first), "plain" (no label), "corner" (top right), "optional" (left out)
  */
 export function table(allColumns, rows, keyOf, emptyText) {
   if (!rows.length) return note(emptyText);
   const shown = allColumns.filter(Boolean);
   const heads = shown.map(({ title, kind, head }) =>
-    h("th", { key: title, class: kind, scope: "col" }, head ?? (kind?.includes("controls") ? hiddenText(title) : title)),
+    h(
+      "th",
+      { key: title, class: kind, scope: "col" },
+      head ?? (kind?.includes("controls") ? hiddenText(title) : title),
+    ),
   );
-  const cells = (row) => shown.map(({ title, kind, cell }) => h("td", { key: title, class: kind, "data-label": title }, cell(row)));
+  const cells = (row) =>
+    shown.map(({ title, kind, cell }) => h("td", { key: title, class: kind, "data-label": title }, cell(row)));
   return h(
     "table",
     null,
     h("thead", null, h("tr", null, heads)),
-    h("tbody", null, rows.map((row) => h("tr", { key: keyOf(row) }, cells(row)))),
+    h(
+      "tbody",
+      null,
+      rows.map((row) => h("tr", { key: keyOf(row) }, cells(row))),
+    ),
   );
 }
 
 /** What `show` makes of a source's value, or why there is none yet. */
 export const loaded = (source, show, kind = "") =>
-  source.value === undefined ? h("p", { class: `note ${kind}` }, source.error?.message ?? "Loading…") : show(source.value);
+  source.value === undefined
+    ? h("p", { class: `note ${kind}` }, source.error?.message ?? "Loading…")
+    : show(source.value);
 
 /** A message across the page. */
 export const notice = (key, tone, ...children) =>

@@ -5,7 +5,18 @@ import { h } from "../lib/dom.js";
 import { isInternal } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { changesTable } from "../parts/changes.js";
-import { PAGE_SIZE, choiceFilter, csvButton, filterForm, filterOf, jobFilter, jobNamesSource, pager, textFilter, timeFilter } from "../parts/lists.js";
+import {
+  PAGE_SIZE,
+  choiceFilter,
+  csvButton,
+  filterForm,
+  filterOf,
+  jobFilter,
+  jobNamesSource,
+  pager,
+  textFilter,
+  timeFilter,
+} from "../parts/lists.js";
 import { loaded, pageHeader } from "../parts/widgets.js";
 
 export function changesView(query) {
@@ -18,12 +29,21 @@ export function changesView(query) {
     pageHeader("Changes", null, csvButton("changes", filter)),
     filterForm([
       jobFilter(query, names),
-      choiceFilter("Kind", "kind", query, kinds.map((kind) => [kind, kind])),
+      choiceFilter(
+        "Kind",
+        "kind",
+        query,
+        kinds.map((kind) => [kind, kind]),
+      ),
       isInternal() && textFilter("Caller", "caller", query, "Anyone"),
       timeFilter("From", "from", query),
       timeFilter("To", "to", query),
     ]),
-    h("section", { class: "card", "aria-label": "Results" }, loaded(page, ({ items, next }) => [changesTable(items, true), pager(query.continue, next)])),
+    h(
+      "section",
+      { class: "card", "aria-label": "Results" },
+      loaded(page, ({ items, next }) => [changesTable(items, true), pager(query.continue, next)]),
+    ),
   ];
 
   return { title: "Changes", section: "Changes", awaited: [page], optional: [names], draw };

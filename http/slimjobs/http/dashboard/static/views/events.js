@@ -24,7 +24,10 @@ const COLUMNS = [
     kind: "text plain wide",
     cell: (event) =>
       joined([
-        joined([event.Ready && "is ready", event.Reason, event.Detail, event.ExitCode && `exit code ${event.ExitCode}`], ", ").join(""),
+        joined(
+          [event.Ready && "is ready", event.Reason, event.Detail, event.ExitCode && `exit code ${event.ExitCode}`],
+          ", ",
+        ).join(""),
         event.Actor && quiet(`by ${callerName(event.Actor)}`),
       ]),
   },
@@ -38,16 +41,24 @@ export function eventsView() {
     const known = end < seen ? [] : (source.value ?? []); // a shorter log is another one
     if (end === seen) return known;
     const from = Math.max(end < seen ? 0 : seen, end - MAX_RECORDS) + 1;
-    const response = await read("events", { from, limit: MAX_READ_EVENTS }).catch((error) => (error.status === 410 ? null : Promise.reject(error)));
+    const response = await read("events", { from, limit: MAX_READ_EVENTS }).catch((error) =>
+      error.status === 410 ? null : Promise.reject(error),
+    );
     const lines = response ? (await bodyOf(response, "text")).split("\n").filter(Boolean) : [];
-    const fresh = lines.map((line) => JSON.parse(line)).filter((event) => recordOf(event) <= end && !HIDDEN.has(event.Type));
+    const fresh = lines
+      .map((line) => JSON.parse(line))
+      .filter((event) => recordOf(event) <= end && !HIDDEN.has(event.Type));
     seen = end;
     return [...fresh.reverse(), ...known].slice(0, MAX_EVENTS);
   }, 900);
 
   const draw = () => [
     pageHeader("Events", "The end of the log, as it grows."),
-    h("section", { class: "card", "aria-label": "Latest events" }, table(COLUMNS, source.value, (event) => event.Index, "No recent events.")),
+    h(
+      "section",
+      { class: "card", "aria-label": "Latest events" },
+      table(COLUMNS, source.value, (event) => event.Index, "No recent events."),
+    ),
   ];
 
   return { title: "Events", section: "Events", required: [source], draw };

@@ -18,7 +18,21 @@ import { DEFAULT_JOB, canTrigger, describeRestriction, jobBadges, summary } from
 import { periodChoice, periodOf, rangeOf, statsSource } from "../parts/period.js";
 import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
 import { ledgerTable, loadInstants, nextList, schedulesTable } from "../parts/schedules.js";
-import { badge, button, buttons, card, columns, jobLink, link, loaded, notice, pageHeader, quiet, scheduleLink, withAside } from "../parts/widgets.js";
+import {
+  badge,
+  button,
+  buttons,
+  card,
+  columns,
+  jobLink,
+  link,
+  loaded,
+  notice,
+  pageHeader,
+  quiet,
+  scheduleLink,
+  withAside,
+} from "../parts/widgets.js";
 
 const MAX_RUNS = 10;
 const MAX_QUEUED_RUNS = 5;
@@ -30,9 +44,15 @@ const LEDGER_LENGTH = 4;
 function controls(name, job) {
   const canSteer = isInternal() && job.Name === name;
   return [
-    canSteer && (job.Pause ? button("Resume queue", () => resume(job), { key: "pause" }) : button("Pause queue", () => openPause(job), { key: "pause" })),
+    canSteer &&
+      (job.Pause
+        ? button("Resume queue", () => resume(job), { key: "pause" })
+        : button("Pause queue", () => openPause(job), { key: "pause" })),
     canSteer && job.Limit && button("Remove limit", () => removeLimit(job), { key: "limit" }),
-    canSteer && !job.Limit && job.NumberParallelJob > 1 && button("Limit queue", () => openLimit(job), { key: "limit" }),
+    canSteer &&
+      !job.Limit &&
+      job.NumberParallelJob > 1 &&
+      button("Limit queue", () => openLimit(job), { key: "limit" }),
     canTrigger(job) && button("Trigger", () => openTrigger(name, job.Definition), { kind: "primary" }),
   ];
 }
@@ -50,21 +70,31 @@ async function loadRuns(name) {
 
 async function loadSchedules(name) {
   const schedules = await getJson(`job-schedules/${name}`);
-  const ledgers = await Promise.all(schedules.slice(0, MAX_LEDGERS).map((each) => loadInstants(each, LEDGER_LENGTH, LEDGER_LENGTH)));
+  const ledgers = await Promise.all(
+    schedules.slice(0, MAX_LEDGERS).map((each) => loadInstants(each, LEDGER_LENGTH, LEDGER_LENGTH)),
+  );
   return { schedules, ledgers };
 }
 
 function ledgerSection(ledger) {
   const { Name: job, Id: id, Schedule: expression } = ledger.schedule;
   const part = (title, content) => h("div", null, h("h3", null, title, scheduleLink(job, id, expression)), content);
-  return h("div", { class: "columns ledger", key: id }, part("Next instants of ", nextList(ledger)), part("Ledger of ", ledgerTable(ledger)));
+  return h(
+    "div",
+    { class: "columns ledger", key: id },
+    part("Next instants of ", nextList(ledger)),
+    part("Ledger of ", ledgerTable(ledger)),
+  );
 }
 
 export function jobView(query, name) {
   const period = periodOf(query);
   const state = new Source(async () => (await getJson("jobs/status", { job: name, rows: 0 })).Definitions[0]);
   const stats = statsSource(period, name);
-  const timeline = new Source(() => getJson("runs", { job: name, started: true, from: rangeOf(period).from, limit: MAX_TIMELINE_RUNS }), 4 * SECOND);
+  const timeline = new Source(
+    () => getJson("runs", { job: name, started: true, from: rangeOf(period).from, limit: MAX_TIMELINE_RUNS }),
+    4 * SECOND,
+  );
   const runs = new Source(() => loadRuns(name));
   const schedules = new Source(() => loadSchedules(name), 4 * SECOND);
   const changes = new Source(() => getJson("changes", { job: name, limit: 8 }), 4 * SECOND);
@@ -74,19 +104,47 @@ export function jobView(query, name) {
     const stepUrl = (from, to) => runsUrl({ job: name, from, to });
     const chart = (show) => loaded(stats, show, "for-chart");
     const { run, status, args, caller, triggered, waited, ran } = RUN_COLUMNS;
-    const addSchedule = canTrigger(job) && button("Add schedule", () => openAddSchedule(name, job.Definition), { kind: "small" });
+    const addSchedule =
+      canTrigger(job) && button("Add schedule", () => openAddSchedule(name, job.Definition), { kind: "small" });
     return [
       pageHeader(name, [badge(job.Visibility), jobBadges(job)], periodChoice(period), buttons(controls(name, job))),
       name === DEFAULT_JOB &&
-        notice("shared", "neutral", "Jobs without a definition of their own use this one. Their runs are under their own names in ", link("#runs", "Runs"), "."),
+        notice(
+          "shared",
+          "neutral",
+          "Jobs without a definition of their own use this one. Their runs are under their own names in ",
+          link("#runs", "Runs"),
+          ".",
+        ),
       job.Name !== name &&
-        notice("default", "neutral", "This job has no definition of its own. It uses ", jobLink(job.Name), ", and shares its queue and slots."),
+        notice(
+          "default",
+          "neutral",
+          "This job has no definition of its own. It uses ",
+          jobLink(job.Name),
+          ", and shares its queue and slots.",
+        ),
       job.Pause && notice("pause", "waiting", "The queue ", describeRestriction(job.Pause)),
       job.Limit && notice("limit", "waiting", "The queue ", describeRestriction(job.Limit)),
-      columns(summary([job], stats.value, period, name), card("Outcomes", outcomesLegend(), chart((value) => outcomesChart(value, stepUrl)))),
       columns(
-        card("Wait time", durationsLegend(), chart((value) => durationsChart(value, "WaitMilliseconds", stepUrl))),
-        card("Run time", durationsLegend(), chart((value) => durationsChart(value, "RunMilliseconds", stepUrl))),
+        summary([job], stats.value, period, name),
+        card(
+          "Outcomes",
+          outcomesLegend(),
+          chart((value) => outcomesChart(value, stepUrl)),
+        ),
+      ),
+      columns(
+        card(
+          "Wait time",
+          durationsLegend(),
+          chart((value) => durationsChart(value, "WaitMilliseconds", stepUrl)),
+        ),
+        card(
+          "Run time",
+          durationsLegend(),
+          chart((value) => durationsChart(value, "RunMilliseconds", stepUrl)),
+        ),
       ),
       card(
         "Slots",
@@ -96,9 +154,18 @@ export function jobView(query, name) {
       card(
         "Runs",
         link(runsUrl({ job: name }), "All runs"),
-        loaded(runs, (value) => runsTable([run, status, args, isInternal() && caller, triggered, waited, ran], value, "No runs.")),
+        loaded(runs, (value) =>
+          runsTable([run, status, args, isInternal() && caller, triggered, waited, ran], value, "No runs."),
+        ),
       ),
-      card("Schedules", addSchedule, loaded(schedules, (value) => [schedulesTable(value.schedules.slice(0, MAX_SCHEDULES)), value.ledgers.map(ledgerSection)])),
+      card(
+        "Schedules",
+        addSchedule,
+        loaded(schedules, (value) => [
+          schedulesTable(value.schedules.slice(0, MAX_SCHEDULES)),
+          value.ledgers.map(ledgerSection),
+        ]),
+      ),
       withAside(
         card("Changes", link(changesUrl({ job: name }), "All changes"), loaded(changes, changesTable)),
         card("Definition", quiet(`Source: ${job.Source}`), definitionFacts(job.Definition)),

@@ -9,10 +9,28 @@ import { navigate, runsUrl, urlWith } from "../lib/urls.js";
 import { filterField } from "../parts/lists.js";
 import { periodChoice, periodOf, rangeOf, statsSource } from "../parts/period.js";
 import { RUN_COLUMNS, runsTable } from "../parts/runs.js";
-import { buttons, card, jobLink, link, loaded, notice, pageHeader, segments, table, withAside } from "../parts/widgets.js";
+import {
+  buttons,
+  card,
+  jobLink,
+  link,
+  loaded,
+  notice,
+  pageHeader,
+  segments,
+  table,
+  withAside,
+} from "../parts/widgets.js";
 
 const MAX_RUNS = 25;
-const STEPS = [["−1 h", -HOUR], ["−1 min", -MINUTE], ["−10 s", -10 * SECOND], ["+10 s", 10 * SECOND], ["+1 min", MINUTE], ["+1 h", HOUR]];
+const STEPS = [
+  ["−1 h", -HOUR],
+  ["−1 min", -MINUTE],
+  ["−10 s", -10 * SECOND],
+  ["+10 s", 10 * SECOND],
+  ["+1 min", MINUTE],
+  ["+1 h", HOUR],
+];
 
 export function momentView(query) {
   const given = parseTime(query.time);
@@ -25,28 +43,54 @@ export function momentView(query) {
   }, MINUTE);
   const running = new Source(() => getJson("runs", { activeAt: at, limit: MAX_RUNS }), 10 * SECOND);
   const queued = new Source(() => getJson("runs", { queuedAt: at, limit: MAX_RUNS }), 10 * SECOND);
-  const stats = statsSource(period, undefined, at >= rangeOf(period).from ? undefined : at + (period.steps * period.step) / 2);
+  const stats = statsSource(
+    period,
+    undefined,
+    at >= rangeOf(period).from ? undefined : at + (period.steps * period.step) / 2,
+  );
 
   function picker() {
-    const submit = (_, form) => form.elements.time.value && navigate(momentUrl(new Date(form.elements.time.value).getTime()));
+    const submit = (_, form) =>
+      form.elements.time.value && navigate(momentUrl(new Date(form.elements.time.value).getTime()));
     return h(
       "form",
       { class: "filters", on: { submit } },
-      filterField("Moment", h("input", { type: "datetime-local", step: 1, name: "time", value: inputTime(at), required: true }), "time"),
-      buttons(h("button", null, "Show"), segments("Move", STEPS.map(([text, step]) => [text, momentUrl(at + step)]))),
+      filterField(
+        "Moment",
+        h("input", { type: "datetime-local", step: 1, name: "time", value: inputTime(at), required: true }),
+        "time",
+      ),
+      buttons(
+        h("button", null, "Show"),
+        segments(
+          "Move",
+          STEPS.map(([text, step]) => [text, momentUrl(at + step)]),
+        ),
+      ),
     );
   }
 
   function runsCard(title, source, { count: countKey, filter, since, emptyText }) {
     const total = counts.value?.jobs.reduce((sum, job) => sum + job[countKey], 0);
     const { run, job, args, status } = RUN_COLUMNS;
-    const shown = [run, job, args, { title: "For", kind: "number", cell: (each) => elapsed(at - each[since]) }, { ...status, title: "Status now", kind: null }];
+    const shown = [
+      run,
+      job,
+      args,
+      { title: "For", kind: "number", cell: (each) => elapsed(at - each[since]) },
+      { ...status, title: "Status now", kind: null },
+    ];
     const all = total > 0 && link(runsUrl({ [filter]: at }), `All ${number(total)}`);
-    return card(title, all, loaded(source, (runs) => runsTable(shown, runs, emptyText)));
+    return card(
+      title,
+      all,
+      loaded(source, (runs) => runsTable(shown, runs, emptyText)),
+    );
   }
 
   function countsTable({ jobs }) {
-    const figure = (key, filter) => (each) => each[key] > 0 && link(runsUrl({ job: each.Job, [filter]: at }), number(each[key]));
+    const figure = (key, filter) => (each) =>
+      each[key] > 0 && link(runsUrl({ job: each.Job, [filter]: at }), number(each[key]));
     const shown = [
       { title: "Job", kind: "lead name", cell: (each) => jobLink(each.Job) },
       { title: "Running", kind: "number", cell: figure("Occupied", "activeAt") },
@@ -57,14 +101,35 @@ export function momentView(query) {
 
   const draw = () => [
     pageHeader("Time travel", `${fullTime(at)}, ${relative(at)}`, periodChoice(period)),
-    query.time && !(given >= 0) && notice("invalid", "waiting", "The URL's time cannot be read, so this is the present."),
-    counts.value?.historyFrom > at && notice("early", "waiting", `The history begins at ${fullTime(counts.value.historyFrom)}. Runs that ended before are missing.`),
+    query.time &&
+      !(given >= 0) &&
+      notice("invalid", "waiting", "The URL's time cannot be read, so this is the present."),
+    counts.value?.historyFrom > at &&
+      notice(
+        "early",
+        "waiting",
+        `The history begins at ${fullTime(counts.value.historyFrom)}. Runs that ended before are missing.`,
+      ),
     picker(),
-    card("Outcomes", outcomesLegend(), loaded(stats, (value) => outcomesChart(value, (from, to) => momentUrl((from + to) / 2), at), "for-chart")),
+    card(
+      "Outcomes",
+      outcomesLegend(),
+      loaded(stats, (value) => outcomesChart(value, (from, to) => momentUrl((from + to) / 2), at), "for-chart"),
+    ),
     withAside(
       [
-        runsCard("Running then", running, { count: "Occupied", filter: "activeAt", since: "StartTimestamp", emptyText: "Nothing was running." }),
-        runsCard("Queued then", queued, { count: "Queued", filter: "queuedAt", since: "InQueueTimestamp", emptyText: "Nothing was queued." }),
+        runsCard("Running then", running, {
+          count: "Occupied",
+          filter: "activeAt",
+          since: "StartTimestamp",
+          emptyText: "Nothing was running.",
+        }),
+        runsCard("Queued then", queued, {
+          count: "Queued",
+          filter: "queuedAt",
+          since: "InQueueTimestamp",
+          emptyText: "Nothing was queued.",
+        }),
       ],
       card("Jobs then", null, loaded(counts, countsTable)),
     ),

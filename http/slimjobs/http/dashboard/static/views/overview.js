@@ -10,11 +10,34 @@ import { SECOND, count, number, percent } from "../lib/format.js";
 import { isInternal, redraw } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { runsUrl } from "../lib/urls.js";
-import { DEFAULT_JOB, canTrigger, jobBadges, nextInstant, oldestWait, slotsMeter, sum, summary, withJob } from "../parts/jobs.js";
+import {
+  DEFAULT_JOB,
+  canTrigger,
+  jobBadges,
+  nextInstant,
+  oldestWait,
+  slotsMeter,
+  sum,
+  summary,
+  withJob,
+} from "../parts/jobs.js";
 import { periodChoice, periodOf, rangeOf, statsSource, totals } from "../parts/period.js";
 import { problemList } from "../parts/problems.js";
 import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
-import { ago, button, card, columns, jobLink, link, loaded, pageHeader, quiet, status, statusOf, table } from "../parts/widgets.js";
+import {
+  ago,
+  button,
+  card,
+  columns,
+  jobLink,
+  link,
+  loaded,
+  pageHeader,
+  quiet,
+  status,
+  statusOf,
+  table,
+} from "../parts/widgets.js";
 
 const MAX_RUNS = 8;
 const MAX_UNFILTERED_JOBS = 10;
@@ -22,13 +45,18 @@ const MAX_UNFILTERED_JOBS = 10;
 /** The name that all runs of a definition have, if there is one. */
 const ownName = (job) => (job.Name === DEFAULT_JOB ? null : job.Name);
 
-const isInUse = (job) => job.Source !== "BuiltIn" || job.Queued || job.Occupied || job.LastEnded || job.Pause || job.Schedules.length;
+const isInUse = (job) =>
+  job.Source !== "BuiltIn" || job.Queued || job.Occupied || job.LastEnded || job.Pause || job.Schedules.length;
 
 function failureRate(job, rows, from) {
   const { succeeded, failed } = totals(rows);
   if (!failed) return succeeded > 0 && quiet("0%");
   const href = runsUrl({ job: ownName(job), status: "Failed", from });
-  return h("a", { class: "bad", href, "data-tip": `${number(failed)} of ${count(failed + succeeded, "run")}` }, percent(failed, failed + succeeded));
+  return h(
+    "a",
+    { class: "bad", href, "data-tip": `${number(failed)} of ${count(failed + succeeded, "run")}` },
+    percent(failed, failed + succeeded),
+  );
 }
 
 const jobsTable = (jobs, recentOf, rateOf, period, emptyText) =>
@@ -38,14 +66,27 @@ const jobsTable = (jobs, recentOf, rateOf, period, emptyText) =>
       { title: "Recent runs", kind: "plain", cell: (job) => outcomeStrip(recentOf(job.Name)) },
       { title: `Failed (${period.name})`, kind: "number", cell: rateOf },
       { title: "Slots", cell: slotsMeter },
-      { title: "Queued", kind: "number", cell: (job) => job.Queued > 0 && link(runsUrl({ job: ownName(job), status: "Queued" }), number(job.Queued)) },
+      {
+        title: "Queued",
+        kind: "number",
+        cell: (job) => job.Queued > 0 && link(runsUrl({ job: ownName(job), status: "Queued" }), number(job.Queued)),
+      },
       { title: "Oldest wait", kind: "number", cell: oldestWait },
-      { title: "Last ended", kind: "number optional", cell: (job) => job.LastEnded && ago(job.LastEnded.FinishTimestamp) },
+      {
+        title: "Last ended",
+        kind: "number optional",
+        cell: (job) => job.LastEnded && ago(job.LastEnded.FinishTimestamp),
+      },
       { title: "Next", kind: "number", cell: (job) => ago(nextInstant(job)) },
       {
         title: "Actions",
         kind: "controls corner",
-        cell: (job) => canTrigger(job) && button("Trigger", () => openTrigger(job.Name, job.Definition), { kind: "small", label: `Trigger ${job.Name}` }),
+        cell: (job) =>
+          canTrigger(job) &&
+          button("Trigger", () => openTrigger(job.Name, job.Definition), {
+            kind: "small",
+            label: `Trigger ${job.Name}`,
+          }),
       },
     ],
     jobs,
@@ -56,7 +97,9 @@ const jobsTable = (jobs, recentOf, rateOf, period, emptyText) =>
 function failuresTable(runs, period) {
   const { run, job, args, status: outcome } = RUN_COLUMNS;
   const retry = (each) => button("Retry", () => retryRun(each), { kind: "small", label: `Retry ${each.Id}` });
-  const failed = runs.filter((each) => statusOf(each) === "Failed").sort((one, other) => other.FinishTimestamp - one.FinishTimestamp);
+  const failed = runs
+    .filter((each) => statusOf(each) === "Failed")
+    .sort((one, other) => other.FinishTimestamp - one.FinishTimestamp);
   return runsTable(
     [
       run,
@@ -67,13 +110,18 @@ function failuresTable(runs, period) {
       isInternal() && { title: "Actions", kind: "controls corner", cell: retry },
     ],
     failed.slice(0, MAX_RUNS),
-    runs.length ? "The latest runs that did not succeed were all cancelled." : `No run failed in the last ${period.text}.`,
+    runs.length
+      ? "The latest runs that did not succeed were all cancelled."
+      : `No run failed in the last ${period.text}.`,
   );
 }
 
 /** The runs that have been active or queued for the longest time. */
 function oldestCard(title, jobs, { rows, total, since, statuses, columns: shown, emptyText }) {
-  const runs = jobs.flatMap((job) => job[rows].map((row) => withJob(row, job))).sort((one, other) => one[since] - other[since]).slice(0, MAX_RUNS);
+  const runs = jobs
+    .flatMap((job) => job[rows].map((row) => withJob(row, job)))
+    .sort((one, other) => one[since] - other[since])
+    .slice(0, MAX_RUNS);
   const all = sum(jobs, total) > runs.length && link(runsUrl({ status: statuses }), `All ${number(sum(jobs, total))}`);
   return card(title, all, runsTable([RUN_COLUMNS.run, RUN_COLUMNS.job, ...shown], runs, emptyText));
 }
@@ -83,7 +131,10 @@ export function overview(query) {
   const state = new Source(() => getJson("jobs/status", { rows: MAX_RUNS }));
   const recent = new Source(() => getJson("jobs/recent", { limit: STRIP_LENGTH }));
   const stats = statsSource(period);
-  const failures = new Source(() => getJson("runs", { status: "Failed", from: rangeOf(period).from, limit: 4 * MAX_RUNS }), 5 * SECOND);
+  const failures = new Source(
+    () => getJson("runs", { status: "Failed", from: rangeOf(period).from, limit: 4 * MAX_RUNS }),
+    5 * SECOND,
+  );
   let nameFilter = "";
   const filterByName = (_, element) => {
     nameFilter = element.value.trim().toLowerCase();
@@ -97,15 +148,47 @@ export function overview(query) {
     const rowsByJob = Map.groupBy(stats.value?.rows ?? [], (row) => (names.has(row.Job) ? row.Job : DEFAULT_JOB));
     const rateOf = (job) => failureRate(job, rowsByJob.get(job.Name) ?? [], stats.value?.from);
     const problems = problemList(state.value, recentOf);
-    const search = jobs.length > MAX_UNFILTERED_JOBS && h("input", { type: "search", placeholder: "Find a job", "aria-label": "Find a job", on: { input: filterByName } });
+    const search =
+      jobs.length > MAX_UNFILTERED_JOBS &&
+      h("input", {
+        type: "search",
+        placeholder: "Find a job",
+        "aria-label": "Find a job",
+        on: { input: filterByName },
+      });
     const shown = jobs.filter((job) => job.Name.toLowerCase().includes(nameFilter));
     const stepUrl = (from, to) => runsUrl({ from, to });
     return [
-      pageHeader("Overview", !problems && recent.value && status("Nothing needs attention", "good"), periodChoice(period)),
+      pageHeader(
+        "Overview",
+        !problems && recent.value && status("Nothing needs attention", "good"),
+        periodChoice(period),
+      ),
       problems && card("Needs attention", null, problems),
-      columns(summary(jobs, stats.value, period), card("Outcomes", outcomesLegend(), loaded(stats, (value) => outcomesChart(value, stepUrl), "for-chart"))),
-      card("Jobs", search, jobsTable(shown, recentOf, rateOf, period, jobs.length ? "No job has such a name." : "There are no jobs that you may see.")),
-      card("Latest failures", link(runsUrl({ status: "Failed" }), "All failed runs"), loaded(failures, (runs) => failuresTable(runs, period))),
+      columns(
+        summary(jobs, stats.value, period),
+        card(
+          "Outcomes",
+          outcomesLegend(),
+          loaded(stats, (value) => outcomesChart(value, stepUrl), "for-chart"),
+        ),
+      ),
+      card(
+        "Jobs",
+        search,
+        jobsTable(
+          shown,
+          recentOf,
+          rateOf,
+          period,
+          jobs.length ? "No job has such a name." : "There are no jobs that you may see.",
+        ),
+      ),
+      card(
+        "Latest failures",
+        link(runsUrl({ status: "Failed" }), "All failed runs"),
+        loaded(failures, (runs) => failuresTable(runs, period)),
+      ),
       columns(
         oldestCard("Running", jobs, {
           rows: "Active",

@@ -13,12 +13,36 @@ import { definitionFacts } from "../parts/definition.js";
 import { OutputReader, TAIL_LINES } from "../parts/output.js";
 import { ranFor, waitedFor } from "../parts/runs.js";
 import { perform } from "../parts/toasts.js";
-import { ago, badge, button, buttons, callerName, card, command, facts, hasEnded, jobLink, joined, note, notice } from "../parts/widgets.js";
-import { pageHeader, quiet, runLink, scheduleLink, segments, status, statusOf, table, time, withAside } from "../parts/widgets.js";
+import {
+  ago,
+  badge,
+  button,
+  buttons,
+  callerName,
+  card,
+  command,
+  facts,
+  hasEnded,
+  jobLink,
+  joined,
+  note,
+  notice,
+  pageHeader,
+  quiet,
+  runLink,
+  scheduleLink,
+  segments,
+  status,
+  statusOf,
+  table,
+  time,
+  withAside,
+} from "../parts/widgets.js";
 
 /** The run from the history, with `live`: what the state has about it, or null once it has left the lists. */
 async function loadRun(id, knownJob) {
-  const loadLive = (job) => getJson(`job/${job}/${id}`).catch((error) => (error.status === 404 ? null : Promise.reject(error)));
+  const loadLive = (job) =>
+    getJson(`job/${job}/${id}`).catch((error) => (error.status === 404 ? null : Promise.reject(error)));
   let run;
   try {
     run = await getJson(`runs/${id}`);
@@ -26,7 +50,16 @@ async function loadRun(id, knownJob) {
     // While the history is being rebuilt, the state still has the runs that have not expired.
     const live = error instanceof ApiError && error.status === 503 && knownJob && (await loadLive(knownJob));
     if (!live) throw error;
-    return { Args: live.Definition.Args, AttemptList: [], Waits: [], LogEvents: [], Retries: [], ...live, live, isFromState: true };
+    return {
+      Args: live.Definition.Args,
+      AttemptList: [],
+      Waits: [],
+      LogEvents: [],
+      Retries: [],
+      ...live,
+      live,
+      isFromState: true,
+    };
   }
   const isGone = run.Events.some(({ Type }) => Type === "RunsExpired" || Type === "RunDeleted");
   return { ...run, live: isGone ? null : await loadLive(run.Job) };
@@ -45,11 +78,12 @@ function controls(run) {
 
 function whyNotice({ live, PositionInQueue: position }) {
   const reasons = live.Why.map((why) => h("li", null, joined([why.Detail, ...why.Ids.map((id) => runLink(null, id))])));
+  const isStopping = live.Why.some((why) => why.Kind === "Stopping");
   const estimate = live.EstimatedStartTimestamp;
   return notice(
     "why",
     "waiting",
-    h("strong", null, position > 0 ? `Waiting at position ${number(position)}` : "Waiting"),
+    h("strong", null, position > 0 ? `Waiting at position ${number(position)}` : isStopping ? "Stopping" : "Waiting"),
     h("ul", null, reasons, estimate && h("li", null, "Estimated start: ", time(estimate), ", ", ago(estimate), ".")),
   );
 }
@@ -60,7 +94,15 @@ function outcomeNotice(run) {
   return [
     failure && notice("failure", statusOf(run) === "Failed" ? "bad" : "neutral", failure.Detail),
     run.Status === "ImagePullBackOff" && notice("image", "bad", event("ImageNotPulled")?.Detail ?? run.Reason),
-    deletion && notice("deletion", "neutral", "It was deleted at ", time(deletion.At), deletion.Caller && ` by ${callerName(deletion.Caller)}`, "."),
+    deletion &&
+      notice(
+        "deletion",
+        "neutral",
+        "It was deleted at ",
+        time(deletion.At),
+        deletion.Caller && ` by ${callerName(deletion.Caller)}`,
+        ".",
+      ),
     run.Partial && notice("partial", "neutral", "The history lacks some details of this run."),
   ];
 }
@@ -68,7 +110,11 @@ function outcomeNotice(run) {
 function runFacts(run) {
   const at = (ms) => ms >= 0 && time(ms, fullTime);
   const list = (items) => items?.length > 0 && items.map((item) => h("div", null, item));
-  const followUp = ({ Job: job, Id: id, Error: error }) => [jobLink(job), " ", id ? runLink(job, id) : h("span", { class: "bad" }, error)];
+  const followUp = ({ Job: job, Id: id, Error: error }) => [
+    jobLink(job),
+    " ",
+    id ? runLink(job, id) : h("span", { class: "bad" }, error),
+  ];
   return facts([
     ["Arguments", command(run.Args, 4000)],
     ["Path", run.Path && h("code", null, run.Path)],
@@ -94,7 +140,11 @@ const eventsTable = (run) =>
     [
       { title: "Time", kind: "plain", cell: (event) => time(event.At) },
       { title: "Event", kind: "plain", cell: (event) => event.Type },
-      { title: "Detail", kind: "text plain wide", cell: (event) => joined([event.Detail, event.Caller && quiet(`by ${callerName(event.Caller)}`)]) },
+      {
+        title: "Detail",
+        kind: "text plain wide",
+        cell: (event) => joined([event.Detail, event.Caller && quiet(`by ${callerName(event.Caller)}`)]),
+      },
     ],
     run.Events,
     (event) => event.Index,
@@ -104,21 +154,65 @@ const eventsTable = (run) =>
 export function runView(query, job, id) {
   const source = new Source(() => loadRun(id, job), 900);
   const output = new OutputReader();
-  const attemptOf = (run) => (Number.isInteger(Number(query.attempt)) && query.attempt >= 1 ? Math.min(run.Attempts, query.attempt) : run.Attempts);
+  const attemptOf = (run) =>
+    Number.isInteger(Number(query.attempt)) && query.attempt >= 1
+      ? Math.min(run.Attempts, query.attempt)
+      : run.Attempts;
   const outputPath = (run) => (run.isFromState ? `job/${run.Job}/${id}/logs` : `runs/${id}/logs`);
 
   function outputCard(run) {
-    if (!run.Attempts) return card("Output", null, note(hasEnded(run) ? "The run never started, so it has no output." : "The output appears here once the run has started."));
+    if (!run.Attempts)
+      return card(
+        "Output",
+        null,
+        note(
+          hasEnded(run)
+            ? "The run never started, so it has no output."
+            : "The output appears here once the run has started.",
+        ),
+      );
     const attempt = attemptOf(run);
     const numbers = Array.from({ length: run.Attempts }, (_, index) => index + 1);
-    const choices = numbers.map((each) => [each === 1 ? "Attempt 1" : String(each), urlWith({ attempt: each < run.Attempts ? each : null }), each === attempt]);
-    const save = () => perform("download output", () => download(outputPath(run), { attempt }, `${run.Job}-${id}-${attempt}.log`));
+    const choices = numbers.map((each) => [
+      each === 1 ? "Attempt 1" : String(each),
+      urlWith({ attempt: each < run.Attempts ? each : null }),
+      each === attempt,
+    ]);
+    // For a failed attempt without a kept copy, the service says why there is none.
+    const isReadable =
+      run.live || run.AttemptList.some((each) => each.Number === attempt && (each.OutputKept || each.ExitCode !== 0));
+    const attempts = run.Attempts > 1 && segments("Attempt", choices);
+    if (!isReadable)
+      return card("Output", attempts, note("The output is gone. Only the end of a failed attempt's output is kept."));
+    const save = () =>
+      perform("download output", () => download(outputPath(run), { attempt }, `${run.Job}-${id}-${attempt}.log`));
     const isCut = output.isCut || output.text.split("\n", TAIL_LINES + 1).length > TAIL_LINES;
     return card(
       "Output",
-      buttons(output.isKept && badge("Kept copy"), run.Attempts > 1 && segments("Attempt", choices), output.text && button("Download", save, { kind: "small" })),
-      output.text && isCut && h("p", { class: "note", key: "cut" }, output.isKept ? "Only the end of this output was kept." : "This is the end of the output. The download has all of it."),
-      h("pre", { key: "text", class: "output", tabindex: 0, role: "log", "aria-live": "off", "aria-label": "Output", "data-unmanaged": true, hidden: !output.text }),
+      buttons(
+        output.isKept && badge("Kept copy"),
+        attempts,
+        output.text && button("Download", save, { kind: "small" }),
+      ),
+      output.text &&
+        isCut &&
+        h(
+          "p",
+          { class: "note", key: "cut" },
+          output.isKept
+            ? "Only the end of this output was kept."
+            : "This is the end of the output. The download has all of it.",
+        ),
+      h("pre", {
+        key: "text",
+        class: "output",
+        tabindex: 0,
+        role: "log",
+        "aria-live": "off",
+        "aria-label": "Output",
+        "data-unmanaged": true,
+        hidden: !output.text,
+      }),
       (!output.text || output.hasFailed) && h("p", { class: "note", key: "message" }, output.message),
     );
   }
@@ -126,21 +220,40 @@ export function runView(query, job, id) {
   function draw() {
     const run = source.value;
     return [
-      pageHeader([jobLink(run.Job), quiet(" / "), h("span", { class: "id" }, run.Id)], status(statusOf(run)), controls(run)),
+      pageHeader(
+        [jobLink(run.Job), quiet(" / "), h("span", { class: "id" }, run.Id)],
+        status(statusOf(run)),
+        controls(run),
+      ),
       run.live?.Why.length > 0 && whyNotice(run),
       outcomeNotice(run),
       withAside(
-        [!run.isFromState && card("Timeline", null, phasesChart(run)), outputCard(run), card("Events", null, eventsTable(run))],
-        [card("Details", null, runFacts(run)), run.Definition && card("Definition", quiet("As this run had it"), definitionFacts(run.Definition))],
+        [
+          !run.isFromState && card("Timeline", null, phasesChart(run)),
+          outputCard(run),
+          card("Events", null, eventsTable(run)),
+        ],
+        [
+          card("Details", null, runFacts(run)),
+          run.Definition && card("Definition", quiet("As this run had it"), definitionFacts(run.Definition)),
+        ],
       ),
     ];
   }
 
   function afterDraw(main) {
     const [run, element] = [source.value, main.querySelector(".output")];
-    if (element) output.show(element, outputPath(run), attemptOf(run), !hasEnded(run) && attemptOf(run) === run.Attempts);
+    if (element)
+      output.show(element, outputPath(run), attemptOf(run), !hasEnded(run) && attemptOf(run) === run.Attempts);
     else output.stop();
   }
 
-  return { title: job ? `${job}/${id}` : id, section: "Runs", required: [source], draw, afterDraw, pause: () => output.stop() };
+  return {
+    title: job ? `${job}/${id}` : id,
+    section: "Runs",
+    required: [source],
+    draw,
+    afterDraw,
+    pause: () => output.stop(),
+  };
 }

@@ -7,19 +7,49 @@ import { count, fullTime } from "../lib/format.js";
 import { isInternal, redraw, refresh } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { runUrl, urlWith } from "../lib/urls.js";
-import { PAGE_SIZE, choiceFilter, csvButton, filterForm, filterOf, jobFilter, jobNamesSource, pager, textFilter, timeFilter } from "../parts/lists.js";
+import {
+  PAGE_SIZE,
+  choiceFilter,
+  csvButton,
+  filterForm,
+  filterOf,
+  jobFilter,
+  jobNamesSource,
+  pager,
+  textFilter,
+  timeFilter,
+} from "../parts/lists.js";
 import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
 import { button, buttons, loaded, pageHeader } from "../parts/widgets.js";
 
 const FILTERS = ["q", "job", "status", "reason", "caller", "from", "to", "schedule", "activeAt", "queuedAt"];
-const STATUSES = [["Queued", "Queued"], [ACTIVE, "Running"], ["Succeeded", "Succeeded"], ["Failed", "Failed"], ["Deleted", "Deleted"]];
+const STATUSES = [
+  ["Queued", "Queued"],
+  [ACTIVE, "Running"],
+  ["Succeeded", "Succeeded"],
+  ["Failed", "Failed"],
+  ["Deleted", "Deleted"],
+];
 const RUN_ID = /^(?:.*-slimfaas-job-|[\w.-]+\/)?([a-z2-7]{16})$/;
 
 /** The filters that only links set, each with a link that removes it. */
 function linkedFilters({ schedule, activeAt, queuedAt }) {
-  const chip = (name, text) => h("a", { class: "button small", href: urlWith({ [name]: null, continue: null }), "aria-label": `Remove the filter: ${text}` }, `${text} ×`);
+  const chip = (name, text) =>
+    h(
+      "a",
+      {
+        class: "button small",
+        href: urlWith({ [name]: null, continue: null }),
+        "aria-label": `Remove the filter: ${text}`,
+      },
+      `${text} ×`,
+    );
   const at = (ms) => (typeof ms === "number" ? fullTime(ms) : ms);
-  const chips = [schedule && chip("schedule", `Schedule ${schedule}`), activeAt && chip("activeAt", `Running at ${at(activeAt)}`), queuedAt && chip("queuedAt", `Queued at ${at(queuedAt)}`)];
+  const chips = [
+    schedule && chip("schedule", `Schedule ${schedule}`),
+    activeAt && chip("activeAt", `Running at ${at(activeAt)}`),
+    queuedAt && chip("queuedAt", `Queued at ${at(queuedAt)}`),
+  ];
   return chips.some(Boolean) && h("div", { class: "buttons", key: "chips" }, chips);
 }
 
@@ -65,27 +95,53 @@ export function runsView(query) {
     });
 
   function selectionBar({ items, next }) {
-    const clear = () => setSelected([...selected].map((Id) => ({ Id })), false);
+    const clear = () =>
+      setSelected(
+        [...selected].map((Id) => ({ Id })),
+        false,
+      );
     const act = (action) => () => confirmMany(action, isAllSelected ? filter : { id: [...selected].join() }, clear);
     const selectAll = () => {
       isAllSelected = true;
       redraw();
     };
-    const canSelectAll = !isAllSelected && selected.size === items.length && (next || query.continue) && Object.keys(filter).length > 0;
+    const canSelectAll =
+      !isAllSelected && selected.size === items.length && (next || query.continue) && Object.keys(filter).length > 0;
     return h(
       "div",
       { class: "selection", key: "selection", role: "region", "aria-label": "Selection" },
-      h("strong", { role: "status" }, isAllSelected ? "All matching runs selected" : `${count(selected.size, "run")} selected`),
+      h(
+        "strong",
+        { role: "status" },
+        isAllSelected ? "All matching runs selected" : `${count(selected.size, "run")} selected`,
+      ),
       canSelectAll && button("Select all that match", selectAll, { kind: "plain" }),
-      buttons(button("Retry", act("retry")), button("Cancel", act("cancel")), button("Delete", act("delete")), button("Deselect", clear, { kind: "plain" })),
+      buttons(
+        button("Retry", act("retry")),
+        button("Cancel", act("cancel")),
+        button("Delete", act("delete")),
+        button("Deselect", clear, { kind: "plain" }),
+      ),
     );
   }
 
   function list(value) {
     const { run, job, status, args, caller, triggered, waited, ran } = RUN_COLUMNS;
-    const selection = { title: "Select", kind: "select plain", head: checkbox("Select all runs of this page", value.items), cell: (each) => checkbox(`Select ${each.Id}`, [each]) };
+    const selection = {
+      title: "Select",
+      kind: "select plain",
+      head: checkbox("Select all runs of this page", value.items),
+      cell: (each) => checkbox(`Select ${each.Id}`, [each]),
+    };
     const emptyText = Object.keys(filter).length ? "No runs match." : "No runs.";
-    return [runsTable([isInternal() && selection, run, job, status, args, isInternal() && caller, triggered, waited, ran], value.items, emptyText), pager(query.continue, value.next)];
+    return [
+      runsTable(
+        [isInternal() && selection, run, job, status, args, isInternal() && caller, triggered, waited, ran],
+        value.items,
+        emptyText,
+      ),
+      pager(query.continue, value.next),
+    ];
   }
 
   const draw = () => [

@@ -27,11 +27,21 @@ export function scheduleView(_, job, id) {
       ["Id", h("code", null, id)],
     ]);
     return [
-      pageHeader([jobLink(job), quiet(" / "), h("span", { class: "id" }, schedule.Schedule)], schedule.Paused && badge("Paused", "waiting"), scheduleButtons(schedule)),
+      pageHeader(
+        [jobLink(job), quiet(" / "), h("span", { class: "id" }, schedule.Schedule)],
+        schedule.Paused && badge("Paused", "waiting"),
+        scheduleButtons(schedule),
+      ),
       columns(card("Settings", null, settings), card("Next instants", null, nextList(source.value))),
       card("Ledger", runs(), ledgerTable(source.value)),
     ];
   }
 
-  return { title: `Schedule of ${job}`, section: "Schedules", required: [source], draw, drawMissing: () => note(runs()) };
+  return {
+    title: `Schedule of ${job}`,
+    section: "Schedules",
+    required: [source],
+    draw,
+    drawMissing: () => note(runs()),
+  };
 }

@@ -16,8 +16,16 @@ function addForm(jobs) {
     const job = jobs.find((each) => each.Name === form.elements.job.value);
     openAddSchedule(job.Name, job.Definition);
   };
-  const choice = () => select({ name: "job", "aria-label": "Job of the new schedule" }, jobs.map((job) => [job.Name, job.Name]), jobs[0].Name);
-  return jobs.length > 0 && h("form", { on: { submit } }, buttons(choice(), h("button", { class: "primary" }, "Add schedule")));
+  const choice = () =>
+    select(
+      { name: "job", "aria-label": "Job of the new schedule" },
+      jobs.map((job) => [job.Name, job.Name]),
+      jobs[0].Name,
+    );
+  return (
+    jobs.length > 0 &&
+    h("form", { on: { submit } }, buttons(choice(), h("button", { class: "primary" }, "Add schedule")))
+  );
 }
 
 export function schedulesView() {
@@ -32,7 +40,8 @@ export function schedulesView() {
         "section",
         { class: "card", "aria-label": "All schedules" },
         schedulesTable(schedules.slice(0, MAX_ROWS), true),
-        schedules.length > MAX_ROWS && note(`These are the first ${MAX_ROWS} of ${count(schedules.length, "schedule")}.`),
+        schedules.length > MAX_ROWS &&
+          note(`These are the first ${MAX_ROWS} of ${count(schedules.length, "schedule")}.`),
       ),
     ];
   }

@@ -15,12 +15,12 @@ from tests.e2e.dashboard.support.showcase import TOKEN, showcase
 
 IMAGES = Path(__file__).parents[3] / "docs" / "images"
 DOCUMENTED = {
-    "overview": ("light", 1280, 860),
-    "job": ("dark", 1280, 860),
-    "runs": ("light", 1280, 520),
-    "run": ("light", 1280, 690),
-    "time-travel": ("light", 1280, 860),
-    "trigger": ("light", 1280, 900),
+    "overview": ("light", 1280, 735),
+    "job": ("dark", 1280, 735),
+    "runs": ("light", 1280, 390),
+    "run": ("light", 1280, 632),
+    "time-travel": ("light", 1280, 688),
+    "trigger": ("light", 1280, 1000),
 }
 """The theme and the window's size for each image."""
 

@@ -83,11 +83,11 @@ def test_overview_shows_problems_and_jobs(page, shown):
 
 def test_period_changes_chart_and_figures(page, shown):
     visit(page, shown.views()["overview"])
-    page.get_by_role("link", name="7d").click()
+    page.get_by_role("link", name="7d", exact=True).click()
     total = len(shown.call("GET", "/runs?status=Failed"))
     expect(card(page, "Outcomes")).to_contain_text(f"succeeded, {total} failed.")
     page.reload()
-    expect(page.get_by_role("link", name="7d")).to_have_attribute("aria-current", "true")
+    expect(page.get_by_role("link", name="7d", exact=True)).to_have_attribute("aria-current", "true")
     expect(page.locator(".figures .bad")).to_have_text(str(total))
     card(page, "Outcomes").locator(".mark.good").first.hover()
     expect(page.locator("#tooltip")).to_contain_text("succeeded")

@@ -25,7 +25,9 @@ export function durationsChart(stats, key, urlOf) {
   if (!rows.length) return note("No run ended in this period.");
   const longest = Math.max(...rows.map((row) => row[key].Max));
   const half =
-    longest <= SECOND ? roundUp(longest / 2) : (TIME_STEPS.find((step) => 2 * step >= longest) ?? longest / 2);
+    longest <= SECOND
+      ? roundUp(Math.max(50, longest / 2))
+      : (TIME_STEPS.find((step) => 2 * step >= longest) ?? longest / 2);
   const bars = rows.map(({ From: from, To: to, [key]: values }) => {
     const layers = LAYERS.map(([name, strength]) => {
       const height = Math.max(2, (HEIGHT * values[name]) / (2 * half));

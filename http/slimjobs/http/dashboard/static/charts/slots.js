@@ -30,17 +30,21 @@ export function slotsChart(runs, slots, earliest) {
   const pitch = Math.min(LANE_HEIGHT, MAX_HEIGHT / lanes.length);
   const marks = lanes.map((lane, index) => {
     const row = { y: index * pitch, height: pitch * 0.8, rx: 2 };
-    const bars = lane.map((run) => {
-      const took = duration(Math.min(to, endOf(run)) - run.StartTimestamp);
-      const name = shorten(joinWords(run.Args), 80) || run.Id;
-      const tip = `${statusOf(run)}, ${took} from ${shortTime(run.StartTimestamp)}\n${name}`;
-      const bar = svg("rect", {
-        class: `mark run ${toneOf(statusOf(run))}`,
-        ...span(range, run.StartTimestamp, endOf(run)),
-        ...row,
+    // Short runs are drawn wider than they were and may overlap, so failures come last.
+    const isFailed = (run) => statusOf(run) === "Failed";
+    const bars = lane
+      .toSorted((one, other) => isFailed(one) - isFailed(other))
+      .map((run) => {
+        const took = duration(Math.min(to, endOf(run)) - run.StartTimestamp);
+        const name = shorten(joinWords(run.Args), 80) || run.Id;
+        const tip = `${statusOf(run)}, ${took} from ${shortTime(run.StartTimestamp)}\n${name}`;
+        const bar = svg("rect", {
+          class: `mark run ${toneOf(statusOf(run))}`,
+          ...span(range, run.StartTimestamp, endOf(run)),
+          ...row,
+        });
+        return markLink(run.Id, runUrl(run.Job, run.Id), tip, bar);
       });
-      return markLink(run.Id, runUrl(run.Job, run.Id), tip, bar);
-    });
     const label =
       pitch >= LABELLED_HEIGHT &&
       svg("text", { x: -8, y: row.y + row.height / 2 + 4, "text-anchor": "end" }, `Slot ${index + 1}`);

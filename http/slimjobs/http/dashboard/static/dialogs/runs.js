@@ -37,17 +37,21 @@ export const retryRun = (run, isOpened) =>
     return [`Retried ${run.Job}: `, runLink(run.Job, Id)];
   });
 
-function confirmRun(action, method, path) {
+function confirmRun(run, action, method, path) {
   const { verb, done, effect } = ACTIONS[action];
   const submit = async () => {
     await send(method, path);
     return `${done} the run.`;
   };
-  openDialog({ title: `${verb} this run?`, action: `${verb} run`, submit, isDestructive: true }, h("p", null, effect));
+  openDialog(
+    { title: `${verb} this run?`, action: `${verb} run`, submit, isDestructive: true },
+    h("p", null, h("code", null, `${run.Job}/${run.Id}`)),
+    h("p", null, effect),
+  );
 }
 
-export const cancelRun = (run) => confirmRun("cancel", "POST", `runs/${run.Id}/cancel`);
-export const deleteRun = (run) => confirmRun("delete", "DELETE", `job/${run.Job}/${run.Id}`);
+export const cancelRun = (run) => confirmRun(run, "cancel", "POST", `runs/${run.Id}/cancel`);
+export const deleteRun = (run) => confirmRun(run, "delete", "DELETE", `job/${run.Job}/${run.Id}`);
 
 /** The filter without the runs that are triggered from now on, which the viewer has not agreed to. */
 async function withoutLaterRuns(filter) {

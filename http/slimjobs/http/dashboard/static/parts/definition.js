@@ -29,7 +29,7 @@ export function definitionFacts(definition) {
       ["Limits", quantities(resources?.Limits)],
       ["Depends on", definition.DependsOn.join(", ")],
       ["Visibility", definition.Visibility],
-      ["Callers may set", allowed && (allowed.join(", ") || "nothing")],
+      ["Overrides", allowed && (allowed.join(", ") || "none")],
       ["Slots", number(definition.NumberParallelJob)],
       ["Queue limit", definition.MaxQueuedJobs && number(definition.MaxQueuedJobs)],
       ["Retries", definition.BackoffLimit],

@@ -161,7 +161,7 @@ export function overview(query) {
     return [
       pageHeader(
         "Overview",
-        !problems && recent.value && status("Nothing needs attention", "good"),
+        isInternal() && !problems && recent.value && status("Nothing needs attention", "good"),
         periodChoice(period),
       ),
       problems && card("Needs attention", null, problems),

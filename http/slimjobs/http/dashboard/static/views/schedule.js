@@ -22,7 +22,7 @@ export function scheduleView(_, job, id) {
       ["Variables", schedule.Environments?.map((each) => each.name).join(", ")],
       ["Priority", schedule.Priority],
       ["Concurrency", schedule.ConcurrencyPolicy],
-      ["May be late by", duration(schedule.StartingDeadlineSeconds * SECOND)],
+      ["Deadline", duration(schedule.StartingDeadlineSeconds * SECOND)],
       ["Source", schedule.Source],
       ["Id", h("code", null, id)],
     ]);

@@ -11,7 +11,7 @@ from tests.deploy.support.nodes import node
 from tests.e2e.dashboard.support.browser import NARROW, card, confirm, fact, press, row, visit
 from tests.e2e.dashboard.support.jobs import SLEEPS, SUCCEEDS, WAITS, ended, post
 
-LONG_NAME = "a-very-long-name-of-a-job-0030"
+LONG_NAME = "a_very.long-name-of-a-job-that-a-cron-job-has-000052"
 COUNTS = 'for line in $(seq 3000); do echo "line $line"; [ $line -lt 200 ] || sleep 0.2; done'
 FLOODS = "while true; do head -c 200000 /dev/urandom | base64 -w 0; sleep 0.1; done"
 JOBS = {

@@ -19,8 +19,11 @@ export function canTrigger({ Removed: isRemoved, Definition: { Command, Image, I
   return !isRemoved && Boolean(Command.length || Image || ImagesWhitelist.length);
 }
 
-/** A row of a definition's queue, with its job. A name that falls back to Default is never shortened in an object's name. */
-export const withJob = (row, { Name }) => ({ ...row, Job: Name === DEFAULT_JOB ? row.Name.slice(0, -`-slimfaas-job-${row.Id}`.length) : Name });
+/** A row of a definition with its job. A name that falls back to the default is never shortened in an object's name. */
+export const withJob = (row, { Name }) => ({
+  ...row,
+  Job: Name === DEFAULT_JOB ? row.Name.slice(0, -`-slimfaas-job-${row.Id}`.length) : Name,
+});
 
 export const oldestWait = (job) => (job.OldestQueuedTimestamp >= 0 ? elapsed(now() - job.OldestQueuedTimestamp) : "");
 

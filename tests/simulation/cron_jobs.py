@@ -9,6 +9,7 @@ import msgspec
 
 from slimjobs.core.configuration.cron.grammar import parse_cron
 from slimjobs.core.configuration.schedules import DeclaredSchedule
+from slimjobs.core.decide.definitions import HIDDEN
 from slimjobs.core.orchestrators.ports import FoundDefinition
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Definition, Source
@@ -93,6 +94,8 @@ class CronJobs:
         pending = [f"the CronJob {name} is not in force" for name in wanted if found.get(name) != wanted[name]]
         pending += [f"{name} is in force, and no CronJob declares it" for name in found.keys() - declared.keys()]
         expected_problems = {name: each.problems for name, each in declared.items() if each.problems}
+        for name in self._discovery.declared.keys() & configured:
+            expected_problems[name] = (HIDDEN, *self._discovery.declared[name].problems)
         if dict(state.refused) != expected_problems:
             pending.append(f"problems are reported for {sorted(state.refused)} instead of {sorted(expected_problems)}")
         return pending

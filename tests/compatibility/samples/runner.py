@@ -208,7 +208,11 @@ REPLIES = {
     "DefinitionsFound/kept-output": DefinitionsFound((FoundDefinition("fib", WITHOUT_KEPT_OUTPUT),)),
     "DefinitionsFound/follow-ups": DefinitionsFound((FoundDefinition("fib", CHAINED),)),
     "DefinitionsFound/adopted": DefinitionsFound(
-        (FoundDefinition("a.b", JOB_TEMPLATE, (replace(DECLARED[0], catches_up=True),), is_suspended=False),)
+        (
+            FoundDefinition(
+                "a.b", JOB_TEMPLATE, (replace(DECLARED[0], catches_up=True),), is_suspended=False, is_declared=False
+            ),
+        )
     ),
     "DefinitionsFound/notify": DefinitionsFound((FoundDefinition("fib", NOTIFYING),)),
     "DefinitionsFound/start-deadline": DefinitionsFound(

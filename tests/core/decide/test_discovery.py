@@ -9,10 +9,16 @@ from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
 from slimjobs.core.configuration.schedules import DeclaredSchedule
 from slimjobs.core.decide.commands import Configure, DeclaredDefinition
-from slimjobs.core.decide.definitions import MAX_PROBLEM_LENGTH, MAX_PROBLEMS, decide_configuration, decide_discovery
+from slimjobs.core.decide.definitions import (
+    HIDDEN,
+    MAX_PROBLEM_LENGTH,
+    MAX_PROBLEMS,
+    decide_configuration,
+    decide_discovery,
+)
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.orchestrators.ports import FoundDefinition
-from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved, DiscoveryRefused
+from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved, DiscoveryRefused, LevelRaised
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunAdmitted
@@ -29,9 +35,11 @@ class Cluster:
         self.log = LogBuilder()
         self.configure()
 
-    def configure(self, **definitions: Definition) -> None:
+    def configure(self, schedules=None, **definitions: Definition) -> None:
         declared = {name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in definitions.items()}
-        command = Configure({"default": DeclaredDefinition(BUILT_IN_DEFAULT, Source.BUILT_IN)} | declared)
+        command = Configure(
+            {"default": DeclaredDefinition(BUILT_IN_DEFAULT, Source.BUILT_IN)} | declared, schedules or {}
+        )
         decision = decide_configuration(self.log.state, command, self.log.observed, TimetableCache(), self.log.now)
         self.log.append(decision.events)
 
@@ -76,7 +84,7 @@ def test_cron_job_is_added_changed_and_removed(cluster: Cluster) -> None:
 
 def test_configuration_overrides_cron_job(cluster: Cluster) -> None:
     cluster.configure(cron=TWO)
-    assert cluster.find(valid("cron")) == ()
+    assert cluster.find(valid("cron")) == (DiscoveryRefused("cron", (HIDDEN,)),)
     cluster.configure()
     assert cluster.in_force("cron") is None
     cluster.find(valid("cron"))
@@ -120,10 +128,46 @@ def test_never_valid_cron_job_is_only_reported(cluster: Cluster) -> None:
     assert cluster.find() == (DiscoveryRefused("No Name", ()),)
 
 
-def test_overridden_cron_job_is_not_reported(cluster: Cluster) -> None:
-    cluster.find(broken("cron"))
+def test_hidden_cron_job_keeps_its_schedules(cluster: Cluster) -> None:
+    cluster.find(valid("cron", ONE, daily("1")))
+    schedules = set(cluster.log.state.schedules.by_id)
     cluster.configure(cron=TWO)
-    assert cluster.find(broken("cron")) == (DiscoveryRefused("cron", ()),)
+    assert cluster.find(valid("cron", ONE, daily("1"))) == (DiscoveryRefused("cron", (HIDDEN,)),)
+    assert cluster.find(broken("cron", "why")) == (DiscoveryRefused("cron", (HIDDEN, "why")),)
+    assert set(cluster.log.state.schedules.by_id) == schedules
+    assert cluster.in_force("cron") == (Source.CONFIGURATION, TWO)
+
+
+def test_schedule_in_both_places_fires_once(cluster: Cluster) -> None:
+    cluster.configure({"cron": (daily("1").plan("UTC"),)}, cron=TWO)
+    cluster.find(valid("cron", ONE, daily("1"), daily("2")))
+    found = [(each.source, each.plan.overrides.args) for each in cluster.log.state.schedules.of("cron")]
+    assert found == [(Source.CONFIGURATION, ("1",)), (Source.ANNOTATION, ("2",))]
+
+
+def test_resumed_cron_job_loses_its_schedules(cluster: Cluster) -> None:
+    cluster.find(valid("cron", ONE, daily()))
+    cluster.find(msgspec.structs.replace(broken("cron"), is_suspended=False))
+    assert cluster.log.state.schedules.by_id == {}
+    assert cluster.in_force("cron") == (Source.ANNOTATION, ONE)
+
+
+def test_undeclared_cron_job_is_removed_and_reported(cluster: Cluster) -> None:
+    cluster.find(valid("cron", ONE, daily()))
+    cluster.find(FoundDefinition("cron", None, problems=("misspelled",), is_declared=False))
+    assert (cluster.in_force("cron"), cluster.log.state.schedules.by_id) == (None, {})
+    assert cluster.log.state.refused == {"cron": ("misspelled",)}
+
+
+def test_job_metadata_waits_for_level_2(cluster: Cluster) -> None:
+    labelled = msgspec.structs.replace(ONE, job_metadata=b'{"labels":{"a":"b"}}')
+    cluster.find(valid("cron", labelled), valid("a_b"))
+    assert (cluster.in_force("cron"), cluster.in_force("a_b")) == ((Source.ANNOTATION, ONE), None)
+    assert all("level 2" in problem for name in ("cron", "a_b") for problem in cluster.log.state.refused[name])
+    cluster.log.append((LevelRaised(2),))
+    cluster.find(valid("cron", labelled), valid("a_b"))
+    assert (cluster.in_force("cron")[1], cluster.in_force("a_b")[1]) == (labelled, ONE)
+    assert cluster.log.state.refused == {}
 
 
 def test_reported_problems_are_bounded(cluster: Cluster) -> None:

@@ -220,7 +220,7 @@ def test_body_may_have_a_bom() -> None:
 
 def test_batch_errors_have_line_numbers() -> None:
     with pytest.raises(BadBody) as refused:
-        read_batch(b'{"Name": "fibonacci"}\n\n{"Name": "x"}\n{oops\n[]\n{"Args": [1]}')
+        read_batch(b'{"Name": "fibonacci"}\n\n{"Name": "-"}\n{oops\n[]\n{"Args": [1]}')
     assert refused.value.lines == (1, 3, 4, 5, 6)
     assert [problem.pointer for problem in refused.value.problems] == ["/1/Name", "/2", "/3", "/4", "/4/Args/0"]
 

@@ -1,8 +1,8 @@
 """Decides which definitions are in force: those of the configuration, and those discovered as annotated CronJobs.
 
 For the same name, the configuration wins over the CronJob, and the CronJob over the built-in definition. If a CronJob
-is broken, its last valid definition stays in force, and its problems are reported until it is corrected, deleted, or
-hidden by the configuration.
+is broken, its last valid definition stays in force, and its problems are reported until it is corrected or deleted. A
+CronJob that the configuration hides keeps its schedules, which then start the configuration's job.
 """
 
 from __future__ import annotations
@@ -14,13 +14,14 @@ import msgspec
 
 from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
 from slimjobs.core.configuration.follow_ups import follow_up_errors
+from slimjobs.core.configuration.job_fields import JOB_METADATA
 from slimjobs.core.decide.commands import Configure, Configured
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.runs.admission import admit_next
 from slimjobs.core.decide.schedules.management import Calendar, decide_declared
 from slimjobs.core.orchestrators.ports import FoundDefinition
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved, DiscoveryRefused
-from slimjobs.eventlog.events.definitions import Definition, Source
+from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.levels import blocking, needs_level
 from slimjobs.eventlog.events.names import name_additions
 from slimjobs.eventlog.events.record import Event
@@ -29,6 +30,11 @@ from slimjobs.projections.state import DEFAULT_DEFINITION, State
 
 MAX_PROBLEMS: Final = 20
 MAX_PROBLEM_LENGTH: Final = 500
+
+HIDDEN: Final = (
+    "the configuration declares a job of the same name and wins, so the schedules of this CronJob, if any, start that "
+    "job; remove or rename one of the two"
+)
 
 
 def decide_configuration(
@@ -65,16 +71,16 @@ def decide_discovery(
     wall_ms: int,
 ) -> tuple[Event, ...]:
     """The events for a complete list of discovered CronJobs; none if nothing changed."""
+    usable = [_within_level(each, state.level, time_zone) for each in found]
     discovered = {
-        each.name: _within_level(each, state.level, time_zone)
-        for each in found
-        if _source(state, each.name) is not Source.CONFIGURATION
+        each.name: each for each in usable if each.is_declared and _source(state, each.name) is not Source.CONFIGURATION
     }
     _refuse_invalid_follow_ups(state, discovered)
     valid = {name: each.definition for name, each in discovered.items() if each.definition is not None}
     events: list[Event] = [*_definitions(state, valid, discovered.keys(), observed)]
-    events += _refusals(state, discovered)
-    events += decide_declared(state, Source.ANNOTATION, _plans(state, discovered, time_zone), calendar, wall_ms)
+    every = {each.name: each for each in usable} | discovered
+    events += _refusals(state, every)
+    events += decide_declared(state, Source.ANNOTATION, _plans(state, every, time_zone), calendar, wall_ms)
     return tuple(events)
 
 
@@ -82,6 +88,11 @@ def _within_level(found: FoundDefinition, level: int, time_zone: str) -> FoundDe
     """Treat a CronJob that needs a higher event level as invalid, until the level has risen."""
     if found.definition is None:
         return found
+    # Release 0.1.0 declares such a CronJob without the metadata, so an upgrade must not freeze its definition.
+    if missing := blocking(Definition(job_metadata=found.definition.job_metadata), level):
+        warning = f"{needs_level(missing, level)}; until then, Jobs lack the labels and annotations of {JOB_METADATA}"
+        definition = msgspec.structs.replace(found.definition, job_metadata=None)
+        found = msgspec.structs.replace(found, definition=definition, problems=(*found.problems, warning))
     plans = [schedule.plan(time_zone) for schedule in found.schedules]
     missing = name_additions((found.name,), level) + blocking((found.definition, plans), level)
     if not missing:
@@ -143,16 +154,29 @@ def _is_in_force(state: State, name: str, source: Source, definition: Definition
 def _refusals(state: State, discovered: Mapping[str, FoundDefinition]) -> Iterator[DiscoveryRefused]:
     for name in sorted({*discovered, *state.refused}):
         found = discovered.get(name)
-        problems = () if found is None else tuple(each[:MAX_PROBLEM_LENGTH] for each in found.problems[:MAX_PROBLEMS])
+        problems = () if found is None else found.problems
+        if found is not None and found.is_declared and _source(state, name) is Source.CONFIGURATION:
+            problems = (HIDDEN, *problems)
+        problems = tuple(each[:MAX_PROBLEM_LENGTH] for each in problems[:MAX_PROBLEMS])
         if problems != state.refused.get(name, ()):
             yield DiscoveryRefused(name, problems)
 
 
-def _plans(state: State, discovered: Mapping[str, FoundDefinition], time_zone: str) -> dict[str, tuple[Plan, ...]]:
-    """The declared schedules. A broken CronJob keeps its last ones."""
-    return {
-        name: tuple(schedule.plan(time_zone) for schedule in each.schedules)
-        if each.definition is not None
-        else tuple(known.plan for known in state.schedules.of(name) if known.source is Source.ANNOTATION)
-        for name, each in discovered.items()
-    }
+def _plans(state: State, found: Mapping[str, FoundDefinition], time_zone: str) -> dict[str, list[Plan]]:
+    """The declared schedules. A broken CronJob keeps its last ones, unless Kubernetes has taken it over again."""
+    plans: dict[str, list[Plan]] = {}
+    for name, each in found.items():
+        known = list(state.schedules.of(name))
+        if each.definition is not None:
+            plans[name] = [schedule.plan(time_zone) for schedule in each.schedules]
+        elif each.is_declared and each.is_suspended:
+            plans[name] = [schedule.plan for schedule in known if schedule.source is Source.ANNOTATION]
+        # A job that was moved into the configuration together with its schedules must not fire twice.
+        if name in plans and _source(state, name) is Source.CONFIGURATION:
+            configured = [_occasion(schedule.plan) for schedule in known if schedule.source is Source.CONFIGURATION]
+            plans[name] = [plan for plan in plans[name] if _occasion(plan) not in configured]
+    return plans
+
+
+def _occasion(plan: Plan) -> tuple[str, str, Overrides]:
+    return plan.expression, plan.time_zone, plan.overrides

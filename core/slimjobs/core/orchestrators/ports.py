@@ -247,12 +247,13 @@ class ServiceVanished(msgspec.Struct, frozen=True, tag="ServiceVanished"):
     name: str
 
 
-@added(2, "is_suspended")
+@added(2, "is_suspended", "is_declared")
 class FoundDefinition(msgspec.Struct, frozen=True):
     """A job that a Kubernetes object declares. `name` is the object's name, which need not be a valid job name.
 
     Without a `definition` the declaration is invalid, for the reasons in `problems`, and the last valid one stays in
     force. With one, `problems` are warnings. Unless it `is_suspended`, Kubernetes starts Jobs from the object itself.
+    Unless it `is_declared`, it was only meant to declare a job, and no earlier definition stays.
     """
 
     name: str
@@ -260,6 +261,7 @@ class FoundDefinition(msgspec.Struct, frozen=True):
     schedules: tuple[DeclaredSchedule, ...] = ()
     problems: tuple[str, ...] = ()
     is_suspended: bool = True
+    is_declared: bool = True
 
 
 class DefinitionsFound(msgspec.Struct, frozen=True, tag="DefinitionsFound"):

@@ -93,7 +93,7 @@ class DependencyChanged(msgspec.Struct, frozen=True, array_like=True, tag=12):
 
 
 class DiscoveryRefused(msgspec.Struct, frozen=True, array_like=True, tag=13):
-    """A CronJob's annotations have these problems, and its last valid definition stays. None: it is valid again."""
+    """A CronJob has these errors or warnings; after an error its last valid definition stays. None: they are gone."""
 
     name: str
     problems: tuple[str, ...]

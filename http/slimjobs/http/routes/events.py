@@ -259,7 +259,8 @@ def _too_many(context: RequestContext) -> HttpResponse:
 # A live stream needs no leader and may begin on a node that is behind: it starts with what this node has.
 async def _read_index(api: ApiContext, events: EventQuery, stale: bool) -> Reply:
     """The log's present index, or a refusal if the caller may not see the job. Uses the cheapest query there is."""
-    query = ListRuns(events.job or DEFAULT_DEFINITION, events.internal or events.job is None, limit=1)
+    job = None if events.internal else events.job
+    query = ListRuns(job or DEFAULT_DEFINITION, internal=job is None, limit=1)
     return api.observe(await api.service.query(query, stale))
 
 

@@ -364,6 +364,8 @@ def _made_up(schedules: Schedules, event: ScheduleMadeUp, at: int) -> None:
     schedule, late = schedules.by_id[event.schedule], min(at - event.instant, _UINT32_MAX)
     row = _pack_row(event.instant, event.instant, late, LedgerOutcome.MADE_UP, event.run)
     schedules.set_ledger(schedule, schedule.ledger + row)
+    if schedule.plan.catches_up:
+        schedules.add_unfinished(schedule, event.run)
 
 
 def _expected(schedules: Schedules, event: BackupExpected, _: int) -> None:

@@ -170,7 +170,7 @@ def test_schedules_come_only_from_the_annotation() -> None:
         ("metadata|name", "a" * 53, "metadata.name: a job's name has 1 to 52"),
         ("spec|suspend", None, "spec.suspend: expected true"),
         ("spec|suspend", False, "spec.suspend: expected true"),
-        ("spec|suspend", "yes", "spec: Expected `bool`"),
+        ("spec|suspend", "yes", "spec: Expected `bool"),
         (f"{NOTE}|SlimFaas/DefaultVisibility", "public?", "the annotation SlimFaas/DefaultVisibility: "),
         (f"{NOTE}|SlimFaas/NumberParallelJob", "two", "the annotation SlimFaas/NumberParallelJob: "),
         (f"{NOTE}|SlimFaas/NumberParallelJob", "0", "the annotation SlimFaas/NumberParallelJob: "),

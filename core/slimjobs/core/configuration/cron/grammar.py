@@ -31,6 +31,10 @@ class CronError(ValueError):
         self.text = text
 
 
+class NeverDue(CronError):
+    """The expression is well-formed, and Kubernetes accepts it, but its date does not exist."""
+
+
 @dataclass(frozen=True, slots=True)
 class CronField:
     """The numbers that a field allows, in order, and facts about how it was written."""
@@ -145,7 +149,7 @@ def parse_cron(text: str) -> CronExpression:
         other = 4 if calendar_day is expression.days else 2
         raise CronError(words[other][1], f"{FIELDS[other].name} must be * beside '{calendar_day.text}'{_NO_MIXTURES}")
     if not _ever_due(expression):
-        raise CronError(words[2][1], "none of these months has such a day, so it is never due")
+        raise NeverDue(words[2][1], "none of these months has such a day, so it is never due")
     return expression
 
 

@@ -5,6 +5,8 @@
     an earlier run has not finished         Forbid: skipped. Replace: that run is deleted first, in an earlier record
     a trigger of this run would be refused  skipped, with the reason
 
+A schedule that `catches_up` makes up for the latest instant that Forbid has skipped, once the earlier run has ended.
+
 Every instant is recorded as fired or skipped. Deciding twice does no harm: the run's id is derived from the instant,
 and a decided instant is no longer due.
 """
@@ -23,8 +25,14 @@ from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.decide.schedules.management import next_instant, run_id_for_instant, skip
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId, run_id_text
-from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleFired, ScheduleSkipped, SkipReason
-from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.eventlog.events.schedules import (
+    ConcurrencyPolicy,
+    ScheduleFired,
+    ScheduleMadeUp,
+    ScheduleSkipped,
+    SkipReason,
+)
+from slimjobs.projections.schedules.tables import LedgerOutcome, Schedule
 
 MAX_DETAIL_LENGTH: Final = 500
 
@@ -75,6 +83,26 @@ def decide_due(
         missed = (ScheduleSkipped(schedule.schedule, first, last, count, reason, latest, detail, schedule.job),)
     requested = _run_request(schedule, latest, context)
     return missed + _fire(schedule, latest, next_instant(timetable, context.at), requested, decide_run, replaced)
+
+
+def blocked_instant(schedule: Schedule) -> int | None:
+    """The latest instant of a schedule that catches up, if it was skipped because an earlier run was active."""
+    row = next(schedule.rows(), None) if schedule.plan.catches_up else None
+    return row.last if row is not None and row.outcome is LedgerOutcome.OVERLAP else None
+
+
+def decide_catch_up(schedule: Schedule, context: FiringContext, decide_run: RunFactory) -> tuple[Event, ...]:
+    """Make up for the blocked instant of a schedule whose runs have ended, unless it is too late or superseded."""
+    instant = blocked_instant(schedule)
+    if instant is None or schedule.is_paused or _is_too_late(schedule, instant, context):
+        return ()
+    if not instant <= context.at < schedule.next_due:
+        return ()
+    requested = _run_request(schedule, instant, context)
+    decided = decide_run(requested)
+    if not isinstance(decided, Decision) or not decided.events:
+        return ()
+    return (*decided.events, ScheduleMadeUp(schedule.schedule, instant, requested.run, schedule.job))
 
 
 def _fire(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from slimjobs.core.decide.definitions import decide_discovery
+from slimjobs.core.decide.definitions import HIDDEN, decide_discovery
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
@@ -23,7 +23,8 @@ class DefinitionDiscovery:
         self._timetables = timetables
         self._settings = settings
         self._found: tuple[FoundDefinition, ...] | None = None
-        self._decided_key: tuple[object, int, int, int] | None = None
+        self._hidden: list[str] = []
+        self._decided_key: tuple[object, ...] | None = None
 
     def on_elected(self) -> None:
         """Forget the last list. The definitions in force stay until the next one."""
@@ -43,10 +44,12 @@ class DefinitionDiscovery:
         return self._error or (None if self._found is None else "")
 
     # A new or changed definition raises the number of the next version, and a removed one lowers the number of names.
+    # The schedules of a hidden CronJob also depend on those that the configuration has for its name.
     @property
-    def _cache_key(self) -> tuple[object, int, int, int]:
+    def _cache_key(self) -> tuple[object, ...]:
         state = self._journal.state
-        return self._found, state.next_version, len(state.current), state.level
+        schedules = [list(state.schedules.by_job.get(name, ())) for name in self._hidden]
+        return self._found, state.next_version, len(state.current), state.level, schedules
 
     @property
     def has_changes(self) -> bool:
@@ -59,6 +62,7 @@ class DefinitionDiscovery:
         state, zone = self._journal.state, self._settings.default_time_zone
         events = decide_discovery(state, self._found, observed, self._timetables, zone, now.wall_ms)
         if self._journal.record(events, "discovery", now.wall_ms, _cron_job_actors(events)):
+            self._hidden = [name for name, problems in state.refused.items() if HIDDEN in problems]
             self._decided_key = self._cache_key
 
 

@@ -17,7 +17,14 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.decide.runs.deletion import decide_deletion
 from slimjobs.core.decide.runs.trigger import decide_trigger
-from slimjobs.core.decide.schedules.firing import FiringContext, decide_due, runs_to_replace
+from slimjobs.core.decide.schedules.firing import (
+    FiringContext,
+    RunFactory,
+    blocked_instant,
+    decide_catch_up,
+    decide_due,
+    runs_to_replace,
+)
 from slimjobs.core.decide.schedules.management import correct_next_due, retiming
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
@@ -46,6 +53,7 @@ class Scheduler:
         self._settings = settings
         self._leader_since_ms = 0
         self._to_recheck: list[ScheduleId] = []
+        self._blocked: dict[ScheduleId, None] = {}
         self.has_more = False
 
     def on_elected(self, now: Now) -> None:
@@ -53,10 +61,14 @@ class Scheduler:
         self._leader_since_ms = now.wall_ms
         zones = ((each.schedule, each.plan.time_zone) for each in self._journal.state.schedules.by_id.values())
         self._to_recheck = [schedule for schedule, zone in zones if zone != "UTC" and is_time_zone(zone)]
+        schedules = self._journal.state.schedules.by_id.values()
+        self._blocked = {each.schedule: None for each in schedules if blocked_instant(each) is not None}
 
     @property
     def next_due_ms(self) -> int | None:
         """When the next schedule is due, or was (Unix ms)."""
+        if self._blocked and self._unblocked():
+            return self._leader_since_ms
         due = self._journal.state.schedules.next_due()
         return None if due is None else due[0]
 
@@ -67,6 +79,7 @@ class Scheduler:
         self._leader_since_ms = min(self._leader_since_ms, record_ms)  # the clock may have been reset
         context = FiringContext(state.cluster, record_ms, self._leader_since_ms, state.clock.resets)
         self._recheck_time_zones(context.at, now)
+        self._catch_up(context, dependencies_seen, now)
         self.has_more = bool(self._to_recheck)
         for _ in range(MAX_FIRES_PER_BATCH):
             due = state.schedules.next_due()
@@ -87,9 +100,21 @@ class Scheduler:
                 events = correct_next_due(schedule, self._timetables(schedule.plan), at)
                 self._journal.record(events, "time zones", now.wall_ms)
 
-    def _fire(self, schedule: Schedule, context: FiringContext, seen: Collection[str], now: Now) -> bool:
-        """Record the outcome of a schedule that is due. Returns whether that was possible."""
+    def _catch_up(self, context: FiringContext, seen: Collection[str], now: Now) -> None:
+        """Make up for the instants that waited for a run which has ended. Without disk space they stay skipped."""
+        for each in self._unblocked():
+            del self._blocked[each]
+            schedule = self._journal.state.schedules.by_id.get(each)
+            if schedule and (events := decide_catch_up(schedule, context, self._run_factory(schedule, seen, now))):
+                actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=each, instant=blocked_instant(schedule) or 0))
+                cause = f"schedule {schedule_id_text(each)}"
+                self._journal.append(events, cause, now.wall_ms, new_work=True, actors=actors)
 
+    def _unblocked(self) -> list[ScheduleId]:
+        schedules = self._journal.state.schedules.by_id
+        return [each for each in self._blocked if each not in schedules or not schedules[each].unfinished]
+
+    def _run_factory(self, schedule: Schedule, seen: Collection[str], now: Now) -> RunFactory:
         def decide(requested: RunRequest, limits: Limits) -> Decision | Refusal:
             trigger = Trigger((requested,), internal=schedule.author is not Author.EXTERNAL)
             state, settings = self._journal.state, self._settings
@@ -97,9 +122,11 @@ class Scheduler:
             limits = limits.of(schedule.source is not Source.API) if trigger.internal else limits
             return decide_trigger(state, trigger, limits, seen, settings.image_required, now.wall_ms)
 
-        def decide_run(requested: RunRequest) -> Decision | Refusal:
-            return self._memory.decide_new_work(lambda limits: decide(requested, limits))
+        return lambda requested: self._memory.decide_new_work(lambda limits: decide(requested, limits))
 
+    def _fire(self, schedule: Schedule, context: FiringContext, seen: Collection[str], now: Now) -> bool:
+        """Record the outcome of a schedule that is due. Returns whether that was possible."""
+        decide_run = self._run_factory(schedule, seen, now)
         timetable = self._timetables(schedule.plan)
         if schedule.needs_retiming:
             return self._journal.record((retiming(schedule, timetable),), "clock reset", now.wall_ms)
@@ -109,6 +136,8 @@ class Scheduler:
         actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=schedule.schedule, instant=instant))
         if not all(self._delete(schedule.job, run, seen, cause, actors, now) for run in replaced):
             return False
+        if schedule.plan.catches_up and schedule.unfinished:
+            self._blocked[schedule.schedule] = None
         events = decide_due(schedule, timetable, context, decide_run, replaced)
         return self._journal.append(events, cause, now.wall_ms, new_work=True, actors=actors) is not None
 

@@ -1,7 +1,9 @@
-"""Reads the definition of a job from an annotated CronJob.
+"""Reads the definition of a job from an annotated CronJob. Pure.
 
 The table of job fields says where a CronJob has each field. The values are collected into a definition as the
 configuration would contain it, and read by the same reader. Errors are then mapped back to paths in the CronJob.
+
+An *error* refuses the CronJob. A *warning* names something in it that has no effect; the job is still declared.
 """
 
 from __future__ import annotations
@@ -14,18 +16,44 @@ from urllib.parse import quote
 import msgspec
 
 from slimjobs.core.configuration.definitions import read_definition
-from slimjobs.core.configuration.job_fields import ANNOTATION_PREFIX, DEFINITION_FIELDS, JOB_SPEC, JobField
+from slimjobs.core.configuration.environments import REFERENCES
+from slimjobs.core.configuration.job_fields import (
+    ANNOTATION_PREFIX,
+    DEFINITION_FIELDS,
+    JOB_METADATA,
+    JOB_SPEC,
+    JobField,
+)
+from slimjobs.core.configuration.job_template import metadata_error
+from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.configuration.names import job_name_error
+from slimjobs.core.configuration.readers import MAX_INTEGER
 from slimjobs.core.configuration.relaxed_json import RelaxedDocument
-from slimjobs.core.configuration.schedules import DeclaredSchedule, read_schedules
 from slimjobs.core.orchestrators.kubernetes.annotations import parse_integer
+from slimjobs.core.orchestrators.kubernetes.cron_job_annotations import (
+    ADOPTS,
+    DECLARES,
+    SCHEDULES,
+    declaration_error,
+    is_ours,
+    unknown_annotations,
+)
+from slimjobs.core.orchestrators.kubernetes.cron_job_schedules import (
+    CronJobTiming,
+    adopted_schedules,
+    annotated_schedules,
+    ignored_timing,
+)
 from slimjobs.core.orchestrators.ports import FoundDefinition
-from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 
-DECLARES: Final = "SlimFaas/Job"
-SCHEDULES: Final = "SlimFaas/Schedules"
+KUBERNETES_BACKOFF_LIMIT: Final = 6
+
+OVERLAPPING_RUNS: Final = 10
+"""The default cap of an adopted CronJob with the policy `Allow`. Kubernetes has none; further runs wait for a slot."""
 
 _FIELDS: Final = {field.key: field for field in DEFINITION_FIELDS if field.cron_job}
+_HISTORY_LIMITS: Final = {"successfulJobsHistoryLimit": 3, "failedJobsHistoryLimit": 1}  # the API server's defaults
 
 
 def cron_jobs_path(namespace: str) -> str:
@@ -46,85 +74,176 @@ class CronJob(msgspec.Struct, frozen=True):
 
     @property
     def declares(self) -> bool:
-        """Whether it declares a job."""
-        return self.metadata.annotations.get(DECLARES, "").lower() == "true"
+        """Whether it declares a job, or was evidently meant to."""
+        annotations = self.metadata.annotations
+        return annotations.get(DECLARES, "").lower() == "true" or bool(declaration_error(annotations, bytes(self.spec)))
 
 
-class _PodSpec(msgspec.Struct, rename="camel"):
-    containers: list[dict[str, Any]] = []
+class _Metadata(msgspec.Struct):
+    labels: dict[str, str] | None = None
+    annotations: dict[str, str] | None = None
+
+
+class _Variable(msgspec.Struct, rename="camel"):
+    name: str = ""
+    value_from: dict[str, object] | None = None
+
+
+class _Container(msgspec.Struct):
+    env: list[_Variable] | None = None
+
+
+class _PodSpec(msgspec.Struct):
+    containers: list[_Container] = []
 
 
 class _Pod(msgspec.Struct):
+    metadata: _Metadata | None = None
     spec: _PodSpec = msgspec.field(default_factory=_PodSpec)
 
 
 class _JobSpec(msgspec.Struct, rename="camel"):
-    template: msgspec.Raw = msgspec.Raw(b"{}")
-    completions: int = 1
-    parallelism: int = 1
+    template: _Pod = msgspec.field(default_factory=_Pod)
+    completions: int | None = None
+    parallelism: int | None = None
     completion_mode: object = None
     success_policy: object = None
     managed_by: object = None
 
 
 class _JobTemplate(msgspec.Struct):
+    metadata: _Metadata | None = None
     spec: _JobSpec = msgspec.field(default_factory=_JobSpec)
 
 
-class _CronJobSpec(msgspec.Struct, rename="camel"):
-    suspend: bool = False
+class _CronJobSpec(CronJobTiming, rename="camel"):
+    suspend: bool | None = None
     job_template: _JobTemplate = msgspec.field(default_factory=_JobTemplate)
 
 
+_READ_OF_JOB: Final = {
+    *_JobSpec.__struct_encode_fields__,
+    *(field.cron_job.removeprefix(f"{JOB_SPEC}.") for field in _FIELDS.values()),
+}
+
+
 def found_definition(cron_job: CronJob) -> FoundDefinition:
-    """The definition in a CronJob that declares a job, or all its errors."""
+    """The definition in a CronJob that `declares` a job, with its warnings; or all its errors and warnings."""
     name, annotations = cron_job.metadata.name, cron_job.metadata.annotations
-    problems: list[str] = []
-    if name_error := job_name_error(name):
-        problems.append(f"metadata.name: {name_error}")
-    definition, schedules = None, _read_schedules(annotations.get(SCHEDULES, ""), problems)
+    if error := declaration_error(annotations, bytes(cron_job.spec)):
+        return FoundDefinition(name, None, problems=(error,), is_declared=False)
+    errors = [f"metadata.name: {name_error}"] if (name_error := job_name_error(name)) else []
     try:
         spec = msgspec.json.decode(cron_job.spec, type=_CronJobSpec)
-        msgspec.json.decode(spec.job_template.spec.template, type=_Pod)  # only checks its shape
         manifest = {"spec": msgspec.json.decode(cron_job.spec)}
-    except msgspec.MsgspecError as error:
-        problems.append(f"spec: {error}")
+    except msgspec.MsgspecError as invalid:
+        return FoundDefinition(name, None, problems=(*errors, f"spec: {invalid}"))
+    if not spec.suspend:
+        errors.append("spec.suspend: expected true, otherwise Kubernetes starts Jobs from it as well")
+    errors += (f"{JOB_SPEC}.{field}: {reason}" for field, reason in _unsupported(spec.job_template.spec))
+    job_metadata = spec.job_template.metadata or _Metadata()
+    pod_metadata = spec.job_template.spec.template.metadata or _Metadata()
+    warnings = [*unknown_annotations(annotations, job_metadata.annotations or {}, pod_metadata.annotations or {})]
+
+    values = _field_values(annotations, manifest)
+    values["JobMetadata"] = _job_metadata(job_metadata, warnings)
+    adopts = annotations.get(ADOPTS, "false").strip().lower()
+    if adopts == "true":
+        schedules = adopted_schedules(spec, annotations.get(SCHEDULES, ""), errors, warnings)
+        if values["BackoffLimit"] is None:
+            values["BackoffLimit"] = KUBERNETES_BACKOFF_LIMIT
+        if values["NumberParallelJob"] is None and spec.policy is ConcurrencyPolicy.ALLOW:
+            values["NumberParallelJob"] = OVERLAPPING_RUNS
     else:
-        if not spec.suspend:
-            problems.append("spec.suspend: expected true, otherwise Kubernetes starts Jobs from it as well")
-        problems += (f"{JOB_SPEC}.{field}: {reason}" for field, reason in _unsupported(spec.job_template.spec))
-        definition = _read_definition(annotations, manifest, problems)
-    if problems:
-        return FoundDefinition(name, None, problems=tuple(problems))
-    return FoundDefinition(name, definition, schedules)
+        if adopts != "false":
+            errors.append(f'the annotation {ADOPTS}: expected "true" or "false", found "{printable(adopts)}"')
+        schedules = annotated_schedules(annotations.get(SCHEDULES, ""), errors)
+        warnings += ignored_timing(spec)
+    warnings += _ignored_fields(manifest)
+
+    document = RelaxedDocument(msgspec.json.encode(values))
+    definition = read_definition(document.root)
+    errors += (f"{_cron_job_path(problem.path)}: {problem.text}" for problem in document.problems)
+    if errors:
+        return FoundDefinition(name, None, problems=(*errors, *warnings), is_suspended=bool(spec.suspend))
+    return FoundDefinition(name, definition, schedules, tuple(warnings))
 
 
 def _unsupported(job: _JobSpec) -> Iterator[tuple[str, str]]:
-    """Fields that a run would ignore, each with its error. Ignoring them could repeat work that must run once."""
-    for field, count in (("completions", job.completions), ("parallelism", job.parallelism)):
-        if count != 1:
-            yield field, "expected 1, because a run has one pod at a time"
-    if job.success_policy is not None:
-        yield "successPolicy", "not supported; a run succeeds when its pod does"
+    """Fields that a run cannot follow, each with its error. Ignoring them could repeat work that must run once."""
+    reason = "because a run has one pod at a time; for several pods, trigger a batch of runs (POST /jobs)"
+    if job.completions not in (None, 1):
+        yield "completions", f"expected 1, {reason}"
+    # Kubernetes starts no more pods than `completions`.
+    if job.parallelism not in (None, 1) and not (job.parallelism and job.completions == 1):
+        yield "parallelism", f"expected 1, {reason}"
     if job.completion_mode not in (None, "NonIndexed"):
-        yield "completionMode", "expected NonIndexed, because a run has one pod at a time"
+        yield "completionMode", f"expected NonIndexed, {reason}"
+    if job.success_policy is not None:
+        yield "successPolicy", "not supported; remove it, since a run succeeds when its pod does"
     if job.managed_by not in (None, "kubernetes.io/job-controller"):
-        yield "managedBy", "not supported; Kubernetes' own controller creates the pods of a run"
+        yield "managedBy", "not supported; remove it, since Kubernetes' own controller creates the pods of a run"
 
 
-def _read_definition(annotations: Mapping[str, str], manifest: object, problems: list[str]) -> Definition:
-    values = {
+def _ignored_fields(manifest: Mapping[str, Any]) -> Iterator[str]:
+    """Warnings about the fields that have no effect, with or without adoption."""
+    limits = [
+        f"spec.{key}" for key, default in _HISTORY_LIMITS.items() if manifest["spec"].get(key) not in (None, default)
+    ]
+    if limits:
+        yield f"{', '.join(limits)}: ignored; remove, and set {JOB_SPEC}.ttlSecondsAfterFinished to keep ended Jobs"
+    job = _at_path(manifest, JOB_SPEC)
+    for key, value in job.items() if isinstance(job, dict) else ():
+        is_as_in_runs = value is None or value is False or (key, value) == ("podReplacementPolicy", "Failed")
+        if key not in _READ_OF_JOB and not is_as_in_runs:
+            yield f"{JOB_SPEC}.{printable(key)}: ignored, because the Jobs of runs do not get it; remove it"
+
+
+def _job_metadata(metadata: _Metadata, warnings: list[str]) -> dict[str, dict[str, str]]:
+    """The labels and annotations that a Job can have. The API server does not validate them in a CronJob."""
+    kept: dict[str, dict[str, str]] = {}
+    for kind, entries in (("labels", metadata.labels), ("annotations", metadata.annotations)):
+        for key, value in (entries or {}).items():
+            if kind == "annotations" and is_ours(key):
+                continue  # `unknown_annotations` reports these
+            if error := metadata_error(kind, key, value):
+                warnings.append(f"{JOB_METADATA}.{kind}: '{printable(key)}' is left off the Jobs: {error}")
+            else:
+                kept.setdefault(kind, {})[key] = value
+    return kept
+
+
+def _field_values(annotations: Mapping[str, str], manifest: object) -> dict[str, Any]:
+    """The job's fields by key. Where Kubernetes accepts more than the configuration, they are made equivalent."""
+    values: dict[str, Any] = {
         key: _from_annotation(field, annotations) if _is_annotation(field) else _at_path(manifest, field.cron_job)
         for key, field in _FIELDS.items()
     }
-    values["JobMetadata"] = None
     values["PodTemplate"] = values["PodTemplate"] or {}
     if isinstance(resources := values["Resources"], dict):
         values["Resources"] = {key: resources.get(key) for key in ("requests", "limits")}  # without `claims`
-    document = RelaxedDocument(msgspec.json.encode(values))
-    definition = read_definition(document.root)
-    problems += (f"{_cron_job_path(problem.path)}: {problem.text}" for problem in document.problems)
-    return definition
+    if type(deadline := values["ActiveDeadlineSeconds"]) is int:
+        values["ActiveDeadlineSeconds"] = min(deadline, MAX_INTEGER)  # an int64; the maximum is 68 years
+    if variables := values["Environments"]:
+        variables[:] = _without_overwritten(variables)  # the same list is in the pod template
+        # A reference of a newer kind stays in the pod template only.
+        values["Environments"] = [
+            each for each in variables if (each.get("valueFrom") or {}).keys() <= REFERENCES.keys()
+        ]
+    return values
+
+
+# Charts often set a variable twice, and the last one wins. One that is still expanded somewhere stays, and is reported.
+def _without_overwritten(variables: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """The variables, without those that a later one of the same name replaces before anything refers to them."""
+    kept: list[dict[str, Any]] = []
+    replaced: set[object] = set()
+    for variable in reversed(variables):
+        if variable.get("name") not in replaced:
+            kept.append(variable)
+            replaced.add(variable.get("name"))
+            replaced.difference_update(re.findall(r"\$\(([^()]*)\)", str(variable.get("value"))))
+    return kept[::-1]
 
 
 def _is_annotation(field: JobField) -> bool:
@@ -139,7 +258,7 @@ def _from_annotation(field: JobField, annotations: Mapping[str, str]) -> object:
     if text is not None and field.type is int and (number := parse_integer(text)) is not None:
         return number
     if text is not None and field.type is bool:
-        return {"true": True, "false": False}.get(text.lower(), text)
+        return {"true": True, "false": False}.get(text.strip().lower(), text)
     return text
 
 
@@ -160,13 +279,3 @@ def _cron_job_path(json_path: str) -> str:
         return json_path
     field = _FIELDS[match[1]]
     return ("the annotation " if _is_annotation(field) else "") + field.cron_job + json_path[match.end() :]
-
-
-def _read_schedules(text: str, problems: list[str]) -> tuple[DeclaredSchedule, ...]:
-    if not text.strip():
-        return ()
-    document = RelaxedDocument(text)
-    schedules = read_schedules(document.root)
-    for problem in document.problems:
-        problems.append(f"the annotation {SCHEDULES}, line {problem.line}, column {problem.column}: {problem.text}")
-    return schedules or ()

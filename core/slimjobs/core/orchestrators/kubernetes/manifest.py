@@ -86,6 +86,8 @@ def _pod_template(job: Job, installation: str) -> tuple[JsonObject, JsonObject]:
     spec = _child(template, "spec", "PodTemplate")
     main, *others = _expected(spec.get("containers"), list[dict[str, object]], "PodTemplate.spec.containers") or [{}]
     main = _container(job, main)
+    if _child(spec, "os", "PodTemplate.spec").get("name") != "windows":  # where the API rejects the setting
+        main["securityContext"] = _security_context(_child(main, "securityContext", "PodTemplate.spec.containers[0]"))
     spec["restartPolicy"] = job.definition.restart_policy.value
     spec["containers"] = [main, *others]
     metadata = _child(template, "metadata", "PodTemplate")
@@ -121,7 +123,6 @@ def _container(job: Job, container: JsonObject) -> JsonObject:
     if resources := _resources(definition, _child(container, "resources", where), where):
         container["resources"] = resources
     container["env"] = _environment(job, _expected(container.get("env"), list[dict[str, object]], f"{where}.env"))
-    container["securityContext"] = _security_context(_child(container, "securityContext", where))
     return container
 
 

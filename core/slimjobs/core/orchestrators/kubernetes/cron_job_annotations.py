@@ -1,0 +1,72 @@
+"""The annotations that a CronJob may have, and messages about those that are misspelled or misplaced. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from difflib import SequenceMatcher
+from typing import Final
+
+from slimjobs.core.configuration.job_fields import ANNOTATION_PREFIX, DEFINITION_FIELDS, JOB_METADATA, JOB_SPEC
+from slimjobs.core.configuration.json_tree import printable
+from slimjobs.core.configuration.nearest import nearest
+from slimjobs.core.orchestrators.kubernetes.objects import OWN_CONTAINER, TRUST
+
+DECLARES: Final = "SlimFaas/Job"
+SCHEDULES: Final = "SlimFaas/Schedules"
+ADOPTS: Final = "SlimFaas/UseCronJobSchedule"
+
+_PLACES: Final = {field.key.lower(): field.cron_job for field in DEFINITION_FIELDS}
+_OF_CRON_JOB: Final = (DECLARES, SCHEDULES, ADOPTS, *(each for each in _PLACES.values() if "/" in each))
+_BY_NAME: Final = {key.removeprefix(ANNOTATION_PREFIX): key for key in (*_OF_CRON_JOB, TRUST)}
+_POD_METADATA: Final = f"{JOB_SPEC}.template.metadata"
+
+_DECLARES_IN_SPEC: Final = re.compile(rb'"SlimFaas/Job"\s*:\s*"[Tt]rue"')
+_OFF: Final = ("", "false", "no", "off", "0")
+
+
+def is_ours(key: str) -> bool:
+    """Whether an annotation has our prefix, or a near miss such as `slimfaas/`, `SlimFass/` or `slimfaas.io/`."""
+    prefix = key.lower().partition("/")[0].partition(".")[0]
+    is_similar = prefix.startswith("sl") and SequenceMatcher(None, prefix, "slimfaas").ratio() >= 0.8
+    return "/" in key and (is_similar or prefix == "slimjobs")
+
+
+def _meant(key: str) -> str | None:
+    """The known annotation that is most similar. The common prefix would make all of them seem so."""
+    name = nearest(key.partition("/")[2], _BY_NAME)
+    return None if name is None else _BY_NAME[name]
+
+
+def declaration_error(annotations: Mapping[str, str], spec: bytes) -> str:
+    """Why a CronJob that was evidently meant to declare a job does not; empty if it does, or was not meant to."""
+    if (value := annotations.get(DECLARES)) is not None:
+        is_clear = value.lower() == "true" or value.strip().lower() in _OFF
+        return "" if is_clear else f'the annotation {DECLARES}: expected "true" or "false", found "{printable(value)}"'
+    for key, text in annotations.items():
+        if is_ours(key) and _meant(key) == DECLARES and text.lower() not in _OFF:
+            return f"the annotation {printable(key)} is not known; did you mean '{DECLARES}'?"
+    if _DECLARES_IN_SPEC.search(spec):
+        return f"the annotation {DECLARES} is in spec.jobTemplate; move it to the CronJob's own metadata.annotations"
+    for key in (ADOPTS, SCHEDULES):
+        if annotations.get(key, "").lower() not in _OFF:
+            return f'the annotation {key} has no effect without {DECLARES}: "true"; add that, or say "false"'
+    return ""
+
+
+def unknown_annotations(own: Mapping[str, str], of_job: Mapping[str, str], of_pod: Mapping[str, str]) -> Iterator[str]:
+    """Warnings about our annotations that have no effect where they are. Charts often repeat them in all places."""
+    effective = {*(own.keys() & _OF_CRON_JOB), *(of_pod.keys() & {TRUST, OWN_CONTAINER})}
+    for place, present in (("metadata", own), (JOB_METADATA, of_job), (_POD_METADATA, of_pod)):
+        for key in sorted(filter(is_ours, present.keys() - effective)):
+            meant = _meant(key)
+            home = _POD_METADATA if meant == TRUST else "metadata"
+            where = "" if place == "metadata" else f" in {place}"
+            move = "" if place == home else f" in {home}.annotations"
+            if key == meant:
+                advice = f"is ignored; it belongs{move}"
+            elif (field := _PLACES.get(key.partition("/")[2].lower())) is not None and "/" not in field:
+                advice = f"is not known; set {field}" if field else "is not known; only the configuration has that key"
+            else:
+                advice = f"is not known; did you mean '{meant}'{move}?" if meant else "is not known; remove it"
+            yield f"the annotation {printable(key)}{where} {advice}"

@@ -1,0 +1,110 @@
+"""The schedules of a CronJob: those in its annotation and, if it is adopted, its own. Pure.
+
+An adopted schedule follows Kubernetes' CronJob controller: without `timeZone` it is in UTC, without
+`startingDeadlineSeconds` it is never too late, and with `Forbid` the latest blocked instant starts once the earlier run
+has ended.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from slimjobs.core.configuration.cron import CronError, CronExpression, NeverDue, parse_cron, time_zone_complaint
+from slimjobs.core.configuration.json_tree import JsonLocation
+from slimjobs.core.configuration.readers import MAX_INTEGER, JsonObject, read_array
+from slimjobs.core.configuration.relaxed_json import RelaxedDocument
+from slimjobs.core.configuration.schedules import KEYS, DeclaredSchedule, read_schedule
+from slimjobs.core.orchestrators.kubernetes.cron_job_annotations import ADOPTS, SCHEDULES
+from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
+
+# The API server no longer accepts this in new CronJobs, but older ones keep it.
+_ZONE_PREFIX: Final = re.compile(r"(?:CRON_)?TZ=(\S+) +")
+
+_INHERITED: Final = {
+    "TimeZone": "time_zone",
+    "ConcurrencyPolicy": "concurrency_policy",
+    "StartingDeadlineSeconds": "starting_deadline_seconds",
+}
+
+
+class CronJobTiming(msgspec.Struct, rename="camel"):
+    """The fields of a CronJob's spec that say when it runs."""
+
+    schedule: str = ""
+    time_zone: str | None = None
+    concurrency_policy: ConcurrencyPolicy | None = None
+    starting_deadline_seconds: int | None = None
+
+    @property
+    def policy(self) -> ConcurrencyPolicy:
+        return self.concurrency_policy or ConcurrencyPolicy.ALLOW
+
+
+# `schedule` is required and `Allow` is filled in by the API server, so neither shows what the author wants.
+def ignored_timing(timing: CronJobTiming) -> Iterator[str]:
+    """The warning for a CronJob that is not adopted, if it sets more than it must."""
+    is_set = {
+        "spec.timeZone": timing.time_zone is not None,
+        "spec.concurrencyPolicy": timing.policy is not ConcurrencyPolicy.ALLOW,
+        "spec.startingDeadlineSeconds": timing.starting_deadline_seconds is not None,
+    }
+    if fields := ", ".join(field for field in is_set if is_set[field]):
+        advice = f'add the annotation {ADOPTS}: "true", or move the values into {SCHEDULES}'
+        yield f"{fields}: ignored, like spec.schedule; {advice}"
+
+
+def annotated_schedules(text: str, errors: list[str], **inherited: object) -> tuple[DeclaredSchedule, ...]:
+    """The schedules in the annotation. `inherited` has values, by attribute, for the keys that an entry omits."""
+
+    def read(location: JsonLocation) -> DeclaredSchedule | None:
+        fields = JsonObject(location, KEYS)
+        schedule = read_schedule(fields)
+        own = {_INHERITED.get(key) for key, member in fields.members.items() if member.value is not None}
+        return schedule and replace(schedule, **{name: inherited[name] for name in inherited.keys() - own})
+
+    if not text.strip():
+        return ()
+    document = RelaxedDocument(text)
+    schedules = read_array(document.root, read, "schedules")
+    for problem in document.problems:
+        errors.append(f"the annotation {SCHEDULES}, line {problem.line}, column {problem.column}: {problem.text}")
+    return schedules or ()
+
+
+def adopted_schedules(
+    timing: CronJobTiming, text: str, errors: list[str], warnings: list[str]
+) -> tuple[DeclaredSchedule, ...]:
+    """The schedules in the annotation's `text`, and the CronJob's own unless one of these has the same times."""
+    prefix = _ZONE_PREFIX.match(timing.schedule)
+    zone = prefix[1] if prefix else timing.time_zone or "UTC"
+    if complaint := time_zone_complaint(zone):
+        errors.append(f"{'spec.schedule' if prefix else 'spec.timeZone'}: {complaint}")
+    deadline = MAX_INTEGER if timing.starting_deadline_seconds is None else timing.starting_deadline_seconds
+    if deadline < 0:
+        errors.append("spec.startingDeadlineSeconds: must not be negative")
+    deadline = min(deadline, MAX_INTEGER)
+    schedules = annotated_schedules(
+        text, errors, time_zone=zone, concurrency_policy=timing.policy, starting_deadline_seconds=deadline
+    )
+    try:
+        expression = parse_cron(timing.schedule[prefix.end() if prefix else 0 :])
+    except NeverDue:  # the usual way to write a CronJob that is only started by hand
+        warnings.append(f"spec.schedule: it is never due, so it adds no schedule; {ADOPTS} is not needed for triggers")
+    except CronError as error:
+        errors.append(f"spec.schedule: {error}")
+    else:
+        if not any(each.time_zone == zone and _times(each.expression) == _times(expression) for each in schedules):
+            schedules = (DeclaredSchedule(expression, Overrides(), zone, timing.policy, deadline), *schedules)
+    return tuple(replace(each, catches_up=each.concurrency_policy is ConcurrencyPolicy.FORBID) for each in schedules)
+
+
+def _times(expression: CronExpression) -> object:
+    """Equal for different spellings of one expression, such as `@daily` and `0 0 * * ?`."""
+    fields = (expression.minutes, expression.hours, expression.days, expression.months, expression.weekdays)
+    return [field.values for field in fields], expression.either_day, expression.calendar_day

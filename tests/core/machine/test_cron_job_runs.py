@@ -1,0 +1,140 @@
+"""Runs of declared jobs on a single node: their names, refused CronJobs, `$(VAR)`, and catching up after an overlap."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from slimjobs.core.decide.commands import (
+    AddSchedule,
+    Configure,
+    DeclaredDefinition,
+    DeleteRun,
+    PauseSchedule,
+    RunRequest,
+    RunsAccepted,
+    Trigger,
+)
+from slimjobs.core.decide.errors import Forbidden, Invalid, NotPossible
+from slimjobs.core.machine.inputs import DiscoveryObserved
+from slimjobs.core.machine.leader.reconciler import lookup_in
+from slimjobs.core.machine.requests.queries import ListRuns
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.orchestrators.ports import DefinitionsFound, FoundDefinition
+from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
+from tests.core.machine.support.world import World, definition
+from tests.core.machine.test_machine import SECOND, run_of
+from tests.core.machine.test_make_up import FIRST, HOUR
+from tests.core.machine.test_schedules import ID
+
+PUBLIC = Definition(command=("run",), visibility=Visibility.PUBLIC)
+VARIABLE = Overrides(args=("$(TARGET)",))
+
+
+def new_world(*plans, names=("fib",), **settings):
+    world = World({"default": PUBLIC} | dict.fromkeys(names, definition(cap=2)), MachineSettings(**settings))
+    world.settle()
+    if plans:
+        world.request(Configure({"fib": DeclaredDefinition(definition(cap=2), Source.CONFIGURATION)}, {"fib": plans}))
+    return world
+
+
+def trigger(world, job, internal=True, number=1):
+    return world.request(Trigger((RunRequest(run_of(number), job),), internal))
+
+
+def go_to(world, wall_ms):
+    """Let time pass while no run ends."""
+    world.pass_time((wall_ms - world.now.wall_ms) * 1_000_000)
+    world.settle_node()
+
+
+def test_only_basic_names_fall_back():
+    world = new_world(names=("a_b",))
+    assert isinstance(trigger(world, "a_b"), RunsAccepted)
+    for name in ("a.b", "ab", "x" * 31):
+        assert "3 to 30" in trigger(world, name, number=2).detail
+        assert isinstance(world.request(ListRuns(name, internal=True)), Invalid)
+        assert isinstance(world.request(AddSchedule(ID, name, Plan("@daily", "UTC"), internal=True)), Invalid)
+
+
+def test_new_names_need_level_2():
+    world = new_world(event_level=1)
+    refusal = world.request(Configure({"a_b": DeclaredDefinition(PUBLIC, Source.CONFIGURATION)}))
+    assert isinstance(refusal, NotPossible)
+    assert "Event level 2 is required for the job name 'a_b'" in refusal.detail
+    assert isinstance(trigger(world, "a_b"), Invalid)
+
+
+def test_refused_cron_job_does_not_run_default():
+    world = new_world()
+    found = (FoundDefinition("broken", None, problems=("why",)), FoundDefinition("warned", PUBLIC, problems=("note",)))
+    world.turn(DiscoveryObserved(world.watch_number, DefinitionsFound(found)))
+    world.settle()
+    assert trigger(world, "broken") == NotPossible("The CronJob 'broken' declares no job yet: why")
+    hidden = trigger(world, "broken", internal=False)
+    assert isinstance(hidden, Forbidden)
+    assert hidden.detail == trigger(world, "fib", internal=False).detail.replace("fib", "broken")
+    assert isinstance(trigger(world, "warned", internal=False), RunsAccepted)
+
+
+def test_only_declared_overrides_expand():
+    world = new_world(Plan("0 * * * *", "UTC", VARIABLE))
+    world.request(AddSchedule(ID, "fib", Plan("0 * * * *", "UTC", VARIABLE), internal=True))
+    go_to(world, FIRST)
+    jobs = map(lookup_in(SimpleNamespace(state=world.machine.state), ()).job, world.machine.state.active)
+    assert {(job.definition.args, job.chosen) for job in jobs} == {
+        (VARIABLE.args, VARIABLE),
+        (VARIABLE.args, Overrides()),
+    }
+
+
+def blocked_world(deadline_seconds=3600, catches_up=True):
+    """The run of `FIRST` is active, and the next two instants were skipped for that, ten minutes ago."""
+    world = new_world()
+    plan = Plan("0 * * * *", "UTC", Overrides(), ConcurrencyPolicy.FORBID, deadline_seconds, catches_up=catches_up)
+    world.request(AddSchedule(ID, "fib", plan, internal=True))
+    for at in (FIRST, FIRST + HOUR, FIRST + 2 * HOUR, FIRST + 2 * HOUR + 600_000):
+        go_to(world, at)
+    assert instants(world) == [FIRST]
+    return world
+
+
+def instants(world):
+    state = world.machine.state
+    [schedule] = state.schedules.by_id.values()
+    return sorted(row.first for row in schedule.rows() if row.run is not None)
+
+
+def end_run(world):
+    [run] = world.machine.state.active
+    world.call(DeleteRun("fib", run, internal=True))
+    world.settle_node()
+    world.pass_time(SECOND)
+    world.settle_node()
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_latest_blocked_instant_is_caught_up(restarts):
+    world = blocked_world()
+    if restarts:
+        world.crash()
+        world.pass_time(SECOND)
+        world.settle_node()
+    end_run(world)
+    assert instants(world) == [FIRST, FIRST + 2 * HOUR]
+    go_to(world, FIRST + 3 * HOUR)  # the late run blocks this instant in turn
+    assert instants(world) == [FIRST, FIRST + 2 * HOUR]
+    world.settle()
+    world.pass_time(SECOND)
+    world.settle()
+    assert instants(world) == [FIRST, FIRST + 2 * HOUR, FIRST + 3 * HOUR]
+
+
+@pytest.mark.parametrize("case", ["late", "paused", "not adopted"])
+def test_blocked_instant_stays_skipped(case):
+    world = blocked_world(599 if case == "late" else 3600, catches_up=case != "not adopted")
+    if case == "paused":
+        world.call(PauseSchedule("fib", ID, paused=True, internal=True))
+    end_run(world)
+    assert instants(world) == [FIRST]

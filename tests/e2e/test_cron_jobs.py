@@ -1,0 +1,167 @@
+"""Ordinary CronJobs on a real control plane, with one node for all tests. Each test uses job names of its own."""
+
+import pytest
+
+from tests.cluster.api import by_kubeconfig
+from tests.core.orchestrators.kubernetes.support.cron_jobs import ADOPT, FAIL_ON_2, KUEUE_LABELS, TOKYO, cron_job
+from tests.deploy.support.nodes import until
+from tests.e2e.support.namespaces import temporary_namespace
+from tests.e2e.test_any_cluster import SECONDS, Namespace, serving
+
+EXPORT = {"Image": "busybox:1", "Command": ["echo"], "Environments": [{"name": "TARGET", "value": "archive"}]}
+DEFINITIONS = {
+    "Default": {"Image": "alpine:3", "Command": ["echo", "the wrong job"]},
+    "export": EXPORT,
+    "a_b": EXPORT,
+    "a-b": EXPORT,
+}
+
+
+class Installation:
+    """A node and its namespace."""
+
+    def __init__(self, namespace, node):
+        self.namespace, self.node = namespace, node
+        self.request = node.client.request
+
+    def apply(self, name, **parts):
+        """Create a CronJob, and wait until the node has declared or reported it."""
+        self.namespace.post("batch", "cronjobs", cron_job(name, **parts))
+        until(lambda: name in self.declared() or self.problems(name), f"{name} is seen", SECONDS)
+
+    def patch(self, name, change):
+        assert self.namespace.api.request("PATCH", self.namespace.path("batch", "cronjobs", name), change).status == 200
+
+    def declared(self):
+        return [each["Name"] for each in self.request("GET", "/jobs/status").body["Definitions"]]
+
+    def problems(self, name):
+        return [each for each in self.request("GET", "/jobs/status").body["Problems"] if f"CronJob '{name}'" in each]
+
+    def schedules(self, name):
+        return self.request("GET", f"/job-schedules/{name}").body
+
+    def finish(self, name, run=None, status="Succeeded"):
+        """Wait for a run, by default a new one. Returns its row, its Job and its output."""
+        run = run or self.node.trigger(name)
+        until(lambda: self.request("GET", f"/job/{name}/{run}").body["Status"] == status, f"it is {status}", SECONDS)
+        row = self.request("GET", f"/job/{name}/{run}").body
+        return row, self.namespace.jobs()[row["Name"]], b"".join(self.node.client.stream(f"/job/{name}/{run}/logs"))
+
+
+@pytest.fixture(scope="module")
+def service(kubeconfig, tmp_path_factory):
+    with by_kubeconfig(kubeconfig) as admin, temporary_namespace(admin) as name:
+        namespace = Namespace(kubeconfig, admin, name)
+        with serving(namespace, tmp_path_factory.mktemp("cron") / "data", DEFINITIONS) as node:
+            yield Installation(namespace, node)
+
+
+def test_timing_is_reported_until_adopted_and_ends_when_resumed(service):
+    def timings():
+        keys = ("TimeZone", "ConcurrencyPolicy", "StartingDeadlineSeconds")
+        return [[each[key] for key in keys] for each in service.schedules("tokyo-night")]
+
+    service.apply("tokyo-night", annotations={"SlimFaas/Schedules": '[{"Schedule": "0 3 * * *"}]'}, spec=TOKYO)
+    assert timings() == [["UTC", "Allow", 200]]
+    [problem] = service.problems("tokyo-night")
+    assert "timeZone" in problem
+    service.patch("tokyo-night", {"metadata": {"annotations": ADOPT}})
+    until(lambda: not service.problems("tokyo-night"), "it is adopted", SECONDS)
+    assert timings() == [["Asia/Tokyo", "Forbid", 3600]]
+    service.patch("tokyo-night", {"spec": {"suspend": False}})
+    until(lambda: not timings(), "only Kubernetes starts it", SECONDS)
+    assert "spec.suspend" in service.problems("tokyo-night")[0]
+
+
+def test_job_template_metadata_reaches_the_job(service):
+    service.apply("with-labels", job_metadata={"labels": KUEUE_LABELS, "annotations": {"example.com/owner": "reports"}})
+    metadata = service.finish("with-labels")[1]["metadata"]
+    assert [metadata["labels"].get(key) for key in KUEUE_LABELS] == [None, "42"]
+    assert metadata["annotations"]["example.com/owner"] == "reports"
+    assert "Kueue" in service.problems("with-labels")[0]
+
+
+def test_pod_failure_policy_prevents_retries(service):
+    container = {"command": ["sh", "-c", "echo own job; exit 2"]}
+    service.apply("not-taken", annotations=ADOPT, job={"podFailurePolicy": FAIL_ON_2}, container=container)
+    row, job, output = service.finish("not-taken", status="Failed")
+    assert (row["Reason"], row["Attempts"], output) == ("PodFailurePolicy", 1, b"own job\n")
+    assert job["spec"]["backoffLimit"] == 6
+    assert service.request("POST", "/job/not-taken", {"RestartPolicy": "OnFailure"}).status == 400
+
+
+def test_refused_cron_job_is_409(service):
+    service.apply("parallel", job={"parallelism": 3})
+    response = service.request("POST", "/job/parallel")
+    assert response.status == 409
+    assert "parallelism" in response.body["detail"]
+    assert service.request("POST", "/job-schedules/parallel", {"Schedule": "@daily"}).status == 409
+
+
+def test_misspelled_annotation_is_reported(service):
+    service.apply("near-misses", annotations={"SlimFaas/Schedule": '[{"Schedule": "0 3 * * *"}]'})
+    assert "did you mean 'SlimFaas/Schedules'?" in service.problems("near-misses")[0]
+
+
+def test_failed_init_container_has_output(service):
+    dump = {"name": "dump", "image": "busybox:1", "command": ["sh", "-c", "echo no database; exit 3"]}
+    service.apply("init-fails", job={"backoffLimit": 0}, pod={"initContainers": [dump]})
+    assert service.finish("init-fails", status="Failed")[2] == b"no database\n"
+
+
+def test_every_kind_of_name_runs(service):
+    from_cron_jobs = ["x", "v1.2", "my-release-database-nightly-dump", "n" * 51 + "a", "n" * 51 + "b"]
+    for name in from_cron_jobs:
+        service.apply(name)
+    runs = {name: service.node.trigger(name) for name in (*from_cron_jobs, "a_b", "a-b")}
+    for name, run in runs.items():
+        row, job, _ = service.finish(name, run)
+        assert job["metadata"]["labels"]["slimfaas-job-name"] == name
+        assert [(each["Id"], each["Name"]) for each in service.request("GET", f"/runs?job={name}").body] == [
+            (run, row["Name"])
+        ]
+    assert [service.request(method, "/job/a_c").status for method in ("POST", "GET")] == [400, 400]
+
+
+@pytest.mark.parametrize("schedule", ["*/15 8-18 ? JAN-jun Mon-FRI", "@midnight", "5/10 * 1,15 * */2", " 0  3 * * * "])
+def test_schedule_syntax_is_adopted(service, schedule):
+    name = f"syntax-{schedule.encode().hex()[:12]}"
+    service.apply(name, annotations=ADOPT, spec={"schedule": schedule, "concurrencyPolicy": "Replace"})
+    assert [(each["Schedule"], each["ConcurrencyPolicy"]) for each in service.schedules(name)] == [
+        (schedule.strip(), "Replace")
+    ]
+
+
+def test_elaborate_pod_template_runs(service):
+    variables = [
+        {"name": "A", "value": "1"},
+        {"name": "A", "value": "2"},
+        {"name": "dotted.name", "value": "x" * 100_000},
+        {"name": "CPU", "valueFrom": {"resourceFieldRef": {"resource": "limits.cpu"}}},
+    ]
+    resources = {"limits": {"cpu": "0.5", "ephemeral-storage": "1e9"}}
+    main = {"name": "main", "image": "busybox:1", "command": ["echo", "$(A)"], "env": variables, "resources": resources}
+    pod = {
+        "containers": [main, {"name": "side", "image": "busybox:1", "command": ["true"]}],
+        "restartPolicy": "OnFailure",
+        "tolerations": [{"operator": "Exists"}],
+        "volumes": [{"name": "scratch", "emptyDir": {}}],
+        "terminationGracePeriodSeconds": 2**40,
+    }
+    service.apply("elaborate", job={"activeDeadlineSeconds": 2**40, "completions": 1, "parallelism": 2}, pod=pod)
+    assert service.problems("elaborate") == []
+    assert service.finish("elaborate")[2] == b"2\n"
+
+
+def test_variables_expand_only_in_declared_schedules(service):
+    schedule = '[{"Schedule": "0 3 * * *", "Args": ["--to=$(TARGET)"]}]'
+    service.apply("export", annotations={"SlimFaas/Schedules": schedule})
+    until(lambda: service.schedules("export"), "the hidden CronJob's schedule is in force", SECONDS)
+    assert "the configuration declares" in service.problems("export")[0]
+    [declared] = service.schedules("export")
+    added = service.request("POST", "/job-schedules/export", {"Schedule": "@yearly", "Args": ["--to=$(TARGET)"]}).body
+    for each, expected in ((declared, b"--to=archive\n"), (added, b"--to=$(TARGET)\n")):
+        run = service.request("POST", f"/job-schedules/export/{each['Id']}/run").body["Id"]
+        assert service.finish("export", run)[2] == expected
+        assert service.finish("export", service.request("POST", f"/runs/{run}/retry").body["Id"])[2] == expected

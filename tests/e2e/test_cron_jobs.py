@@ -1,7 +1,10 @@
 """Ordinary CronJobs on a real control plane, with one node for all tests. Each test uses job names of its own."""
 
+import re
+
 import pytest
 
+from slimjobs.client.errors import RequestRefused
 from tests.cluster.api import by_kubeconfig
 from tests.core.orchestrators.kubernetes.support.cron_jobs import ADOPT, FAIL_ON_2, KUEUE_LABELS, TOKYO, cron_job
 from tests.deploy.support.nodes import until
@@ -31,6 +34,11 @@ class Installation:
 
     def patch(self, name, change):
         assert self.namespace.api.request("PATCH", self.namespace.path("batch", "cronjobs", name), change).status == 200
+
+    def refusal(self, *request):
+        with pytest.raises(RequestRefused) as refused:
+            self.request(*request)
+        return str(refused.value)
 
     def declared(self):
         return [each["Name"] for each in self.request("GET", "/jobs/status").body["Definitions"]]
@@ -88,15 +96,13 @@ def test_pod_failure_policy_prevents_retries(service):
     row, job, output = service.finish("not-taken", status="Failed")
     assert (row["Reason"], row["Attempts"], output) == ("PodFailurePolicy", 1, b"own job\n")
     assert job["spec"]["backoffLimit"] == 6
-    assert service.request("POST", "/job/not-taken", {"RestartPolicy": "OnFailure"}).status == 400
+    assert "must be Never" in service.refusal("POST", "/job/not-taken", {"RestartPolicy": "OnFailure"})
 
 
 def test_refused_cron_job_is_409(service):
     service.apply("parallel", job={"parallelism": 3})
-    response = service.request("POST", "/job/parallel")
-    assert response.status == 409
-    assert "parallelism" in response.body["detail"]
-    assert service.request("POST", "/job-schedules/parallel", {"Schedule": "@daily"}).status == 409
+    assert re.match("409 .*parallelism", service.refusal("POST", "/job/parallel"))
+    assert service.refusal("POST", "/job-schedules/parallel", {"Schedule": "@daily"}).startswith("409")
 
 
 def test_misspelled_annotation_is_reported(service):
@@ -104,7 +110,9 @@ def test_misspelled_annotation_is_reported(service):
     assert "did you mean 'SlimFaas/Schedules'?" in service.problems("near-misses")[0]
 
 
-def test_failed_init_container_has_output(service):
+def test_failed_init_container_has_output(service, pytestconfig):
+    if pytestconfig.getoption("--kubeconfig", default=None) is None:
+        pytest.skip("the nodes of the tests' own control plane do not run init containers")
     dump = {"name": "dump", "image": "busybox:1", "command": ["sh", "-c", "echo no database; exit 3"]}
     service.apply("init-fails", job={"backoffLimit": 0}, pod={"initContainers": [dump]})
     assert service.finish("init-fails", status="Failed")[2] == b"no database\n"
@@ -121,7 +129,7 @@ def test_every_kind_of_name_runs(service):
         assert [(each["Id"], each["Name"]) for each in service.request("GET", f"/runs?job={name}").body] == [
             (run, row["Name"])
         ]
-    assert [service.request(method, "/job/a_c").status for method in ("POST", "GET")] == [400, 400]
+    assert [service.refusal(method, "/job/a_c")[:3] for method in ("POST", "GET")] == ["400", "400"]
 
 
 @pytest.mark.parametrize("schedule", ["*/15 8-18 ? JAN-jun Mon-FRI", "@midnight", "5/10 * 1,15 * */2", " 0  3 * * * "])
@@ -141,7 +149,13 @@ def test_elaborate_pod_template_runs(service):
         {"name": "CPU", "valueFrom": {"resourceFieldRef": {"resource": "limits.cpu"}}},
     ]
     resources = {"limits": {"cpu": "0.5", "ephemeral-storage": "1e9"}}
-    main = {"name": "main", "image": "busybox:1", "command": ["echo", "$(A)"], "env": variables, "resources": resources}
+    main = {
+        "name": "main",
+        "image": "busybox:1",
+        "command": ["sh", "-c", "echo $A"],
+        "env": variables,
+        "resources": resources,
+    }
     pod = {
         "containers": [main, {"name": "side", "image": "busybox:1", "command": ["true"]}],
         "restartPolicy": "OnFailure",
@@ -155,13 +169,16 @@ def test_elaborate_pod_template_runs(service):
 
 
 def test_variables_expand_only_in_declared_schedules(service):
+    def arguments(run):
+        return service.finish("export", run)[1]["spec"]["template"]["spec"]["containers"][0]["args"]
+
     schedule = '[{"Schedule": "0 3 * * *", "Args": ["--to=$(TARGET)"]}]'
     service.apply("export", annotations={"SlimFaas/Schedules": schedule})
     until(lambda: service.schedules("export"), "the hidden CronJob's schedule is in force", SECONDS)
     assert "the configuration declares" in service.problems("export")[0]
     [declared] = service.schedules("export")
     added = service.request("POST", "/job-schedules/export", {"Schedule": "@yearly", "Args": ["--to=$(TARGET)"]}).body
-    for each, expected in ((declared, b"--to=archive\n"), (added, b"--to=$(TARGET)\n")):
+    for each, expected in ((declared, ["--to=$(TARGET)"]), (added, ["--to=$$(TARGET)"])):
         run = service.request("POST", f"/job-schedules/export/{each['Id']}/run").body["Id"]
-        assert service.finish("export", run)[2] == expected
-        assert service.finish("export", service.request("POST", f"/runs/{run}/retry").body["Id"])[2] == expected
+        assert arguments(run) == expected
+        assert arguments(service.request("POST", f"/runs/{run}/retry").body["Id"]) == expected

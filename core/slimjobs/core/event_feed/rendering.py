@@ -135,6 +135,10 @@ def _id(value: bytes | None, _: bool) -> str | None:
     return None if value is None else run_id_text(RunId(value))
 
 
+def _if_true(value: bool, _: bool) -> bool | None:
+    return value or None
+
+
 def _output(value: bytes, _: bool) -> str:
     return value.decode(errors="replace")
 
@@ -164,6 +168,8 @@ _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "runs": _ids,
     "schedule": _id,
     "retry_of": _id,
+    "declared": _if_true,
+    "catches_up": _if_true,
     "pod_template": _document,
     "job_metadata": _document,
     "pod_failure_policy": _document,

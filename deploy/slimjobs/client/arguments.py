@@ -49,7 +49,8 @@ def trigger_body(args: Sequence[str] | None, options: TriggerOptions) -> dict[st
     """The JSON of a trigger."""
     _reject_unknown(options, TriggerOptions.__annotations__)
     if isinstance(args, str | bytes):
-        raise InvalidArgument("args", f"must be a list of strings, such as [{args!r}]")
+        example = f"such as [{args!r}]" if len(args.split()) == 1 else "one for each argument"
+        raise InvalidArgument("args", f"must be a list of strings, {example}")
     env = options.get("env")
     fields = {
         "Args": None if args is None else list(args),
@@ -95,7 +96,7 @@ def unix_ms(name: str, instant: Instant | None, *, ago: bool = False) -> int | N
         return time.time_ns() // 1_000_000 + (-instant if ago else instant) // _MILLISECOND
     if isinstance(instant, datetime):
         if instant.utcoffset() is None:
-            raise InvalidArgument(name, "needs a time zone, such as tzinfo=datetime.UTC")
+            raise InvalidArgument(name, "needs a time zone: .astimezone() for local time, or tzinfo=UTC for UTC")
         return (instant - EPOCH) // _MILLISECOND
     return instant
 

@@ -58,6 +58,7 @@ class Client:
         generate_keys: Give triggers and retries without a `key` a random one, so that they can be sent again after a
             lost response.
         on_retry: Called with the error before each pause. By default it is logged to `slimjobs.client`.
+        on_warning: Called with each of the `Warnings` in the response to a trigger. By default it is logged there too.
         connector: Replaces `token` and `ca_file`, for other ways to set up TLS or to identify the caller.
 
     Every method raises `ClientError`.
@@ -74,6 +75,7 @@ class Client:
         retry_seconds: float = 30.0,
         generate_keys: bool = True,
         on_retry: Callable[[ClientError], None] | None = None,
+        on_warning: Callable[[str], None] | None = None,
         connector: Connector | None = None,
     ) -> None:
         for name, seconds in {"timeout": timeout, "connect_timeout": connect_timeout}.items():
@@ -91,6 +93,7 @@ class Client:
             on_retry=on_retry or (lambda error: _log_warning(f"{error}; retrying")),
         )
         self._generates_keys = generate_keys
+        self._on_warning = on_warning or _log_warning
 
     def __repr__(self) -> str:
         return f"Client({self.url!r})"
@@ -110,7 +113,10 @@ class Client:
         `args` replace the job's default arguments. A repeated call with the same `key` returns the first run.
         """
         body = trigger_body(args, options)
-        return RunRef(job, self._create(f"/job/{_job_path(job, options)}", body, key).body["Id"])
+        created = self._create(f"/job/{_job_path(job, options)}", body, key).body
+        for warning in created.get("Warnings", ()):
+            self._on_warning(warning)
+        return RunRef(job, created["Id"])
 
     def dry_run(
         self, job: str, args: Sequence[str] | None = None, *, key: str | None = None, **options: Unpack[TriggerOptions]

@@ -139,7 +139,9 @@ class Application:
         self._in_progress += 1
         try:
             if scope["method"] == "POST" and (trigger := triggers.match(context.path)) is not None:
-                query = parse_qs(scope["query_string"].decode("latin-1")) if scope["query_string"] else {}
+                query = (
+                    parse_qs(text.decode("latin-1"), keep_blank_values=True) if (text := scope["query_string"]) else {}
+                )
                 if (response := await self._trigger(*trigger, query, headers, context, body.receive)) is not None:
                     await responder.send_response(response)
             else:

@@ -6,6 +6,7 @@ These are the meaning of our formats' names, how NDJSON is written, and addition
 from __future__ import annotations
 
 import json
+import re
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -14,6 +15,7 @@ from typing import Any, Final
 
 import schemathesis
 from hypothesis import strategies as st
+from schemathesis.core.failures import AcceptedNegativeData
 
 from slimjobs.core.configuration.readers import MAX_INSTANT_MS, MAX_INTEGER, MIN_INSTANT_MS
 from slimjobs.core.history.filters import parse_time
@@ -23,6 +25,10 @@ from slimjobs.http.routes.runs import MAX_ROWS, MAX_WAIT_SECONDS
 ENTRY: Final = st.sampled_from(["*", "*/7", "1-5", "2,3"])
 SHORTLY: Final = 0.01
 FEW: Final = 10
+TYPED: Final = (
+    *("BackoffLimit", "TtlSecondsAfterFinished", "Priority", "StartingDeadlineSeconds", "Limit"),
+    *("NotBefore", "Until", "Paused", "optional"),
+)
 LINES: Final = st.lists(st.sampled_from(['{"Name":"fibonacci"}', '{"Name":"nobody","Args":["1"]}', ""]))
 
 FORMATS: Final = {
@@ -81,6 +87,22 @@ def after_call(_: schemathesis.HookContext, case: schemathesis.Case[Any], respon
     name = case.path_parameters.get("name")
     if response.status_code < 300 and isinstance(name, str):
         case.path_parameters["name"] = name.lower()
+
+
+@schemathesis.hook
+def filter_failure(_: schemathesis.HookContext, failure: object, case: schemathesis.Case[Any], __: object) -> bool:
+    """The schemas have the canonical types only. A node also takes 42 for "42", and the reverse."""
+    return not (isinstance(failure, AcceptedNegativeData) and _has_lenient_form(case.body))
+
+
+def _has_lenient_form(value: object, key: str = "") -> bool:
+    if isinstance(value, dict):
+        return any(_has_lenient_form(each, name) for name, each in value.items())
+    if isinstance(value, list):
+        return any(_has_lenient_form(each, f"{key}[]") for each in value)
+    if key in ("Args[]", "value"):
+        return isinstance(value, int | float)
+    return isinstance(value, str) and re.fullmatch("(?i) *[+-]?[0-9]+ *|true|false", value) is not None and key in TYPED
 
 
 def _fit_history_filters(query: dict[str, Any]) -> None:

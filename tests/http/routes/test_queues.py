@@ -91,7 +91,7 @@ async def test_history_accounts_for_the_wait(client, orchestrator):
         ({}, "'Limit' is missing"),
         ({"Limit": 0}, "pause the queue"),
         ({"Limit": 2}, "from 1 to 1"),
-        ({"Limit": "1"}, "whole number"),
+        ({"Limit": "one"}, "whole number"),
         ({"Limit": 1, "Untill": 1}, "did you mean 'Until'"),
         ({"Limit": 1, "Until": "2001-01-01T00:00Z"}, "in the future"),
         ({"Limit": 1, "Until": "2100-01-01T00:00"}, "no offset"),

@@ -185,7 +185,7 @@ async def test_all_errors_are_reported_together(client: Client) -> None:
         "StartingDeadlineSeconds": -1,
         "Paused": "no",
         "Argz": [],
-        "BackoffLimit": "3",
+        "BackoffLimit": "three",
     }
     assert pointers(await client.post("/job-schedules/fibonacci", body)) == {f"/{key}" for key in body}
     assert pointers(await client.post("/job-schedules/fibonacci", {"Args": []})) == {""}

@@ -134,7 +134,7 @@ async def test_wait_without_a_leader_keeps_the_id(client, node, monkeypatch):
 @pytest.mark.parametrize("query", ["wait=true", "wait=", "wait=-1", "wait=nan", "wait=0", "wait=%ff&%=&a;b", "other=1"])
 async def test_other_queries_are_ignored(client, query):
     response = await client.post(f"/job/open?{query}")
-    assert (response.status, list(response.json)) == (202, ["Id"])
+    assert (response.status, list(response.json)) == (202, ["Id"] if query == "wait=0" else ["Id", "Warnings"])
 
 
 async def test_dry_run_writes_nothing(client, node):

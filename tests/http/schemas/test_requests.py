@@ -102,17 +102,17 @@ def test_keys_ignore_case_and_order(keys: list[str], chance: Any) -> None:
     ("body", "pointer", "detail"),
     [
         (b"{", "", "not JSON"),
-        (b'{"Args": [1,]}', "", "not JSON"),
+        (b'{"Args": [1,,]}', "", "not JSON"),
         (b"{'Args': []}", "", "not JSON"),
         (b'{"Args": []} {}', "", "not JSON: Extra data"),
-        (b'{"Args": [] // all\n}', "", "not JSON"),
+        (b'{"Args": [] // all}', "", "not JSON"),
         (b'{"BackoffLimit": NaN}', "", "NaN is not a JSON number"),
         (b'{"BackoffLimit": 01}', "", "not JSON"),
         (b'"text"', "", "the body must be an object, not a string"),
         (b"[]", "", "the body must be an object, not an array"),
         (b"null", "", "the body must be an object, not null"),
         (b'{"Args": ["\xff"]}', "", "not UTF-8 (at byte 11)"),
-        (b"\xff\xfe{\x00}\x00", "", "not UTF-8"),
+        (b"\xff\xfe{\x00}", "", "not valid UTF-16"),
         (b'{"Args": ["a\nb"]}', "", "not JSON: Invalid control character"),
         (b"[" * 100_000, "", "nested too deeply"),
         (b'{"Args":' * 130_000, "", "nested too deeply"),
@@ -125,7 +125,7 @@ def test_keys_ignore_case_and_order(keys: list[str], chance: Any) -> None:
         (b'{"Args": [], "aRGS": []}', "/aRGS", "'Args' is given twice"),
         (b'{"\\u0041rgs": [], "Args": []}', "/Args", "'Args' is given twice"),
         (b'{"Args": "42"}', "/Args", "must be an array of strings, not a string"),
-        (b'{"Args": [42]}', "/Args/0", "must be a string, not a number"),
+        (b'{"Args": [[42]]}', "/Args/0", "must be a string, not an array"),
         (b'{"Args": [null]}', "/Args/0", "must be a string, not null"),
         (b'{"Image": ["x"]}', "/Image", "must be a string, not an array"),
         (b'{"Image": "a b"}', "/Image", "no spaces"),
@@ -134,7 +134,7 @@ def test_keys_ignore_case_and_order(keys: list[str], chance: Any) -> None:
         (b'{"BackoffLimit": 1.5}', "/BackoffLimit", "not 1.5"),
         (b'{"BackoffLimit": 1e400}', "/BackoffLimit", "not 1e400"),
         (b'{"BackoffLimit": true}', "/BackoffLimit", "not a boolean"),
-        (b'{"BackoffLimit": "1"}', "/BackoffLimit", "not a string"),
+        (b'{"BackoffLimit": "1.000"}', "/BackoffLimit", 'not "1.000"'),
         (b'{"BackoffLimit": ' + b"9" * 100_000 + b"}", "/BackoffLimit", "whole number"),
         (b'{"RestartPolicy": "Always"}', "/RestartPolicy", "must be one of Never, OnFailure"),
         (b'{"DependsOn": ["Not_A_Name"]}', "/DependsOn/0", "can have this name"),
@@ -151,7 +151,7 @@ def test_keys_ignore_case_and_order(keys: list[str], chance: Any) -> None:
         (b'{"Environments": [{"value": "x"}]}', "/Environments/0", "'name' is missing"),
         (b'{"Environments": [{"name": ""}]}', "/Environments/0/name", "not be empty"),
         (b'{"Environments": [{"name": "A=B"}]}', "/Environments/0/name", "not be empty or contain '='"),
-        (b'{"Environments": [{"name": "A", "value": 1}]}', "/Environments/0/value", "must be a string"),
+        (b'{"Environments": [{"name": "A", "value": []}]}', "/Environments/0/value", "must be a string"),
         (b'{"Environments": [{"name": "A"}, {"name": "A"}]}', "/Environments/1", "set twice"),
         (b'{"Environments": [{"name": "A", "valueFrom": {}}]}', "/Environments/0/valueFrom", "exactly one"),
         (
@@ -179,7 +179,7 @@ def test_invalid_quantity_is_omitted_from_partial() -> None:
 
 
 def test_all_errors_are_reported_together() -> None:
-    wrong = {"Imge": 1, "Args": [1, "ok", 2], "BackoffLimit": -1, "Resources": {"Limits": {"cpu": "?"}}}
+    wrong = {"Imge": 1, "Args": [None, "ok", {}], "BackoffLimit": -1, "Resources": {"Limits": {"cpu": "?"}}}
     assert set(problems_of(wrong)) == {"/Imge", "/Args/0", "/Args/2", "/BackoffLimit", "/Resources/Limits/cpu"}
 
 
@@ -220,7 +220,7 @@ def test_body_may_have_a_bom() -> None:
 
 def test_batch_errors_have_line_numbers() -> None:
     with pytest.raises(BadBody) as refused:
-        read_batch(b'{"Name": "fibonacci"}\n\n{"Name": "-"}\n{oops\n[]\n{"Args": [1]}')
+        read_batch(b'{"Name": "fibonacci"}\n\n{"Name": "-"}\n{oops\n[]\n{"Args": [null]}')
     assert refused.value.lines == (1, 3, 4, 5, 6)
     assert [problem.pointer for problem in refused.value.problems] == ["/1/Name", "/2", "/3", "/4", "/4/Args/0"]
 

@@ -7,12 +7,13 @@ intact. The schedules are parsed and validated like those of the configuration.
 from __future__ import annotations
 
 import hashlib
-from codecs import BOM_UTF8
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Annotated, Any, Final
 
 import msgspec
 
+from slimjobs.core.configuration.characters import EncodingError, to_utf8
+from slimjobs.core.configuration.json_comments import without_comments, without_trailing_commas
 from slimjobs.core.configuration.json_tree import JsonLocation
 from slimjobs.core.configuration.names import job_name_error
 from slimjobs.core.configuration.readers import (
@@ -41,6 +42,9 @@ _TIME_KEYS: Final = ("NextDue", "LastFired", "PausedSince")
 PART_BYTES: Final = 64 * 1024
 """How much one command restores: some 400 schedules. The leader needs 0.4 ms to compute the next instant of each, and
 must not be busy for long."""
+
+MAX_COMMENTED_BYTES: Final = 1 << 20
+"""Removing comments takes a few copies, which a node cannot afford for a large file that is merely damaged."""
 
 _KEYS: Final = known_keys(*KEYS.values(), "Id", "Job", *_TIME_KEYS, "Author")
 
@@ -119,18 +123,29 @@ def _separated(schedules: Iterable[msgspec.Raw], separator: bytes) -> Iterator[b
 
 def read_head(content: bytes, *, edited: bool = False) -> BackupHead:
     """Read a backup without its schedules. `edited`: ignore the checksum. Raises `UnusableBackup`."""
-    content = content.removeprefix(BOM_UTF8)
     try:
+        content = _strict_json(content, edited)
         if (found := msgspec.json.decode(content, type=_Versioned).format) > FORMAT:
             raise UnusableBackup(
                 f"its format is {found}, but this version reads only up to {FORMAT}: use a later version"
             )
         head = msgspec.json.decode(content, type=BackupHead)
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
+    except (msgspec.MsgspecError, EncodingError, UnicodeDecodeError, RecursionError) as error:
         raise UnusableBackup(f"it is not a backup of schedules: {error}") from None
     if checksum(head.schedules) != head.sha256 and not edited:
         raise UnusableBackup("its schedules do not match its Sha256: it is damaged or was edited")
     return head
+
+
+def _strict_json(content: bytes, edited: bool) -> bytes:
+    """The content as UTF-8, without comments and trailing commas."""
+    content = to_utf8(content)
+    try:
+        msgspec.json.decode(content, type=msgspec.Raw)
+    except msgspec.DecodeError:
+        if edited or len(content) <= MAX_COMMENTED_BYTES:
+            return without_trailing_commas(without_comments(content))
+    return content
 
 
 def split(head: BackupHead) -> Iterator[BackupHead]:

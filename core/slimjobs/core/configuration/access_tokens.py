@@ -8,7 +8,6 @@ from __future__ import annotations
 import hashlib
 import os
 import re
-from codecs import BOM_UTF8
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -16,6 +15,8 @@ from typing import Final, NamedTuple, NoReturn
 
 import structlog
 import trio
+
+from slimjobs.core.configuration.characters import EncodingError, to_utf8, visible
 
 SETTING: Final = "SlimFaas__AccessTokenFile"
 POLL_SECONDS: Final = 1.0
@@ -90,7 +91,10 @@ class AccessTokens:
                 content = file.read(MAX_FILE_BYTES + 1)
         except OSError as error:
             return f"cannot be read: {error.strerror}"
-        return content if len(content) <= MAX_FILE_BYTES else f"is larger than {MAX_FILE_BYTES} bytes"
+        try:
+            return to_utf8(content) if len(content) <= MAX_FILE_BYTES else f"is larger than {MAX_FILE_BYTES} bytes"
+        except EncodingError as error:
+            return f"cannot be read: {error}"
 
     def _update(self, content: bytes | str) -> bool:
         """Put the result of `_read` in force. False if it is the same as before."""
@@ -102,14 +106,14 @@ class AccessTokens:
             self.problems = (f"{SETTING}: {self._file} {content}; no named token is accepted",)
             return True
         problems = []
-        for number, line in enumerate(content.removeprefix(BOM_UTF8).splitlines(), start=1):
+        for number, line in enumerate(content.splitlines(), start=1):
             if not line.strip() or line.lstrip().startswith(b"#"):
                 continue
             name, colon, token = (part.strip() for part in line.partition(b":"))
             digest = self._digest(token)
             error = _line_error(name, token) if colon else "expected a name, a colon and a token"
             if error or digest in self._by_digest:
-                error = error or "an earlier line has the same token"
+                error = _stray_character(line) or error or "an earlier line has the same token"
                 problems.append(f"{SETTING}: line {number} of {self._file} is not accepted: {error}")
             else:
                 self._by_digest[digest] = NamedToken(name.decode(), digest)
@@ -117,6 +121,12 @@ class AccessTokens:
             problems[MAX_PROBLEMS:] = [f"{SETTING}: {len(problems) - MAX_PROBLEMS} further lines are not accepted"]
         self.problems = tuple(problems)
         return True
+
+
+def _stray_character(line: bytes) -> str:
+    """Names a character that its writer cannot see or tell from another. No token has one, so this reveals none."""
+    stray = [each for each in line.decode(errors="replace") if not each.isascii() and visible(each) != each]
+    return f"it contains {visible(stray[0])}" if stray else ""
 
 
 def _line_error(name: bytes, token: bytes) -> str:

@@ -16,6 +16,7 @@ from slimjobs.core.configuration.readers import (
     read_array,
     read_boolean,
     read_string,
+    read_text,
 )
 from slimjobs.core.configuration.resources import read_quantity
 from slimjobs.eventlog.events.definitions import EnvironmentVariable
@@ -44,7 +45,7 @@ def read_environments(location: JsonLocation) -> tuple[EnvironmentVariable, ...]
     def read_variable(item: JsonLocation) -> EnvironmentVariable | None:
         fields = JsonObject(item, KEYS)
         name = fields.require("name", _read_name)
-        value, reference = fields.get("value", read_string), fields.get("valueFrom", _read_reference)
+        value, reference = fields.get("value", read_text), fields.get("valueFrom", _read_reference)
         if value is not None and reference is not None:
             item.error("a variable can have a value or a valueFrom, not both")
         if name is None:

@@ -33,6 +33,7 @@ from slimjobs.core.configuration.readers import (
     read_boolean,
     read_instant,
     read_string,
+    report_large_numbers,
 )
 from slimjobs.core.configuration.resources import read_resources
 from slimjobs.core.configuration.webhooks import read_notify
@@ -102,7 +103,7 @@ def read_image(location: JsonLocation) -> str | None:
 
 def read_command(location: JsonLocation) -> tuple[str, ...] | None:
     """The program and its first arguments."""
-    command = read_arguments(location)
+    command = read_arguments(location, is_command=True)
     if command and not command[0]:
         location.error("the first item of a command is the program and must not be empty")
         return None
@@ -114,6 +115,7 @@ def _read_pod_template(location: JsonLocation) -> bytes | None:
     if not isinstance(location.value, JsonMembers):
         location.expected("an object, a Kubernetes PodTemplateSpec")
         return None
+    report_large_numbers(location)
     return msgspec.json.encode(to_builtins(location.value), order="sorted")
 
 

@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers, printable, to_builtins
-from slimjobs.core.configuration.readers import JsonObject, known_keys, read_string
+from slimjobs.core.configuration.readers import JsonObject, known_keys, read_string, report_large_numbers
 from slimjobs.eventlog.events.definitions import Definition, RestartPolicy
 
 KUEUE_QUEUE: Final = "kueue.x-k8s.io/queue-name"
@@ -63,6 +63,7 @@ def read_pod_failure_policy(location: JsonLocation) -> bytes | None:
     if not isinstance(location.value, JsonMembers):
         location.expected("an object, a Kubernetes PodFailurePolicy")
         return None
+    report_large_numbers(location)
     policy = to_builtins(location.value)
     try:
         msgspec.convert(policy, _Policy)

@@ -53,7 +53,7 @@ class ConfigurationResult(msgspec.Struct, frozen=True):
 
 
 def read_configuration(source: str | bytes) -> ConfigurationResult:
-    """Read the configuration from this text, or from these UTF-8 bytes."""
+    """Read the configuration from this text, or from these bytes."""
     # A file that is being written, or whose writer failed, is empty. Accepting it would remove every job.
     if not source.strip():
         return ConfigurationResult(None, (ConfigurationProblem("$", 0, 0, BLANK),))

@@ -7,11 +7,17 @@ reject the former and never pass a quantity through a float.
 
 from __future__ import annotations
 
+import math
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
-from typing import ClassVar
+from typing import ClassVar, Final
 
 import msgspec
+
+from slimjobs.core.configuration.characters import visible
+
+MAX_NUMBER_CHARACTERS: Final = 40
+MAX_INT64: Final = 2**63 - 1
 
 
 class JsonNumber(str):
@@ -22,6 +28,15 @@ class JsonNumber(str):
     @property
     def is_integer(self) -> bool:
         return not any(mark in self for mark in ".eE")
+
+    @property
+    def range_error(self) -> str | None:
+        """Why it is neither an int64 nor a float64; None if it is one. As text, any number is valid."""
+        if len(self) > MAX_NUMBER_CHARACTERS:
+            return f"a number must have at most {MAX_NUMBER_CHARACTERS} characters"
+        if self.is_integer:
+            return f"the number must not exceed {MAX_INT64}" if abs(int(self)) > MAX_INT64 else None
+        return "the number is too large" if math.isinf(float(self)) else None
 
 
 class JsonMembers(tuple[tuple[str, "JsonValue"], ...]):
@@ -84,17 +99,17 @@ class JsonLocation(msgspec.Struct, frozen=True, gc=False):
 
 
 def printable(text: str) -> str:
-    """A user's text for a message: cut at 200 characters, with unpaired surrogates escaped."""
-    short = text if len(text) <= 200 else text[:200] + "..."
-    return short.encode("utf-8", "backslashreplace").decode()
+    """A user's text for a message: cut at 200 characters, with invisible characters spelled out."""
+    shown = visible(text[:201])
+    return shown if len(shown) <= 200 else shown[:200] + "..."
 
 
 def to_builtins(value: JsonValue) -> object:
-    """The value as dicts, lists and scalars. Numbers become int or float, and unreadable values None."""
+    """The value as dicts, lists and scalars. Numbers become int or float, and unreadable or too large ones None."""
     if isinstance(value, JsonMembers):
         return {key: to_builtins(member) for key, member in value}
     if isinstance(value, list):
         return [to_builtins(item) for item in value]
     if isinstance(value, JsonNumber):
-        return int(value) if value.is_integer else float(value)
+        return None if value.range_error else int(value) if value.is_integer else float(value)
     return None if isinstance(value, UnreadableJson) else value

@@ -74,7 +74,9 @@ def parse_quantity(text: str) -> Quantity:
     """
     match = _QUANTITY.fullmatch(text) if len(text) <= MAX_CHARACTERS else None
     if match is None or not (match["whole"] or match["fraction"]):
-        raise QuantityError(f"expected {EXPECTED}")
+        # Only where the unit is certain: `mb` may mean M or Mi, and `m` is a thousandth.
+        size = re.fullmatch(r" *([0-9]{1,18}(?:\.[0-9]{1,2})?) *([KMGTPE]i|[kMGTPE])B? *", text)
+        raise QuantityError(f"expected {EXPECTED}" + (f"; did you mean '{size[1]}{size[2]}'?" if size else ""))
     fraction = match["fraction"] or ""
     digits = int(match["whole"] + fraction)
     magnitude, notation = _scaled(digits, len(fraction), match["suffix"] or "", match["exponent"])

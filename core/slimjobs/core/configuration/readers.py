@@ -6,11 +6,8 @@ it can, so that one pass finds all errors. Each difference between bodies and th
 
 from __future__ import annotations
 
-import json
 import re
-import shlex
 from collections.abc import Callable, Collection, Mapping
-from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from enum import StrEnum
@@ -127,14 +124,39 @@ def read_string(location: JsonLocation) -> str | None:
     return None
 
 
-def read_arguments(location: JsonLocation) -> tuple[str, ...] | None:
-    """An array of strings. For a short shell command in the configuration, the error shows the equivalent array."""
-    line = location.value
-    if type(line) is str and len(line) <= 40 and not location.document.is_body:
-        with suppress(ValueError):  # an unclosed quotation
-            location.expected(f"an array such as {json.dumps(shlex.split(line), ensure_ascii=False)}")
-            return None
-    return read_array(location, read_string)
+def read_text(location: JsonLocation) -> str | None:
+    """An argument or the value of a variable: a string, or a number or boolean as it was written."""
+    value = location.value
+    if type(value) is not str and isinstance(value, JsonNumber | bool):
+        location = msgspec.structs.replace(
+            location, value=str(value).lower() if isinstance(value, bool) else str(value)
+        )
+    return read_string(location)
+
+
+def read_arguments(location: JsonLocation, *, is_command: bool = False) -> tuple[str, ...] | None:
+    """An array of arguments. For a command line in the configuration, the error shows the equivalent array."""
+    if type(location.value) is str and not location.document.is_body:
+        from slimjobs.core.configuration.command_lines import expected_array
+
+        siblings = () if location.parent is None else location.parent.value
+        has_args = isinstance(siblings, JsonMembers) and any(key.lower() == "args" and each for key, each in siblings)
+        location.expected(expected_array(location.value, is_command=is_command, has_args=has_args))
+        return None
+    return read_array(location, read_text)
+
+
+def report_large_numbers(location: JsonLocation) -> None:
+    """Report the numbers in a value that `to_builtins` cannot convert."""
+    value = location.value
+    if isinstance(value, JsonNumber) and (error := value.range_error):
+        location.error(error)
+    elif isinstance(value, JsonMembers):
+        for _, member in location.members():
+            report_large_numbers(member)
+    elif isinstance(value, list):
+        for index, item in enumerate(value):
+            report_large_numbers(JsonLocation(location.document, item, location, index))
 
 
 def checked_string(find_error: Callable[[str], str | None]) -> Reader[str]:
@@ -170,13 +192,18 @@ def matching_string(pattern: str, description: str, body_error: str = "") -> Rea
 
 
 class IntegerReader(msgspec.Struct, frozen=True):
-    """A reader for an integer within bounds. A body may also write it as `1.0` or `1e3`, as JSON Schema allows."""
+    """A reader for an integer within bounds, also in quotes. A body may write `1.0` or `1e3`, as JSON Schema allows.
+
+    In quotes only digits count, since `"1.000"` is a thousand in many countries.
+    """
 
     minimum: int = 0
     maximum: int = MAX_INTEGER
 
     def __call__(self, location: JsonLocation) -> int | None:
         value, is_body = location.value, location.document.is_body
+        if type(value) is str and re.fullmatch(" *[+-]?[0-9]{1,19} *", value):
+            value = JsonNumber(int(value))
         if isinstance(value, JsonNumber) and (is_body or value.is_integer) and _SHORT_NUMBER.fullmatch(value):
             number = Decimal(value)
             if self.minimum <= number <= self.maximum and number == int(number):
@@ -184,6 +211,8 @@ class IntegerReader(msgspec.Struct, frozen=True):
         description = f"a whole number from {self.minimum} to {self.maximum}"
         if isinstance(value, JsonNumber) and is_body:
             location.error(f"must be {description}, not {printable(value)}")
+        elif isinstance(value, str) and is_body:
+            location.error(f'must be {description}, not "{printable(value)}"')
         else:
             location.expected(description)
         return None
@@ -193,7 +222,7 @@ def read_instant(location: JsonLocation) -> int | None:
     """An instant in Unix ms, from such a number or from ISO 8601 with an offset. Fractions of a ms round up."""
     value = location.value
     forms = 'a time with an offset, such as "2030-01-31T08:00:00Z", or a number of Unix milliseconds'
-    if isinstance(value, JsonNumber):
+    if isinstance(value, JsonNumber) or (isinstance(value, str) and re.fullmatch("[0-9]{10,13}", value)):
         if _SHORT_NUMBER.fullmatch(value) and 0 < Decimal(value) < MIN_INSTANT_MS:
             location.error(f"{value} looks like seconds; it must be {forms}")
             return None
@@ -217,8 +246,11 @@ def read_instant(location: JsonLocation) -> int | None:
 
 
 def read_boolean(location: JsonLocation) -> bool | None:
+    """A boolean, also in quotes."""
     if isinstance(location.value, bool):
         return location.value
+    if isinstance(location.value, str) and location.value.lower() in ("true", "false"):
+        return location.value.lower() == "true"
     location.expected("true or false")
     return None
 

@@ -7,13 +7,13 @@ missing comma, a bad escape, a bare word), so that one pass finds them all. It s
 from __future__ import annotations
 
 import bisect
-import math
 import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
 import msgspec
 
+from slimjobs.core.configuration.characters import TYPOGRAPHIC_QUOTES, EncodingError, quote_hint, to_utf8, visible
 from slimjobs.core.configuration.json_tree import (
     JsonDocument,
     JsonLocation,
@@ -26,8 +26,6 @@ from slimjobs.core.configuration.json_tree import (
 MAX_CHARACTERS: Final = 4 * 1024 * 1024  # a ConfigMap holds 1 MiB
 MAX_DEPTH: Final = 64  # a pod template nests about fifteen deep
 MAX_PROBLEMS: Final = 100  # further ones are only counted
-MAX_NUMBER_CHARACTERS: Final = 40
-MAX_INT64: Final = 2**63 - 1
 
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
 # No group is possessive: Python before 3.11.5 leaves the position moved when such a group fails half-way.
@@ -35,6 +33,7 @@ _SPACE: Final = re.compile(r"(?:[ \t\n\r]++|#[^\n]*+|//[^\n]*+|/\*.*?\*/)*", re.
 _PLAIN_STRING: Final = re.compile(r'"([^"\\\x00-\x1f]*+)"')
 _STRING_CHUNK: Final = re.compile(r'[^"\\\x00-\x1f]*+')
 _SINGLE_QUOTED: Final = re.compile(r"'[^'\n]*+'")
+_TYPOGRAPHIC: Final = f'[{TYPOGRAPHIC_QUOTES}]([^"{TYPOGRAPHIC_QUOTES}\\n]*+)["{TYPOGRAPHIC_QUOTES}]'
 _WORD: Final = re.compile(r"[^\s,:\[\]{}\"'#/]++")
 _NUMBER: Final = re.compile(r"-?(?:0|[1-9][0-9]*+)(?:\.[0-9]++)?(?:[eE][+-]?[0-9]++)?")
 _FOUR_HEX: Final = re.compile(r"[0-9a-fA-F]{4}")
@@ -68,19 +67,29 @@ class _Offsets(msgspec.Struct):
 
 
 class RelaxedDocument(JsonDocument):
-    """A parsed text, or parsed UTF-8 bytes, and its errors. The constructor never raises."""
+    """A parsed text, or parsed bytes in UTF-8 or UTF-16, and its errors. The constructor never raises."""
 
     is_body = False
 
     def __init__(self, source: str | bytes) -> None:
-        text = source.decode("utf-8", "surrogateescape") if isinstance(source, bytes) else source
+        try:
+            text, error = (
+                to_utf8(source).decode("utf-8", "surrogateescape") if isinstance(source, bytes) else source,
+                "",
+            )
+        except EncodingError as wrong:
+            text, error = "", str(wrong)
+        if "\n" not in text:
+            text = text.replace("\r", "\n")  # otherwise the first comment would never end
         self.problems: list[ConfigurationProblem] = []
         self.unlisted = 0
         self._reported: set[int] = set()
         self._newlines = [match.start() for match in re.finditer("\n", text)]
         self._offsets = _Offsets()
         self._value: JsonValue = _UNREADABLE
-        if len(text) > MAX_CHARACTERS:
+        if error:
+            self.report_at((), 0, error)
+        elif len(text) > MAX_CHARACTERS:
             self.report_at((), 0, f"the text has {len(text)} characters; the limit is {MAX_CHARACTERS}")
         elif (bad := _SURROGATE.search(text)) is not None:
             self.report_at((), bad.start(), "the text is not valid UTF-8 here; save it as UTF-8")
@@ -102,7 +111,7 @@ class RelaxedDocument(JsonDocument):
             case UnreadableJson():
                 return
             case JsonNumber() as number:
-                found = f"the number {number}"
+                found = f"the number {shortened(number)}"
             case str() as text:
                 found = f'"{shortened(text)}"'
             case list():
@@ -119,7 +128,7 @@ class RelaxedDocument(JsonDocument):
         if len(self.problems) < MAX_PROBLEMS:
             path, message = _without_credentials(path, message)
             json_path = "$" + "".join(map(_path_segment, path))
-            self.problems.append(ConfigurationProblem(json_path, *self.position(offset), message))
+            self.problems.append(ConfigurationProblem(visible(json_path), *self.position(offset), visible(message)))
         else:
             self.unlisted += 1
 
@@ -179,7 +188,7 @@ class _Parser:
         return root
 
     def report(self, at: int, text: str) -> None:
-        self.document.report_at(self.path, at, text)
+        self.document.report_at(self.path, at, text + quote_hint(self.text, at))
         if len(self.document.problems) >= MAX_PROBLEMS:
             raise _Stop
 
@@ -196,9 +205,9 @@ class _Parser:
         if character == "":
             return "the end of the text"
         word = _WORD.match(self.text, self.at)
-        if word is not None and word.group().isprintable():
-            return f"'{shortened(word.group())}'"
-        return f"'{character}'" if character.isprintable() else f"the character U+{ord(character):04X}"
+        if visible(character) != character:
+            return f"the character {visible(character)}"
+        return f"'{character if word is None else shortened(word.group())}'"
 
     def skip_space(self) -> None:
         match = _SPACE.match(self.text, self.at)
@@ -263,11 +272,15 @@ class _Parser:
         self.report(at, f"expected a key in double quotes or '}}', found {self.found()}")
         if self.peek() == ",":
             return None
-        word = _SINGLE_QUOTED.match(self.text, at) or _WORD.match(self.text, at)
+        word = self.wrongly_quoted() or _WORD.match(self.text, at)
         if word is None:
             raise _Stop
         self.at = word.end()
-        return word.group().strip("'")
+        return word.group().strip("'\"" + TYPOGRAPHIC_QUOTES)
+
+    def wrongly_quoted(self) -> re.Match[str] | None:
+        """A string in single or typographic quotes at the current position."""
+        return (_SINGLE_QUOTED if self.peek().isascii() else re.compile(_TYPOGRAPHIC)).match(self.text, self.at)
 
     def member_value(self, offsets: _Offsets) -> JsonValue:
         self.skip_space()
@@ -296,10 +309,10 @@ class _Parser:
 
     def word(self) -> JsonValue:
         at = self.at
-        quoted = _SINGLE_QUOTED.match(self.text, at)
-        if quoted is not None:
+        if (quoted := self.wrongly_quoted()) is not None:
+            single = "use double quotes for a string, not single ones"
+            self.report(at, single if self.peek() == "'" else f"expected a value, found {self.found()}")
             self.at = quoted.end()
-            self.report(at, "use double quotes for a string, not single ones")
             return _UNREADABLE
         match = _WORD.match(self.text, at)
         if match is None:
@@ -308,10 +321,9 @@ class _Parser:
         word = match.group()
         if word in _WORDS:
             return _WORDS[word]
-        error = _number_error(word)
-        if error is None:
+        if _NUMBER.fullmatch(word):
             return JsonNumber(word)
-        self.report(at, error)
+        self.report(at, f"expected a value, found '{shortened(word)}'{_word_hint(word)}")
         return _UNREADABLE
 
     def string(self) -> JsonValue:
@@ -351,7 +363,7 @@ class _Parser:
             return self.unicode_escape()
         self.at += 2 if mark and mark not in "\r\n" else 1
         if mark not in _ESCAPES:
-            self.report(at, f"unknown escape '\\{mark}': expected one of \\\" \\\\ \\/ \\b \\f \\n \\r \\t \\uXXXX")
+            self.report(at, f"unknown escape '\\{mark}': a backslash is written \\\\")
         return _ESCAPES.get(mark, "")
 
     def unicode_escape(self) -> str:
@@ -377,15 +389,13 @@ class _Parser:
         return int(digits.group(), 16)
 
 
-def _number_error(word: str) -> str | None:
-    """Why this bare word is not an accepted number; None if it is one."""
-    if _NUMBER.fullmatch(word) is None:
-        return f"expected a value, found '{shortened(word)}' (a string needs double quotes)"
-    if len(word) > MAX_NUMBER_CHARACTERS:
-        return f"a number must have at most {MAX_NUMBER_CHARACTERS} characters"
-    if JsonNumber(word).is_integer:
-        return f"the number must not exceed {MAX_INT64}" if abs(int(word)) > MAX_INT64 else None
-    return "the number is too large" if math.isinf(float(word)) else None
+def _word_hint(word: str) -> str:
+    """What to write instead of a bare word. Quotes would turn a mistyped literal or number into a string."""
+    if visible(word) != word:
+        return ""
+    if (literal := {"none": "null", "nil": "null"}.get(word.lower(), word.lower())) in _WORDS:
+        return f" (JSON writes {literal})"
+    return " (a string needs double quotes)"
 
 
 def shortened(text: str, limit: int = 40) -> str:

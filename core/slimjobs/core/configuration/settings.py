@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from slimjobs.core.configuration import setting_types as kinds
+from slimjobs.core.configuration.characters import visible
 from slimjobs.core.configuration.host import Environment
 from slimjobs.core.configuration.nearest import nearest
 from slimjobs.core.configuration.relaxed_json import shortened
@@ -445,7 +446,7 @@ def _warnings(environment: Mapping[str, str]) -> Iterator[str]:
             # All keys begin alike, so only the part after the section is compared.
             similar = nearest(key[len(PREFIXES[0]) :], _NAMES)
             suggestion = f"; did you mean '{_NAMES[similar]}'?" if similar else ""
-            yield f"{shortened(key, 80)}: unknown setting, ignored{suggestion}"
+            yield f"{visible(shortened(key, 80))}: unknown setting, ignored{suggestion}"
 
 
 def _read(
@@ -459,7 +460,7 @@ def _read(
     try:
         value: object = row.kind.read(text if row.kind is kinds.ANY_TEXT else text.strip())
     except ValueError:
-        problems.append(f"{key}: {shortened(text)!r} is not valid; must be {row.kind.description}")
+        problems.append(f"{key}: {visible(repr(shortened(text)))} is not valid; must be {row.kind.description}")
         return None
     return value
 

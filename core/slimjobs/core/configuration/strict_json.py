@@ -1,23 +1,29 @@
-"""Parses request bodies: strict JSON (RFC 8259), with the standard library's C parser. Errors have JSON pointers."""
+"""Parses request bodies with the standard library's strict C parser. Errors have JSON pointers.
+
+A body that is not strict JSON (RFC 8259) is parsed a second time, without its comments and trailing commas.
+"""
 
 from __future__ import annotations
 
 import json
 import re
-from codecs import BOM_UTF8
+from contextlib import suppress
 from typing import Final, NoReturn
 
+from slimjobs.core.configuration.characters import EncodingError, quote_hint, to_utf8, visible
+from slimjobs.core.configuration.json_comments import without_comments, without_trailing_commas
 from slimjobs.core.configuration.json_tree import (
     JsonDocument,
     JsonLocation,
     JsonMembers,
     JsonNumber,
     JsonValue,
-    printable,
 )
 
 # A value takes up to 100 bytes when parsed, and only two as text: a megabyte of zeros would become 50.
 MAX_VALUES: Final = 150_000
+
+JOINED_LINES: Final = "a comment hides the rest of the line; curl -d joins the lines of a file, --data-binary does not"
 
 _STRING: Final = re.compile(rb'"[^"]*"')
 _TYPE_NAMES: Final[dict[type, str]] = {
@@ -30,7 +36,7 @@ _TYPE_NAMES: Final[dict[type, str]] = {
 
 
 class JsonSyntaxError(ValueError):
-    """The text is not strict JSON. The message says where and why."""
+    """The text is not JSON. The message says where and why."""
 
 
 class BodyDocument(JsonDocument):
@@ -45,7 +51,7 @@ class BodyDocument(JsonDocument):
 
     def report(self, location: JsonLocation, message: str, *, at_key: bool = False) -> None:
         if len(self.errors) < self._limit:
-            self.errors.append(("".join(f"/{pointer_token(printable(str(step)))}" for step in location.path), message))
+            self.errors.append(("".join(f"/{pointer_token(_encodable(str(step)))}" for step in location.path), message))
         else:
             self.unlisted += 1
 
@@ -55,20 +61,59 @@ class BodyDocument(JsonDocument):
 
 def parse_body(body: bytes) -> JsonValue:
     """Parse a body. Raises JsonSyntaxError."""
+    body = utf8_body(body)
+    with suppress(json.JSONDecodeError):
+        return _parse_strictly(body)
     try:
-        text = body.removeprefix(BOM_UTF8).decode()  # editors on Windows write a byte order mark
+        return _parse_strictly(without_trailing_commas(without_comments(body)))
+    except json.JSONDecodeError as error:
+        at = len(body[: len(error.doc[: error.pos].encode())].decode())  # a comment became one space per byte
+        raise JsonSyntaxError(_describe(error.msg, body.decode(), at)) from None
+
+
+def utf8_body(body: bytes) -> bytes:
+    """The body as UTF-8 without a byte order mark. Raises JsonSyntaxError."""
+    try:
+        return to_utf8(body)
+    except EncodingError as error:
+        raise JsonSyntaxError(str(error)) from None
+
+
+def _parse_strictly(body: bytes) -> JsonValue:
+    try:
+        text = body.decode()
     except UnicodeDecodeError as error:
         raise JsonSyntaxError(f"not UTF-8 (at byte {error.start})") from None
     if body.count(b",") >= MAX_VALUES and _count_separators(body) >= MAX_VALUES:
         raise JsonSyntaxError(f"it has more than {MAX_VALUES} values")
     try:
         value: JsonValue = _DECODER.decode(text)
-    except json.JSONDecodeError as error:
-        where = f"line {error.lineno}, column {error.colno}" if error.lineno > 1 else f"column {error.colno}"
-        raise JsonSyntaxError(f"not JSON: {error.msg} ({where})") from None
     except RecursionError:
         raise JsonSyntaxError("nested too deeply") from None
     return value
+
+
+def _describe(message: str, text: str, at: int) -> str:
+    """The parser's message with its position, and with the cause if that is a common one."""
+    line, column, found = text.count("\n", 0, at) + 1, at - text.rfind("\n", 0, at), text[at : at + 1]
+    hint = quote_hint(text, at)
+    if text.startswith("/*", at):
+        message = "unterminated comment"
+    elif visible(found) != found:
+        message = f"{message.removesuffix(' at')}, found {visible(found)}"
+    elif at == len(text) and "\n" not in text and not without_comments(text.encode()).endswith(text[-1:].encode()):
+        hint = f"; {JOINED_LINES}"
+    elif found == "'":
+        hint = "; use double quotes for a string, not single ones"
+    elif found.isdigit() and re.search(r"(?<![\w.])0\Z", text[max(at - 2, 0) : at]):
+        hint = "; a number with a leading zero needs double quotes"
+    where = f"line {line}, column {column}" if line > 1 else f"column {column}"
+    return f"not JSON: {message} ({where}){hint}"
+
+
+def _encodable(key: str) -> str:
+    """A key for a pointer: cut at 200 characters, with unpaired surrogates escaped."""
+    return (key if len(key) <= 200 else key[:200] + "...").encode("utf-8", "backslashreplace").decode()
 
 
 def pointer_token(key: str) -> str:

@@ -44,6 +44,7 @@ def connect(url: str) -> Client:
         retry_seconds=0,
         generate_keys=False,
         on_retry=lambda error: print_stderr(printable(f"slimjobs: {command_error(error)}; retrying")),
+        on_warning=lambda warning: print_stderr(printable(f"slimjobs: {warning}")),
         connector=_LocalConnector(os.environ.get(TOKEN_VARIABLE), os.environ.get(CA_FILE_VARIABLE)),
     )
 

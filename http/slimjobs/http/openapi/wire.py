@@ -81,7 +81,7 @@ Instant = (
 
 
 class RequestBody(msgspec.Struct, frozen=True, rename="pascal", forbid_unknown_fields=True):
-    """Common to all request bodies."""
+    """Common to all request bodies. The schemas give the canonical types; the readers also take 42 for "42"."""
 
 
 def _object_of(properties: Mapping[str, object], required: Sequence[str]) -> Mapping[str, object]:
@@ -210,7 +210,7 @@ class QueueJson(msgspec.Struct, frozen=True, rename="pascal"):
     limit: QueueLimitJson | None
 
 
-class DryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
+class DryRunJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
     """The run that a trigger would create. `Queue` names the definition that applies: the job's, or `default`."""
 
     job: str
@@ -218,14 +218,19 @@ class DryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     path: str
     starts_at_once: bool
     definition: DefinitionJson
+    warnings: tuple[str, ...] | None = None
 
 
 class CreatedJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
-    """The id of the created or affected resource. Only a trigger with `wait` gets its run's `Status` and `Reason`."""
+    """The id of the created or affected resource. Only a trigger with `wait` gets its run's `Status` and `Reason`.
+
+    `Warnings` names the query parameters that were ignored.
+    """
 
     id: Id
     status: HistoryStatus | None = None
     reason: str | None = None
+    warnings: tuple[str, ...] | None = None
 
 
 class CountJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -234,11 +239,12 @@ class CountJson(msgspec.Struct, frozen=True, rename="pascal"):
     count: int
 
 
-class BatchItemJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """The run created by one trigger of a batch."""
+class BatchItemJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
+    """The run created by one trigger of a batch. The first one has the `Warnings` about ignored query parameters."""
 
     id: Id
     name: str
+    warnings: tuple[str, ...] | None = None
 
 
 class PausedJson(msgspec.Struct, frozen=True, rename="pascal"):

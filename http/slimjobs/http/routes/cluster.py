@@ -32,7 +32,7 @@ from slimjobs.http.problems import PROBLEM_TYPES, problem
 from slimjobs.http.responses import HttpResponse, json_response
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, WRITE, BodySpec, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import STALE, RouteArguments, bad_request, in_path
-from slimjobs.http.schemas.requests import BadBody, node_name_error, read_transfer
+from slimjobs.http.schemas.requests import BadBody, node_name_error, problems_of_unexpected_body, read_transfer
 from slimjobs.http.schemas.responses import cluster_json
 
 NODE: Final = in_path("name", f"^{NODE_NAME}$", "c", "The name of a node.")
@@ -122,7 +122,7 @@ async def restore(api: ApiContext, context: RequestContext, arguments: RouteArgu
     description="For a log that a wrong clock has put more than a minute ahead. Otherwise nothing changes.",
 )
 async def reset_clock(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    if b"".join(arguments.request.body.split()) not in (b"", b"{}"):
+    if problems_of_unexpected_body(arguments.request.body):
         raise bad_request("the body must be empty or {}: the log's time is always set to the leader's clock")
     reply = await api.command(ResetClock(), context)
     if isinstance(result := reply.value, ClockResetResult):

@@ -50,7 +50,7 @@ from slimjobs.http.routes.history import RUN_FILTERS, check_period, invalid_id, 
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
 from slimjobs.http.routes.parameters import KEY, RUN, RouteArguments, bad_request, switch
 from slimjobs.http.routes.triggers import QUEUE_TIMEOUT_SECONDS, REPLAYABLE, created, not_created
-from slimjobs.http.schemas.requests import MAX_BATCH
+from slimjobs.http.schemas.requests import MAX_BATCH, problems_of_unexpected_body
 from slimjobs.projections.history.views import HistoryStatus, RetrySource, RunFilter
 
 MAX_SELECTED: Final = 200_000
@@ -254,7 +254,7 @@ def _interrupted(api: ApiContext, context: RequestContext, reply: Reply, count: 
 def _check_request(arguments: RouteArguments, key: bytes | None = None) -> None:
     """Raise BadRequest for an invalid key, and for a body: filters or overrides in it must not be silently ignored."""
     problems = key_problems(key)
-    if arguments.request.body.strip() not in (b"", b"{}"):
+    if problems_of_unexpected_body(arguments.request.body):
         problems.append(FieldError("", "this route takes no body"))
     if problems:
         raise BadRequest(Invalid(tuple(problems)))

@@ -44,8 +44,15 @@ from slimjobs.http.routes.declaration import (
 )
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems
 from slimjobs.http.routes.parameters import JOB, KEY, STALE, RouteArguments, in_path, instant, integer
+from slimjobs.http.routes.query_warnings import query_warnings
 from slimjobs.http.routes.triggers import ENQUEUED, REPLAYABLE, created, not_created
-from slimjobs.http.schemas.requests import BadBody, ParsedSchedule, problems_of_unexpected_body, read_schedule
+from slimjobs.http.schemas.requests import (
+    SCHEDULE_KEYS,
+    BadBody,
+    ParsedSchedule,
+    problems_of_unexpected_body,
+    read_schedule,
+)
 from slimjobs.http.schemas.responses import ScheduleJson, schedule_json
 from slimjobs.projections.views import FireList, ScheduleList
 
@@ -94,7 +101,8 @@ async def add(api: ApiContext, context: RequestContext, arguments: RouteArgument
     command = AddSchedule(ScheduleId(new_id), job, parsed.plan, internal, digests, tuple(problems), parsed.paused)
     reply = await api.command(command, context)
     if isinstance(reply.value, ScheduleCreated):
-        return created(201, f"/job-schedules/{job}", reply.value.schedule, reply.value.replayed, reply.index)
+        warnings = query_warnings(arguments.request.query, SCHEDULE_KEYS)
+        return created(201, f"/job-schedules/{job}", reply.value.schedule, reply.value.replayed, reply.index, warnings)
     return not_created(api, context, reply, f"/job-schedules/{job}", new_id)
 
 

@@ -12,6 +12,7 @@ from typing import Annotated, Final
 import msgspec
 import trio
 
+from slimjobs.core.configuration.job_fields import OVERRIDE_KEYS
 from slimjobs.core.decide.commands import MAX_PATH_CHARACTERS, IdempotencyKey, RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, OutcomeUnknown
 from slimjobs.core.machine.requests.queries import CheckTrigger
@@ -37,8 +38,18 @@ from slimjobs.http.routes.declaration import (
 )
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
 from slimjobs.http.routes.parameters import JOB, KEY, Parameter, RouteArguments, in_path
+from slimjobs.http.routes.query_warnings import query_warnings
 from slimjobs.http.routes.trigger_wait import TRIGGER_WAIT, wait_for_end
-from slimjobs.http.schemas.requests import MAX_BATCH, BadBody, Batch, NamedTrigger, ParsedBody, read_batch, read_trigger
+from slimjobs.http.schemas.requests import (
+    BATCH_KEYS,
+    MAX_BATCH,
+    BadBody,
+    Batch,
+    NamedTrigger,
+    ParsedBody,
+    read_batch,
+    read_trigger,
+)
 from slimjobs.http.schemas.responses import definition_json
 from slimjobs.http.server.budgets import PARSE_SLICE_BYTES
 from slimjobs.projections.views import DryRun
@@ -129,12 +140,22 @@ async def trigger(api: ApiContext, context: RequestContext, arguments: RouteArgu
     reply = await api.command(command, context)
     if not isinstance(reply.value, RunsAccepted):
         return not_created(api, context, reply, f"/job/{job}", command.runs[0].run)
-    response = created(202, f"/job/{job}", reply.value.runs[0], reply.value.replayed, reply.index)
+    warnings = _warnings(arguments)
+    response = created(202, f"/job/{job}", reply.value.runs[0], reply.value.replayed, reply.index, warnings)
     if not arguments[TRIGGER_WAIT]:
         return response
     [run], body_bytes = reply.value.runs, len(arguments.request.body)
     outcome = await wait_for_end(api, job, run, context.caller.internal, arguments[TRIGGER_WAIT], body_bytes)
-    return msgspec.structs.replace(response, body=msgspec.json.encode(outcome), index=api.newest_index)
+    body = msgspec.json.encode(msgspec.structs.replace(outcome, warnings=warnings or None))
+    return msgspec.structs.replace(response, body=body, index=api.newest_index)
+
+
+def _warnings(arguments: RouteArguments) -> tuple[str, ...]:
+    query = arguments.request.query
+    warnings = query_warnings(query, OVERRIDE_KEYS, (TRIGGER_WAIT.name,))
+    if TRIGGER_WAIT.name in query and not arguments[TRIGGER_WAIT] and query[TRIGGER_WAIT.name][0] != "0":
+        return "the query parameter 'wait' was ignored; it must be a positive number of seconds", *warnings
+    return warnings
 
 
 # Not a parameter of the trigger: release 0.1.0 would ignore that, and run the job.
@@ -165,7 +186,10 @@ async def dry_run(api: ApiContext, context: RequestContext, arguments: RouteArgu
     if not isinstance(result := reply.value, DryRun):
         return api.refusal(reply, context)
     definition = definition_json(result.definition, context.caller.internal)
-    checked = DryRunJson(job, result.queue, arguments[REST_OF_PATH], result.starts_at_once, definition)
+    warnings = query_warnings(arguments.request.query, OVERRIDE_KEYS)
+    checked = DryRunJson(
+        job, result.queue, arguments[REST_OF_PATH], result.starts_at_once, definition, warnings or None
+    )
     return json_response(200, checked, reply.index)
 
 
@@ -187,11 +211,14 @@ def _read_single(context: RequestContext, arguments: RouteArguments) -> Trigger 
     return Trigger((requested,), context.caller.internal, digests, tuple(problems))
 
 
-def created(status: int, parent_path: str, resource: bytes, is_replayed: bool, index: int) -> HttpResponse:
+def created(
+    status: int, parent_path: str, resource: bytes, is_replayed: bool, index: int, warnings: tuple[str, ...] = ()
+) -> HttpResponse:
     """The response with the id and the location of a new run or schedule."""
     text = run_id_text(RunId(resource)).encode()
     headers = ((b"location", b"%b/%b" % (parent_path.encode(), text)), *replayed(is_replayed))
-    return HttpResponse(status, b'{"Id":"%b"}' % text, JSON, headers, index)
+    body = msgspec.json.encode(CreatedJson(text.decode(), warnings=warnings or None))
+    return HttpResponse(status, body, JSON, headers, index)
 
 
 def not_created(api: ApiContext, context: RequestContext, reply: Reply, parent_path: str, new: RunId) -> HttpResponse:
@@ -234,7 +261,7 @@ def not_created(api: ApiContext, context: RequestContext, reply: Reply, parent_p
 )
 async def trigger_batch(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     """Large batches are handled one at a time."""
-    key, body = arguments[KEY], arguments.request.body
+    body = arguments.request.body
     # Without a leader each batch waits for its full timeout, so batches must not also queue behind each other.
     if len(body) > PARSE_SLICE_BYTES and _can_decide(api):
         async with acquire_slot(api.long_batches[context.caller.internal], QUEUE_TIMEOUT_SECONDS) as acquired:
@@ -242,8 +269,8 @@ async def trigger_batch(api: ApiContext, context: RequestContext, arguments: Rou
                 reply = Reply(Index(api.newest_index), NoLeader("other large batches are ahead of it"))
                 return api.refusal(reply, context)
             if _can_decide(api):
-                return await _trigger_batch(api, context, key, body)
-    return await _trigger_batch(api, context, key, body)
+                return await _trigger_batch(api, context, arguments)
+    return await _trigger_batch(api, context, arguments)
 
 
 _ROUTE_OF: Final = {route.path: route for route in group.routes}
@@ -255,7 +282,8 @@ def _can_decide(api: ApiContext) -> bool:
     return not api.service.not_ready if raft.is_leader else raft.knows_leader
 
 
-async def _trigger_batch(api: ApiContext, context: RequestContext, key: bytes | None, body: bytes) -> HttpResponse:
+async def _trigger_batch(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    key, body = arguments[KEY], arguments.request.body
     problems = key_problems(key)
     try:
         # In a thread, since a leader must send its heartbeats meanwhile.
@@ -269,7 +297,7 @@ async def _trigger_batch(api: ApiContext, context: RequestContext, key: bytes | 
     digests = None if problems else idempotency_key(key, "/jobs", context, batch.triggers)
     reply = await _submit(api, requested, context, digests, problems)
     if isinstance(reply.value, RunsAccepted):
-        return _accepted_batch(batch, reply.value, reply.index)
+        return _accepted_batch(batch, reply.value, reply.index, query_warnings(arguments.request.query, BATCH_KEYS))
     if isinstance(reply.value, OutcomeUnknown):
         possible_ids = reply.value.runs or [each.run for each in requested]
         named = [(line.job, possible) for line, possible in zip(batch.triggers, possible_ids, strict=True)]
@@ -301,11 +329,12 @@ async def _submit(
     return await api.command(command, context)
 
 
-def _accepted_batch(batch: Batch, accepted: RunsAccepted, index: int) -> HttpResponse:
+def _accepted_batch(batch: Batch, accepted: RunsAccepted, index: int, warnings: tuple[str, ...]) -> HttpResponse:
     """One result per trigger, in order, as a JSON array or NDJSON like the request."""
     results = [
-        {"Id": run_id_text(run), "Name": line.job} for line, run in zip(batch.triggers, accepted.runs, strict=True)
+        BatchItemJson(run_id_text(run), line.job) for line, run in zip(batch.triggers, accepted.runs, strict=True)
     ]
+    results[0] = msgspec.structs.replace(results[0], warnings=warnings or None)
     if batch.lines is None:
         return json_response(202, results, index, replayed(accepted.replayed))
     return HttpResponse(202, msgspec.json.Encoder().encode_lines(results), NDJSON, replayed(accepted.replayed), index)

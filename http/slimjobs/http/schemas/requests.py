@@ -7,7 +7,6 @@ of a body are reported together (`BadBody`), each with a JSON pointer, and for N
 from __future__ import annotations
 
 import re
-from codecs import BOM_UTF8
 from collections.abc import Sequence
 from io import BytesIO
 from itertools import islice
@@ -17,7 +16,8 @@ import msgspec
 
 from slimjobs.core.configuration import schedules
 from slimjobs.core.configuration.job_fields import OVERRIDE_KEYS, read_overrides
-from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers, JsonNumber, JsonValue, printable
+from slimjobs.core.configuration.json_comments import without_comments
+from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers, JsonValue, printable
 from slimjobs.core.configuration.readers import (
     IntegerReader,
     JsonObject,
@@ -27,7 +27,14 @@ from slimjobs.core.configuration.readers import (
     read_instant,
 )
 from slimjobs.core.configuration.setting_types import NAME, NODE_NAME
-from slimjobs.core.configuration.strict_json import BodyDocument, JsonSyntaxError, parse_body, type_name
+from slimjobs.core.configuration.strict_json import (
+    JOINED_LINES,
+    BodyDocument,
+    JsonSyntaxError,
+    parse_body,
+    type_name,
+    utf8_body,
+)
 from slimjobs.core.decide.errors import FieldError
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
@@ -43,6 +50,7 @@ LIMIT_KEYS: Final = known_keys("Limit", "Until", "Reason")
 SCHEDULE_KEYS: Final = known_keys(*schedules.KEYS.values(), "Paused")
 BATCH_KEYS: Final = known_keys("Name", *OVERRIDE_KEYS.values())
 _WHITESPACE: Final = b" \t\r\n"
+_CR_BETWEEN_OBJECTS: Final = re.compile(rb"\},?[ \t]*+\r\s*+\{")
 
 
 class NamedTrigger(msgspec.Struct, frozen=True):
@@ -105,14 +113,21 @@ def read_schedule(body: bytes, default_time_zone: str) -> ParsedSchedule:
 def read_batch(body: bytes) -> Batch:
     """Read a batch: a JSON array, or else one object per line (NDJSON). Raises BadBody."""
     items: Sequence[JsonValue | bytes]
-    if body.removeprefix(BOM_UTF8).lstrip(_WHITESPACE).startswith(b"["):
+    body = _utf8(body)
+    plain = body if body.lstrip(_WHITESPACE).startswith(b"[") else without_comments(body)
+    if plain.lstrip(_WHITESPACE).startswith(b"["):
         array = _parse(body)
         items, lines = array if isinstance(array, list) else [], None
+    elif plain.count(b"{") < body.count(b"{") and b"\n" not in body and b"\r" not in body:
+        raise BadBody((FieldError("", JOINED_LINES),))  # otherwise the triggers after the comment would be lost
     else:
         # Lines are parsed one at a time, later. One more than MAX_BATCH is enough to reject the body.
-        numbered = ((number, line) for number, line in enumerate(BytesIO(body), start=1) if line.strip(_WHITESPACE))
+        plain = plain.replace(b"\r", b"\n") if b"\n" not in plain and _CR_BETWEEN_OBJECTS.search(plain) else plain
+        numbered = ((number, line) for number, line in enumerate(BytesIO(plain), start=1) if line.strip(_WHITESPACE))
         by_number = dict(islice(numbered, MAX_BATCH + 1))
-        items, lines = list(by_number.values()), tuple(by_number)
+        items, lines = [line.rstrip(_WHITESPACE).removesuffix(b",") for line in by_number.values()], tuple(by_number)
+        if lines and by_number[lines[0]].strip(_WHITESPACE) == b"{":
+            raise BadBody((FieldError("", "a batch must be an array, or have each object on a single line"),))
     if not 0 < len(items) <= MAX_BATCH:
         raise BadBody((FieldError("", f"a batch must have 1 to {MAX_BATCH} jobs"),))
     document = BodyDocument(MAX_BATCH_PROBLEMS)
@@ -151,7 +166,7 @@ def read_limit(job: str, body: bytes) -> QueueLimitChanged:
 
 def _read_limit(location: JsonLocation) -> int | None:
     """Zero is left to the service too, whose error explains how to stop a queue."""
-    return 0 if isinstance(location.value, JsonNumber) and location.value == "0" else IntegerReader(1)(location)
+    return 0 if location.value == "0" else IntegerReader(1)(location)
 
 
 def problems_of_unexpected_body(body: bytes) -> tuple[FieldError, ...]:
@@ -197,10 +212,17 @@ def _read_named_trigger(batch: JsonLocation, index: int, item: JsonValue | bytes
 
 def _root_object(document: BodyDocument, body: bytes) -> JsonLocation:
     """Parse a JSON object; an empty body counts as an empty one. Raises BadBody."""
-    value = _parse(body) if body.strip(_WHITESPACE) else JsonMembers()
+    value = _parse(body) if _utf8(body).strip(_WHITESPACE) else JsonMembers()
     if not isinstance(value, JsonMembers):
         raise BadBody((FieldError("", f"the body must be an object, not {type_name(value)}"),))
     return JsonLocation(document, value)
+
+
+def _utf8(body: bytes) -> bytes:
+    try:
+        return utf8_body(body)
+    except JsonSyntaxError as error:
+        raise BadBody((FieldError("", str(error)),)) from None
 
 
 def _parse(body: bytes) -> JsonValue:

@@ -15,7 +15,8 @@ from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Final
 
-from slimjobs.core.configuration.nearest import did_you_mean
+from slimjobs.core.configuration.characters import visible
+from slimjobs.core.configuration.nearest import is_typo
 
 MAX_CHARACTERS: Final = 256
 
@@ -101,6 +102,10 @@ def _numbered(words: str, first: int) -> Mapping[str, int]:
 _NO_NAMES: Final[Mapping[str, int]] = MappingProxyType({})
 _MONTHS: Final = _numbered("jan feb mar apr may jun jul aug sep oct nov dec", 1)
 _WEEKDAYS: Final = _numbered("sun mon tue wed thu fri sat", 0)
+_FULL_NAMES: Final = (
+    *("january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november"),
+    *("december", "sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday"),
+)
 
 FIELDS: Final = (
     _Bounds("minute", 0, 59, 59, _NO_NAMES),
@@ -136,6 +141,8 @@ def parse_cron(text: str) -> CronExpression:
         raise CronError(MAX_CHARACTERS + 1, f"an expression must have at most {MAX_CHARACTERS} characters")
     # All of Unicode's spaces count, as for Kubernetes: text from web pages often has non-breaking ones.
     words = [(match.group(), match.start() + 1) for match in re.finditer(r"\S+", text)]
+    if (foreign := re.search(r"[^\s!-~]", text)) is not None:
+        raise CronError(foreign.start() + 1, f"the character '{visible(foreign[0])}' is not valid")
     if words and words[0][0].startswith("@"):
         return _macro(text, words)
     if words and "TZ=" in words[0][0]:
@@ -156,14 +163,33 @@ def parse_cron(text: str) -> CronExpression:
 def _macro(text: str, words: list[tuple[str, int]]) -> CronExpression:
     word, column = words[0]
     if word not in MACROS:
-        known = ", ".join(MACROS)
-        raise CronError(column, f"'{word}' is not known (known: {known}){did_you_mean(word, MACROS)}")
+        if word.lower() == "@every":
+            raise CronError(
+                column, f"'{word}' is not supported{_interval_hint(''.join(each for each, _ in words[1:]))}"
+            )
+        meant = next((f"; did you mean '{macro}'?" for macro in MACROS if is_typo(word.lower(), macro)), "")
+        raise CronError(column, f"'{word}' is not known (known: {', '.join(MACROS)}){meant}")
     if len(words) > 1:
         raise CronError(words[1][1], f"unexpected text after {word}")
     expanded = parse_cron(MACROS[word])
     return CronExpression(
         text.strip(), expanded.minutes, expanded.hours, expanded.days, expanded.months, expanded.weekdays
     )
+
+
+def _interval_hint(duration: str) -> str:
+    """The expression that is due at the interval of `@every`, such as `1h30m`, if there is one."""
+    match = re.fullmatch(r"(?:([0-9]+)d)?(?:([0-9]+)h)?(?:([0-9]+)m)?(?:([0-9]+)s)?", duration)
+    if match is None or not duration:
+        return "; write five fields (minute hour day month weekday)"
+    seconds = sum(int(count) * unit for count, unit in zip(match.groups("0"), (86_400, 3600, 60, 1), strict=True))
+    # A step starts again with each hour or day, so it must divide that: */45 is due after 45 and 15 minutes in turn.
+    expressions = {60 * step: f"*/{step} * * * *" for step in range(2, 60) if 60 % step == 0}
+    expressions |= {3600 * step: f"0 */{step} * * *" for step in range(2, 24) if 24 % step == 0}
+    expressions |= {60: "* * * * *", 3600: "0 * * * *", 86_400: "0 0 * * *", 604_800: "0 0 * * 0"}
+    if seconds in expressions:
+        return f"; '{expressions[seconds]}' has the same interval, aligned to the clock"
+    return f", and no cron expression is due every {duration}"
 
 
 def _field(word: str, column: int, bounds: _Bounds) -> CronField:
@@ -239,7 +265,10 @@ def _number(word: str, column: int, bounds: _Bounds) -> int:
 def _unexpected(word: str, column: int, bounds: _Bounds) -> CronError:
     allowed = f"{bounds.first}-{bounds.highest}, *, lists, ranges and steps"
     names = f", or a name such as {next(iter(bounds.names)).upper()}" if bounds.names else ""
-    suggestion = did_you_mean(word.upper(), [name.upper() for name in bounds.names])
+    # The beginning must agree: LUN and DON are one letter from SUN and MON, but mean other days.
+    start = word.lower()[:2] if len(word) == 3 else word.lower()
+    meant = [name[:3] for name in _FULL_NAMES if name[:3] in bounds.names and start and name.startswith(start)]
+    suggestion = f"; did you mean '{meant[0].upper()}'?" if len(meant) == 1 else ""
     what = f"'{word}'" if word else "an empty item"
     alone = ""
     if bounds is _DAY_OF_MONTH:

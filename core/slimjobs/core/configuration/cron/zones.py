@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import functools
+import re
 import zoneinfo
 
-from slimjobs.core.configuration.nearest import did_you_mean
+from slimjobs.core.configuration.json_tree import printable
+from slimjobs.core.configuration.nearest import is_typo
 
 
 def is_time_zone(name: str) -> bool:
@@ -17,7 +19,30 @@ def time_zone_complaint(name: str) -> str | None:
     """Why this is not a time zone, for a message; None if it is one."""
     if is_time_zone(name):
         return None
-    return f"'{name}' is not an IANA time zone such as Europe/Paris or UTC{did_you_mean(name, _time_zones())}"
+    return f"'{printable(name)}' is not an IANA time zone such as Europe/Paris or UTC{_hint(name[:100])}"
+
+
+# Similar names are no guide: Asia/Beirut is the nearest to Asia/Beijing, and EST to CEST.
+def _hint(name: str) -> str:
+    """The zone with this offset, or the only one of which this is the city, another spelling or a typo."""
+    offset = re.fullmatch(r"(?:UTC|GMT)? ?([+-])([0-9]{1,2})(?::?00)?", name.strip().upper())
+    if offset is not None:
+        hours = int(offset[1] + offset[2])
+        zone = f"Etc/GMT{-hours:+}" if hours else "UTC"
+        note = " (the sign in its name is inverted)" if hours else ""
+        return f"; '{zone}' has this offset all year{note}" if is_time_zone(zone) else ""
+    if re.search("[0-9]", name):
+        return ""
+    written = _letters(name)
+    zones = {_letters(zone): zone for zone in _time_zones() if not re.search("[0-9]", zone)}
+    meant = [zone for key, zone in zones.items() if key == written]
+    meant = meant or [zone for key, zone in zones.items() if key.endswith(f"/{written}")]
+    meant = meant or [zone for key, zone in zones.items() if "/" in key and "etc/" not in key and is_typo(written, key)]
+    return f"; did you mean '{meant[0]}'?" if len(meant) == 1 else ""
+
+
+def _letters(name: str) -> str:
+    return re.sub("[^a-z/]", "", name.lower().replace("\\", "/"))
 
 
 @functools.cache

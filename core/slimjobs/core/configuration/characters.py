@@ -1,0 +1,65 @@
+"""The encodings in which editors save text, and the characters that a message must spell out."""
+
+from __future__ import annotations
+
+import json
+import re
+from codecs import BOM_UTF8
+from typing import Final
+
+# Compiled on first use: few texts need them.
+_NOT_PLAIN: Final = "[^ -~]"
+_LOOKALIKE: Final = "[\u00ab\u00b4\u00b5\u00bb\u2010-\u201f\u2032\u2033\u2212\u2217\ufe00-\ufe0f\uff01-\uff5e]"
+_GREEK_OR_CYRILLIC: Final = range(0x370, 0x500)
+_CLOSING_QUOTE: Final = "([\u201c\u201d\u00bb])\\s*+(?:[,:\\]}]|$)"
+_NAMES: Final = {"\t": "TAB", "\n": "LINE FEED", "\r": "CARRIAGE RETURN", "\ufeff": "BYTE ORDER MARK"}
+
+TYPOGRAPHIC_QUOTES: Final = "\u00ab\u00bb\u2018\u2019\u201a\u201c\u201d\u201e"
+
+
+class EncodingError(ValueError):
+    """The bytes begin like UTF-16 or UTF-32, but do not go on like that."""
+
+
+def to_utf8(content: bytes) -> bytes:
+    """The text without a byte order mark, and converted if it is UTF-16, as Windows PowerShell writes it, or UTF-32.
+
+    Anything else is returned as it is, whether it is valid UTF-8 or not. Raises EncodingError.
+    """
+    encoding = json.detect_encoding(content)
+    is_guess = encoding.endswith(("-le", "-be"))  # there is no mark, but NUL bytes at the start
+    if encoding.startswith("utf-8") or (is_guess and not content[:4].isascii()):
+        return content.removeprefix(BOM_UTF8)
+    try:
+        return content.decode(encoding).encode()
+    except UnicodeDecodeError as error:
+        name = encoding[:6].upper()
+        raise EncodingError(f"the text begins as {name}, but is not valid {name} at byte {error.start}") from None
+
+
+def visible(text: str) -> str:
+    """The text with `<U+200B ZERO WIDTH SPACE>` for each character that is invisible or looks like an ASCII one."""
+
+    def spell(match: re.Match[str]) -> str:
+        character, around = match[0], text[max(match.start() - 1, 0) : match.end() + 1]
+        is_among_latin = ord(character) in _GREEK_OR_CYRILLIC and re.search("[A-Za-z]", around)
+        if character.isprintable() and not is_among_latin and not re.match(_LOOKALIKE, character):
+            return character
+        if "\ud800" <= character <= "\udfff":
+            return f"\\u{ord(character):04x}"
+        import unicodedata
+
+        name = _NAMES.get(character) or unicodedata.name(character, "")
+        return f"<U+{ord(character):04X}{name and ' '}{name}>"
+
+    return text if text.isascii() and text.isprintable() else re.sub(_NOT_PLAIN, spell, text)
+
+
+def quote_hint(text: str, at: int) -> str:
+    """For a syntax error at this offset: a note if a typographic quote is there, or was meant to end a string."""
+    before, after = text[max(at - 200, 0) : at].rpartition("\n")[2], text[at : at + 200].partition("\n")[0]
+    if after and after[0] in TYPOGRAPHIC_QUOTES:
+        return '; replace typographic quotes with straight ones (")'
+    if (closing := re.search(_CLOSING_QUOTE, before + after)) is not None:
+        return f'; {visible(closing[1])} in this line does not end a string, only a straight quote (") does'
+    return ""

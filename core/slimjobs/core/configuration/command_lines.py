@@ -1,0 +1,37 @@
+"""Advice for a command line that was written as one string: the array that does what a shell would do with it."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+from typing import Final
+
+from slimjobs.core.configuration.characters import visible
+
+MAX_CHARACTERS: Final = 200
+
+_QUOTED_LITERAL: Final = re.compile(r"""'[^']*'|"[^"$`\\]*\"""")
+_PLAIN: Final = re.compile(r"[\w@%+=:,./ -]*")
+_NEEDS_SHELL: Final = re.compile(r" *(\w+=|([.:]|cd|command|eval|exec|exit|export|set|trap|ulimit|umask|wait)( |$))")
+# Kubernetes turns $$ into $, messages hide URLs and secrets, and a bracket begins an array that was put in quotes.
+_NO_EXAMPLE: Final = re.compile(r"""\$\$|https?://|whsec_|^\s*\[\s*["']|^\s*$""")
+
+
+def expected_array(line: str, *, is_command: bool, has_args: bool) -> str:
+    """What is expected instead of this string, with an example only if that has the same meaning.
+
+    `has_args`: the job also has `Args`, which `sh -c` would not pass on.
+    """
+    general = "an array with one string per argument"
+    if len(line) > MAX_CHARACTERS or _NO_EXAMPLE.search(line) or visible(line) != line:
+        return general
+    try:
+        words = shlex.split(line)
+    except ValueError:  # an unclosed quotation
+        return general
+    if not _PLAIN.fullmatch(_QUOTED_LITERAL.sub("", line)) or (is_command and _NEEDS_SHELL.match(line)):
+        if not is_command or has_args:
+            return f"{general} (no shell interprets them)"
+        words = ["sh", "-c", line]
+    return f"an array such as {json.dumps(words, ensure_ascii=False)}"

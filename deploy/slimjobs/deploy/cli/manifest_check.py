@@ -1,0 +1,192 @@
+"""Finds the jobs configurations and the CronJobs in manifests, and reads them as a node would."""
+
+from __future__ import annotations
+
+import base64
+import posixpath
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.configuration.characters import visible
+from slimjobs.core.configuration.job_fields import ANNOTATION_PREFIX
+from slimjobs.core.configuration.jobs import Configuration, read_configuration
+from slimjobs.core.configuration.nearest import nearest
+from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, found_definition
+from slimjobs.core.orchestrators.ports import FoundDefinition
+from slimjobs.deploy.cli.manifests import ManifestError, ManifestValue, read_manifest
+
+VARIABLE: Final = "SlimFaas__JobsConfiguration"
+FILE_VARIABLE: Final = "SlimFaas__JobsConfigurationFile"
+
+_HAS_CONFIGURATIONS: Final = re.compile(r'"Configurations"\s*:\s*\{')
+_REFERENCES: Final = {"configMapKeyRef": "ConfigMap", "secretKeyRef": "Secret"}
+
+
+class ManifestCheck:
+    """What a set of manifests declares, each with its place, and what is wrong with it. Call `add`, then `finish`."""
+
+    def __init__(self) -> None:
+        self.problems: list[str] = []
+        self.warnings: list[str] = []
+        self.configurations: list[tuple[str, Configuration]] = []
+        self.cron_jobs: list[tuple[str, FoundDefinition]] = []
+        self._objects: list[ManifestValue] = []
+        self._used_keys: set[tuple[str, str, str]] = set()  # kind, name and key
+        self._file_names: set[str] = set()
+
+    def add(self, text: str, file: str) -> None:
+        """Read the objects of one file."""
+        try:
+            self._objects.extend(read_manifest(text, file))
+        except ManifestError as error:
+            self.problems.append(str(error))
+
+    def finish(self) -> None:
+        """Check the objects of all files together, since a variable may refer to a ConfigMap in another file."""
+        for each in self._objects:
+            pod = each if each.at("kind").text == "Pod" else each.at("spec", "template")
+            for container in pod.at("spec", "containers").items():
+                for variable in container.at("env").items():
+                    self._check_variable(each, variable)
+        for each in self._objects:
+            kind = each.at("kind").text
+            if kind == "CronJob":
+                self._check_cron_job(each)
+            elif kind in _REFERENCES.values():
+                self._check_data(each)
+            elif not kind:
+                self.warnings.append(f"{each.place()}: it has no 'kind', so it was not checked")
+
+    def _check_variable(self, workload: ManifestValue, variable: ManifestValue) -> None:
+        name, value = variable.at("name").text.casefold(), variable.at("value")
+        if name == FILE_VARIABLE.casefold():
+            self._file_names.add(posixpath.basename(value.text))
+        if name != VARIABLE.casefold():
+            return
+        if value.value not in (None, ""):
+            self._check_configuration(workload, value)
+        for key, kind in _REFERENCES.items():
+            reference = variable.at("valueFrom", key)
+            if reference.value is None:
+                continue
+            target, wanted = reference.at("name").text, reference.at("key").text
+            self._used_keys.add((kind, target, wanted))
+            holders = [each for each in self._objects if _identity(each) == (kind, target)]
+            start = f"{_place(workload, reference)}: {VARIABLE} comes from the {kind} '{visible(target)}'"
+            if not holders:
+                self.warnings.append(f"{start}, which is not in these files and was not checked")
+            elif not any(wanted == each for holder in holders for each, _, _ in _entries(holder)):
+                is_optional = reference.at("optional").value is True
+                (self.warnings if is_optional else self.problems).append(f"{start}, which has no '{visible(wanted)}'")
+
+    def _check_data(self, holder: ManifestValue) -> None:
+        for key, value, is_base64 in _entries(holder):
+            is_used = key.casefold() == VARIABLE.casefold() or (*_identity(holder), key) in self._used_keys
+            is_used = is_used or key in self._file_names
+            is_misspelled = not is_used and key.casefold() != FILE_VARIABLE.casefold() and _resembles_variable(key)
+            if is_misspelled:
+                self.warnings.append(
+                    f"{_place(holder, value)}: unknown key '{visible(key)}'; did you mean '{VARIABLE}'?"
+                )
+            if is_used or is_misspelled or _HAS_CONFIGURATIONS.search(value.text):
+                self._check_configuration(holder, value, is_base64=is_base64)
+
+    def _check_configuration(self, owner: ManifestValue, value: ManifestValue, *, is_base64: bool = False) -> None:
+        place = _place(owner, value)
+        if not isinstance(value.value, str):
+            self.problems.append(
+                f"{place}: expected a string with JSON in it; write '|' after the key, and the JSON below"
+            )
+            return
+        try:
+            result = read_configuration(
+                base64.b64decode("".join(value.text.split()), validate=True) if is_base64 else value.text
+            )
+        except ValueError:
+            self.problems.append(f"{place}: expected base64")
+            return
+        if result.configuration is not None:
+            self.configurations.append((place, result.configuration))
+        has_lines = value.is_literal_block and not is_base64
+        for problem in result.problems:
+            if has_lines and problem.line:
+                self.problems.append(f"{_place(owner, value, problem.line)}: {problem.path}: {problem.text}")
+            else:
+                self.problems.append(f"{place}: in the value, {problem}")
+        spans_lines = value.node.end_mark.line > value.node.start_mark.line
+        if result.problems and spans_lines and not value.is_literal_block and re.search(r"\s(#|//)", value.text):
+            self.problems.append(f"{place}: YAML joins these lines, so a comment hides those after it; use '|'")
+
+    def _check_cron_job(self, manifest: ManifestValue) -> None:
+        annotations = manifest.at("metadata", "annotations").members()
+        # The API server refuses these, so no node would see the CronJob.
+        unquoted = [each for each in (*annotations.values(), *_container_strings(manifest)) if _needs_quotes(each)]
+        metadata = {"name": manifest.at("metadata", "name").text, "annotations": _as_strings(annotations)}
+        try:
+            encoded = msgspec.json.encode({"metadata": metadata, "spec": manifest.at("spec").value or {}})
+            cron_job = msgspec.json.decode(encoded, type=CronJob)
+        except (msgspec.MsgspecError, UnicodeError) as error:
+            self.problems.append(f"{_place(manifest, manifest)}: {error}")
+            return
+        if not cron_job.declares:
+            if any(key.startswith(ANNOTATION_PREFIX) for key in annotations) and "SlimFaas/Job" not in annotations:
+                self.warnings.append(f'{_place(manifest, manifest)}: it declares no job without SlimFaas/Job: "true"')
+            return
+        for each in unquoted:
+            is_scalar = isinstance(each.node.value, str)
+            advice = f'write "{visible(each.node.value)}" in quotes' if is_scalar else "put it in quotes, or after '|'"
+            self.problems.append(f"{_place(manifest, each)}: Kubernetes expects a string here; {advice}")
+        found = found_definition(cron_job)
+        if found.definition is not None:
+            self.cron_jobs.append((_place(manifest, manifest), found))
+        messages = self.problems if found.definition is None else self.warnings
+        messages += (f"{_place_of_problem(manifest, problem)}: {problem}" for problem in found.problems)
+
+
+def _identity(manifest: ManifestValue) -> tuple[str, str]:
+    return manifest.at("kind").text, manifest.at("metadata", "name").text
+
+
+def _place(owner: ManifestValue, value: ManifestValue, line: int = 0) -> str:
+    kind, name = _identity(owner)
+    return f"{value.place(line)}, {visible(kind)} {visible(name)}"
+
+
+def _place_of_problem(manifest: ManifestValue, problem: str) -> str:
+    """The line of the annotation or the field that the problem of a CronJob begins with."""
+    if match := re.match(r"the annotation '?([\w./-]*\w)(?:, line ([0-9]+))?", problem):
+        value = manifest.at("metadata", "annotations", match[1])
+        return _place(manifest, value, int(match[2] or 0) if value.is_literal_block else 0)
+    steps = re.findall(r"\w+", problem.partition(" ")[0])
+    return _place(manifest, manifest.at(*(int(step) if step.isdecimal() else step for step in steps)))
+
+
+def _entries(holder: ManifestValue) -> Iterator[tuple[str, ManifestValue, bool]]:
+    """The keys and values of a ConfigMap or Secret, and whether each is in base64."""
+    for section in ("data", "binaryData", "stringData"):
+        is_base64 = section == ("data" if holder.at("kind").text == "Secret" else "binaryData")
+        yield from ((key, value, is_base64) for key, value in holder.at(section).members().items())
+
+
+def _resembles_variable(key: str) -> bool:
+    """Other settings begin alike, so only the rest is compared."""
+    section, rest = key[: len("SlimFaas")].casefold(), key[len("SlimFaas") :].lstrip("_.:-")
+    return section == "slimfaas" and nearest(rest, ["JobsConfiguration"]) is not None
+
+
+def _container_strings(cron_job: ManifestValue) -> Iterator[ManifestValue]:
+    for container in cron_job.at("spec", "jobTemplate", "spec", "template", "spec", "containers").items():
+        yield from (*container.at("command").items(), *container.at("args").items())
+        yield from (variable.at("value") for variable in container.at("env").items())
+
+
+def _needs_quotes(value: ManifestValue) -> bool:
+    return not isinstance(value.value, str | None)
+
+
+def _as_strings(values: Mapping[str, ManifestValue]) -> dict[str, str]:
+    """The scalars as they were written, so that missing quotes hide no other problem."""
+    return {key: each.node.value if isinstance(each.node.value, str) else "" for key, each in values.items()}

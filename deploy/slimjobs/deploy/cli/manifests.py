@@ -1,0 +1,126 @@
+"""Reads Kubernetes manifests for `slimjobs check`: objects with the lines of their fields. A node never loads this."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Any, Final, NamedTuple
+
+import yaml
+
+from slimjobs.core.configuration.characters import visible
+
+MAX_VALUES: Final = 1_000_000
+"""Per document, with its aliases expanded: ten lines of them can stand for billions of values."""
+
+
+class ManifestError(Exception):
+    """The text is not YAML. The message has the line."""
+
+
+class ManifestValue(NamedTuple):
+    """A value of a manifest, and its place. An absent value is None, and has the place of its nearest ancestor."""
+
+    value: Any
+    node: Any
+    file: str
+    document: int
+
+    def at(self, *path: str | int) -> ManifestValue:
+        """The value at these keys and indexes."""
+        value, node = self.value, self.node
+        for step in path:
+            if isinstance(value, dict) and step in value:
+                value = value[step]
+                node = next((member for key, member in reversed(node.value) if key.value == step), node)
+            elif isinstance(value, list) and isinstance(step, int) and step < len(value):
+                value, node = value[step], node.value[step]
+            else:
+                return self._replace(value=None, node=node)
+        return self._replace(value=value, node=node)
+
+    def items(self) -> list[ManifestValue]:
+        """The items of a list; none for any other value."""
+        return [self.at(index) for index in range(len(self.value))] if isinstance(self.value, list) else []
+
+    def members(self) -> dict[str, ManifestValue]:
+        """The members of a mapping; none for any other value."""
+        return {key: self.at(key) for key in self.value} if isinstance(self.value, dict) else {}
+
+    @property
+    def text(self) -> str:
+        """The value if it is a string, else an empty one."""
+        return self.value if isinstance(self.value, str) else ""
+
+    @property
+    def is_literal_block(self) -> bool:
+        """Whether it is written after `|`, so that its lines are those of the file."""
+        return getattr(self.node, "style", None) == "|"
+
+    def place(self, line: int = 0) -> str:
+        """`FILE:LINE: document N`. `line` is a line of a literal block, from 1."""
+        return f"{self.file}:{self.node.start_mark.line + 1 + line}: document {self.document}"
+
+
+def read_manifest(text: str, file: str) -> Iterator[ManifestValue]:
+    """The objects of all documents, and those in a `List`. Raises ManifestError after the readable ones."""
+    number = 1
+    try:
+        # A manifest may be JSON, which allows the tabs that YAML does not.
+        loader = yaml.SafeLoader(text.replace("\t", " ") if re.match(r'\s*\{\s*"', text) else text)
+        while loader.check_node():
+            node = loader.get_node()
+            _prepare(node, {})
+            yield from _objects(ManifestValue(loader.construct_document(node), node, file, number))
+            number += 1
+    except yaml.MarkedYAMLError as error:
+        line = error.problem_mark.line
+        written = "".join(text.split("\n")[line : line + 1]).rstrip("\r")
+        cause = ", ".join(filter(None, (error.context, error.problem)))
+        if "{{" in written:
+            cause += "; render a template first, for example with 'helm template'"
+        elif stray := [each for each in written if visible(each) != each]:
+            cause += f"; the line contains {visible(stray[0])}"
+        raise ManifestError(f"{file}:{line + 1}: document {number}: not YAML: {cause}") from None
+    except yaml.reader.ReaderError as error:
+        line, character = text.count("\n", 0, error.position), visible(chr(error.character))
+        raise ManifestError(f"{file}:{line + 1}: not YAML: it contains {character}") from None
+    except RecursionError:
+        raise ManifestError(f"{file}: document {number} is nested too deeply, or contains itself") from None
+    except (ValueError, LookupError) as error:  # a scalar that does not fit its explicit tag
+        raise ManifestError(f"{file}: document {number}: not YAML: {visible(str(error))}") from None
+
+
+def _prepare(node: Any, sizes: dict[int, int]) -> int:
+    """Give the scalars the types that kubectl gives them, and refuse duplicate keys. Returns the number of values."""
+    if id(node) in sizes:
+        return sizes[id(node)]
+    children = []
+    if isinstance(node, yaml.MappingNode):
+        seen = set()
+        for key, member in node.value:
+            if not isinstance(key, yaml.ScalarNode):
+                raise yaml.MarkedYAMLError(problem="a key must be a string", problem_mark=key.start_mark)
+            if not key.tag.endswith(":merge"):
+                if key.value in seen:
+                    twice = f"the key '{visible(key.value)}' is given twice"
+                    raise yaml.MarkedYAMLError(problem=twice, problem_mark=key.start_mark)
+                seen.add(key.value)
+                key.tag = yaml.SafeLoader.DEFAULT_SCALAR_TAG
+            children.append(member)
+    elif isinstance(node, yaml.SequenceNode):
+        children = node.value
+    elif node.tag.endswith((":timestamp", ":value")) or (node.tag.endswith((":int", ":float")) and ":" in node.value):
+        node.tag = yaml.SafeLoader.DEFAULT_SCALAR_TAG  # 2030-01-31, = and 12:30 are strings
+    sizes[id(node)] = size = 1 + sum(_prepare(child, sizes) for child in children)
+    if size > MAX_VALUES:
+        raise yaml.MarkedYAMLError(problem=f"it has more than {MAX_VALUES} values", problem_mark=node.start_mark)
+    return size
+
+
+def _objects(found: ManifestValue) -> Iterator[ManifestValue]:
+    if found.at("kind").text.endswith("List"):
+        for item in found.at("items").items():
+            yield from _objects(item)
+    elif found.value is not None:
+        yield found

@@ -1,0 +1,29 @@
+"""The `Warnings` of a trigger reach the user."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from slimjobs.client import Client
+from slimjobs.client.transport import INDEX_HEADER
+from slimjobs.deploy.cli.client import connect
+from tests.client.support.relay import refuse_with, relay
+
+BODY = b'{"Id":"mfrggzdfmztwq2lk","Warnings":["the query parameter \'a\' was ignored"]}'
+ACCEPTED = f"HTTP/1.1 202 X\r\nContent-Type: application/json\r\n{INDEX_HEADER}: 1\r\n\r\n".encode() + BODY
+
+
+@pytest.fixture
+def url():
+    with relay(SimpleNamespace(port=0), refuse_with(ACCEPTED)) as server:
+        yield server.url
+
+
+def test_client_logs_warnings(url, caplog):
+    assert Client(url).trigger("greet").id == "mfrggzdfmztwq2lk"
+    assert caplog.messages == ["the query parameter 'a' was ignored"]
+
+
+def test_command_line_prints_warnings(url, capfd):
+    connect(url).trigger("greet")
+    assert capfd.readouterr().err == "slimjobs: the query parameter 'a' was ignored\n"

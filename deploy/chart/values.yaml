@@ -16,6 +16,14 @@ configuration: {}
 settings:
   SlimData__BackupIntervalSeconds: "60"
 
+# Variables as in a container, with `value` or `valueFrom`, and whole Secrets or ConfigMaps as in `envFrom`.
+extraEnv: []
+extraEnvFrom: []
+
+# More volumes of the pods and their mounts, for example a Secret with the signing secrets of webhooks.
+extraVolumes: []
+extraVolumeMounts: []
+
 # The volumes of each node. They cannot be changed later: the volume claims of a StatefulSet are immutable.
 storage:
   className: "" # empty: the cluster's default storage class
@@ -33,10 +41,29 @@ resources:
 service:
   type: ClusterIP # or NodePort, or LoadBalancer
   nodePort: 0 # 0: any free port
+  annotations: {}
+
+# The Service NAME-nodes, through which the nodes find each other.
+headlessService:
+  annotations: {}
+
+serviceAccount:
+  annotations: {}
+
+# Callers of an Ingress should be external. docs/helm.md says what that needs of its controller.
+ingress:
+  enabled: false
+  className: "" # empty: the cluster's default class
+  annotations: {}
+  hosts: [] # as {host: jobs.example.com}, optionally with paths: [{path: /job, pathType: Prefix}]
+  tls: [] # as in an Ingress: {secretName: jobs-tls, hosts: [jobs.example.com]}
 
 # Only nodes may connect to the peer port. Nodes may connect only to peers, DNS, and ports 443 and 6443 (for the
 # API server).
 networkPolicy: true
+
+# More egress rules of that NetworkPolicy, for example for DNS on port 5353, or for webhooks on other ports than 443.
+extraEgress: []
 
 # Accept callers from anywhere that present a token of a service account of this namespace. This needs a ClusterRole,
 # which the person who installs the chart must be allowed to grant.
@@ -64,6 +91,40 @@ podAnnotations:
   prometheus.io/scrape: "true"
   prometheus.io/port: "5000"
 
+podLabels: {}
+
+# null removes a key, or a whole context. OpenShift assigns runAsUser, runAsGroup and fsGroup itself: remove those.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: ["ALL"]
+
+priorityClassName: ""
 nodeSelector: {}
 tolerations: []
 affinity: {}
+
+# For the Prometheus Operator. `labels` are those by which your Prometheus selects such objects.
+podMonitor:
+  enabled: false
+  labels: {}
+  interval: "" # empty: Prometheus' default
+  tlsConfig: {} # needed with httpsSecret, as {serverName: jobs.example.com}
+
+# The alerts of deploy/monitoring/alerts.yaml, for this release only.
+prometheusRule:
+  enabled: false
+  labels: {}
+  job: "" # the label `job` of the nodes' metrics; empty: that of the PodMonitor
+
+# Do not set this. It is missing after an upgrade from 0.1.0 with --reuse-values, which then keeps the security contexts.
+valuesVersion: 2

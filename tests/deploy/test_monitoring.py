@@ -152,3 +152,8 @@ def test_panels_are_unique_and_do_not_overlap() -> None:
         }
         assert not cells & taken, panel["title"]
         taken |= cells
+
+
+def test_chart_has_a_copy_of_the_alerts() -> None:
+    copy = MONITORING.parent / "chart" / "alerts.yaml"
+    assert copy.read_text() == (MONITORING / "alerts.yaml").read_text(), "cp deploy/monitoring/alerts.yaml deploy/chart"

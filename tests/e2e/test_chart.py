@@ -9,10 +9,10 @@ from __future__ import annotations
 import base64
 import json
 import re
+import shutil
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
-from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
@@ -20,14 +20,15 @@ import pytest
 import yaml
 
 from tests.cluster.api import AdminApi
-from tests.cluster.binary import HELM, built
+from tests.cluster.binary import KUBERNETES
 from tests.cluster.control_plane import ControlPlane
-from tests.e2e.support.manifests import KINDS, KUSTOMIZATIONS, Manifest, apply, identity, one, path_of, post
+from tests.e2e.support.chart import CHART, helm, in_order, release, rendered
+from tests.e2e.support.manifests import KINDS, KUSTOMIZATIONS, Manifest, apply, identity, one, path_of, post, read
 from tests.e2e.support.manifests import built as kustomized
 from tests.e2e.support.namespaces import new_namespace, remove_namespace
 from tests.e2e.support.node_pods import as_mounted, container_environment, pod_by_name
 
-CHART: Final = Path(__file__).parents[2] / "deploy" / "chart"
+MONITORING: Final = CHART.parent / "monitoring"
 TOKENS: Final = KUSTOMIZATIONS / "components" / "tokens"
 
 # Where the names of a release are. Nothing else may differ from the base.
@@ -42,15 +43,45 @@ RENAMED: Final = {
     "roleRef.name",
     "subjects.name",
 }
+RELEASED_VALUES: Final = (
+    "image",
+    "replicas",
+    "configuration",
+    "settings",
+    "storage",
+    "resources",
+    "service",
+    "networkPolicy",
+    "tokens",
+    "peersTlsSecret",
+    "podAnnotations",
+    "nodeSelector",
+    "tolerations",
+    "affinity",
+)
 # Every value, each different from its default.
 CHOSEN: Final[Mapping[str, Any]] = {
     "image": {"repository": "example.com/slimjobs", "tag": "1", "pullPolicy": "Always", "pullSecrets": ["example"]},
     "replicas": 5,
     "configuration": {"Configurations": {"greet": {"Image": "greet:1", "Command": ["sh", "-c", "true && true"]}}},
     "settings": {"SlimFaas__TrustedNetworks": "10.0.0.0/8"},
+    "extraEnv": [{"name": "OPS_URL", "valueFrom": {"secretKeyRef": {"name": "webhooks", "key": "url"}}}],
+    "extraEnvFrom": [{"secretRef": {"name": "settings"}}],
+    "extraVolumes": [{"name": "webhooks", "secret": {"secretName": "webhooks"}}],
+    "extraVolumeMounts": [{"name": "webhooks", "mountPath": "/webhooks", "readOnly": True}],
     "storage": {"className": "fast", "log": "20Gi", "backup": "10Gi"},
     "resources": {"limits": {"memory": "200Mi"}},
-    "service": {"type": "NodePort", "nodePort": 30021},
+    "service": {"type": "NodePort", "nodePort": 30021, "annotations": {"example.com/service": "callers"}},
+    "headlessService": {"annotations": {"example.com/service": "nodes"}},
+    "serviceAccount": {"annotations": {"example.com/role": "jobs"}},
+    "ingress": {
+        "enabled": True,
+        "className": "public",
+        "annotations": {"example.com/timeout": "600"},
+        "hosts": [{"host": "jobs.example.com"}, {"host": "*.example.org", "paths": [{"path": "/job"}]}],
+        "tls": [{"secretName": "jobs-tls", "hosts": ["jobs.example.com"]}],
+    },
+    "extraEgress": [{"ports": [{"port": 5353, "protocol": "UDP"}]}],
     "networkPolicy": False,
     "tokens": True,
     "accessTokensSecret": "team",
@@ -58,9 +89,15 @@ CHOSEN: Final[Mapping[str, Any]] = {
     "peersTls": "disabled",
     "peersTlsSecret": "peers",
     "podAnnotations": {"example.com/team": "jobs"},
+    "podLabels": {"team": "jobs"},
+    "podSecurityContext": {"runAsUser": 1_000_680_000},
+    "securityContext": {"readOnlyRootFilesystem": False},
+    "priorityClassName": "system-cluster-critical",
     "nodeSelector": {"disk": "fast"},
     "tolerations": [{"key": "jobs", "operator": "Exists"}],
     "affinity": {"podAntiAffinity": {}},
+    "podMonitor": {"enabled": True, "labels": {"release": "prometheus"}, "tlsConfig": {"serverName": "example.com"}},
+    "prometheusRule": {"enabled": True, "labels": {"release": "prometheus"}, "job": "slimjobs"},
 }
 
 
@@ -102,9 +139,11 @@ def test_every_value_changes_something(value: str) -> None:
 
 
 def test_api_server_accepts_all_values(admin: AdminApi) -> None:
-    assert set(CHOSEN) == set(yaml.safe_load((CHART / "values.yaml").read_text()))
-    objects = release("jobs", "default", **{**CHOSEN, "peersTls": "enabled"})
+    assert {*CHOSEN, "valuesVersion"} == set(yaml.safe_load((CHART / "values.yaml").read_text()))
+    objects = release("jobs", "default", **{**CHOSEN, "peersTls": "enabled", "networkPolicy": True})
     for each in objects:
+        if each["apiVersion"].startswith("monitoring.coreos.com/"):  # the Prometheus Operator defines these
+            continue
         result = post(admin, each, "&dryRun=All")
         assert result.status == 201, (identity(each), result)
     written = one(objects, "ConfigMap", "jobs-slimfaas-config")["data"]["SlimFaas__JobsConfiguration"]
@@ -119,6 +158,14 @@ def test_api_server_accepts_all_values(admin: AdminApi) -> None:
         ({"image": {"tga": "1"}}, "'/image': additional properties 'tga' not allowed"),
         ({"settings": {"SlimFaas__MaxQueuedJobs": 9}}, "'/settings/SlimFaas__MaxQueuedJobs': got number, want string"),
         ({"settings": {"SlimData__Directory": "/data"}}, "'/settings/SlimData__Directory'"),
+        ({"extraEnv": [{"name": "SlimData__Directory", "value": "/data"}]}, "'/extraEnv/0/name'"),
+        ({"extraEnv": [{"name": "LIMIT", "value": 9}]}, "'/extraEnv/0/value': got number, want string"),
+        ({"extraEnv": [{"name": "SlimData__BackupIntervalSeconds"}]}, "is in both extraEnv and settings"),
+        ({"podLabels": {"app": "other"}}, "'/podLabels/app'"),
+        ({"ingress": {"enabled": True}}, "ingress.hosts is empty"),
+        ({"ingress": {"hosts": ["jobs.example.com"]}}, "'/ingress/hosts/0': got string, want object"),
+        ({"podMonitor": {"enabled": True}, "httpsSecret": "certificate"}, "podMonitor.tlsConfig is needed"),
+        ({"prometheusRule": {"enabled": True}}, "enable podMonitor too, or set prometheusRule.job"),
     ],
 )
 def test_invalid_value_is_rejected_by_name(values: Mapping[str, Any], expected: str) -> None:
@@ -139,6 +186,94 @@ def test_secrets_are_mounted_where_the_settings_point() -> None:
     assert {container[f"{kind}Probe"]["httpGet"]["scheme"] for kind in ("startup", "liveness", "readiness")} == {
         "HTTPS"
     }
+
+
+def test_values_reach_their_objects() -> None:
+    objects = release("slimfaas", "jobs", **{**CHOSEN, "networkPolicy": True})
+    template = one(objects, "StatefulSet", "slimfaas")["spec"]["template"]
+    [container] = template["spec"]["containers"]
+    assert template["metadata"]["labels"] == {"app": "slimfaas", "team": "jobs"}
+    assert template["spec"]["priorityClassName"] == CHOSEN["priorityClassName"]
+    assert template["spec"]["volumes"][-1:] == CHOSEN["extraVolumes"]
+    assert container["volumeMounts"][-1:] == CHOSEN["extraVolumeMounts"]
+    assert container["envFrom"] == CHOSEN["extraEnvFrom"]
+    assert container["env"][-3:-2] == CHOSEN["extraEnv"], "before the settings, which may refer to it"
+    assert one(objects, "NetworkPolicy", "slimfaas")["spec"]["egress"][2:] == CHOSEN["extraEgress"]
+    annotated = {
+        identity(each): each["metadata"]["annotations"] for each in objects if "annotations" in each["metadata"]
+    }
+    assert annotated == {
+        ("Ingress", "slimfaas"): CHOSEN["ingress"]["annotations"],
+        ("Service", "slimfaas"): CHOSEN["service"]["annotations"],
+        ("Service", "slimfaas-nodes"): CHOSEN["headlessService"]["annotations"],
+        ("ServiceAccount", "slimfaas"): CHOSEN["serviceAccount"]["annotations"],
+    }
+
+
+def test_security_contexts_can_be_unset() -> None:
+    def contexts(**values):
+        pod = one(release("slimfaas", "jobs", **values), "StatefulSet", "slimfaas")["spec"]["template"]["spec"]
+        return pod.get("securityContext"), pod["containers"][0].get("securityContext")
+
+    (pod, container), ids = contexts(), dict.fromkeys(("runAsUser", "runAsGroup", "fsGroup"))
+    assert contexts(podSecurityContext=ids) == ({key: pod[key] for key in pod.keys() - ids.keys()}, container)
+    assert contexts(podSecurityContext=None, securityContext=None) == (None, None)
+
+
+def test_upgrade_with_reused_values_changes_nothing(tmp_path: Path) -> None:
+    # `helm upgrade --reuse-values` replaces the chart's defaults with those of the installed one.
+    chart = shutil.copytree(CHART, tmp_path / "chart")
+    defaults = yaml.safe_load((CHART / "values.yaml").read_text())
+    del defaults["service"]["annotations"]
+    (chart / "values.yaml").write_text(yaml.safe_dump({key: defaults[key] for key in RELEASED_VALUES}))
+    result = helm("jobs", "jobs", {}, chart=chart)
+    assert result.returncode == 0, result.stderr
+    assert json.loads(result.stdout) == rendered("jobs", "jobs", {})
+
+
+def test_ingress_routes_to_service_and_trusts_nobody() -> None:
+    objects = release("jobs", "jobs", ingress=CHOSEN["ingress"])
+    ingress = one(objects, "Ingress", "jobs-slimfaas")
+    assert [each for each in objects if each is not ingress] == release("jobs", "jobs")
+    [port] = one(objects, "Service", "jobs-slimfaas")["spec"]["ports"]
+    backend = {"service": {"name": "jobs-slimfaas", "port": {"name": port["name"]}}}
+    assert {rule["host"]: rule["http"]["paths"] for rule in ingress["spec"]["rules"]} == {
+        "jobs.example.com": [{"path": "/", "pathType": "Prefix", "backend": backend}],
+        "*.example.org": [{"path": "/job", "pathType": "Prefix", "backend": backend}],
+    }
+
+
+def test_pod_monitor_equals_manifest() -> None:
+    [expected] = read(MONITORING / "pod-monitor.yaml")
+    expected["metadata"]["namespace"] = "jobs"
+    assert one(release("slimfaas", "jobs", podMonitor={"enabled": True}), "PodMonitor", "slimfaas") == expected
+    secured = release("slimfaas", "jobs", podMonitor=CHOSEN["podMonitor"], httpsSecret="certificate")
+    [endpoint] = one(secured, "PodMonitor", "slimfaas")["spec"]["podMetricsEndpoints"]
+    assert (endpoint["scheme"], endpoint["tlsConfig"]) == ("https", CHOSEN["podMonitor"]["tlsConfig"])
+
+
+def test_rule_has_all_alerts_for_its_release_only(tmp_path: Path) -> None:
+    objects = release("reports", "jobs", podMonitor={"enabled": True}, prometheusRule={"enabled": True})
+    alerts, selector = one(objects, "PrometheusRule", "reports-slimfaas")["spec"], 'job="jobs/reports-slimfaas"'
+    (tmp_path / "rules.yaml").write_text(json.dumps(alerts))
+    subprocess.run(["promtool", "check", "rules", tmp_path / "rules.yaml"], check=True)
+    for rule in (rule for group in alerts["groups"] for rule in group["rules"]):
+        assert rule["expr"].count(selector) == rule["expr"].count("slimfaas_") > 0
+        rule["expr"] = rule["expr"].replace(f"{{{selector}}}", "").replace(f"{selector},", "")
+    assert [alerts] == read(MONITORING / "alerts.yaml")
+
+
+def test_kube_version_allows_tested_releases_of_any_vendor(tmp_path: Path) -> None:
+    [oldest] = re.findall(r"^OLDEST := 1\.(\d+)\.", (CHART.parents[1] / "Makefile").read_text(), re.M)
+    allowed = [f"v1.{oldest}.0", f"v1.{oldest}.0-eks-036c24b", f"v1.{oldest}.5-gke.1014001", f"v{KUBERNETES}+k3s1"]
+    chart = shutil.copytree(CHART, tmp_path / "chart")
+    # `helm install` checks with the same library as this function.
+    template = (
+        "{{ range .Values.global.versions }}{{ if semverCompare $.Chart.KubeVersion . }}{{ . }} {{ end }}{{ end }}"
+    )
+    (chart / "templates" / "NOTES.txt").write_text(template)
+    result = helm("jobs", "jobs", {"global": {"versions": [f"v1.{int(oldest) - 1}.15", *allowed]}}, chart=chart)
+    assert json.loads(result.stdout)["slimjobs/templates/NOTES.txt"].split() == allowed
 
 
 def test_global_values_are_allowed() -> None:
@@ -219,40 +354,11 @@ def connected(plane: ControlPlane, action: str) -> Sequence[str]:
     return action, f"https://127.0.0.1:{plane.layout.api_port}", str(plane.layout.certificate), "admin"
 
 
-def helm(
-    name: str, namespace: str, values: Mapping[str, Any], cluster: Sequence[str] = ()
-) -> subprocess.CompletedProcess[str]:
-    """Render the chart with Helm's engine; without `cluster`, as `helm template` does."""
-    command = [str(built(HELM)), str(CHART), name, namespace, *cluster]
-    return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, check=False)
-
-
-def rendered(name: str, namespace: str, values: Mapping[str, Any], cluster: Sequence[str] = ()) -> Mapping[str, str]:
-    result = helm(name, namespace, values, cluster)
-    assert result.returncode == 0, result.stderr
-    texts: Mapping[str, str] = json.loads(result.stdout)
-    return texts
-
-
-def release(name: str, namespace: str, cluster: Sequence[str] = (), **values: Any) -> list[Manifest]:
-    """The objects of a release, each in the namespace where Helm creates it."""
-    texts = [text for file, text in rendered(name, namespace, values, cluster).items() if file.endswith(".yaml")]
-    objects: list[Manifest] = [*chain.from_iterable(map(yaml.safe_load_all, texts))]
-    for each in objects:
-        if not KINDS[each["kind"]].is_global:
-            each["metadata"]["namespace"] = namespace
-    return in_order(objects)
-
-
 def overlay(directory: Path, namespace: str, *resources: Path) -> list[Manifest]:
     """The objects of these kustomizations, combined for this namespace."""
     written = {"namespace": namespace, "resources": [str(each) for each in resources]}
     (directory / "kustomization.yaml").write_text(yaml.safe_dump(written))
     return kustomized(directory)
-
-
-def in_order(objects: list[Manifest]) -> list[Manifest]:
-    return sorted(objects, key=identity)
 
 
 def differences(one: Any, other: Any, where: tuple[str, ...] = ()) -> Iterator[tuple[str, Any, Any]]:

@@ -1,5 +1,6 @@
 {{- $name := include "slimjobs.name" . -}}
 {{- $tlsSecret := include "slimjobs.tlsSecret" . -}}
+{{- $security := include "slimjobs.securityContexts" . | fromYaml -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -17,6 +18,9 @@ spec:
     metadata:
       labels:
         app: {{ $name }}
+        {{- with .Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       {{- with .Values.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}
@@ -24,14 +28,13 @@ spec:
     spec:
       serviceAccountName: {{ $name }}
       enableServiceLinks: false
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ . | quote }}
+      {{- end }}
+      {{- with $security.pod }}
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -86,10 +89,21 @@ spec:
             - name: SlimFaas__HttpTlsKey
               value: /https/tls.key
             {{- end }}
+            {{- /* Before the settings, so that those can refer to them as $(NAME). */}}
+            {{- range .Values.extraEnv }}
+            {{- if hasKey ($.Values.settings | default dict) .name }}
+            {{- fail (printf "%s is in both extraEnv and settings; remove one, or set it to null in settings" .name) }}
+            {{- end }}
+            {{- toYaml (list .) | nindent 12 }}
+            {{- end }}
             {{- range $setting, $value := .Values.settings }}
             - name: {{ $setting }}
               value: {{ $value | quote }}
             {{- end }}
+          {{- with .Values.extraEnvFrom }}
+          envFrom:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             - containerPort: 5000
               name: slimfaas
@@ -129,11 +143,10 @@ spec:
                 command: ["sleep", "5"]
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
+          {{- with $security.container }}
           securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: ["ALL"]
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
           volumeMounts:
             - name: slimfaas-volume
               mountPath: /database
@@ -157,6 +170,9 @@ spec:
               mountPath: /https
               readOnly: true
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: configuration
           configMap:
@@ -175,6 +191,9 @@ spec:
         - name: https
           secret:
             secretName: {{ . }}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
   volumeClaimTemplates:
     - metadata:

@@ -42,4 +42,7 @@ spec:
           protocol: TCP
         - port: 443
         - port: 6443
+    {{- with .Values.extraEgress }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
 {{- end }}

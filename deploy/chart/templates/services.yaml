@@ -5,6 +5,10 @@ metadata:
   name: {{ $name }}
   labels:
     app: {{ $name }}
+  {{- with .Values.service.annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
   {{- if ne .Values.service.type "ClusterIP" }}
   type: {{ .Values.service.type }}
@@ -25,6 +29,10 @@ metadata:
   name: {{ $name }}-nodes
   labels:
     app: {{ $name }}
+  {{- with (.Values.headlessService | default dict).annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

@@ -1,5 +1,6 @@
 # Needs only Python 3.11+, pip, make and a C library. Everything else is installed from the lock files, by hash.
 # `make e2e` also needs Debian or a derivative, root, podman, runc, chromium, npm and promtool (package prometheus).
+# `make e2e-oldest` needs micromamba. `make e2e-kubelet` needs that too, root, and the packages that it names.
 #
 #   make demo             run three nodes and kill the leader
 #   make bench            measure the figures of docs/performance.md   (ARGS="SECTION ...")
@@ -10,6 +11,8 @@
 #   make mutants          check that the tests detect deliberate faults   (ARGS="NAME ...", "--check" for stale ones)
 #   make e2e              test the image, and against a real Kubernetes control plane (compiled once, which takes minutes)
 #   make e2e KUBECONFIG=FILE   test against your own cluster, in temporary namespaces
+#   make e2e-oldest       run the tests for any cluster against the oldest supported Kubernetes
+#   make e2e-kubelet      run them, the chart and the image with a real kubelet and containerd, in namespaces of their own
 #   make screenshots      take the images of docs/dashboard.md   (ARGS="--all DIRECTORY" for every view, width and theme)
 #   make image            build the container image   (ENGINE=podman, ARGS="--platform ...")
 #   make format           format the code
@@ -37,12 +40,19 @@ RESOLVE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 \
 PYTEST := $(BIN)/python -m pytest --numprocesses 2 --dist loadfile
 BROWSER_TESTS := tests/e2e/dashboard
 NPM_FLAGS := --loglevel=error --ignore-scripts --no-audit --no-fund
+# Programs from conda-forge. The oldest release is the one that the chart's kubeVersion allows.
+CONDA := micromamba create --quiet --yes --override-channels --channel conda-forge --prefix
+OLDEST := 1.30.3
+KUBELET := 1.34.3
+COREDNS := 1.8.4
+OLDEST_PREFIX := $(abspath $(VENV))/kubernetes-server-$(OLDEST)
+KUBELET_PREFIX := $(abspath $(VENV))/kubernetes-node-$(KUBELET)-coredns-$(COREDNS)
 
 ENGINE ?= docker
 SEEDS ?= 100
 FIRST ?= 0
 
-.PHONY: help demo test test-slow soak sim mutants e2e screenshots image format lock bench clean
+.PHONY: help demo test test-slow soak sim mutants e2e e2e-oldest e2e-kubelet screenshots image format lock bench clean
 
 help:
 	@sed -n 's/^#   make/make/p' Makefile
@@ -80,6 +90,12 @@ e2e: $(VENV)/.tools $(VENV)/.go $(VENV)/.npm
 	$(BIN)/python -m tests.cluster.binary
 	$(BIN)/python -m pytest tests/e2e $(ARGS)
 endif
+
+e2e-oldest: $(VENV)/.tools $(VENV)/.go $(OLDEST_PREFIX)/.installed
+	$(BIN)/python -m pytest tests/e2e/test_any_cluster.py --programs=$(OLDEST_PREFIX)/bin $(ARGS)
+
+e2e-kubelet: $(VENV)/.tools $(VENV)/.go $(KUBELET_PREFIX)/.installed
+	$(BIN)/python -m tests.e2e.kubelet.support.run $(KUBELET_PREFIX)/bin $(ARGS)
 
 screenshots: $(VENV)/.tools
 	$(BIN)/python -m tests.e2e.dashboard.screenshots $(ARGS)
@@ -136,6 +152,14 @@ $(VENV)/.tools: $(VENV)/.installed requirements-dev.lock
 
 $(VENV)/.go: $(VENV)/.installed requirements-cluster.lock
 	@$(LOCKED) -r requirements-cluster.lock
+	@touch $@
+
+$(OLDEST_PREFIX)/.installed: $(VENV)/.locked
+	@$(CONDA) $(@D) kubernetes-server==$(OLDEST)
+	@touch $@
+
+$(KUBELET_PREFIX)/.installed: $(VENV)/.locked
+	@$(CONDA) $(@D) kubernetes-node==$(KUBELET) coredns==$(COREDNS)
 	@touch $@
 
 # axe-core, for the dashboard's tests. It is installed beside the Python packages, so that the sources stay clean.

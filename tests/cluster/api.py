@@ -46,12 +46,12 @@ class AdminApi:
         return AdminResponse(status, json.loads(body) if kind.startswith(JSON) else body.decode())
 
 
-def on_loopback(port: int, certificate: Path, user: str) -> AdminApi:
+def on_loopback(address: str, port: int, certificate: Path, user: str) -> AdminApi:
     """The server with this certificate, as this user. Calls raise OSError or HTTPException if there is no response."""
 
     def exchange(method: str, path: str, body: str | None, headers: dict[str, str]) -> tuple[int, str, bytes]:
         trust = ssl.create_default_context(cafile=certificate)
-        with closing(http.client.HTTPSConnection("127.0.0.1", port, timeout=SECONDS, context=trust)) as connection:
+        with closing(http.client.HTTPSConnection(address, port, timeout=SECONDS, context=trust)) as connection:
             connection.request(method, path, body, {**headers, "Authorization": f"Bearer {user}"})
             response = connection.getresponse()
             return response.status, response.headers.get_content_type(), response.read()

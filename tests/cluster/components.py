@@ -1,6 +1,7 @@
 """A component of the control plane as a process that tests can kill and restart, on ports of its own.
 
-Every component ends when its stdin closes. This process holds the other end, so it ends with the test in any case.
+A compiled component ends when its stdin closes, and this process holds the other end. Any other program is killed when
+its parent dies. So both end with the test in any case.
 """
 
 from __future__ import annotations
@@ -23,10 +24,14 @@ PORTS: Final = range(20_000, 32_000)
 
 
 class Component:
-    """A component, not started yet. Its output is appended to its log."""
+    """A component, not started yet. Its output is appended to its log.
 
-    def __init__(self, arguments: Sequence[str], log: Path) -> None:
+    The first argument names it: a component of the compiled binary, or with `is_compiled=False` any program.
+    """
+
+    def __init__(self, arguments: Sequence[str], log: Path, *, is_compiled: bool = True) -> None:
         self.log = log
+        self._is_compiled = is_compiled
         self._arguments = arguments
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -42,8 +47,11 @@ class Component:
     def start(self) -> None:
         """Start it, with the data of its previous process."""
         assert not self.is_running, self.log.stem
+        launcher = [built()] if self._is_compiled else ["setpriv", "--pdeathsig=KILL"]
         with self.log.open("ab") as log:
-            self._process = subprocess.Popen([built(), *self._arguments], stdin=subprocess.PIPE, stdout=log, stderr=log)
+            self._process = subprocess.Popen(
+                [*launcher, *self._arguments], stdin=subprocess.PIPE, stdout=log, stderr=log
+            )
 
     def kill(self) -> None:
         """Kill it with SIGKILL, and wait until it is dead."""
@@ -58,7 +66,7 @@ class Component:
         assert self._process.stdin is not None
         self._process.stdin.close()
         try:
-            self._process.wait(END_SECONDS)
+            self._process.wait(END_SECONDS if self._is_compiled else 0)
         except subprocess.TimeoutExpired:
             self._process.kill()
         self._reap(self._process)

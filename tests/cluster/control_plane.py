@@ -34,12 +34,18 @@ AUDIT_POLICY: Final[Mapping[str, object]] = {
     "omitStages": ["RequestReceived"],
     "rules": [{"level": "Metadata", "userGroups": ["system:serviceaccounts"]}, {"level": "None"}],
 }
+LOOPBACK: Final = "127.0.0.1"
+SERVICE_NETWORK: Final = "10.0.0.0/24"
 CONTROLLERS: Final = ("kube-controller-manager", "kube-scheduler")
 GROUPS: Final[Mapping[str, str]] = {"admin": "system:masters", "outsider": ""}  # by user; the token is the name
 
 
 class Layout(NamedTuple):
-    """The files and ports of a control plane, and its number of nodes."""
+    """The files and ports of a control plane, and its number of nodes.
+
+    - `address`: of the API server, on the loopback interface
+    - `programs`: a folder with the API server, controller manager and scheduler of another release
+    """
 
     directory: Path
     api_port: int
@@ -47,6 +53,8 @@ class Layout(NamedTuple):
     etcd_peer_port: int
     nodes: int
     images: Path
+    address: str = LOOPBACK
+    programs: Path | None = None
 
     @property
     def audit_log(self) -> Path:
@@ -67,16 +75,20 @@ class ControlPlane:
 
     def __init__(self, layout: Layout) -> None:
         self.layout = layout
-        self.components = {
-            name: Component(arguments, layout.directory / f"{name}.log") for name, arguments in commands(layout).items()
-        }
+        self.components = {}
+        for name, command in commands(layout).items():
+            log = layout.directory / f"{name}.log"
+            if layout.programs is not None and name.startswith("kube-"):
+                self.components[name] = Component([str(layout.programs / name), *command[1:]], log, is_compiled=False)
+            else:
+                self.components[name] = Component(command, log)
 
     def kubeconfig(self, user: str) -> Path:
         """The file with which this user reaches the API server."""
         return self.layout.kubeconfig(user)
 
     def api(self, user: str) -> AdminApi:
-        return on_loopback(self.layout.api_port, self.layout.certificate, user)
+        return on_loopback(self.layout.address, self.layout.api_port, self.layout.certificate, user)
 
     def audit(self) -> list[Mapping[str, Any]]:
         """The requests of service accounts with their responses, oldest first (audit.k8s.io/v1, Event)."""
@@ -100,7 +112,10 @@ class ControlPlane:
                 lambda: self._responds("/api/v1/namespaces/default/serviceaccounts/default", bool), "at work"
             )
         elif name.startswith("node-"):
-            component.until(lambda: self._responds(f"/api/v1/nodes/{name}", _is_ready), "registered")
+            component.until(lambda: self.has_ready_node(name), "registered")
+
+    def has_ready_node(self, name: str) -> bool:
+        return self._responds(f"/api/v1/nodes/{name}", _is_ready)
 
     def end(self) -> None:
         """End every component. The nodes come first, since they end their containers."""
@@ -122,10 +137,12 @@ def _is_ready(node: Mapping[str, Any]) -> bool:
 
 
 @contextmanager
-def control_plane(directory: Path, *, nodes: int = 1, images: Path = IMAGES) -> Iterator[ControlPlane]:
+def control_plane(
+    directory: Path, *, nodes: int = 1, images: Path = IMAGES, address: str = LOOPBACK, programs: Path | None = None
+) -> Iterator[ControlPlane]:
     """A working control plane with its files in this directory. All its processes end with the block."""
     api_port, etcd_port, etcd_peer_port = free_ports(3)
-    layout = Layout(directory.resolve(), api_port, etcd_port, etcd_peer_port, nodes, images)
+    layout = Layout(directory.resolve(), api_port, etcd_port, etcd_peer_port, nodes, images, address, programs)
     _write_files(layout)
     plane = ControlPlane(layout)
     try:
@@ -148,7 +165,8 @@ def _write_files(layout: Layout) -> None:
 
 
 def kubeconfig(layout: Layout, user: str) -> Mapping[str, object]:
-    cluster = {"server": f"https://127.0.0.1:{layout.api_port}", "certificate-authority": str(layout.certificate)}
+    server = f"https://{layout.address}:{layout.api_port}"
+    cluster = {"server": server, "certificate-authority": str(layout.certificate)}
     return {
         "apiVersion": "v1",
         "kind": "Config",
@@ -165,10 +183,11 @@ def commands(layout: Layout) -> Mapping[str, list[str]]:
     key = str(layout.directory / "sa.key")
     unlimited = ["--leader-elect=false", "--secure-port=0", "--kube-api-qps=500", "--kube-api-burst=1000"]
     authority = ["--service-account-private-key-file", key, "--root-ca-file", str(layout.certificate)]
+    plugins = f"--flex-volume-plugin-dir={layout.directory}/volume-plugins"  # or it creates one under /usr
     components = {
         "etcd": _etcd(layout),
         "kube-apiserver": _api_server(layout, key),
-        "kube-controller-manager": [*administrator, *unlimited, *authority],
+        "kube-controller-manager": [*administrator, *unlimited, *authority, plugins],
         "kube-scheduler": [*administrator, *unlimited],
     }
     command = {name: [name, *flags] for name, flags in components.items()}
@@ -188,11 +207,18 @@ def _etcd(layout: Layout) -> list[str]:
 
 def _api_server(layout: Layout, key: str) -> list[str]:
     tokens, certificates = layout.directory / "tokens.csv", layout.certificate.parent
-    serving = ["--bind-address=127.0.0.1", f"--secure-port={layout.api_port}", "--cert-dir", str(certificates)]
+    serving = [f"--bind-address={layout.address}", f"--secure-port={layout.api_port}", "--cert-dir", str(certificates)]
     accounts = ["--service-account-key-file", key, "--service-account-signing-key-file", key]
     rights = ["--token-auth-file", str(tokens), "--authorization-mode=Node,RBAC"]
-    cluster = ["--service-account-issuer=https://kubernetes.default.svc", "--service-cluster-ip-range=10.0.0.0/24"]
-    storage = ["--etcd-servers", f"http://127.0.0.1:{layout.etcd_port}", "--endpoint-reconciler-type=none"]
+    cluster = [
+        "--service-account-issuer=https://kubernetes.default.svc",
+        f"--service-cluster-ip-range={SERVICE_NETWORK}",
+    ]
+    storage = ["--etcd-servers", f"http://127.0.0.1:{layout.etcd_port}"]
+    if layout.address == LOOPBACK:  # no Service may lead there
+        cluster.append("--endpoint-reconciler-type=none")
+    else:
+        cluster += [f"--advertise-address={layout.address}", "--kubelet-preferred-address-types=InternalIP"]
     policy = str(layout.directory / "audit-policy.json")
     audit = ["--audit-policy-file", policy, "--audit-log-path", str(layout.audit_log)]
     return [*serving, *accounts, *rights, *cluster, *storage, *audit]

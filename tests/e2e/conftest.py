@@ -14,9 +14,12 @@ from tests.cluster.tls_sockets import ClosedOnReset
 from tests.e2e.support.manifests import DEMO, NAMESPACE, Manifest, apply, built, one
 from tests.e2e.support.namespaces import await_account, remove_namespace
 
+collect_ignore = ["kubelet"]  # `make e2e-kubelet` names the folder
+
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--kubeconfig", type=Path, help="the cluster for test_any_cluster.py, instead of the tests' own")
+    parser.addoption("--programs", type=Path, help="a folder with kube-apiserver etc., instead of the compiled ones")
 
 
 @pytest.fixture(scope="session")
@@ -27,9 +30,10 @@ def kubeconfig(request: pytest.FixtureRequest) -> Path:
 
 
 @pytest.fixture(scope="session")
-def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
+def plane(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
     """A control plane with one node. Every test must leave it as it was."""
-    with control_plane(tmp_path_factory.mktemp("plane")) as running:
+    programs = request.config.getoption("--programs", default=None)
+    with control_plane(tmp_path_factory.mktemp("plane"), programs=programs) as running:
         yield running
 
 

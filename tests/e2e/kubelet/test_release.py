@@ -1,0 +1,152 @@
+"""A release of the chart with its real image, and what only a kubelet does to the pods of jobs."""
+
+import json
+import secrets
+
+import pytest
+
+from tests.e2e.kubelet.support.images import NODE
+from tests.e2e.kubelet.support.installation import eventually, new_installation
+
+TOKEN = secrets.token_hex(32)
+BUSYBOX = {"Image": "busybox:1", "Visibility": "Public", "BackoffLimit": 0, "TtlSecondsAfterFinished": 600}
+UNTIL_SIGTERM = "trap 'exit 1' TERM; sleep 3600 & wait"
+PROXY = {"name": "proxy", "image": "busybox:1", "command": ["sh", "-c", UNTIL_SIGTERM]}
+MESHED = {**BUSYBOX, "StopSidecars": True, "PodTemplate": {"spec": {"containers": [{"name": "main"}, PROXY]}}}
+DUMP = {"name": "dump", "image": "busybox:1", "command": ["sh", "-c", "echo no database; exit 3"]}
+ABSENT = {"secretKeyRef": {"name": "absent", "key": "password"}}
+TRUSTED = {"metadata": {"annotations": {"SlimFaas/DefaultTrust": "Trusted"}}}
+JOBS = {
+    "greet": {**BUSYBOX, "Command": ["echo", "hello"]},
+    "talkative": {**BUSYBOX, "Command": ["sh", "-c", f"echo working; {UNTIL_SIGTERM}"]},
+    "no-variable": {
+        **BUSYBOX,
+        "StartDeadlineSeconds": 15,
+        "PodTemplate": {"spec": {"containers": [{"env": [{"name": "PASSWORD", "valueFrom": ABSENT}]}]}},
+    },
+    "no-volume": {
+        **BUSYBOX,
+        "StartDeadlineSeconds": 15,
+        "PodTemplate": {
+            "spec": {
+                "containers": [{"volumeMounts": [{"name": "keys", "mountPath": "/keys"}]}],
+                "volumes": [{"name": "keys", "secret": {"secretName": "absent"}}],
+            }
+        },
+    },
+    "meshed": {**MESHED, "Command": ["echo", "done"], "BackoffLimit": 1},
+    "meshed-broken": {**MESHED, "Command": ["sh", "-c", "echo broken; exit 4"], "BackoffLimit": 1},
+    "init-fails": {**BUSYBOX, "Command": ["echo", "hello"], "PodTemplate": {"spec": {"initContainers": [DUMP]}}},
+    "parent": {**BUSYBOX, "Image": NODE, "Command": ["slimjobs", "trigger", "greet", "--wait"]},
+    # The pause lets the nodes learn of the pod.
+    "whoami": {
+        **BUSYBOX,
+        "Command": ["sh", "-c", 'sleep 3; wget -qO- "$@" "$SLIMJOBS_URL/whoami"', "sh"],
+        "NumberParallelJob": 2,
+        "PodTemplate": TRUSTED,
+    },
+}
+SECRET = {
+    "apiVersion": "v1",
+    "kind": "Secret",
+    "metadata": {"name": "access"},
+    "stringData": {"tokens": f"tester:{TOKEN}"},
+}
+
+
+@pytest.fixture(scope="module")
+def nodes(kubeconfig):
+    with new_installation(kubeconfig) as installation:
+        installation.apply(SECRET)
+        installation.install_chart(
+            configuration={"Configurations": JOBS}, accessTokensSecret="access", resources={"requests": {"cpu": "100m"}}
+        )
+        installation.until_ready(3)
+        yield installation
+
+
+def test_job_runs_with_readable_output(nodes):
+    run = nodes.trigger("greet")
+    assert nodes.result("greet", run)["Status"] == "Succeeded"
+    assert nodes.output("greet", run) == "hello\n"
+
+
+def test_missing_secret_fails_run_at_start_deadline(nodes):
+    runs = {job: nodes.trigger(job) for job in ("no-variable", "no-volume")}
+    for job, run in runs.items():
+        row = nodes.result(job, run)
+        assert (row["Status"], row["Reason"], row["Attempts"]) == ("Failed", "StartDeadlineExceeded", 0)
+        assert 'secret "absent" not found' in row["Events"][-1]["Detail"]
+        assert nodes.pods_of(run) == []
+
+
+def test_sidecar_is_stopped_after_own_container(nodes):
+    run, broken = nodes.trigger("meshed"), nodes.trigger("meshed-broken")
+    row = nodes.result("meshed", run)
+    assert (row["Status"], row["Attempts"]) == ("Succeeded", 1)
+    row = nodes.result("meshed-broken", broken)
+    assert (row["Status"], row["Reason"], row["Attempts"]) == ("Failed", "BackoffLimitExceeded", 2)
+    assert "exit code 4" in row["Events"][-1]["Detail"]
+    assert (nodes.output("meshed", run), nodes.output("meshed-broken", broken)) == ("done\n", "broken\n")
+    pods = [*nodes.pods_of(run), *nodes.pods_of(broken)]
+    states = [[*each["state"]] for pod in pods for each in pod["status"]["containerStatuses"]]
+    assert states == [["terminated"]] * 6, "three pods, and the success was not retried"
+
+
+def test_cancel_keeps_output(nodes):
+    run = nodes.trigger("talkative")
+    eventually(lambda: [nodes.log(pod) for pod in nodes.pods_of(run)] == ["working\n"], "it has written")
+    nodes.request("POST", f"/runs/{run}/cancel")
+    assert nodes.result("talkative", run)["Reason"] == "Cancelled"
+    eventually(lambda: not nodes.pods_of(run), "its pod is gone")
+    assert nodes.output("talkative", run) == "working\n"
+
+
+def test_failed_init_container_has_output(nodes):
+    run = nodes.trigger("init-fails")
+    assert nodes.result("init-fails", run)["Status"] == "Failed"
+    assert nodes.output("init-fails", run) == "no database\n"
+
+
+def test_job_triggers_another_by_its_url(nodes):
+    before = len(nodes.request("GET", "/job/greet"))
+    run = nodes.trigger("parent")
+    assert nodes.result("parent", run)["Status"] == "Succeeded", nodes.output("parent", run)
+    assert len(nodes.request("GET", "/job/greet")) == before + 1
+
+
+def test_callers_through_a_proxy_pod_are_external(nodes):
+    insider = nodes.client(TOKEN)
+    forwarded = {"Args": ["--header", "X-Forwarded-For: 192.0.2.1"]}  # as an Ingress controller in this namespace
+    runs = [insider.request("POST", "/job/whoami", body).body["Id"] for body in ({}, forwarded)]
+    assert [nodes.result("whoami", run)["Status"] for run in runs] == ["Succeeded"] * 2
+    assert [json.loads(nodes.output("whoami", run))["Internal"] for run in runs] == [True, False]
+    assert nodes.request("GET", "/whoami")["Internal"] is False
+
+
+def test_run_survives_restart_of_all_pods(nodes):
+    run = nodes.trigger("talkative")
+    eventually(lambda: nodes.request("GET", f"/job/talkative/{run}")["Status"] == "Running", "it runs")
+    old, [pod] = nodes.pods(), nodes.pods_of(run)
+    nodes.delete_pods()
+    nodes.until_ready(3, without=old)
+    assert nodes.request("GET", f"/job/talkative/{run}")["Status"] == "Running"
+    assert [each["metadata"]["uid"] for each in nodes.pods_of(run)] == [pod["metadata"]["uid"]]
+    assert nodes.result("greet", nodes.trigger("greet"))["Status"] == "Succeeded"
+
+
+def test_node_runs_with_assigned_user_and_own_variables(kubeconfig):
+    # OpenShift chooses a user that the image does not know, and leaves the group at 0.
+    assigned = {"runAsUser": 1_000_680_000, "runAsGroup": 0, "fsGroup": 1_000_680_000}
+    variable = {"name": "SlimFaas__AccessTokenFile", "valueFrom": {"secretKeyRef": {"name": "access", "key": "path"}}}
+    with new_installation(kubeconfig) as single:
+        single.apply({**SECRET, "stringData": {**SECRET["stringData"], "path": "/extra/tokens"}})
+        single.install_chart(
+            replicas=1,
+            podSecurityContext=assigned,
+            extraEnv=[variable],
+            extraVolumes=[{"name": "extra", "secret": {"secretName": "access"}}],
+            extraVolumeMounts=[{"name": "extra", "mountPath": "/extra"}],
+        )
+        single.until_ready(1)
+        assert single.client(TOKEN).request("GET", "/whoami").body["Name"] == "tester"

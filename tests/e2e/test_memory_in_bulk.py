@@ -16,9 +16,9 @@ def test_bulk_actions_fit_the_pod(tmp_path, record_property):
         try:
             fill(node.client, "waiting", QUEUED)
             record_property("MiB with a full queue", pod.take_peak_mib())
-            assert node.client.request("POST", "/runs/cancel?job=waiting").body == {"Count": QUEUED}
+            assert node.client.cancel_runs(job="waiting") == QUEUED
             record_property("MiB while cancelling", pod.take_peak_mib())
-            assert node.client.request("POST", "/runs/retry?q=777").body == {"Count": 10_000}
+            assert node.client.retry_runs(search="777") == 10_000
             record_property("MiB while retrying", pod.take_peak_mib())
             assert (pod.oom_kills, node.process.poll()) == (0, None)
         finally:

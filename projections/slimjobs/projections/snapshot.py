@@ -94,6 +94,7 @@ class _Table(enum.IntEnum):
     CLOCK = 66
     WEBHOOK = 67
     NOTIFICATION = 68
+    WOKEN = 87
     HISTORY_DROPPED = 90
 
 
@@ -229,6 +230,7 @@ def _blocks(state: State) -> Iterator[tuple[_Table, Sequence[object]]]:
     yield from _blocks_of(_Table.HELD_SLOTS, sorted(state.held_slots().items()))
     yield from _blocks_of(_Table.WEBHOOK, state.notifications.queue_rows(), 1)
     yield from _blocks_of(_Table.NOTIFICATION, state.notifications.pending_rows())
+    yield from _blocks_of(_Table.WOKEN, sorted(state.woken))
     yield from _blocks_of(_Table.HISTORY_DROPPED, sorted(state.history_dropped.items()))
 
 
@@ -476,6 +478,7 @@ _RESTORES: Final[Mapping[int, _Restore]] = {
     _Table.RESTRICTIONS: _rows_of(Restrictions, _restrictions),
     _Table.DROPPED_FOLLOW_UPS: _rows_of(tuple[str, DroppedFollowUps], _put_into(lambda s: s.dropped_follow_ups)),
     _Table.HISTORY_DROPPED: _rows_of(tuple[str, int], _put_into(lambda state: state.history_dropped)),
+    _Table.WOKEN: _rows_of(str, lambda state, name: state.woken.add(name)),
     _Table.REFUSED: _rows_of(tuple[str, tuple[str, ...]], _put_into(lambda state: state.refused)),
     _Table.CONDITION: _rows_of(tuple[str, Condition], _put_into(lambda state: state.conditions)),
     _Table.SCHEDULE: _rows_of(Schedule, _schedule),

@@ -399,6 +399,7 @@ class State:
         self.conditions: dict[str, Condition] = {}
         self.foreign_clusters: tuple[ForeignCluster, ...] = ()
         self.history_dropped: dict[str, int] = {}
+        self.woken: set[str] = set()
         self.needed: dict[str, int] = {}
         self.named: dict[str, int] = {}
         self.queues: dict[str, Queue] = {}

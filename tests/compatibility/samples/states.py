@@ -11,6 +11,8 @@ from slimjobs.eventlog.events.cluster import (
     DefinitionDeclared,
     DefinitionRemoved,
     DependencyChanged,
+    DependencyReleased,
+    DependencyWoken,
     DiscoveryRefused,
     EffectsFailing,
     LevelRaised,
@@ -230,6 +232,7 @@ def notifications_log():
         [NotificationDelivered(run(0), "fib", first, "ops", NotifyOutcome.FAILED)],
         [NotificationGivenUp(run(1), "fib", second, "ops", NotifyOutcome.FAILED, GiveUpReason.DEADLINE)],
         [ScheduleAdded(schedule(1), "fib", Source.API, DAILY, AT), WebhookFailing("ops", "503")],
+        [DependencyWoken("db"), DependencyWoken("web"), DependencyReleased("web")],
         [skipped(SkipReason.OVERLAP, 1), skipped(SkipReason.OVERLAP, 2), NotificationReleased("ops", "fib")],
         [skipped(SkipReason.OVERLAP, 3), skipped(SkipReason.REFUSED, 4)],
     ]

@@ -52,6 +52,7 @@ def test_dependency_sleeps_until_the_run_is_due(world):
         world.settle_node()
     assert (world.scalings, list(world.machine.problems(world.now))) == ([], [])
     wake_until_due(world)
+    world.settle_node()
     assert len(world.scalings) == 1
 
 

@@ -189,6 +189,7 @@ def test_paused_queue_wakes_no_dependency(world):
     assert (row.paused, row.withheld_slots) == (1, 3)
     change(world, RESUME)
     world.pass_time(SECOND)
+    world.settle_node()
     assert [each.scale.replicas for each in world.scalings] == [1]
 
 

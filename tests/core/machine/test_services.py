@@ -9,6 +9,7 @@ from slimjobs.core.decide.commands import Configure, DeclaredDefinition
 from slimjobs.core.machine.inputs import DiscoveryObserved, JobObserved, ScalingEnded
 from slimjobs.core.machine.leader.leader import REASON_MIN_AGE_MS
 from slimjobs.core.machine.requests.queries import ShowRun, ShowStatus
+from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.orchestrators.ports import (
     Accepted,
     Changed,
@@ -16,13 +17,17 @@ from slimjobs.core.orchestrators.ports import (
     DiscoveryUnavailable,
     FoundDefinition,
     Listed,
+    Missing,
     ObservedAttempt,
     ObservedJob,
     ObservedService,
+    Outcome,
     Phase,
+    Rejected,
     Scale,
     Scaling,
     ServiceChanged,
+    ServicesListed,
     Unavailable,
     Unobserved,
 )
@@ -35,6 +40,7 @@ from tests.core.machine.test_machine import SECOND, delete, run_of, status_of, t
 
 DB = ObservedService("db", ready=True, replicas=1, version="v1")
 ASLEEP = ObservedService("cache", False, "it sleeps", 0, "v1", Scaling(1, 0, 300))
+AWAKE = ObservedService("cache", True, "", 1, "v2", ASLEEP.scaling)
 ON_DB, ON_CACHE = Overrides(depends_on=("db",)), Overrides(depends_on=("cache",))
 
 
@@ -162,6 +168,7 @@ def test_failing_scaling_is_listed_as_problem(world: World, is_scaled_by_hand: b
 
     world.list_services(ASLEEP)
     world.request(trigger(1, overrides=ON_CACHE))
+    world.settle()
     for _ in range(FAILURES_TO_REPORT):
         assert problems() == ()
         respond(Unavailable("forbidden"))
@@ -173,21 +180,106 @@ def test_failing_scaling_is_listed_as_problem(world: World, is_scaled_by_hand: b
     assert problems() == ()
 
 
-def test_idle_service_is_scaled_down(world: World) -> None:
-    world.list_services(msgspec.structs.replace(ASLEEP, ready=True, replicas=1))
+def wake_cache(world: World, outcome: Outcome = Accepted(), asleep: ObservedService = ASLEEP) -> None:  # noqa: B008
+    """Let a run wake the service, with this outcome of the request, and finish once the service is up."""
+    world.list_services(asleep)
+    world.request(trigger(9, overrides=Overrides(depends_on=(asleep.name,))))
+    world.settle()
+    world.turn(ScalingEnded(world.scalings.pop().number, outcome))
+    observe(world, msgspec.structs.replace(asleep, ready=True, reason="", replicas=2, version="up"))
+    assert status_of(world, 9) is RunStatus.SUCCEEDED
+
+
+def observe(world: World, service: ObservedService) -> None:
+    world.turn(DiscoveryObserved(world.watch_number, ServiceChanged(service)))
+    world.settle()
+
+
+def scalings_when_idle(world: World) -> list[Scale]:
+    for _ in range(2):
+        world.pass_time(301 * SECOND)
+        world.settle_node()
+    return [each.scale for each in world.scalings]
+
+
+def restart(world: World, service: ObservedService) -> None:
+    world.crash()
+    world.settle()
+    world.list_services(service)
+    world.settle()
+
+
+def test_service_that_others_woke_stays_up(world: World) -> None:
+    world.list_services(msgspec.structs.replace(AWAKE, name="db"))
+    world.request(trigger(1, overrides=ON_DB))
+    world.settle()
+    assert status_of(world, 1) is RunStatus.SUCCEEDED
+    assert scalings_when_idle(world) == []
+
+
+@pytest.mark.parametrize(
+    ("outcome", "is_ours"),
+    [(Accepted(), True), (Unavailable("no response"), True), (Missing(), False), (Rejected("invalid"), False)],
+)
+def test_service_sleeps_unless_others_woke_it_first(world: World, outcome: Outcome, is_ours: bool) -> None:
+    wake_cache(world, outcome)
+    assert scalings_when_idle(world) == ([Scale("cache", "up", 0)] if is_ours else [])
+
+
+def test_wake_waits_for_its_commit(world: World) -> None:
     world.request(trigger(1, overrides=ON_CACHE))
     world.settle()
+    world.turn(DiscoveryObserved(world.watch_number, ServicesListed((ASLEEP,))))
+    assert (world.machine.state.woken, world.scalings) == ({"cache"}, [])
+    world.settle_node()
+    assert len(world.scalings) == 1
+
+
+def test_next_leader_puts_woken_service_to_sleep(world: World) -> None:
+    wake_cache(world)
+    restart(world, AWAKE)
+    assert scalings_when_idle(world) == [Scale("cache", "v2", 0)]
+
+
+@pytest.mark.parametrize("by", ["us", "others", "others, between two leaders"])
+def test_service_is_released_once_asleep(world: World, by: str) -> None:
+    wake_cache(world)
+    if by == "us":  # the watch may never show it without replicas
+        scalings_when_idle(world)
+        world.turn(ScalingEnded(world.scalings.pop().number, Accepted()))
+    elif by == "others":
+        observe(world, ASLEEP)
+    else:
+        restart(world, ASLEEP)
+        assert world.machine.state.woken == {"cache"}, "a request of the former leader may still arrive"
+        scalings_when_idle(world)
+    observe(world, AWAKE)
+    assert (scalings_when_idle(world), world.machine.state.woken) == ([], set())
+
+
+def test_level_1_leader_remembers_only_its_own_wakes() -> None:
+    world = World({"fib": definition(cap=2)}, settings=MachineSettings(event_level=1))
+    world.settle()
+    wake_cache(world)
+    assert (scalings_when_idle(world), world.machine.state.woken) == ([Scale("cache", "up", 0)], set())
+    world.scalings.clear()
+    restart(world, AWAKE)
+    assert scalings_when_idle(world) == []
+
+
+def test_idle_service_is_scaled_down(world: World) -> None:
+    wake_cache(world)
     began = world.now.monotonic_ns
     while not world.scalings:
         assert world.wake_at is not None, "it would never sleep"
         world.wake()
-    assert world.scalings[0].scale == Scale("cache", "v1", 0)
+    assert world.scalings[0].scale == Scale("cache", "up", 0)
     assert 299 * SECOND < world.now.monotonic_ns - began < 302 * SECOND
 
 
 def test_no_run_starts_during_scale_down(world: World) -> None:
     awake = msgspec.structs.replace(DB, replicas=1, version="v1", scaling=Scaling(1, 0, 300))
-    world.list_services(awake)
+    wake_cache(world, asleep=msgspec.structs.replace(ASLEEP, name="db"))
     while not world.scalings:
         world.wake()
     world.request(trigger(1, overrides=ON_DB))

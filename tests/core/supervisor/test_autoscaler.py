@@ -33,7 +33,7 @@ class Harness:
     """The services as seen, the leader's decisions on them, and a clock. `named`: those that definitions name."""
 
     def __init__(self, *services: ObservedService) -> None:
-        self.cache, self.autoscaler, self.now = ServiceCache(), Autoscaler(), 0
+        self.cache, self.autoscaler, self.now = ServiceCache(), Autoscaler(owns_services=True), 0
         self.cache.observe(ServicesListed(services))
         self.number = 0
         self.named = {"db"}

@@ -4,13 +4,13 @@
     0              yes                                     Scale to its number at start; after a growing pause if
                                                            somebody has scaled it back to zero
     above 0        yes                                     none
-    above minimum  no                 its idle timeout     Scale to its minimum
+    above minimum  no                 its idle timeout     Scale to its minimum, if this cluster woke it
     any            no                 less                 none
 
 Only services that are marked for it are scaled, and a request names the version that was seen, so any change made since
-wins. A service that no job depends on is left alone: others in the namespace (SlimFaas, another cluster of ours) may
-need it. The idle time starts again with every leader, and when somebody else has raised the number, so no service is
-scaled down too early.
+wins. A service that this cluster did not wake is left alone: others in the namespace (SlimFaas, another cluster of
+ours) may need it. The idle time starts again with every leader, and when somebody else has raised the number, so no
+service is scaled down too early.
 """
 
 from __future__ import annotations
@@ -35,12 +35,16 @@ from slimjobs.core.supervisor.supervisor import FAILURES_TO_REPORT, INITIAL_RETR
 
 SECOND_NS: Final = 1_000_000_000
 
+LATE_REQUEST_NS: Final = 60 * SECOND_NS
+"""How long a request to scale up whose effect was never seen, such as a former leader's, may still take effect."""
+
 
 class _Progress(msgspec.Struct):
     """The progress with one service.
 
     `handled_version`: the version for which no other request is needed. `scaled_down`: the version that was scaled to
-    zero, or soon is. `scaled_up`: how often it was scaled up since a run needs it.
+    zero, or soon is. `scaled_up`: how often it was scaled up since a run needs it. `may_have_woken`: false if it is
+    certain that its replicas are not from our request. `seen_awake`: it had replicas after our last request for them.
     """
 
     needed_ns: int
@@ -48,6 +52,8 @@ class _Progress(msgspec.Struct):
     is_needed: bool = False
     scaled_down: str = ""
     scaled_up: int = 0
+    may_have_woken: bool = True
+    seen_awake: bool = False
     in_flight: int | None = None
     handled_version: str = ""
     failures: int = 0
@@ -56,15 +62,21 @@ class _Progress(msgspec.Struct):
 
 
 class Autoscaler:
-    """Scales services, on the leader."""
+    """Scales services, on the leader.
 
-    def __init__(self) -> None:
+    `woken` has those that this cluster woke, or is about to. With `owns_services` nobody else can, and it stays empty.
+    """
+
+    def __init__(self, owns_services: bool = False) -> None:
+        self.woken: set[str] = set()
+        self._owns_services = owns_services
         self._progress: dict[str, _Progress] = {}
-        self._in_flight: dict[int, tuple[str, str]] = {}
+        self._in_flight: dict[int, tuple[str, str, bool]] = {}
         self._next_number = 1
 
-    def on_elected(self) -> None:
+    def on_elected(self, woken: Collection[str] = ()) -> None:
         """Start idle times again. Requests from an earlier leadership may still end here, without effect."""
+        self.woken = set(woken)
         self._progress.clear()
         self._in_flight.clear()
 
@@ -83,14 +95,37 @@ class Autoscaler:
         progress = self._progress.get(name)
         return progress is not None and bool(version) and progress.scaled_down == version
 
+    def update_woken(self, cache: ServiceCache, needed: Collection[str], now_ns: int) -> None:
+        """Add the services to `woken` that must be scaled up, and remove those that are no longer ours to scale."""
+        for name in [*self.woken]:
+            if self._is_released(cache.services.get(name), self._progress.get(name), name in needed, now_ns):
+                self.woken.remove(name)
+        for name in () if self._owns_services else needed:
+            service = cache.services.get(name)
+            if service is not None and service.scaling is not None and not service.replicas and name not in self.woken:
+                self.woken.add(name)
+                self._progress.setdefault(name, _Progress(now_ns, 0)).may_have_woken = False
+
+    @staticmethod
+    def _is_released(service: ObservedService | None, progress: _Progress | None, needed: bool, now_ns: int) -> bool:
+        if service is None or service.scaling is None:
+            return service is None or not service.replicas  # a wrong annotation may be corrected
+        if progress is None or progress.in_flight is not None or (needed and not service.replicas):
+            return False
+        if not progress.may_have_woken:
+            return True
+        is_settled = progress.seen_awake or (not progress.is_needed and now_ns >= progress.needed_ns + LATE_REQUEST_NS)
+        return not needed and service.replicas <= service.scaling.replicas_min and is_settled
+
     def due(
-        self, cache: ServiceCache, needed: Collection[str], named: Collection[str], now_ns: int
+        self, cache: ServiceCache, needed: Collection[str], named: Collection[str], now_ns: int, may_wake: bool = True
     ) -> Iterator[tuple[int, Scale]]:
         """The requests to make now, each with its number. `needed` by a run; `named` by a definition."""
         for name in [name for name in self._progress if not _may_be_scaled(cache.services.get(name))]:
             del self._progress[name]
         for name, service in cache.services.items():
-            if service.scaling is None or not (name in self._progress or name in needed or name in named):
+            is_relevant = name in self._progress or name in needed or name in named or name in self.woken
+            if service.scaling is None or not is_relevant:
                 continue
             progress = self._progress.setdefault(name, _Progress(now_ns, service.replicas))
             if progress.is_needed or name in needed or service.replicas > progress.replicas:
@@ -99,25 +134,35 @@ class Autoscaler:
                 progress.scaled_up = progress.retry_ns = 0
             progress.replicas, progress.is_needed = service.replicas, name in needed
             replicas = _desired_replicas(service, service.scaling, name in needed, now_ns - progress.needed_ns)
-            if replicas is None:
+            progress.seen_awake |= service.replicas > 0
+            if replicas is None or not self._is_ours(name):
                 progress.error, progress.failures = "", 0
             elif (
                 progress.in_flight is None
                 and progress.retry_ns <= now_ns
                 and progress.handled_version != service.version
+                and (may_wake or service.replicas > 0)
             ):
+                progress.seen_awake = service.replicas > 0
                 number, self._next_number = self._next_number, self._next_number + 1
-                self._in_flight[number] = name, service.version
+                self._in_flight[number] = name, service.version, not service.replicas
                 progress.in_flight, progress.scaled_down = number, "" if replicas else service.version
                 yield number, Scale(name, service.version, replicas)
 
+    def _is_ours(self, name: str) -> bool:
+        return self._owns_services or name in self.woken
+
     def ended(self, number: int, outcome: Outcome, now_ns: int) -> None:
         """Handle the outcome of a request."""
-        name, version = self._in_flight.pop(number, ("", ""))
+        name, version, is_wake = self._in_flight.pop(number, ("", "", False))
         progress = self._progress.get(name)
         if progress is None or progress.in_flight != number:
             return
         progress.in_flight = None
+        if isinstance(outcome, Accepted):
+            progress.may_have_woken = is_wake
+        elif isinstance(outcome, Unavailable):  # it may have taken effect
+            progress.may_have_woken |= is_wake
         match outcome:
             case Unavailable(detail) | Rejected(detail):
                 progress.retry_ns, progress.error = now_ns + _backoff_ns(progress.failures), detail
@@ -129,18 +174,20 @@ class Autoscaler:
                     progress.retry_ns = now_ns + _backoff_ns(progress.scaled_up)
                     progress.scaled_up += 1
 
-    def next_wake_ns(self, cache: ServiceCache, needed: Collection[str]) -> int | None:
+    def next_wake_ns(self, cache: ServiceCache, needed: Collection[str], may_wake: bool = True) -> int | None:
         """The next retry or idle timeout, on the monotonic clock."""
-        return min(self._deadlines(cache, needed), default=None)
+        return min(self._deadlines(cache, needed, may_wake), default=None)
 
-    def _deadlines(self, cache: ServiceCache, needed: Collection[str]) -> Iterator[int]:
+    def _deadlines(self, cache: ServiceCache, needed: Collection[str], may_wake: bool) -> Iterator[int]:
         for name, progress in self._progress.items():
             service = cache.services.get(name)
             if service is None or service.scaling is None or progress.in_flight is not None:
                 continue
-            if progress.handled_version == service.version:
+            if name in self.woken and name not in needed and service.replicas <= service.scaling.replicas_min:
+                yield progress.needed_ns + LATE_REQUEST_NS
+            if progress.handled_version == service.version or not self._is_ours(name):
                 continue
-            if name in needed and service.replicas == 0:
+            if name in needed and service.replicas == 0 and may_wake:
                 yield progress.retry_ns
             elif name not in needed and service.replicas > service.scaling.replicas_min:
                 yield max(progress.retry_ns, progress.needed_ns + service.scaling.sleep_after_seconds * SECOND_NS)

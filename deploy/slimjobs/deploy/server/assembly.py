@@ -321,6 +321,7 @@ def machine_settings(settings: Settings, volume_bytes: int = sys.maxsize, for_jo
         max_clock_skew_seconds=settings.max_clock_skew_seconds,
         default_time_zone=settings.job_default_time_zone,
         notification_deadline_seconds=settings.notification_deadline_seconds,
+        owns_services=settings.orchestrator is OrchestratorKind.PROCESS,
         service_variables=for_jobs,
     )
 

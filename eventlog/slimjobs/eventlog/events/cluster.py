@@ -92,6 +92,20 @@ class DependencyChanged(msgspec.Struct, frozen=True, array_like=True, tag=12):
     reason: str = ""
 
 
+@added(2)
+class DependencyWoken(msgspec.Struct, frozen=True, array_like=True, tag=87):
+    """This cluster is about to scale a dependency up from zero, and will scale it down when it is idle."""
+
+    name: str
+
+
+@added(2)
+class DependencyReleased(msgspec.Struct, frozen=True, array_like=True, tag=88):
+    """A woken dependency is left alone again: it was scaled down or removed, or somebody else woke it first."""
+
+    name: str
+
+
 class DiscoveryRefused(msgspec.Struct, frozen=True, array_like=True, tag=13):
     """A CronJob has these errors or warnings; after an error its last valid definition stays. None: they are gone."""
 

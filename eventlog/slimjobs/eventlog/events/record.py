@@ -23,6 +23,8 @@ from slimjobs.eventlog.events.cluster import (
     DefinitionDeclared,
     DefinitionRemoved,
     DependencyChanged,
+    DependencyReleased,
+    DependencyWoken,
     DiscoveryRefused,
     EffectsFailing,
     LeaderTransferRequested,
@@ -88,6 +90,8 @@ Event = (
     | DefinitionDeclared
     | DefinitionRemoved
     | DependencyChanged
+    | DependencyWoken
+    | DependencyReleased
     | DiscoveryRefused
     | SightLost
     | EffectsFailing

@@ -29,7 +29,7 @@ class Invariant(enum.Enum):
     LIVENESS = "after the last fault, all work finishes"
     FOREIGN_OBJECTS = "objects of other clusters are left alone"
     PREDECESSOR = "Jobs from before a lost log are reported, hold slots while they run, expire only if long finished"
-    SCALING = "only annotated services are scaled, up only from zero, and never down while a run needs them"
+    SCALING = "only annotated services are scaled, up only from zero, down only if woken and not needed"
     DECLARED = "the active definitions equal those of the configuration and the annotated CronJobs"
     EVENTS = "a client of the event feed gets each committed event once and in order, from any node"
     HISTORY = "the history store of every node equals the fold of the log, from its first index on"

@@ -99,7 +99,7 @@ class Leader:
             settings,
         )
         self._scheduler = Scheduler(journal, timetables, dispatcher.memory, settings)
-        self.services = ServiceTracker(journal, outbox)
+        self.services = ServiceTracker(journal, outbox, settings.owns_services)
         self.discovery = DefinitionDiscovery(journal, timetables, settings)
         self.notifier = Notifier(journal, outbox, dispatcher.problems, settings)
         self._checkpoints = checkpoints
@@ -210,6 +210,8 @@ class Leader:
             self._transfer.check_disks()
             self._reconcile_members(now)
             self._retention.record_drops(now)
+        elif self.services.has_committed_wake:
+            self.services.scale(now)
         if is_full_pass or self._journal.disk.is_reclaiming:
             self._compaction.run_as_leader(now)
             self._retention.write_checkpoint_if_due(now)

@@ -14,25 +14,30 @@ from slimjobs.core.machine.outputs import StartScaling
 from slimjobs.core.orchestrators.ports import DiscoveryEvent, Outcome
 from slimjobs.core.supervisor.autoscaler import Autoscaler
 from slimjobs.core.supervisor.service_cache import ServiceCache
+from slimjobs.eventlog.events.cluster import DependencyReleased, DependencyWoken
+from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.projections.runs.restrictions import needed_now
 
 
 class ServiceTracker:
     """The leader's view of services. `observed`: those whose readiness was checked and recorded in this term."""
 
-    def __init__(self, journal: Journal, outbox: Outbox) -> None:
+    def __init__(self, journal: Journal, outbox: Outbox, owns_services: bool) -> None:
         self.observed: set[str] = set()
         self._journal = journal
         self._outbox = outbox
         self._cache = ServiceCache()
-        self._autoscaler = Autoscaler()
+        self._autoscaler = Autoscaler(owns_services)
+        self._woken_index = 0
+        self._may_wake = True
         self._is_dirty = False
 
     def on_elected(self) -> None:
         """Start to lead, with an empty cache."""
         self.observed.clear()
         self._cache = ServiceCache()
-        self._autoscaler.on_elected()
+        self._autoscaler.on_elected(self._journal.state.woken)
+        self._woken_index, self._may_wake = 0, True
         self._is_dirty = False
 
     def observe(self, event: DiscoveryEvent) -> None:
@@ -62,6 +67,11 @@ class ServiceTracker:
             return False
         return self._is_dirty or not self._journal.state.needed.keys() <= self.observed
 
+    @property
+    def has_committed_wake(self) -> bool:
+        """Whether a request to scale up waited for a commit that has happened since."""
+        return not self._may_wake and self._journal.committed >= self._woken_index
+
     def reconcile(self, now: Now) -> None:
         """Record changes of readiness, and admit the runs that waited. Without disk space, a later call tries again."""
         state, recorded = self._journal.state, True
@@ -90,13 +100,29 @@ class ServiceTracker:
     def scale(self, now: Now) -> None:
         """Scale needed services up, and idle ones down."""
         if self._cache.listed:
-            state = self._journal.state
-            for number, scale in self._autoscaler.due(self._cache, needed_now(state), state.named, now.monotonic_ns):
+            needed, named = needed_now(self._journal.state), self._journal.state.named
+            self._autoscaler.update_woken(self._cache, needed, now.monotonic_ns)
+            self._may_wake = self._record_woken(now)
+            for number, scale in self._autoscaler.due(self._cache, needed, named, now.monotonic_ns, self._may_wake):
                 self._outbox.outputs.append(StartScaling(number, scale))
                 self._is_dirty = True  # a service that is scaled down is no longer ready
 
+    # A service is scaled up only after the commit, or a leader that fails in between would leave it running for ever.
+    # At event level 1 only this leader knows what it woke.
+    def _record_woken(self, now: Now) -> bool:
+        """Record which services this cluster woke. Returns whether those that it will wake are committed."""
+        state, woken = self._journal.state, self._autoscaler.woken
+        if state.level > FIRST_LEVEL and woken != state.woken:
+            added = [DependencyWoken(name) for name in sorted(woken - state.woken)]
+            released = [DependencyReleased(name) for name in sorted(state.woken - woken)]
+            if not self._journal.record([*released, *added], "surroundings", now.wall_ms):
+                return False
+            if added:
+                self._woken_index = self._journal.seal()
+        return self._journal.committed >= self._woken_index
+
     def next_wake_ns(self) -> int | None:
         """When a service must be scaled up or down."""
-        return (
-            self._autoscaler.next_wake_ns(self._cache, needed_now(self._journal.state)) if self._cache.listed else None
-        )
+        if not self._cache.listed:
+            return None
+        return self._autoscaler.next_wake_ns(self._cache, needed_now(self._journal.state), self._may_wake)

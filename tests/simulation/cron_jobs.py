@@ -14,6 +14,7 @@ from slimjobs.core.orchestrators.ports import FoundDefinition
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.record import Record
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.projections.state import State
 from tests.core.machine.support.discovery import SimulatedDiscovery
 from tests.core.machine.support.invariants import CheckCounter, Invariant
@@ -48,6 +49,7 @@ class CronJobs:
                 "UTC",
                 plan.concurrency,
                 plan.starting_deadline_seconds,
+                catches_up=plan.concurrency is ConcurrencyPolicy.FORBID,
             )
             for plan in plans
         )

@@ -4,14 +4,17 @@ from types import SimpleNamespace
 
 import pytest
 
+from slimjobs.core.backups.document import head_of, read
 from slimjobs.core.decide.commands import (
     AddSchedule,
     Configure,
     DeclaredDefinition,
     DeleteRun,
     PauseSchedule,
+    RestoreBackup,
     RunRequest,
     RunsAccepted,
+    RunSchedule,
     Trigger,
 )
 from slimjobs.core.decide.errors import Forbidden, Invalid, NotPossible
@@ -22,6 +25,7 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.orchestrators.ports import DefinitionsFound, FoundDefinition
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
+from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from tests.core.machine.support.world import World, definition
 from tests.core.machine.test_machine import SECOND, run_of
 from tests.core.machine.test_make_up import FIRST, HOUR
@@ -64,6 +68,16 @@ def test_new_names_need_level_2():
     assert isinstance(refusal, NotPossible)
     assert "Event level 2 is required for the job name 'a_b'" in refusal.detail
     assert isinstance(trigger(world, "a_b"), Invalid)
+
+
+def test_backup_with_a_new_name_needs_level_2():
+    head = head_of(Backup("old", 1, 1, (BackupSchedule(ID, "a_b", Plan("@daily", "UTC", VARIABLE), FIRST),)))
+    assert head.format == 2
+    assert isinstance(new_world(event_level=1).request(RestoreBackup(read(head))), NotPossible)
+    world = new_world(names=("a_b",))
+    world.request(RestoreBackup(read(head)))
+    world.request(RunSchedule("a_b", ID, run_of(1), internal=True))
+    assert not world.machine.state.active[run_of(1)].declared
 
 
 def test_refused_cron_job_does_not_run_default():

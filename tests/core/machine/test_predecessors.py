@@ -124,6 +124,15 @@ def test_raised_cap_leaves_the_predecessors_slot_alone():
     assert list(world.machine.state.queued) == [second]
 
 
+def test_job_with_a_mapped_name_counts_for_its_definition():
+    world = World(dict.fromkeys(("a_b", "a-b"), definition(1)), MachineSettings(installation=OURS))
+    world.settle_node()
+    foreign(world, job="a_b")
+    flush(world)
+    _, other = trigger(world, "a_b"), trigger(world, "a-b")
+    assert started(world) == {other}
+
+
 def test_job_without_definition_counts_for_default():
     world = successor()
     foreign(world, job="undefined")

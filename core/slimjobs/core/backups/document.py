@@ -28,6 +28,7 @@ from slimjobs.core.configuration.relaxed_json import RelaxedDocument
 from slimjobs.core.configuration.rendering import render_overrides
 from slimjobs.core.configuration.schedules import KEYS, read_schedule
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, blocking
+from slimjobs.eventlog.events.names import is_basic_name
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
@@ -88,7 +89,10 @@ class _Encoded(Sequence[msgspec.Raw]):
 def head_of(backup: Backup) -> BackupHead:
     """A backup in the form of its document. Times that are -1 and absent overrides are left out."""
     schedules = _Encoded(backup.schedules)
-    has_additions = any(each.author is not None or blocking(each.plan, FIRST_LEVEL) for each in backup.schedules)
+    has_additions = any(
+        each.author is not None or blocking(each.plan, FIRST_LEVEL) or not is_basic_name(each.job)
+        for each in backup.schedules
+    )
     return BackupHead(
         2 if has_additions else 1, backup.cluster, backup.index, backup.at, checksum(schedules), schedules
     )

@@ -149,6 +149,10 @@ class ScheduleChecker:
         assert _next(self.schedules[event.schedule].timetable, event.instant - 1) == event.instant <= record.at
         assert (event.schedule, event.instant) not in self.fired | self.made_up, f"{event} is a second run"
         self.made_up.add((event.schedule, event.instant))
+        if (expected := self.schedules[event.schedule]).plan.catches_up:
+            is_automatic = record.cause.startswith("schedule ")
+            assert not (is_automatic and expected.runs), f"{event} starts beside an earlier run"
+            expected.runs.add(event.run)
 
     def _knows_instant(self, event: ScheduleFired | ScheduleMadeUp, record: Record) -> None:
         self._checked.count(Invariant.MADE_UP)

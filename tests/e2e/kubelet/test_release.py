@@ -5,6 +5,7 @@ import secrets
 
 import pytest
 
+from slimjobs.client import Client
 from tests.e2e.kubelet.support.images import NODE
 from tests.e2e.kubelet.support.installation import eventually, new_installation
 
@@ -14,6 +15,7 @@ UNTIL_SIGTERM = "trap 'exit 1' TERM; sleep 3600 & wait"
 PROXY = {"name": "proxy", "image": "busybox:1", "command": ["sh", "-c", UNTIL_SIGTERM]}
 MESHED = {**BUSYBOX, "StopSidecars": True, "PodTemplate": {"spec": {"containers": [{"name": "main"}, PROXY]}}}
 DUMP = {"name": "dump", "image": "busybox:1", "command": ["sh", "-c", "echo no database; exit 3"]}
+INIT_FAILS = {**BUSYBOX, "Command": ["echo", "hello"], "PodTemplate": {"spec": {"initContainers": [DUMP]}}}
 ABSENT = {"secretKeyRef": {"name": "absent", "key": "password"}}
 TRUSTED = {"metadata": {"annotations": {"SlimFaas/DefaultTrust": "Trusted"}}}
 JOBS = {
@@ -36,8 +38,9 @@ JOBS = {
     },
     "meshed": {**MESHED, "Command": ["echo", "done"], "BackoffLimit": 1},
     "meshed-broken": {**MESHED, "Command": ["sh", "-c", "echo broken; exit 4"], "BackoffLimit": 1},
-    "init-fails": {**BUSYBOX, "Command": ["echo", "hello"], "PodTemplate": {"spec": {"initContainers": [DUMP]}}},
-    "parent": {**BUSYBOX, "Image": NODE, "Command": ["slimjobs", "trigger", "greet", "--wait"]},
+    "init-fails": INIT_FAILS,
+    "init-restarts": {**INIT_FAILS, "RestartPolicy": "OnFailure", "BackoffLimit": 1},
+    "parent": {**BUSYBOX, "Image": NODE, "Command": ["slimjobs", "run", "--wait", "greet"]},
     # The pause lets the nodes learn of the pod.
     "whoami": {
         **BUSYBOX,
@@ -59,8 +62,9 @@ def nodes(kubeconfig):
     with new_installation(kubeconfig) as installation:
         installation.apply(SECRET)
         installation.install_chart(
-            configuration={"Configurations": JOBS}, accessTokensSecret="access", resources={"requests": {"cpu": "100m"}}
+            configuration={"Configurations": JOBS}, accessTokensSecret="access", resources={"requests": {"cpu": "50m"}}
         )
+        installation.token = TOKEN
         installation.until_ready(3)
         yield installation
 
@@ -102,10 +106,13 @@ def test_cancel_keeps_output(nodes):
     assert nodes.output("talkative", run) == "working\n"
 
 
-def test_failed_init_container_has_output(nodes):
-    run = nodes.trigger("init-fails")
-    assert nodes.result("init-fails", run)["Status"] == "Failed"
-    assert nodes.output("init-fails", run) == "no database\n"
+@pytest.mark.parametrize("job", ["init-fails", "init-restarts"])
+def test_failed_init_container_has_output(nodes, job):
+    run = nodes.trigger(job)
+    row = nodes.result(job, run)
+    assert (row["Status"], row["Reason"]) == ("Failed", "BackoffLimitExceeded")
+    assert "Init:Error with exit code 3" in row["Events"][-1]["Detail"]
+    assert nodes.output(job, run) == "no database\n"
 
 
 def test_job_triggers_another_by_its_url(nodes):
@@ -116,12 +123,11 @@ def test_job_triggers_another_by_its_url(nodes):
 
 
 def test_callers_through_a_proxy_pod_are_external(nodes):
-    insider = nodes.client(TOKEN)
     forwarded = {"Args": ["--header", "X-Forwarded-For: 192.0.2.1"]}  # as an Ingress controller in this namespace
-    runs = [insider.request("POST", "/job/whoami", body).body["Id"] for body in ({}, forwarded)]
+    runs = [nodes.request("POST", "/job/whoami", body)["Id"] for body in ({}, forwarded)]
     assert [nodes.result("whoami", run)["Status"] for run in runs] == ["Succeeded"] * 2
     assert [json.loads(nodes.output("whoami", run))["Internal"] for run in runs] == [True, False]
-    assert nodes.request("GET", "/whoami")["Internal"] is False
+    assert Client(nodes.client().url, token="").request("GET", "/whoami").body["Internal"] is False
 
 
 def test_run_survives_restart_of_all_pods(nodes):
@@ -143,10 +149,12 @@ def test_node_runs_with_assigned_user_and_own_variables(kubeconfig):
         single.apply({**SECRET, "stringData": {**SECRET["stringData"], "path": "/extra/tokens"}})
         single.install_chart(
             replicas=1,
+            resources={"requests": {"cpu": "50m"}},
             podSecurityContext=assigned,
             extraEnv=[variable],
             extraVolumes=[{"name": "extra", "secret": {"secretName": "access"}}],
             extraVolumeMounts=[{"name": "extra", "mountPath": "/extra"}],
         )
         single.until_ready(1)
-        assert single.client(TOKEN).request("GET", "/whoami").body["Name"] == "tester"
+        single.token = TOKEN
+        assert single.request("GET", "/whoami")["Name"] == "tester"

@@ -26,11 +26,12 @@ def eventually(predicate, description) -> None:
 
 
 class Installation:
-    """The StatefulSet and the Service `slimfaas` of a namespace."""
+    """The StatefulSet and the Service `slimfaas` of a namespace. Requests to the Service carry `token`."""
 
     def __init__(self, admin: AdminApi, namespace: str, kubeconfig: Path) -> None:
         self.admin = admin
         self.namespace = namespace
+        self.token: str | None = None
         self._kubeconfig = kubeconfig
         self._core = f"/api/v1/namespaces/{namespace}"
         self._stateful_set = f"/apis/apps/v1/namespaces/{namespace}/statefulsets/slimfaas"
@@ -89,11 +90,11 @@ class Installation:
             return False
         return True
 
-    def client(self, token: str | None = None) -> Client:
+    def client(self) -> Client:
         """A caller from outside the cluster. Of a headless Service it reaches the first pod."""
         address = self.admin.get(f"{self._core}/services/slimfaas").body["spec"]["clusterIP"]
         host = self.pods()[0]["status"]["podIP"] if address == "None" else address
-        return Client(f"http://{host}:5000", token=token, retry_seconds=10)
+        return Client(f"http://{host}:5000", token=self.token, retry_seconds=10)
 
     def request(self, method: str, path: str, body: object = None) -> Any:
         return self.client().request(method, path, body).body

@@ -72,7 +72,8 @@ def inside(directory: str, programs: str, *arguments: str) -> int:
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     with real_cluster(root / "cluster", Path(programs), sorted(root.glob("*.tar"))) as plane:
         pytest = [sys.executable, "-m", "pytest", *TESTS, f"--kubeconfig={plane.kubeconfig('admin')}"]
-        return subprocess.run([*pytest, f"--basetemp={root}/pytest", *arguments], check=False).returncode
+        options = ["--numprocesses=2", "--dist=loadfile", f"--basetemp={root}/pytest"]
+        return subprocess.run([*pytest, *options, *arguments], check=False).returncode
 
 
 def _keep_logs(directory: Path) -> None:

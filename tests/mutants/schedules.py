@@ -128,7 +128,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "damaged-backup-is-restored",
         "core/backups/document.py",
-        "    if checksum(head.schedules) != head.sha256 and not edited:",
+        "    if checksum(head.schedules) != head.sha256 and not edited and not _is_only_reformatted(head):",
         "    if False:",
         ("core/backups/test_document.py::test_edited_backup_needs_the_edited_flag",),
     ),

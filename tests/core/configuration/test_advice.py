@@ -171,10 +171,11 @@ def test_message_names_the_cause(job, message):
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-be"])
 @pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
 def test_configuration_as_editors_save_it(encoding, end):
-    job = '{"NumberParallelJob": "2", "StopSidecars": "True", "Args": [1.10, 12345678901234567890123, "é"]}'
+    keys = '"BackoffLimit": 3.0, "NumberParallelJob": "2", "StopSidecars": "True"'
+    job = "{" + keys + ', "Args": [1.10, 12345678901234567890123, "é"]}'
     text = end.join(["# jobs", f'{{"Configurations": {{"job": {job}}}}}', ""])
     read = read_configuration(text.encode(encoding)).configuration.definitions["job"]
-    assert (read.number_parallel_job, read.stop_sidecars) == (2, True)
+    assert (read.backoff_limit, read.number_parallel_job, read.stop_sidecars) == (3, 2, True)
     assert read.args == ("1.10", "12345678901234567890123", "é")
 
 

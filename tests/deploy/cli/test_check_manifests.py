@@ -123,6 +123,8 @@ def test_manifest_on_stdin(check):
         (CRON_JOB.replace('"007"', "007"), "21: document 1", 'write "007" in quotes'),
         (f"{CONFIG_MAP}---\n{STATEFUL_SET % REFERENCE}", "18: document 2", "which has no 'other'"),
         (f"{SERVICE}---\n" + CONFIG_MAP.replace("  name", "\tname"), "8: document 2: not YAML", "<U+0009 TAB>"),
+        (CONFIG_MAP.replace("ConfigMap", "Configmap"), "1: document 1", "did you mean 'ConfigMap'?"),
+        (CONFIG_MAP.replace(": v1", ":\u00a0v1"), "2: document 1", "<U+00A0 NO-BREAK SPACE>"),
         (CONFIG_MAP + "data: {}\n", "8: document 1", "'data' is given twice"),
         (CONFIG_MAP.replace("jobs", "{{ .Release.Name }}"), "4: document 1", "helm template"),
         (CONFIG_MAP.replace("jobs", "é").encode("latin-1"), "4: ", "not valid UTF-8"),

@@ -74,6 +74,8 @@ def test_backup_survives_an_editor(encoding):
     backup = Backup("c1", 1, 2, (BackupSchedule(ScheduleId(b"schedule-1"), "fib", plan, next_due=3),))
     text = "# before the move\n" + document(head_of(backup)).decode().replace("\n]}", ",\n]}")
     assert read_backup(read_head(text.replace("\n", "\r\n").encode(encoding))) == backup
+    indented = json.dumps(json.loads(document(head_of(backup))), indent=2)
+    assert read_backup(read_head(indented.encode(encoding))) == backup
     with pytest.raises(UnusableBackup, match="damaged or was edited"):
         read_head(text.replace("# a", "# b").encode(encoding))
 
@@ -103,6 +105,7 @@ def test_numbers_may_be_quoted():
         ("# only a comment", "Expecting value"),
         ("# é\n[/* éé */ oops]", "(line 2, column 11)"),
         ("[007]", "a number with a leading zero needs double quotes"),
+        ("```json\n{}\n```", "Markdown code block"),
         ("['a']", "use double quotes"),
         ("[\u200b1]", "found <U+200B ZERO WIDTH SPACE> (column 2)"),
         ("[1,\u00a02]", "found <U+00A0 NO-BREAK SPACE>"),

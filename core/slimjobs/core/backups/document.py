@@ -129,16 +129,25 @@ def read_head(content: bytes, *, edited: bool = False) -> BackupHead:
     """Read a backup without its schedules. `edited`: ignore the checksum. Raises `UnusableBackup`."""
     try:
         content = _strict_json(content, edited)
-        if (found := msgspec.json.decode(content, type=_Versioned).format) > FORMAT:
+        if (found := msgspec.json.decode(content, type=_Versioned, strict=False).format) > FORMAT:
             raise UnusableBackup(
                 f"its format is {found}, but this version reads only up to {FORMAT}: use a later version"
             )
-        head = msgspec.json.decode(content, type=BackupHead)
+        head = msgspec.json.decode(content, type=BackupHead, strict=False)
     except (msgspec.MsgspecError, EncodingError, UnicodeDecodeError, RecursionError) as error:
         raise UnusableBackup(f"it is not a backup of schedules: {error}") from None
-    if checksum(head.schedules) != head.sha256 and not edited:
+    if checksum(head.schedules) != head.sha256 and not edited and not _is_only_reformatted(head):
         raise UnusableBackup("its schedules do not match its Sha256: it is damaged or was edited")
     return head
+
+
+def _is_only_reformatted(head: BackupHead) -> bool:
+    """Whether the checksum fits the schedules without the indentation and escapes that a tool such as jq added."""
+    compact = (msgspec.Raw(msgspec.json.encode(msgspec.json.decode(each))) for each in head.schedules)
+    try:
+        return checksum(compact) == head.sha256
+    except (msgspec.MsgspecError, UnicodeError, RecursionError):
+        return False
 
 
 def _strict_json(content: bytes, edited: bool) -> bytes:

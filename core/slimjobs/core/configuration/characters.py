@@ -55,9 +55,11 @@ def visible(text: str) -> str:
     return text if text.isascii() and text.isprintable() else re.sub(_NOT_PLAIN, spell, text)
 
 
-def quote_hint(text: str, at: int) -> str:
-    """For a syntax error at this offset: a note if a typographic quote is there, or was meant to end a string."""
+def syntax_hint(text: str, at: int) -> str:
+    """For a syntax error at this offset: a note if typographic quotes or a Markdown fence are its likely cause."""
     before, after = text[max(at - 200, 0) : at].rpartition("\n")[2], text[at : at + 200].partition("\n")[0]
+    if after.startswith("```"):
+        return "; remove the fences of the Markdown code block"
     if after and after[0] in TYPOGRAPHIC_QUOTES:
         return '; replace typographic quotes with straight ones (")'
     if (closing := re.search(_CLOSING_QUOTE, before + after)) is not None:

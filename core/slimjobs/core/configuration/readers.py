@@ -192,7 +192,7 @@ def matching_string(pattern: str, description: str, body_error: str = "") -> Rea
 
 
 class IntegerReader(msgspec.Struct, frozen=True):
-    """A reader for an integer within bounds, also in quotes. A body may write `1.0` or `1e3`, as JSON Schema allows.
+    """A reader for an integer within bounds, also as `1.0` or in quotes. A body may write `1e3`, as JSON Schema allows.
 
     In quotes only digits count, since `"1.000"` is a thousand in many countries.
     """
@@ -204,7 +204,11 @@ class IntegerReader(msgspec.Struct, frozen=True):
         value, is_body = location.value, location.document.is_body
         if type(value) is str and re.fullmatch(" *[+-]?[0-9]{1,19} *", value):
             value = JsonNumber(int(value))
-        if isinstance(value, JsonNumber) and (is_body or value.is_integer) and _SHORT_NUMBER.fullmatch(value):
+        if (
+            isinstance(value, JsonNumber)
+            and _SHORT_NUMBER.fullmatch(value)
+            and (is_body or value.is_integer or value.endswith(".0"))
+        ):
             number = Decimal(value)
             if self.minimum <= number <= self.maximum and number == int(number):
                 return int(number)

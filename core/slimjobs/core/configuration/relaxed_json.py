@@ -13,7 +13,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.characters import TYPOGRAPHIC_QUOTES, EncodingError, quote_hint, to_utf8, visible
+from slimjobs.core.configuration.characters import TYPOGRAPHIC_QUOTES, EncodingError, syntax_hint, to_utf8, visible
 from slimjobs.core.configuration.json_tree import (
     JsonDocument,
     JsonLocation,
@@ -188,7 +188,7 @@ class _Parser:
         return root
 
     def report(self, at: int, text: str) -> None:
-        self.document.report_at(self.path, at, text + quote_hint(self.text, at))
+        self.document.report_at(self.path, at, text + syntax_hint(self.text, at))
         if len(self.document.problems) >= MAX_PROBLEMS:
             raise _Stop
 
@@ -391,10 +391,12 @@ class _Parser:
 
 def _word_hint(word: str) -> str:
     """What to write instead of a bare word. Quotes would turn a mistyped literal or number into a string."""
-    if visible(word) != word:
+    if visible(word) != word or word.startswith("`") or word.lstrip("-") in ("NaN", "Infinity"):
         return ""
     if (literal := {"none": "null", "nil": "null"}.get(word.lower(), word.lower())) in _WORDS:
         return f" (JSON writes {literal})"
+    if re.fullmatch(r"[+-]?([0-9]+\.?|\.[0-9]+|0x[0-9A-Fa-f]+)", word):
+        return " (not a JSON number; as text it needs double quotes)"
     return " (a string needs double quotes)"
 
 

@@ -10,7 +10,7 @@ import re
 from contextlib import suppress
 from typing import Final, NoReturn
 
-from slimjobs.core.configuration.characters import EncodingError, quote_hint, to_utf8, visible
+from slimjobs.core.configuration.characters import EncodingError, syntax_hint, to_utf8, visible
 from slimjobs.core.configuration.json_comments import without_comments, without_trailing_commas
 from slimjobs.core.configuration.json_tree import (
     JsonDocument,
@@ -96,7 +96,7 @@ def _parse_strictly(body: bytes) -> JsonValue:
 def _describe(message: str, text: str, at: int) -> str:
     """The parser's message with its position, and with the cause if that is a common one."""
     line, column, found = text.count("\n", 0, at) + 1, at - text.rfind("\n", 0, at), text[at : at + 1]
-    hint = quote_hint(text, at)
+    hint = syntax_hint(text, at)
     if text.startswith("/*", at):
         message = "unterminated comment"
     elif visible(found) != found:

@@ -13,7 +13,7 @@ import msgspec
 from slimjobs.core.configuration.characters import visible
 from slimjobs.core.configuration.job_fields import ANNOTATION_PREFIX
 from slimjobs.core.configuration.jobs import Configuration, read_configuration
-from slimjobs.core.configuration.nearest import nearest
+from slimjobs.core.configuration.nearest import is_typo, nearest
 from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, found_definition
 from slimjobs.core.orchestrators.ports import FoundDefinition
 from slimjobs.deploy.cli.manifests import ManifestError, ManifestValue, read_manifest
@@ -22,6 +22,7 @@ VARIABLE: Final = "SlimFaas__JobsConfiguration"
 FILE_VARIABLE: Final = "SlimFaas__JobsConfigurationFile"
 
 _HAS_CONFIGURATIONS: Final = re.compile(r'"Configurations"\s*:\s*\{')
+_KINDS: Final = ("ConfigMap", "CronJob")
 _REFERENCES: Final = {"configMapKeyRef": "ConfigMap", "secretKeyRef": "Secret"}
 
 
@@ -59,6 +60,10 @@ class ManifestCheck:
                 self._check_data(each)
             elif not kind:
                 self.warnings.append(f"{each.place()}: it has no 'kind', so it was not checked")
+            elif meant := [known for known in _KINDS if is_typo(kind.casefold(), known.casefold())]:
+                self.problems.append(f"{each.place()}: unknown kind '{visible(kind)}'; did you mean '{meant[0]}'?")
+            elif not re.fullmatch("[A-Za-z0-9]+", kind):
+                self.problems.append(f"{each.place()}: '{visible(kind)}' is not a kind")
 
     def _check_variable(self, workload: ManifestValue, variable: ManifestValue) -> None:
         name, value = variable.at("name").text.casefold(), variable.at("value")

@@ -74,13 +74,13 @@ def read_manifest(text: str, file: str) -> Iterator[ManifestValue]:
             yield from _objects(ManifestValue(loader.construct_document(node), node, file, number))
             number += 1
     except yaml.MarkedYAMLError as error:
-        line = error.problem_mark.line
-        written = "".join(text.split("\n")[line : line + 1]).rstrip("\r")
+        line = text.count("\n", 0, error.problem_mark.index)
+        before, written = ["", *text.split("\n"), ""][line : line + 2]
         cause = ", ".join(filter(None, (error.context, error.problem)))
         if "{{" in written:
             cause += "; render a template first, for example with 'helm template'"
-        elif stray := [each for each in written if visible(each) != each]:
-            cause += f"; the line contains {visible(stray[0])}"
+        elif stray := [each for each in before + written if visible(each) != each]:
+            cause += f"; this line or the one before contains {visible(stray[0])}"
         raise ManifestError(f"{file}:{line + 1}: document {number}: not YAML: {cause}") from None
     except yaml.reader.ReaderError as error:
         line, character = text.count("\n", 0, error.position), visible(chr(error.character))

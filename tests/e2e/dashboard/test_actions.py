@@ -19,6 +19,7 @@ JOBS = {
     "words": SUCCEEDS,
     "retried": FAILS,
     "again": FAILS,
+    "flaky": {**FAILS, "Command": ["/bin/sh", "-c", "exit $0"]},
     "stopped": SLEEPS,
     "selected": WAITS,
     "many": WAITS,
@@ -147,6 +148,13 @@ def test_failure_is_found_read_and_retried(page, served):
     retry = runs_of(served, "retried")[0]
     expect(fact(page, "Retried as")).to_have_text(retry["Id"])
     assert (retry["RetryOf"], retry["Args"]) == (failed, ["an argument"])
+
+
+def test_last_success_does_not_hide_failures(page, served):
+    for code in "1010":
+        ended(served, "flaky", code)
+    visit(page, served.url)
+    expect(card(page, "Needs attention")).to_contain_text("flaky failed in 2 of its last 4 runs")
 
 
 def test_overview_retries_failure(page, served):

@@ -10,8 +10,8 @@ import { ago, button, icon, jobLink, link, statusOf } from "./widgets.js";
 
 const MAX_OPEN = 6;
 
-/** One failure long ago is no problem. A job is listed if its last run failed, or this share of its recent ones. */
-const FAILING_SHARE = 0.2;
+/** A job is listed if its last run failed, or this share of its recent ones. */
+const FAILING_SHARE = 0.1;
 
 const item = (key, tone, text, control) =>
   h("li", { key }, h("span", { class: tone }, icon(tone === "bad" ? "bad" : "warning")), h("p", null, text), control);
@@ -20,7 +20,7 @@ function failing(job, recent) {
   const runs = recent.filter((run) => statusOf(run) !== "Cancelled");
   const failed = runs.filter((run) => run.Status === "Failed");
   const isLast = failed.length > 0 && failed[0] === runs[0];
-  if (!isLast && (failed.length < 2 || failed.length < FAILING_SHARE * runs.length)) return null;
+  if (!isLast && (!failed.length || failed.length / runs.length < FAILING_SHARE)) return null;
   const share =
     runs.length > 1 ? `failed in ${failed.length} of its last ${runs.length} runs, most recently ` : "failed ";
   const text = [jobLink(job.Name), ` ${share}`, ago(failed[0].FinishTimestamp), "."];

@@ -6,7 +6,7 @@ Triggers are the hot path, and Quart would cost more than all their other work. 
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final
 from urllib.parse import parse_qs
 
@@ -23,12 +23,13 @@ from slimjobs.core.rate_limit import KeyedRateLimiter
 from slimjobs.http.context import ApiContext, ApiSettings, RequestContext
 from slimjobs.http.framework import BODY_SECONDS, REQUEST_CONTEXT, QuartApp
 from slimjobs.http.metrics.process import EXTERNAL_REQUESTS, MEMORY, ProcessMetrics
+from slimjobs.http.middleware.cors import apply_cors
 from slimjobs.http.middleware.negotiation import reject_encoded
 from slimjobs.http.middleware.request_log import RequestLog
 from slimjobs.http.middleware.tracing import REQUEST_ID, trace_of
 from slimjobs.http.middleware.trust import TrustPolicy
 from slimjobs.http.problems import DETAILS, plain_problem, refusal_response, too_large
-from slimjobs.http.responses import HttpResponse
+from slimjobs.http.responses import Header, HttpResponse
 from slimjobs.http.routes import triggers
 from slimjobs.http.routes.dashboard import FILES_PREFIX
 from slimjobs.http.routes.declaration import WITH_BODY, Route
@@ -101,10 +102,12 @@ class Application:
         headers = _join_headers(scope)
         peer = scope["client"][0] if scope["client"] else ""
         local = scope["server"][0] if scope["server"] else ""
-        context = RequestContext(
-            await self._trust.classify(peer, headers, local, scope["scheme"]), scope["path"], trace_of(headers)
-        )
-        responder = _Responder(send, self._api, context)
+        caller = await self._trust.classify(peer, headers, local, scope["scheme"])
+        cors_headers: Sequence[Header] = ()
+        if origins := self._api.settings.cors_origins:
+            caller, cors_headers = apply_cors(origins, caller, scope["method"], headers)
+        context = RequestContext(caller, scope["path"], trace_of(headers))
+        responder = _Responder(send, self._api, context, cors_headers)
         tokens, token = self._api.settings.access_tokens, context.caller.token
         try:
             if tokens is None or token is None or scope["method"] != "GET":  # a command must get its response
@@ -210,10 +213,12 @@ class Application:
 class _Responder:
     """Sends a response, and keeps its status, its log index and an error's body for the request log."""
 
-    def __init__(self, send: ASGISendCallable, api: ApiContext, context: RequestContext) -> None:
+    def __init__(
+        self, send: ASGISendCallable, api: ApiContext, context: RequestContext, added: Sequence[Header]
+    ) -> None:
         self._send = send
         self._api = api
-        self._request_id = REQUEST_ID, context.trace.request.encode()
+        self._headers = (REQUEST_ID, context.trace.request.encode()), *added
         self.status = 0
         self.index = 0
         self.problem = b""
@@ -223,7 +228,7 @@ class _Responder:
         self.status, newest = response.status, self._api.newest_index
         self.index = newest if response.index is None else response.index
         self.problem = response.body if response.status >= 400 else b""
-        headers = [*response.header_list(newest), self._request_id]
+        headers = [*response.header_list(newest), *self._headers]
         await self._send({"type": "http.response.start", "status": response.status, "headers": headers})
         await self._send({"type": "http.response.body", "body": response.body, "more_body": False})
 
@@ -231,7 +236,7 @@ class _Responder:
         """Send a part of a response that comes from the framework."""
         if event["type"] == "http.response.start":
             self.status, self.index = event["status"], self._api.newest_index
-            event = {**event, "headers": [*event["headers"], self._request_id]}
+            event = {**event, "headers": [*event["headers"], *self._headers]}
         elif event["type"] == "http.response.body" and self.status >= 400 and not self.problem:
             self.problem = event["body"]
         await self._send(event)

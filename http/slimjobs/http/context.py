@@ -58,6 +58,7 @@ class ApiSettings(msgspec.Struct, frozen=True):
     user_header: str | None = None
     access_tokens: AccessTokens | None = None
     service_account_tokens: bool = False
+    cors_origins: tuple[str, ...] = ()
 
 
 def api_settings(
@@ -78,6 +79,7 @@ def api_settings(
         local_token=local_token,
         user_header=settings.trusted_proxy_user_header,
         access_tokens=access_tokens,
+        cors_origins=settings.cors_allow_origin,
         service_account_tokens=settings.orchestrator is OrchestratorKind.KUBERNETES,
     )
 

@@ -54,6 +54,7 @@ class QuartApp(QuartTrio):
         super().__init__("slimjobs.http", static_folder=None)
         self._api = api
         self.url_map.merge_slashes = False  # the path after a job's name belongs to the caller
+        self.url_map.strict_slashes = False  # any path may end in a slash, as in SlimFaas
         self.url_map.converters = {**self.url_map.converters, "path": AnyPath, "run": NoAction}
         self.max_body_bytes = max(api.settings.max_body_bytes, api.settings.max_batch_bytes)
         self.config["MAX_CONTENT_LENGTH"] = self.max_body_bytes

@@ -7,7 +7,9 @@ intact. The schedules are parsed and validated like those of the configuration.
 from __future__ import annotations
 
 import hashlib
+import re
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -36,6 +38,11 @@ from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 FORMAT: Final = 2
 """The newest format, with the additions of event level 2. The oldest format that can hold a backup is written."""
 
+SLIMFAAS: Final = "SlimFaas"
+"""The cluster of a backup that was converted from SlimFaas' format."""
+
+_SLIMFAAS_START: Final = re.compile(rb'\s*\{\s*"Hashsets"')
+
 NEVER: Final = -1
 MAX_TIME_MS: Final = 2**53 - 1
 
@@ -63,6 +70,12 @@ class BackupHead(msgspec.Struct, frozen=True, rename="pascal", forbid_unknown_fi
     time: int
     sha256: str
     schedules: Sequence[msgspec.Raw]
+
+
+class ConvertedBackup(BackupHead, frozen=True):
+    """A backup of SlimFaas. `errors` names the entries that are left out, each with the reason."""
+
+    errors: tuple[str, ...]
 
 
 class _Versioned(msgspec.Struct, frozen=True, rename="pascal"):
@@ -159,6 +172,22 @@ def _strict_json(content: bytes, edited: bool) -> bytes:
         if edited or len(content) <= MAX_COMMENTED_BYTES:
             return without_trailing_commas(without_comments(content))
     return content
+
+
+def read_any(content: bytes, now_ms: int, *, edited: bool = False) -> BackupHead:
+    """As `read_head`, but also converts a backup of SlimFaas, whose schedules are due from `now_ms`."""
+    with suppress(EncodingError):  # `read_head` reports it
+        content = to_utf8(content)
+    if not _SLIMFAAS_START.match(content):
+        return read_head(content, edited=edited)
+    from slimjobs.core.backups.slimfaas import convert  # few nodes ever need it
+
+    return convert(content, now_ms)
+
+
+def errors_of(head: BackupHead) -> tuple[str, ...]:
+    """The entries of the file that this backup lacks. Our own format is valid as a whole or not at all."""
+    return head.errors if isinstance(head, ConvertedBackup) else ()
 
 
 def split(head: BackupHead) -> Iterator[BackupHead]:

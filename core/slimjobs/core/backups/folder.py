@@ -6,13 +6,16 @@ Nothing is ever deleted here: a foreign or unreadable file is kept under another
 from __future__ import annotations
 
 import hashlib
+import os
+import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import BinaryIO, Final, TypeVar
 
+import msgspec
 import structlog
 
-from slimjobs.core.backups.document import BackupHead, UnusableBackup, document_parts, read_head
+from slimjobs.core.backups.document import SLIMFAAS, BackupHead, UnusableBackup, document_parts, read_any
 from slimjobs.core.backups.policy import BackupAction, next_action
 from slimjobs.core.backups.summary import BackupSummary, read_summary
 from slimjobs.eventlog.events.schedules import BackupRestored
@@ -20,7 +23,7 @@ from slimjobs.eventlog.storage.files import write_atomically
 
 NAME: Final = "schedule-jobs-backup.json"
 
-_T = TypeVar("_T")
+_T = TypeVar("_T", BackupHead, BackupSummary)
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.backup")
 
@@ -34,7 +37,7 @@ class BackupFolder:
 
     def load(self) -> BackupHead | None:
         """The existing backup; None if there is none. Raises `UnusableBackup`."""
-        return self._read(lambda file: read_head(file.read()))
+        return self._read(lambda file: read_any(file.read(), time.time_ns() // 1_000_000))
 
     def summary(self) -> BackupSummary | None:
         """The same without its schedules, in constant memory."""
@@ -43,7 +46,11 @@ class BackupFolder:
     def _read(self, read: Callable[[BinaryIO], _T]) -> _T | None:
         try:
             with self.file.open("rb") as file:
-                return read(file)
+                found = read(file)
+                if found.cluster != SLIMFAAS:
+                    return found
+                # That format has no time, so the file's decides which node has the newest backup.
+                return msgspec.structs.replace(found, time=max(1, os.fstat(file.fileno()).st_mtime_ns // 1_000_000))
         except FileNotFoundError:
             return None
         except OSError as error:
@@ -78,4 +85,7 @@ class BackupFolder:
 
 
 def _foreign_reason(found: BackupSummary | None) -> str:
+    if found is not None and found.cluster == SLIMFAAS:
+        reason = f"it is a backup of SlimFaas with {found.count} valid schedules, which `slimjobs restore` adds"
+        return "; not valid: ".join((reason, *found.errors))
     return "" if found is None else f"it belongs to the cluster {found.cluster}, from which this one was not restored"

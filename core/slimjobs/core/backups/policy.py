@@ -6,6 +6,8 @@
     this cluster's backup                        write if it differs           write if it differs: they were removed
     the one that this cluster was restored from  write                         write
     another cluster's, or an unreadable file     set aside, then write         leave, and report it
+    SlimFaas', if it is empty                    set aside, then write         leave
+    SlimFaas', and one was restored              set aside, then write         set aside, then write
 
 While the log still waits for the backup with which it was founded, nothing is written.
 """
@@ -14,7 +16,7 @@ from __future__ import annotations
 
 import enum
 
-from slimjobs.core.backups.document import BackupHead
+from slimjobs.core.backups.document import SLIMFAAS, BackupHead
 from slimjobs.core.backups.summary import BackupSummary
 from slimjobs.eventlog.events.schedules import BackupRestored
 
@@ -34,6 +36,11 @@ def next_action(
     """The action for the log's `own` schedules. `found` is the backup in the folder; None if it cannot be read."""
     if not exists:
         return BackupAction.WRITE if own.schedules else BackupAction.LEAVE
+    if found is not None and found.cluster == SLIMFAAS:  # it has more than was restored: ids, and invalid entries
+        if own.schedules or (restored is not None and restored.cluster == SLIMFAAS):
+            return BackupAction.SET_ASIDE
+        is_empty = isinstance(found, BackupSummary) and not (found.count or found.errors)
+        return BackupAction.LEAVE if is_empty else BackupAction.REFUSE
     was_restored = found and restored and found.cluster == restored.cluster and found.index <= restored.index
     if found is None or not (found.cluster == own.cluster or was_restored):
         return BackupAction.SET_ASIDE if own.schedules else BackupAction.REFUSE

@@ -8,20 +8,21 @@ from typing import BinaryIO, Final
 
 import msgspec
 
-from slimjobs.core.backups.document import BackupHead, UnusableBackup, read_head
+from slimjobs.core.backups.document import BackupHead, UnusableBackup, errors_of, read_any, read_head
 
 _HEAD_LINES: Final = 6
 _END: Final = b"]}\n"
 
 
 class BackupSummary(msgspec.Struct, frozen=True):
-    """The fields of a `BackupHead`, with only the number of its schedules."""
+    """The fields of a `BackupHead`, with only the number of its schedules. For `errors` see `ConvertedBackup`."""
 
     cluster: str
     index: int
     time: int
     sha256: str
     count: int
+    errors: tuple[str, ...] = ()
 
 
 def read_summary(file: BinaryIO) -> BackupSummary:
@@ -29,7 +30,7 @@ def read_summary(file: BinaryIO) -> BackupSummary:
     if (summary := _from_lines(file)) is not None:
         return summary
     file.seek(0)
-    head = read_head(file.read())
+    head = read_any(file.read(), now_ms=0)
     return _summary(head, len(head.schedules))
 
 
@@ -51,4 +52,4 @@ def _from_lines(file: BinaryIO) -> BackupSummary | None:
 
 
 def _summary(head: BackupHead, count: int) -> BackupSummary:
-    return BackupSummary(head.cluster, head.index, head.time, head.sha256, count)
+    return BackupSummary(head.cluster, head.index, head.time, head.sha256, count, errors_of(head))

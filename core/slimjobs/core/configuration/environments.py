@@ -1,4 +1,4 @@
-"""Reads a container's environment variables, in Kubernetes' format: literal values and references."""
+"""Reads a container's environment variables, in Kubernetes' format or SlimFaas': literal values and references."""
 
 from __future__ import annotations
 
@@ -31,6 +31,16 @@ REFERENCES: Final[Mapping[str, tuple[tuple[str, ...], tuple[str, ...]]]] = {
 }
 """Kubernetes' EnvVarSource: the required and the optional keys of each kind of reference."""
 
+SLIMFAAS_REFERENCES: Final[Mapping[str, str]] = {
+    "SecretRef": "secretKeyRef",
+    "ConfigMapRef": "configMapKeyRef",
+    "FieldRef": "fieldRef",
+    "ResourceFieldRef": "resourceFieldRef",
+}
+"""SlimFaas has references beside the name, under these keys. They become Kubernetes' here, before any rule applies."""
+
+_NO_REFERENCE: Final = ("name", "value")
+_ALL_KEYS: Final = known_keys(*KEYS.values(), *SLIMFAAS_REFERENCES)
 _REFERENCE_KINDS: Final = known_keys(*REFERENCES)
 
 _read_name: Final = checked_string(
@@ -43,11 +53,17 @@ def read_environments(location: JsonLocation) -> tuple[EnvironmentVariable, ...]
     names: set[str] = set()
 
     def read_variable(item: JsonLocation) -> EnvironmentVariable | None:
-        fields = JsonObject(item, KEYS)
+        fields = JsonObject(item, _ALL_KEYS)
         name = fields.require("name", _read_name)
         value, reference = fields.get("value", read_text), fields.get("valueFrom", _read_reference)
         if value is not None and reference is not None:
             item.error("a variable can have a value or a valueFrom, not both")
+        given = [key for key, member in fields.members.items() if key not in _NO_REFERENCE and member.value is not None]
+        if len(given) > 1:
+            item.error(f"a variable can have only one reference, not {' and '.join(given)}")
+        elif given and (kind := SLIMFAAS_REFERENCES.get(given[0])):  # as in SlimFaas, it wins over a value
+            source = _read_source(fields.members[given[0]], kind, empty_is_absent=True)
+            reference = None if source is None else msgspec.json.encode({kind: source}, order="sorted")
         if name is None:
             return None
         if name in names:
@@ -63,20 +79,26 @@ def _read_reference(location: JsonLocation) -> bytes | None:
     """Exactly one reference, as canonical JSON."""
     kinds = JsonObject(location, _REFERENCE_KINDS)
     references = {}
-    for kind, (required, optional) in REFERENCES.items():
+    for kind in REFERENCES:
         member = kinds.members.get(kind)
-        if member is None or member.value is None:
-            continue
-        fields = JsonObject(member, known_keys(*required, *optional))
-        values: dict[str, object] = {key: fields.require(key, read_string) for key in required}
-        values |= {key: fields.get(key, _NOT_STRINGS.get(key, read_string)) for key in optional}
-        if fields.is_object:
-            references[kind] = {key: value for key, value in values.items() if value is not None}
+        if member is not None and member.value is not None and (source := _read_source(member, kind)) is not None:
+            references[kind] = source
     if len(references) == 1:
         return msgspec.json.encode(references, order="sorted")
     if kinds.is_object:
         location.error(f"must have exactly one of {', '.join(REFERENCES)}")
     return None
+
+
+def _read_source(location: JsonLocation, kind: str, *, empty_is_absent: bool = False) -> dict[str, object] | None:
+    """The fields of a reference of this kind. SlimFaas writes an optional one that is unset as an empty string."""
+    required, optional = REFERENCES[kind]
+    fields = JsonObject(location, known_keys(*required, *optional))
+    values: dict[str, object] = {key: fields.require(key, read_string) for key in required}
+    for key in optional:
+        if not (empty_is_absent and key in fields.members and fields.members[key].value == ""):
+            values[key] = fields.get(key, _NOT_STRINGS.get(key, read_string))
+    return {key: value for key, value in values.items() if value is not None} if fields.is_object else None
 
 
 def _read_divisor(location: JsonLocation) -> str | None:

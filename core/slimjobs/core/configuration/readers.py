@@ -260,11 +260,12 @@ def read_boolean(location: JsonLocation) -> bool | None:
 
 
 def one_of(enumeration: type[E]) -> Reader[E]:
-    """A reader for the values of an enumeration, which are case-sensitive."""
+    """A reader for the values of an enumeration, in any case."""
     members = {member.value: member for member in enumeration}
+    by_lower_case = {value.lower(): member for value, member in members.items()}
 
     def read(location: JsonLocation) -> E | None:
-        member = members.get(location.value) if isinstance(location.value, str) else None
+        member = by_lower_case.get(location.value.lower()) if isinstance(location.value, str) else None
         if member is None and location.document.is_body:
             location.error(f"must be one of {', '.join(members)}")
         elif member is None:

@@ -159,6 +159,17 @@ def _domains(text: str) -> tuple[str, ...]:
     return names
 
 
+def _origins(text: str) -> tuple[str, ...]:
+    """Origins as browsers send them: in lower case, and without a slash or the scheme's default port."""
+    origins = [item.strip().lower().removesuffix("/") for item in text.split(",") if item.strip()]
+    if not all(
+        re.fullmatch(r"\*|[a-z][a-z0-9+.-]*://([a-z0-9_.-]+|\[[0-9a-f:.]+\])(:[0-9]+)?", each) for each in origins
+    ):
+        raise ValueError
+    default_ports = {"http": ":80", "https": ":443"}
+    return tuple(each.removesuffix(default_ports.get(each.partition(":")[0], "")) for each in origins)
+
+
 def _host(text: str) -> str | None:
     if text == "*":
         return None
@@ -203,6 +214,7 @@ PATH: Final = SettingType("a path", _path)
 TIME_ZONE: Final = SettingType("an IANA time zone such as Europe/Paris", _time_zone)
 NETWORKS: Final = SettingType("networks such as 10.0.0.0/8,fd00::/8 (no bits set beyond the mask)", _networks)
 DOMAINS: Final = SettingType("domains such as jobs.example.com,jobs.example.org (no ports)", _domains)
+ORIGINS: Final = SettingType("origins such as https://app.example.com,http://localhost:3000, or *", _origins)
 HOST: Final = SettingType("an address or host name of this machine, or * for all its addresses", _host)
 PEERS: Final = SettingType("name=host:port,... with unique names", _peers)
 RUNNER: Final = SettingType("unix:PATH or a loopback address such as 127.0.0.1:5001", _runner)

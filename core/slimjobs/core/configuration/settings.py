@@ -188,6 +188,9 @@ class Settings:
         "",
         "domains of this service, such as an ingress's; requests to any other are external",
     )
+    cors_allow_origin: tuple[str, ...] = setting(
+        "SlimFaas__CorsAllowOrigin", kinds.ORIGINS, "", "origins whose web pages may call the API, as external callers"
+    )
     job_default_time_zone: str = setting(
         "SlimFaas__JobDefaultTimeZone", kinds.TIME_ZONE, "UTC", "time zone of schedules without one"
     )

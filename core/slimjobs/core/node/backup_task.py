@@ -16,7 +16,7 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.backups.document import BackupHead, UnusableBackup, head_of, read, split
+from slimjobs.core.backups.document import BackupHead, UnusableBackup, errors_of, head_of, read, split
 from slimjobs.core.backups.folder import BackupFolder
 from slimjobs.core.decide.commands import RestoreBackup, Restored
 from slimjobs.core.decide.errors import NotPossible
@@ -60,7 +60,7 @@ class _Backups:
         self._node = node
         self._folder = folder
         self._name = name
-        self._problem = ""
+        self._problem = self._left_out = ""
 
     async def sync(self) -> bool:
         """Back up what the log has, or restore the backup that it waits for. True while it waits."""
@@ -88,6 +88,8 @@ class _Backups:
             result = await self._restore_parts([head], expected)
         if isinstance(result, NotPossible):
             return f"{self._folder.file} is not restored yet. {result.detail}"
+        if isinstance(result, Restored) and (errors := errors_of(head)):
+            self._left_out = f"These entries of {self._folder.file} were not restored: {'; '.join(errors)}"
         if isinstance(result, Restored) and result.schedules:
             _log.info("schedules restored", schedules=result.schedules, cluster=f"{head.cluster} at index {head.index}")
         return ""
@@ -108,6 +110,7 @@ class _Backups:
         return Restored(restored, known)
 
     def _report(self, problem: str) -> None:
+        problem = " ".join(filter(None, (problem, self._left_out)))
         if problem == self._problem:
             return
         self._problem = problem

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import sys
+import time
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -15,9 +16,10 @@ from slimjobs.core.backups.document import (
     UnusableBackup,
     document,
     document_parts,
+    errors_of,
     head_of,
     read,
-    read_head,
+    read_any,
     split,
 )
 from slimjobs.core.backups.policy import BackupAction, next_action
@@ -120,9 +122,11 @@ def restore_backup(url: str, file: Path, *, dry_run: bool, edited: bool, as_json
 
     Adds the schedules in FILE ('-' is stdin) that the running service does not have. Missed runs are not started.
     Existing schedules are not changed, so it is safe to repeat.
+
+    FILE may be SlimFaas' schedule-jobs-backup.json. Its invalid entries are listed, and make the exit code 1.
     """
     try:
-        head = read_head(_read_file(file), edited=edited)
+        head = read_any(_read_file(file), time.time_ns() // 1_000_000, edited=edited)
         backup = read(head)
     except UnusableBackup as error:
         hint = " (--edited accepts it)" if "edited" in str(error) else ""
@@ -130,7 +134,13 @@ def restore_backup(url: str, file: Path, *, dry_run: bool, edited: bool, as_json
     client = connect(url)
     if dry_run:
         _print_dry_run(client, backup, as_json)
-        return
+    else:
+        _restore(client, head, as_json)
+    if errors := errors_of(head):
+        raise CommandError(ExitCode.FAILED, *(f"cannot be restored: {error}" for error in errors))
+
+
+def _restore(client: Client, head: BackupHead, as_json: bool) -> None:
     restored = known = 0
     for part in split(head):
         result = client.request("POST", "/cluster/restore", document(part)).body

@@ -1,6 +1,6 @@
 """Recognises requests that a browser sent for a web page of another origin.
 
-No response has CORS headers, so such a page can read none, and cannot send a token or a DELETE: their preflight fails.
+Unless `cors` allows its origin, such a page can read no response, and the preflight of a token or a DELETE fails.
 But a POST needs no preflight, whether it has no body or one that is labelled as text (Fetch standard, "CORS-safelisted
 request-header"). It arrives from the address of the page's visitor, which therefore must not vouch for it.
 """

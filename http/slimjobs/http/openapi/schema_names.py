@@ -50,6 +50,7 @@ from slimjobs.http.openapi.wire import (
 from slimjobs.http.routes.identity import WhoAmIJson
 from slimjobs.http.routes.overview import OutcomeJson, RecentJson
 from slimjobs.http.routes.schedule_preview import PreviewJson
+from slimjobs.http.routes.slimfaas_status import SlimFaasJobJson, SlimFaasRunJson, SlimFaasScheduleJson
 from slimjobs.http.schemas.responses import (
     ClusterJson,
     DefinitionJson,
@@ -115,6 +116,9 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     ScheduleRequest: "ScheduleAsked",
     PreviewJson: "SchedulePreview",
     RestoredJson: "SchedulesRestored",
+    SlimFaasJobJson: "SlimFaasJob",
+    SlimFaasRunJson: "SlimFaasRun",
+    SlimFaasScheduleJson: "SlimFaasSchedule",
     Source: "Source",
     StatsJson: "Stats",
     StatusJson: "Status",

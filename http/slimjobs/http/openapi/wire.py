@@ -118,7 +118,10 @@ NOT_BOTH: Final = {
 
 
 class VariableRequest(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
-    """A variable with either a value (empty by default) or a reference."""
+    """A variable with either a value (empty by default) or a reference.
+
+    SlimFaas' `SecretRef`, `ConfigMapRef`, `FieldRef` and `ResourceFieldRef` are accepted instead of `valueFrom`.
+    """
 
     name: VariableName
     value: Text | None = None
@@ -174,7 +177,10 @@ class BatchItemRequest(TriggerRequest, frozen=True, kw_only=True):
 
 @with_fields((field.name, _request_type(field) | None, None) for field in RECURRING_FIELDS)
 class ScheduleRequest(RequestBody, frozen=True, kw_only=True):
-    """When to trigger the job, and overrides of its definition for these runs."""
+    """When to trigger the job, and overrides of its definition for these runs.
+
+    The other keys of a listed schedule, such as `Id`, are ignored.
+    """
 
     schedule: Cron
     time_zone: TimeZone | None = None
@@ -287,8 +293,9 @@ class ClockResetJson(msgspec.Struct, frozen=True, rename={"reset": "Reset", "fro
     to_ms: int
 
 
-class RestoredJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """How many schedules were restored, and how many already existed."""
+class RestoredJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
+    """How many schedules were restored, and how many already existed. `Errors` names invalid entries of SlimFaas."""
 
     restored: int
     known: int
+    errors: tuple[str, ...] = ()

@@ -5,12 +5,13 @@ Names and addresses of nodes concern only operators, so external callers get 403
 
 from __future__ import annotations
 
+import time
 from typing import Final
 
 import msgspec
 import trio
 
-from slimjobs.core.backups.document import BackupHead, UnusableBackup, read, read_head
+from slimjobs.core.backups.document import BackupHead, UnusableBackup, errors_of, read, read_any
 from slimjobs.core.configuration.setting_types import NODE_NAME
 from slimjobs.core.decide.commands import (
     ClockResetResult,
@@ -99,17 +100,18 @@ async def remove(api: ApiContext, context: RequestContext, arguments: RouteArgum
     json_spec(200, "The schedules are restored.", RestoredJson(3, 1)),
     refusals=(*WRITE, QueueFull),
     body=BodySpec({JSON_TYPE: (BackupHead, examples.BACKUP)}, required=True, is_batch=True),
-    description="The body is a backup as written by `slimjobs backup`.",
+    description="The body is a backup as written by `slimjobs backup`, or the `schedule-jobs-backup.json` of SlimFaas.",
 )
 async def restore(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     """Adds the missing schedules in one record. Repeating the request adds nothing more."""
     try:
-        backup = await trio.to_thread.run_sync(lambda: read(read_head(arguments.request.body)))
+        head = await trio.to_thread.run_sync(read_any, arguments.request.body, time.time_ns() // 1_000_000)
+        backup = await trio.to_thread.run_sync(read, head)
     except UnusableBackup as error:
         raise bad_request(f"the body is not a valid backup: {error}") from None
     reply = await api.command(RestoreBackup(backup), context)
     if isinstance(reply.value, Restored):
-        return json_response(200, RestoredJson(reply.value.schedules, reply.value.known), reply.index)
+        return json_response(200, RestoredJson(reply.value.schedules, reply.value.known, errors_of(head)), reply.index)
     return _failure(api, reply, context)
 
 

@@ -19,6 +19,7 @@ from slimjobs.http.routes import (
     runs,
     schedule_preview,
     schedules,
+    slimfaas_status,
     triggers,
 )
 
@@ -27,6 +28,7 @@ ROUTES: Final = tuple(
     for module in (
         triggers,
         runs,
+        slimfaas_status,
         run_actions,
         queues,
         schedules,

@@ -98,7 +98,7 @@ def match(path: str) -> tuple[Route, dict[str, str]] | None:
     """The route of a POST to this path, and the values in the path; None if it is not a trigger."""
     if (found := _TRIGGER_PATH.fullmatch(path)) is not None:
         return _ROUTE_OF[f"/{found['root']}/{{name}}/{{id}}"], found.groupdict("")
-    return (_ROUTE_OF["/jobs"], {}) if path.lstrip("/") == "jobs" else None
+    return (_ROUTE_OF["/jobs"], {}) if path.lstrip("/") in ("jobs", "jobs/") else None
 
 
 # One handler, but three operations: OpenAPI needs one for each path template that a trigger's path can match.

@@ -48,6 +48,10 @@ TRANSFER_KEYS: Final = known_keys("To")
 PAUSE_KEYS: Final = known_keys("Until", "Reason")
 LIMIT_KEYS: Final = known_keys("Limit", "Until", "Reason")
 SCHEDULE_KEYS: Final = known_keys(*schedules.KEYS.values(), "Paused")
+_POSTED_SCHEDULE_KEYS: Final = known_keys(
+    *SCHEDULE_KEYS.values(), "Id", "Name", "Source", "NextExecutionTimestamp", "LastExecutionTimestamp"
+)
+"""The keys that only the service sets are ignored, so that an item of a list can be posted back."""
 BATCH_KEYS: Final = known_keys("Name", *OVERRIDE_KEYS.values())
 _WHITESPACE: Final = b" \t\r\n"
 _CR_BETWEEN_OBJECTS: Final = re.compile(rb"\},?[ \t]*+\r\s*+\{")
@@ -103,7 +107,7 @@ def read_trigger(body: bytes) -> Overrides:
 def read_schedule(body: bytes, default_time_zone: str) -> ParsedSchedule:
     """Read a schedule: when it fires, and the overrides of its runs. Raises BadBody."""
     document = BodyDocument()
-    fields = JsonObject(_root_object(document, body), SCHEDULE_KEYS)
+    fields = JsonObject(_root_object(document, body), _POSTED_SCHEDULE_KEYS)
     declared, paused = schedules.read_schedule(fields), fields.get_or("Paused", read_boolean, False)
     parsed = [] if declared is None else [ParsedSchedule(declared.plan(default_time_zone), paused)]
     _raise_errors(document, parsed)

@@ -1,0 +1,30 @@
+"""CORS for the origins in SlimFaas__CorsAllowOrigin. Their pages may do what any external caller may, and no more."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import msgspec
+
+from slimjobs.http.middleware.trust import Caller
+from slimjobs.http.responses import Header
+
+
+def apply_cors(
+    origins: tuple[str, ...], caller: Caller, method: str, headers: Mapping[bytes, bytes]
+) -> tuple[Caller, list[Header]]:
+    """The caller, no longer restricted if its page is of an allowed origin, and the headers for its response."""
+    # Only responses to external callers are shared, and `Vary` keeps a browser's cache from mixing them up with others.
+    added: list[Header] = [(b"vary", b"Origin")]
+    origin = headers.get(b"origin")
+    if origin is None or caller.internal or not ("*" in origins or origin.decode("latin-1").lower() in origins):
+        return caller, added
+    added.append((b"access-control-allow-origin", b"*" if "*" in origins else origin))
+    if method == "OPTIONS" and b"access-control-request-method" in headers:
+        # The wildcard covers every header but Authorization (Fetch standard), which a gateway in front may need.
+        added.append((b"access-control-allow-methods", b"GET, HEAD, POST, PUT, DELETE"))
+        added.append((b"access-control-allow-headers", b"*, Authorization"))
+        added.append((b"access-control-max-age", b"600"))
+    else:
+        added.append((b"access-control-expose-headers", b"*"))
+    return msgspec.structs.replace(caller, cross_origin=False), added

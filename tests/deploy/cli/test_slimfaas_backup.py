@@ -1,0 +1,46 @@
+"""A real node takes over the volumes and the schedules of SlimFaas."""
+
+import pytest
+
+from slimjobs.core.backups.folder import NAME
+from tests.core.backups.support.slimfaas import DAILY, NULL, NULL_OBJECT, backup_file, integer, items, members, text
+from tests.deploy.cli.test_backups import REPORT, backed_up, problems, schedules
+from tests.deploy.support.nodes import node, slimjobs, until
+
+pytestmark = pytest.mark.slow
+
+DEFAULTS = NULL, text(""), integer(1), integer(60), text("Never")
+TOO_LARGE = members(text("0 1 * * *"), *DEFAULTS, members(items(text("cpu") + text("2")), NULL), NULL, NULL)
+CONTENT = backup_file(DAILY, NULL_OBJECT, TOO_LARGE)
+
+
+def test_cold_start_restores_and_keeps_the_files(tmp_path):
+    folder, old_log = tmp_path / "backup", tmp_path / "data" / "slimfaas-0" / "0"
+    for file, content in ((folder / NAME, CONTENT), (old_log, b"its Raft log")):
+        file.parent.mkdir(parents=True)
+        file.write_bytes(content)
+    settings = {"SlimData__BackupDirectory": str(folder), "SlimData__BackupIntervalSeconds": "0.1"}
+    with node(tmp_path / "data", REPORT, **settings) as running:
+        until(lambda: len(schedules(running)) == 2, "they are restored")
+        until(lambda: b"Hashsets" not in (folder / NAME).read_bytes(), "they are backed up")
+        restored = schedules(running)
+        assert backed_up(folder) == set(restored)
+        assert all(each["NextExecutionTimestamp"] > 0 for each in restored.values())
+        refused, left_out = problems(running)
+        assert "were not restored: ScheduleJob:report guid-1: it is null" in left_out
+        assert "cannot fire" in refused
+        assert "resource 'cpu' is not in the job's definition" in refused
+    assert [each.read_bytes() for each in folder.glob(f"{NAME}.kept-*")] == [CONTENT]
+    assert old_log.read_bytes() == b"its Raft log"
+
+
+def test_command_and_route_name_invalid_entries(tmp_path):
+    (file := tmp_path / NAME).write_bytes(CONTENT)
+    with node(tmp_path / "data", REPORT) as running:
+        result = slimjobs("restore", str(file), "--url", running.url)
+        assert (result.returncode, result.stdout.startswith("2 schedules restored")) == (1, True)
+        assert "guid-1: it is null" in result.stderr
+        again = running.client.request("POST", "/cluster/restore", CONTENT).body
+        assert again == {"Restored": 0, "Known": 2, "Errors": ["ScheduleJob:report guid-1: it is null"]}
+        assert slimjobs("backup", str(file), "--directory", str(tmp_path / "data")).returncode == 1
+    assert file.read_bytes() == CONTENT

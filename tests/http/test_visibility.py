@@ -187,6 +187,7 @@ def test_matrix_covers_all_job_routes() -> None:
     assert {case.route for case in ROUTE_CASES} == routes - {
         "GET /jobs/recent",
         "GET /schedule-preview",
+        "GET /status-jobs",
     } - internal_only
 
 

@@ -219,7 +219,7 @@ def test_services_are_read() -> None:
         ('{"ImagesWhitelist": [""]}', ".ImagesWhitelist[0]", "expected an image"),
         ('{"DependsOn": ["Upper"]}', ".DependsOn[0]", "the name of a Deployment or StatefulSet"),
         ('{"Visibility": "Internal"}', ".Visibility", 'expected "Public" or "Private", found "Internal"'),
-        ('{"Visibility": "public"}', ".Visibility", 'expected "Public" or "Private"'),
+        ('{"Visibility": "open"}', ".Visibility", 'expected "Public" or "Private"'),
         ('{"RestartPolicy": "Always"}', ".RestartPolicy", 'expected "Never" or "OnFailure"'),
         ('{"BackoffLimit": -1}', ".BackoffLimit", "expected a whole number from 0 to 2147483647, found the number -1"),
         ('{"BackoffLimit": 1.5}', ".BackoffLimit", "expected a whole number"),

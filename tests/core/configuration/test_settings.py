@@ -62,6 +62,7 @@ def test_defaults_on_a_laptop() -> None:
         trusted_proxy_user_header=None,
         trusted_networks=(ip_network("127.0.0.0/8"), ip_network("::1/128")),
         host_names=(),
+        cors_allow_origin=(),
         job_default_time_zone="UTC",
         runner=None,
         max_queued_jobs=50_000,

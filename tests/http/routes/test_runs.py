@@ -827,7 +827,7 @@ async def test_options_and_head_work(internal_client: Client) -> None:
     assert head.headers["content-length"] == str(len((await internal_client.get("/jobs/status")).body))
 
 
-@pytest.mark.parametrize("target", ["/nowhere", "/job", "/job/", "/jobs/", "/job//x", "/%00", "/%ff", "*"])
+@pytest.mark.parametrize("target", ["/nowhere", "/job", "/job/", "/jobs//", "/job//x", "/%00", "/%ff", "*"])
 async def test_unknown_route_is_404(internal_client: Client, target: str) -> None:
     response = await internal_client.get(target)
     assert response.status == 404

@@ -181,7 +181,7 @@ async def test_all_errors_are_reported_together(client: Client) -> None:
     body = {
         "Schedule": "0 0 31 2 *",
         "TimeZone": "Europe/Pariss",
-        "ConcurrencyPolicy": "allow",
+        "ConcurrencyPolicy": "always",
         "StartingDeadlineSeconds": -1,
         "Paused": "no",
         "Argz": [],

@@ -119,7 +119,6 @@ NOT_BOTH: Final = {
 
 class VariableRequest(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
     """A variable with either a value (empty by default) or a reference.
-
     SlimFaas' `SecretRef`, `ConfigMapRef`, `FieldRef` and `ResourceFieldRef` are accepted instead of `valueFrom`.
     """
 
@@ -178,7 +177,6 @@ class BatchItemRequest(TriggerRequest, frozen=True, kw_only=True):
 @with_fields((field.name, _request_type(field) | None, None) for field in RECURRING_FIELDS)
 class ScheduleRequest(RequestBody, frozen=True, kw_only=True):
     """When to trigger the job, and overrides of its definition for these runs.
-
     The other keys of a listed schedule, such as `Id`, are ignored.
     """
 
@@ -298,4 +296,4 @@ class RestoredJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=T
 
     restored: int
     known: int
-    errors: tuple[str, ...] = ()
+    errors: Sequence[str] | None = None

@@ -111,7 +111,9 @@ async def restore(api: ApiContext, context: RequestContext, arguments: RouteArgu
         raise bad_request(f"the body is not a valid backup: {error}") from None
     reply = await api.command(RestoreBackup(backup), context)
     if isinstance(reply.value, Restored):
-        return json_response(200, RestoredJson(reply.value.schedules, reply.value.known, errors_of(head)), reply.index)
+        return json_response(
+            200, RestoredJson(reply.value.schedules, reply.value.known, errors_of(head) or None), reply.index
+        )
     return _failure(api, reply, context)
 
 

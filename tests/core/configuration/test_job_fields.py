@@ -141,7 +141,7 @@ DIVISOR = {"name": "A", "valueFrom": {"resourceFieldRef": {"resource": "limits.c
 @pytest.mark.parametrize(
     ("text", "valid_in_body"),
     [
-        ('{"BackoffLimit": 1e3}', True),
+        ('{"BackoffLimit": 1.000}', True),
         ('{"BackoffLimit": 1e3}', True),
         ('{"Resources": {"Limits": {"gpu": "1"}}}', True),
         ('{"Resources": {"Requests": {"cpu": "2"}, "Limits": {"cpu": "1"}}}', True),

@@ -554,7 +554,7 @@ def test_check_prints_summary_or_problems(tmp_path: Path) -> None:
 def test_check_escapes_control_characters() -> None:
     given = '{"\\u001b[31m": 1, "Schedules": {"echo": [{"Schedule": "\\u001b[31m * * * *"}]}}'
     printed = slimjobs("check", "-", stdin=given).stderr
-    assert printed.count("\\u001b[31m") == 3
+    assert printed.count("<U+001B>") == 3
     assert all(line.isprintable() for line in printed.split("\n"))
 
 

@@ -36,11 +36,11 @@ def serve(directory: Path, **settings: str) -> subprocess.CompletedProcess[str]:
 
 
 def test_invalid_configuration_lists_every_problem(tmp_path: Path) -> None:
-    jobs = '{"Configurations": {"good": {}, "x": {}, "bad": {"Imag": "a", "NumberParallelJob": "two"}}}'
+    jobs = '{"Configurations": {"good": {}, "_": {}, "bad": {"Imag": "a", "NumberParallelJob": "two"}}}'
     result = serve(tmp_path / "data", SlimFaas__JobsConfiguration=jobs)
     assert result.returncode == 2
     assert result.stdout == ""
-    assert "$.Configurations.x (line 1, column 33)" in result.stderr
+    assert "$.Configurations._ (line 1, column 33)" in result.stderr
     assert "unknown key 'Imag'; did you mean 'Image'?" in result.stderr
     assert "$.Configurations.bad.NumberParallelJob" in result.stderr
     assert "Traceback" not in result.stderr

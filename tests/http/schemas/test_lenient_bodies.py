@@ -89,6 +89,11 @@ def test_number_keeps_its_spelling(spelling):
     assert type(read.args[0]) is type(read.environments[0].value) is str
 
 
+def test_wrong_word_shows_invisible_characters():
+    with pytest.raises(BadBody, match=r"Never<U\+00A0 NO-BREAK SPACE>"):
+        read_trigger('{"RestartPolicy": "Never\u00a0"}'.encode())
+
+
 def test_numbers_may_be_quoted():
     quoted = read_trigger(b'{"BackoffLimit": "007", "Priority": "-2", "NotBefore": "1800000000000"}')
     assert quoted == Overrides(backoff_limit=7, priority=-2, not_before=1_800_000_000_000)

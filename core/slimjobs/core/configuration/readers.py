@@ -267,7 +267,8 @@ def one_of(enumeration: type[E]) -> Reader[E]:
     def read(location: JsonLocation) -> E | None:
         member = by_lower_case.get(location.value.lower()) if isinstance(location.value, str) else None
         if member is None and location.document.is_body:
-            location.error(f"must be one of {', '.join(members)}")
+            found = f', not "{printable(location.value)}"' if isinstance(location.value, str) else ""
+            location.error(f"must be one of {', '.join(members)}{found}")
         elif member is None:
             location.expected(alternatives(members))
         return member

@@ -53,7 +53,7 @@ class _Findings(msgspec.Struct):
 
 @click.command("check")
 @click.argument("file", required=False, type=_FILE)
-@click.argument("more", nargs=-1, type=_FILE, metavar="[FILE]...")
+@click.argument("more", nargs=-1, type=_FILE, metavar="...")
 @click.option("--strict", is_flag=True, help="Exit with 1 if there are warnings.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def check_configuration(file: Path | None, as_json: bool, more: Sequence[Path] = (), strict: bool = False) -> None:

@@ -1,10 +1,14 @@
 """A real node takes over the volumes and the schedules of SlimFaas."""
 
+import os
+import shutil
+
 import pytest
 
 from slimjobs.core.backups.folder import NAME
 from tests.core.backups.support.slimfaas import DAILY, NULL, NULL_OBJECT, backup_file, integer, items, members, text
 from tests.deploy.cli.test_backups import REPORT, backed_up, problems, schedules
+from tests.deploy.cluster.support.machines import cluster
 from tests.deploy.support.nodes import node, slimjobs, until
 
 pytestmark = pytest.mark.slow
@@ -44,3 +48,24 @@ def test_command_and_route_name_invalid_entries(tmp_path):
         assert again == {"Restored": 0, "Known": 2, "Errors": ["ScheduleJob:report guid-1: it is null"]}
         assert slimjobs("backup", str(file), "--directory", str(tmp_path / "data")).returncode == 1
     assert file.read_bytes() == CONTENT
+
+
+def test_cluster_restores_the_file_that_was_modified_last(tmp_path):
+    with cluster(tmp_path, REPORT, SlimData__BackupIntervalSeconds="0.1") as running:
+        files = {}
+        for machine in running.machines:
+            machine.kill()
+        for count, machine in enumerate(running.machines, 1):
+            file = tmp_path / f"backup of {machine.name}" / NAME
+            file.parent.mkdir()
+            files[file] = backup_file(*[DAILY] * count)
+            file.write_bytes(files[file])
+            os.utime(file, (0, 2000 if count == 2 else 1000))
+            shutil.rmtree(machine.directory, ignore_errors=True)
+            machine.settings["SlimData__BackupDirectory"] = str(file.parent)
+            machine.start()
+        running.until_ready()
+        until(lambda: all(b"Hashsets" not in file.read_bytes() for file in files), "every node has backed up")
+        for file, content in files.items():
+            assert len(backed_up(file.parent)) == 2
+            assert [each.read_bytes() for each in file.parent.glob(f"{NAME}.kept-*")] == [content]

@@ -1,6 +1,6 @@
 # Needs only Python 3.11+, pip, make and a C library. Everything else is installed from the lock files, by hash.
 # `make e2e` also needs Debian or a derivative, root, podman, runc, chromium, npm and promtool (package prometheus).
-# `make e2e-oldest` needs micromamba. `make e2e-kubelet` needs that too, root, and the packages that it names.
+# It and `make e2e-oldest` need micromamba. `make e2e-kubelet` needs that too, root, and the packages that it names.
 #
 #   make demo             run three nodes and kill the leader
 #   make bench            measure the figures of docs/performance.md   (ARGS="SECTION ...")
@@ -86,7 +86,7 @@ ifeq ($(origin KUBECONFIG),command line)
 e2e: $(VENV)/.tools
 	$(BIN)/python -m pytest tests/e2e/test_any_cluster.py --kubeconfig="$(KUBECONFIG)" $(ARGS)
 else
-e2e: $(VENV)/.tools $(VENV)/.go $(VENV)/.npm
+e2e: $(VENV)/.tools $(VENV)/.go $(VENV)/.npm $(VENV)/s3/.installed
 	$(BIN)/python -m tests.cluster.binary
 	$(BIN)/python -m pytest tests/e2e $(ARGS)
 endif
@@ -109,8 +109,8 @@ format: $(VENV)/.tools
 
 # The development lock is constrained by the runtime's, so that tests run with the versions that users install.
 lock: $(VENV)/.tools
-	$(RESOLVE) pyproject.toml --group build --output-file requirements.lock
-	$(RESOLVE) pyproject.toml --group build --group dev --constraint requirements.lock --output-file requirements-dev.lock
+	$(RESOLVE) pyproject.toml --extra s3 --group build --output-file requirements.lock
+	$(RESOLVE) pyproject.toml --extra s3 --group build --group dev --constraint requirements.lock --output-file requirements-dev.lock
 	$(RESOLVE) --group cluster --output-file requirements-cluster.lock
 	cd $(BROWSER_TESTS) && npm install $(NPM_FLAGS) --package-lock-only --omit-lockfile-registry-resolved --save-exact axe-core@latest
 
@@ -160,6 +160,11 @@ $(OLDEST_PREFIX)/.installed: $(VENV)/.locked
 
 $(KUBELET_PREFIX)/.installed: $(VENV)/.locked
 	@$(CONDA) $(@D) kubernetes-node==$(KUBELET) coredns==$(COREDNS)
+	@touch $@
+
+# SeaweedFS, an S3 server for the tests of archives.
+$(VENV)/s3/.installed: $(VENV)/.locked
+	@$(CONDA) $(abspath $(@D)) seaweedfs==4.18
 	@touch $@
 
 # axe-core, for the dashboard's tests. It is installed beside the Python packages, so that the sources stay clean.

@@ -18,10 +18,13 @@ COPY core core
 COPY http http
 COPY deploy/slimjobs deploy/slimjobs
 # Removes the build tools, and the parts of the Kubernetes client that are never loaded, which is nearly all of it.
+# Of the descriptions of AWS services, the archiver needs only S3 and those that issue credentials.
 RUN pip install --no-deps --no-index --no-build-isolation --no-compile . \
  && pip uninstall --quiet --yes hatchling packaging pathspec pluggy tomlkit trove-classifiers setuptools pip \
  && cd /slimjobs/lib/python*/site-packages/kubernetes \
- && rm -r aio client/api client/models/[!_]*
+ && rm -r aio client/api client/models/[!_]* \
+ && find ../botocore/data ../boto3/data -mindepth 1 -maxdepth 1 -type d \
+    ! -name s3 ! -name sts ! -name 'sso*' ! -name signin -exec rm -r {} +
 
 FROM python:3.12-slim
 COPY --from=build /slimjobs /slimjobs

@@ -61,11 +61,12 @@ def test_locks_contain_only_hashed_pins(lock: str) -> None:
 
 @pytest.mark.parametrize(
     ("lock", "parts"),
-    [(LOCKS[0], ["project", "build"]), (LOCKS[1], ["project", "build", "dev"]), (LOCKS[2], ["cluster"])],
+    [(LOCKS[0], ["project", "s3", "build"]), (LOCKS[1], ["project", "s3", "build", "dev"]), (LOCKS[2], ["cluster"])],
 )
 def test_lock_satisfies_the_requirements(lock: str, parts: list[str]) -> None:
     project = tomllib.loads(read("pyproject.toml"))
     groups = {"project": project["project"]["dependencies"], **project["dependency-groups"]}
+    groups |= project["project"]["optional-dependencies"]
     required = [line for part in parts for line in groups[part]]
     locked = pins(lock)
     for requirement in map(Requirement, required):

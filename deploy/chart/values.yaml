@@ -126,5 +126,22 @@ prometheusRule:
   labels: {}
   job: "" # the label `job` of the nodes' metrics; empty: that of the PodMonitor
 
+# Runs the archiver (docs/audit.md), if there is a destination.
+archive:
+  destination: "" # s3://BUCKET/PREFIX, or a directory in /archive
+  keySecret: "" # name of a Secret whose key `key` is the private key file
+  claim: "" # name of a PersistentVolumeClaim, which is mounted at /archive
+  environmentSecret: "" # name of a Secret with variables, such as AWS_ACCESS_KEY_ID
+  serviceAccount: "" # for credentials that come with one
+  url: "" # empty: this release's Service
+  caSecret: "" # with httpsSecret and a private CA: name of a Secret with ca.crt
+  args: [] # further flags, such as --interval=10m
+  resources:
+    limits:
+      memory: 256Mi
+    requests:
+      memory: 128Mi
+      cpu: 50m
+
 # Do not set this. It is missing after an upgrade from 0.1.0 with --reuse-values, which then keeps the security contexts.
 valuesVersion: 2

@@ -144,3 +144,15 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for an fdatasync
           description: Give the log a faster disk, such as a local SSD, and check what else writes to it.
+
+      - alert: SlimjobsArchiveIsBehind
+        # The first part is a stopped archiver, the second one that cannot keep up.
+        expr: >-
+          (slimfaas_jobs_archive_lag_entries > 0 and changes(slimfaas_jobs_archived_index[30m]) == 0)
+          or slimfaas_jobs_archive_lag_entries > 1000000
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "An archive lacks {{ $value }} entries of the log, which {{ $labels.instance }} keeps until its disk is full"
+          description: Read the archiver's messages. If the archive is no longer wanted, run 'slimjobs audit forget'.

@@ -18,6 +18,7 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 from slimjobs.deploy.server.assembly import SWITCH_INTERVAL_SECONDS
 from tests.bench import (
     against_etcd,
+    archive,
     bulk,
     callers,
     catch_up,
@@ -53,6 +54,7 @@ PARTS: Final[Mapping[str, tuple[str, Callable[[], list[Row]]]]] = {
     "schedules": ("Schedules that are due", schedules.main),
     "notifications": ("Notifications of one node", notifications.main),
     "history": ("The history store", history.main),
+    "archive": ("Archives of 100,000 and 1,000,000 runs", archive.main),
     "dashboard": ("The dashboard, with 50,000 queued runs and a million in the history", dashboard.main),
     "catching-up": ("An empty node behind a log of a million records", catch_up.main),
     "kubernetes": ("Jobs of a real control plane, beside Jobs created directly", on_kubernetes.main),

@@ -19,6 +19,7 @@ from tests.compatibility.releases import ARCHIVES, differences
 ROOT = Path(__file__).parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 DECLARED = {canonicalize_name(each.name): each for each in map(Requirement, PROJECT["project"]["dependencies"])}
+OPTIONAL = {canonicalize_name(Requirement(each).name) for each in PROJECT["project"]["optional-dependencies"]["s3"]}
 PACKAGES = PROJECT["tool"]["hatch"]["build"]["targets"]["wheel"]["packages"]
 
 
@@ -69,7 +70,7 @@ def test_every_imported_module_is_declared():
         module: file
         for module, file in importers.items()
         if module not in {"slimjobs", *sys.stdlib_module_names}
-        and DECLARED.keys().isdisjoint(map(canonicalize_name, providers.get(module, [])))
+        and (DECLARED.keys() | OPTIONAL).isdisjoint(map(canonicalize_name, providers.get(module, [])))
     }
     assert undeclared == {}
 

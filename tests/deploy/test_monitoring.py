@@ -64,6 +64,7 @@ def series(tmp_path_factory: pytest.TempPathFactory) -> Series:
     try:
         monitored.until_status("quick", monitored.trigger("quick"), "Succeeded")
         monitored.until_status("broken", monitored.trigger("broken"), "Failed")
+        monitored.client.request("PUT", "/archives/9f86d081884c7d65", {"Through": 1})
         page = b"".join(monitored.client.stream("/metrics")).decode()
     finally:
         monitored.kill()

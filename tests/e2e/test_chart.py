@@ -97,6 +97,15 @@ CHOSEN: Final[Mapping[str, Any]] = {
     "tolerations": [{"key": "jobs", "operator": "Exists"}],
     "affinity": {"podAntiAffinity": {}},
     "podMonitor": {"enabled": True, "labels": {"release": "prometheus"}, "tlsConfig": {"serverName": "example.com"}},
+    "archive": {
+        "destination": "/archive/jobs",
+        "keySecret": "key",
+        "claim": "evidence",
+        "environmentSecret": "s3",
+        "serviceAccount": "archiver",
+        "caSecret": "ca",
+        "args": ["--interval=10m"],
+    },
     "prometheusRule": {"enabled": True, "labels": {"release": "prometheus"}, "job": "slimjobs"},
 }
 
@@ -161,6 +170,8 @@ def test_api_server_accepts_all_values(admin: AdminApi) -> None:
         ({"extraEnv": [{"name": "SlimData__Directory", "value": "/data"}]}, "'/extraEnv/0/name'"),
         ({"extraEnv": [{"name": "LIMIT", "value": 9}]}, "'/extraEnv/0/value': got number, want string"),
         ({"extraEnv": [{"name": "SlimData__BackupIntervalSeconds"}]}, "is in both extraEnv and settings"),
+        ({"archive": {"destination": "s3://evidence"}}, "archive.keySecret must name"),
+        ({"archive": {"destination": "/archive", "keySecret": "key"}}, "together with archive.claim"),
         ({"podLabels": {"app": "other"}}, "'/podLabels/app'"),
         ({"ingress": {"enabled": True}}, "ingress.hosts is empty"),
         ({"ingress": {"hosts": ["jobs.example.com"]}}, "'/ingress/hosts/0': got string, want object"),
@@ -208,6 +219,15 @@ def test_values_reach_their_objects() -> None:
         ("Service", "slimfaas-nodes"): CHOSEN["headlessService"]["annotations"],
         ("ServiceAccount", "slimfaas"): CHOSEN["serviceAccount"]["annotations"],
     }
+
+
+def test_only_the_archiver_has_the_key() -> None:
+    objects = release("jobs", "ops", archive=CHOSEN["archive"])
+    archiver = one(objects, "Deployment", "jobs-slimfaas-archiver")
+    assert [each for each in objects if each is not archiver] == release("jobs", "ops")
+    [container] = archiver["spec"]["template"]["spec"]["containers"]
+    assert container["args"] == ["archive", "/archive/jobs", "--key=/key/key", "--follow", "--interval=10m"]
+    assert container["env"][0] == {"name": "SLIMJOBS_URL", "value": "http://jobs-slimfaas.ops.svc:5000"}
 
 
 def test_security_contexts_can_be_unset() -> None:

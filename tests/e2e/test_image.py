@@ -25,7 +25,8 @@ from tests.e2e.support.manifests import DEMO, NAMESPACE, Manifest, built, one
 from tests.e2e.support.node_pods import container_environment, service_account
 
 ACCOUNT_FILES: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
-MAX_SIZE_MIB: Final = 75
+MAX_SIZE_MIB: Final = 100
+"""Of these, 25 are for the archiver: cryptography and boto3."""
 GRACE_SECONDS: Final = 30.0
 """The default of Kubernetes, which the manifests do not change (terminationGracePeriodSeconds)."""
 
@@ -92,6 +93,17 @@ def test_startup_compiles_nothing(image: Image) -> None:
     assert re.findall(r"^# code object from (\S+\.py)$", loading, re.M) == []
 
 
+def test_archiver_has_its_libraries(image: Image) -> None:
+    program = (
+        "import boto3, slimjobs.core.archive.keys as keys, slimjobs.core.archive.s3;"
+        "client = boto3.client('s3', 'us-east-1', endpoint_url='http://127.0.0.1:1', aws_access_key_id='a',"
+        " aws_secret_access_key='b');"
+        "print(client.can_paginate('list_objects_v2'), keys.generate_key().public.name)"
+    )
+    options = ["--env=AWS_EC2_METADATA_DISABLED=true"]
+    assert image.run("-c", program, options=options, program="python").stdout == "True slimjobs\n"
+
+
 def test_image_has_only_needed_packages_with_licences(image: Image) -> None:
     with image.files() as root:
         [packages] = root.glob("slimjobs/lib/python*/site-packages")
@@ -145,8 +157,8 @@ def has_licence(package: Distribution) -> bool:
 
 
 def needed(installed: Mapping[str, Distribution], name: str, python: str) -> set[str]:
-    """The package with all its dependencies, for this version of Python."""
-    found = {(name, "")}
+    """The package with all its dependencies, also those for S3, for this version of Python."""
+    found = {(name, ""), (name, "s3")}
     ahead = [*found]
     while ahead:
         package, extra = ahead.pop()

@@ -5,6 +5,7 @@ Add each new route of that kind to `ROUTE_CASES`.
 
 from __future__ import annotations
 
+import base64
 from collections.abc import AsyncIterator, Mapping
 from ipaddress import ip_network
 from typing import Any, Final, NamedTuple
@@ -179,6 +180,33 @@ async def send_case(client: Client, case: RouteCase, caller: Caller, names: Mapp
     for name, value in names.items():
         target, body = target.replace(f"{{{name}}}", value), body.replace(f"{{{name}}}", value)
     return await client.request(case.method, target, body.encode(), chunked=case.chunked, headers=caller.headers)
+
+
+async def test_records_show_no_more_than_events_do(internal_client: Client) -> None:
+    external = as_caller(internal_client, CALLERS["an external caller"])
+    for method, target in (
+        ("GET", "/log/records"),
+        ("PUT", f"/archives/{'0' * 16}"),
+        ("DELETE", f"/archives/{'0' * 16}"),
+    ):
+        assert (await external.request(method, target)).status == 403
+    page = (await internal_client.get("/log/records")).json
+    assert (page["First"], page["Next"]) == (1, page["Committed"] + 1)
+    assert any(VALUE.encode() in base64.b64decode(each["Payload"]) for each in page["Records"])
+    assert VALUE.encode() in (await internal_client.get("/events")).body
+
+
+@pytest.mark.parametrize(
+    ("archive", "body", "status"),
+    [
+        ("0" * 16, '{"Through": 1}', 200),
+        ("0" * 16, '{"Through": 999}', 409),
+        ("0" * 16, "{}", 400),
+        ("x", '{"Through": 1}', 400),
+    ],
+)
+async def test_archive_report_is_validated(internal_client: Client, archive: str, body: str, status: int) -> None:
+    assert (await internal_client.request("PUT", f"/archives/{archive}", body.encode())).status == status
 
 
 def test_matrix_covers_all_job_routes() -> None:

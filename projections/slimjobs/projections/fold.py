@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
 from slimjobs.eventlog.events import runs
+from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.events.cluster import (
     Checkpoint,
     CheckpointAgreed,
@@ -197,6 +198,14 @@ def _retire_member(state: State, name: str) -> None:
 
 def _history_dropped(state: State, event: HistoryDropped) -> None:
     state.history_dropped[event.name] = event.through
+
+
+def _archive_advanced(state: State, event: ArchiveAdvanced) -> None:
+    state.archives[event.archive] = event
+
+
+def _archive_forgotten(state: State, event: ArchiveForgotten) -> None:
+    del state.archives[event.archive]
 
 
 def _level_raised(state: State, event: LevelRaised) -> None:
@@ -489,6 +498,8 @@ _FOLDS: Final[Mapping[type, Callable[[State, Any], None]]] = {
     ClusterFounded: _founded,
     Checkpoint: _no_change,
     HistoryDropped: _history_dropped,
+    ArchiveAdvanced: _archive_advanced,
+    ArchiveForgotten: _archive_forgotten,
     MemberNamed: _named,
     MemberDropped: lambda state, event: _retire_member(state, event.name),
     LeaderTransferRequested: _no_change,

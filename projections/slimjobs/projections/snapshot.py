@@ -22,6 +22,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
 
+from slimjobs.eventlog.events.archives import ArchiveAdvanced
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL, added, canonical, may_hold_additions
@@ -96,6 +97,7 @@ class _Table(enum.IntEnum):
     NOTIFICATION = 68
     WOKEN = 87
     HISTORY_DROPPED = 90
+    ARCHIVE = 93
 
 
 @added(2, "checks_peer_addresses")
@@ -232,6 +234,7 @@ def _blocks(state: State) -> Iterator[tuple[_Table, Sequence[object]]]:
     yield from _blocks_of(_Table.NOTIFICATION, state.notifications.pending_rows())
     yield from _blocks_of(_Table.WOKEN, sorted(state.woken))
     yield from _blocks_of(_Table.HISTORY_DROPPED, sorted(state.history_dropped.items()))
+    yield from _blocks_of(_Table.ARCHIVE, sorted(state.archives.items()))
 
 
 # The table's own order is the log's, and so also that of each queue. Looking runs up queue by queue misses the cache.
@@ -479,6 +482,7 @@ _RESTORES: Final[Mapping[int, _Restore]] = {
     _Table.DROPPED_FOLLOW_UPS: _rows_of(tuple[str, DroppedFollowUps], _put_into(lambda s: s.dropped_follow_ups)),
     _Table.HISTORY_DROPPED: _rows_of(tuple[str, int], _put_into(lambda state: state.history_dropped)),
     _Table.WOKEN: _rows_of(str, lambda state, name: state.woken.add(name)),
+    _Table.ARCHIVE: _rows_of(tuple[str, ArchiveAdvanced], _put_into(lambda state: state.archives)),
     _Table.REFUSED: _rows_of(tuple[str, tuple[str, ...]], _put_into(lambda state: state.refused)),
     _Table.CONDITION: _rows_of(tuple[str, Condition], _put_into(lambda state: state.conditions)),
     _Table.SCHEDULE: _rows_of(Schedule, _schedule),

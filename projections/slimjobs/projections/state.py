@@ -16,6 +16,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.eventlog.events.archives import ArchiveAdvanced
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added, encode
@@ -371,6 +372,7 @@ class State:
     - `refused`: the problems of CronJobs; `conditions`: failing watches, and failing `EFFECTS`
     - `foreign_clusters`: the Jobs of other clusters that the leader reports
     - `history_dropped`: for each member that has dropped history, the last index that it has dropped
+    - `archives`: the last report of each archive, by its id
     - `needed`: for each dependency, the number of lanes and of active runs that need it
     - `delaying`: the names of the queues with runs that are not due yet
     - `named`: for each dependency, the number of definitions in force that name it
@@ -400,6 +402,7 @@ class State:
         self.foreign_clusters: tuple[ForeignCluster, ...] = ()
         self.history_dropped: dict[str, int] = {}
         self.woken: set[str] = set()
+        self.archives: dict[str, ArchiveAdvanced] = {}
         self.needed: dict[str, int] = {}
         self.named: dict[str, int] = {}
         self.queues: dict[str, Queue] = {}

@@ -2,6 +2,7 @@
 
 from slimjobs.core.decide.commands import (
     AddSchedule,
+    ArchiveUpdated,
     CancelRun,
     ClockResetResult,
     Configure,
@@ -29,6 +30,7 @@ from slimjobs.core.decide.commands import (
     TransferLeadership,
     Transferred,
     Trigger,
+    UpdateArchive,
 )
 from slimjobs.core.decide.errors import (
     DeclaredElsewhere,
@@ -74,6 +76,7 @@ from slimjobs.core.machine.requests.queries import (
     ShowRun,
     ShowStatus,
 )
+from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.retention import DropReason
@@ -263,6 +266,8 @@ REQUESTS = {
     "ListRuns": ListRuns(job="fib", internal=True, status=RunStatus.QUEUED, limit=50, cursor="q7"),
     "ListRuns/defaults": ListRuns(job="fib", internal=False),
     "ShowRun": ShowRun(job="fib", run=RUN, internal=True, wait_seconds=1.5),
+    "UpdateArchive/report": UpdateArchive(ArchiveAdvanced("9f86d081884c7d65", 7, 2, 3)),
+    "UpdateArchive/forget": UpdateArchive(ArchiveForgotten("9f86d081884c7d65")),
     "RestrictQueue/pause": RestrictQueue(QueuePaused("fib", AT, "maintenance"), repeated=True),
     "RestrictQueue/resume": RestrictQueue(QueueResumed("fib")),
     "RestrictQueue/limit": RestrictQueue(QueueLimitChanged("fib", 2, AT, "maintenance")),
@@ -282,6 +287,7 @@ RESULTS = {
     "Deleted": Deleted(True),
     "ScheduleMade": ScheduleCreated(schedule=SCHEDULE, replayed=True),
     "ScheduleSet": ScheduleUpdated(),
+    "ArchiveUpdated": ArchiveUpdated(7),
     "QueueRestricted": QueueRestricted(Restriction(0, AT, AT + 1, "maintenance"), Restriction(2, AT)),
     "Restored": Restored(schedules=3, known=1),
     "Configured": Configured(True),

@@ -3,6 +3,7 @@
 The states are folded rather than written out, because nodes of two versions must also fold a log to the same bytes.
 """
 
+from slimjobs.eventlog.events.archives import ArchiveAdvanced
 from slimjobs.eventlog.events.cluster import (
     Checkpoint,
     CheckpointAgreed,
@@ -241,6 +242,7 @@ def notifications_log():
 SMALL_LOGS = {
     "notifications": notifications_log(),
     "foreign-jobs": FOREIGN_JOBS,
+    "archive": [*FOUNDING, [ArchiveAdvanced("9f86d081884c7d65", 3, 1, 2)]],
     "history-dropped": [*FOUNDING, [HistoryDropped("node-1", 1, DropReason.AGE)]],
     "priorities-and-delays": [
         *FOUNDING,

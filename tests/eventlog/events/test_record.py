@@ -10,6 +10,7 @@ import msgspec
 import pytest
 
 from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
+from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.events.cluster import (
     Checkpoint,
     CheckpointAgreed,
@@ -160,6 +161,9 @@ EVENTS: tuple[Event, ...] = (
     EffectsFailing("403: forbidden"),
     ForeignJobsChanged((ForeignCluster("c0", True, 12, 1),), (HeldSlots("fib", 1),)),
     *(HistoryDropped("node-1", Index(50_000), reason) for reason in DropReason),
+    ArchiveAdvanced("9f86d081884c7d65", Index(50_000)),
+    ArchiveAdvanced("9f86d081884c7d65", Index(50_000), 100, 200),
+    ArchiveForgotten("9f86d081884c7d65"),
     RunEnqueued(RUN, "fib", 7),
     RunEnqueued(RUN, "fib", 7, OVERRIDES, "a/path"),
     RunEnqueued(RUN, "fib", 7, Overrides(depends_on=())),

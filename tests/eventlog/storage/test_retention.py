@@ -114,6 +114,19 @@ def test_full_volume_keeps_start_snapshot():
     assert replayable_start(files) == 101
 
 
+def test_only_a_full_volume_drops_what_is_not_archived(monkeypatch):
+    files = SimulatedFiles()
+    filled(files).close()
+    start = sorted(snapshot_indices(files))[2]
+    age_through(files, monkeypatch, 100)
+    storage = open_storage(files, bytes=0)
+    DiskWorker(storage, lambda _: None).serve([ApplyRetention(archived=start + 1)])
+    assert replayable_start(files) == start + 1
+    files.volume_bytes = files.capacity = files.used
+    storage.reclaim()
+    assert storage.log_start == LogStart(100, DropReason.SPACE)
+
+
 @pytest.mark.parametrize("steps", range(1, 12))
 def test_power_loss_keeps_start_snapshot(steps, monkeypatch):
     for seed in range(8):

@@ -25,6 +25,7 @@ from slimjobs.core.decide.commands import (
 )
 from slimjobs.core.decide.errors import EventsGone, Forbidden, Invalid, Refusal, UnknownRun
 from slimjobs.core.event_feed.cursor import Cursor, EventPage, EventQuery, RenderedEvent
+from slimjobs.core.event_feed.records import RecordPage
 from slimjobs.core.history.api import NoHistory
 from slimjobs.core.machine.cluster.status import RaftStatus
 from slimjobs.core.machine.requests.queries import (
@@ -176,6 +177,10 @@ class MemoryService:
         await trio.lowlevel.checkpoint()
         self.pages_sent += 1
         return self.gone or EventPage((RenderedEvent(cursor, self.event),), Cursor(Index(cursor.index + 1)))
+
+    async def records(self, first, committed, *, accept_gap):
+        await trio.lowlevel.checkpoint()
+        return RecordPage("5d41402abc4b2a76", 2, committed, first, first, [])
 
     def output(
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool

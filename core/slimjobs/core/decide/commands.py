@@ -8,6 +8,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.decide.errors import FieldError
+from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.queues import QueueEvent
@@ -212,6 +213,13 @@ class RestrictQueue(msgspec.Struct, frozen=True, array_like=True, tag="RestrictQ
     repeated: bool = False
 
 
+@added(2, name="reporting the progress of an archive")
+class UpdateArchive(msgspec.Struct, frozen=True, array_like=True, tag="UpdateArchive", gc=False):
+    """Record the progress of an archive, or forget it, as this event does. Repeating it is harmless."""
+
+    change: ArchiveAdvanced | ArchiveForgotten
+
+
 ScheduleCommand = AddSchedule | RemoveSchedule | PauseSchedule | RunSchedule
 Command = (
     Trigger
@@ -225,6 +233,7 @@ Command = (
     | TransferLeadership
     | RemoveMember
     | ResetClock
+    | UpdateArchive
 )
 
 
@@ -306,6 +315,13 @@ class ClockResetResult(msgspec.Struct, frozen=True, tag="ClockResetResult", gc=F
     to_ms: int
 
 
+@added(2)
+class ArchiveUpdated(msgspec.Struct, frozen=True, tag="ArchiveUpdated", gc=False):
+    """The highest index that was reported for the archive; -1 if it was unknown and stays so."""
+
+    through: int
+
+
 Result = (
     RunsAccepted
     | Deleted
@@ -318,4 +334,5 @@ Result = (
     | Transferred
     | Removed
     | ClockResetResult
+    | ArchiveUpdated
 )

@@ -16,11 +16,13 @@ from typing import Final, NamedTuple, Protocol
 import msgspec
 import trio
 
-from slimjobs.core.decide.errors import EventsGone
+from slimjobs.core.decide.errors import EventsGone, NoLeader
 from slimjobs.core.event_feed.cursor import END, OLDEST, Cursor, EventPage, EventQuery, RenderedEvent
 from slimjobs.core.event_feed.filter import EventFilter, StateResolver, known_from
+from slimjobs.core.event_feed.records import RecordPage, StoredRecord
 from slimjobs.core.event_feed.rendering import render_event
 from slimjobs.core.machine.machine import Machine
+from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.record import Record, decode_record
 from slimjobs.eventlog.raft.types import EntryKind, Index
 from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, Page
@@ -31,6 +33,8 @@ WAKE_INTERVAL_SECONDS: Final = 0.1
 
 READ_BYTES: Final = 32 * 1024
 """How much of the log is read for a page. A single record may be longer."""
+
+RECORD_PAGE_BYTES: Final = 256 * 1024
 
 PAGE_EVENTS: Final = 500
 PAGE_BYTES: Final = 256 * 1024
@@ -85,6 +89,28 @@ class EventFeed:
                 state_index = state.index
             if page is not None and (query.internal or await self._is_committed(state, state_index)):
                 return page
+
+    async def records(self, first: Index, committed: Index, *, accept_gap: bool) -> RecordPage | NoLeader:
+        """See `NodeService.records`."""
+        while self._machine.settled < max(committed, FIRST):
+            await self._next_turn()
+        state, settled, begin = self._machine.state, self._machine.settled, first
+        while begin <= settled:
+            found = await trio.to_thread.run_sync(
+                self._read, begin, None, settled, RECORD_PAGE_BYTES, abandon_on_cancel=True, limiter=self._thread
+            )
+            if self._machine.state is not state:
+                return NoLeader("this node is loading a snapshot")
+            if not isinstance(found, Compacted):
+                entries = found.entries
+                records = [StoredRecord(each.index, each.payload) for each in entries if each.kind is EntryKind.RECORD]
+                return RecordPage(state.cluster, state.level, settled, begin, entries[-1].index + 1, records)
+            begin = found.oldest
+            # Level 1 does not record what the members have dropped, so there all of them may have more.
+            holders = [name for name in sorted(state.members) if state.history_dropped.get(name, 0) < begin - 1]
+            if holders and not accept_gap and (state.level > FIRST_LEVEL or len(holders) > 1):
+                return NoLeader(f"this node's log begins at index {begin}; {', '.join(holders)} may have older entries")
+        return RecordPage(state.cluster, state.level, settled, begin, begin, [])
 
     # A leader's state is ahead of what is committed. It may say that a job is public because of a record that is then
     # lost.

@@ -19,7 +19,7 @@ from slimjobs.eventlog.events.runs import CANCELLED
 from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE
 from slimjobs.projections.history.views import HistoryStatus
 
-SCHEMA_VERSION: Final = 8
+SCHEMA_VERSION: Final = 9
 """A file of any other version is rebuilt."""
 
 STORE_NAME: Final = "history.sqlite"

@@ -18,6 +18,7 @@ import msgspec
 
 from slimjobs.core.machine.disk_gauge import DiskGauge
 from slimjobs.eventlog.events.actors import Actor, RecordActors
+from slimjobs.eventlog.events.archives import ArchiveAdvanced
 from slimjobs.eventlog.events.cluster import (
     Checkpoint,
     CheckpointAgreed,
@@ -68,7 +69,8 @@ class Journal:
     `member_change_index`: this node's last record that named or dropped a member. `quorum_lacks_space`: no majority of
     the disks has space for new work. `committed_level`: the highest event level that is known to be committed;
     `state.level` may be ahead of it. `checkpoints_needed`: how many more checkpoints it takes until the last record can
-    age out; the next one is due one retention step after `step_start_ms`.
+    age out; the next one is due one retention step after `step_start_ms`. `index_to_archive`: the last record that is
+    not an archiver's own report.
     """
 
     def __init__(self, state: State, raft: Raft, disk: DiskGauge) -> None:
@@ -82,6 +84,8 @@ class Journal:
         self._uncommitted: deque[Applied] = deque()
         self._is_loading = False
         self.applied_index = raft.applied
+        self._last_index_at_start = raft.last_index
+        self.index_to_archive = state.index
         self.committed_level = state.level
         self.member_change_index = Index(0)
         self.quorum_lacks_space = False
@@ -122,6 +126,11 @@ class Journal:
         """Whether the state is being rebuilt from a snapshot."""
         return self._is_loading
 
+    @property
+    def has_replayed(self) -> bool:
+        """Whether the state has all that is left of the log that this node started with."""
+        return not self._is_loading and self.applied_index >= min(self._last_index_at_start, self._raft.last_index)
+
     # After a snapshot of another node, the disk restarts its log. Until it has, it still contains the old one.
     @property
     def settled(self) -> Index:
@@ -148,6 +157,7 @@ class Journal:
         """Continue from the state of the snapshot at `index`, all of which is committed."""
         self.state = state
         self.applied_index = index
+        self.index_to_archive = state.index
         self.committed_level = max(self.committed_level, state.level)
         self._is_loading = False
         self.disk.reset_state_size()
@@ -256,6 +266,9 @@ class Journal:
 
     def _count(self, record: Record, payload: bytes) -> None:
         kind = type(record.events[0])
+        if kind is ArchiveAdvanced:  # like the next, it causes no checkpoint, so an idle cluster stops writing
+            return
+        self.index_to_archive = self.state.index
         if kind is HistoryDropped:
             return
         self.entries_since_checkpoint += 1

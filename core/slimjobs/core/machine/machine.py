@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from slimjobs.core.decide.archives import archived_through
 from slimjobs.core.machine.cluster.messages import (
     ForwardedRequest,
     ForwardedResponse,
@@ -221,8 +222,18 @@ class Machine:
         """This node's term, role and log indices."""
         raft = self._raft
         applied_index, voters = self._journal.applied_index, len(raft.membership.voters)
+        archived = archived_through(self._journal.state)
+        lag = 0 if archived is None else max(0, self._journal.index_to_archive - archived)
         return RaftStatus(
-            raft.term, self.is_leader, bool(raft.leader), raft.last_index, raft.commit, applied_index, voters
+            raft.term,
+            self.is_leader,
+            bool(raft.leader),
+            raft.last_index,
+            raft.commit,
+            applied_index,
+            voters,
+            archived,
+            lag,
         )
 
     @property

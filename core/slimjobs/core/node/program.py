@@ -19,9 +19,10 @@ import structlog
 import trio
 
 from slimjobs.core.decide.commands import Command
-from slimjobs.core.decide.errors import EventsGone
+from slimjobs.core.decide.errors import EventsGone, NoLeader
 from slimjobs.core.event_feed.cursor import Cursor, EventPage, EventQuery
 from slimjobs.core.event_feed.feed import EventFeed, ReadPage
+from slimjobs.core.event_feed.records import RecordPage
 from slimjobs.core.history.api import HistoryService, NoHistory
 from slimjobs.core.machine.cluster.messages import BackfillMessage, BackfillRequest, BackfillResponse, PeerMessage
 from slimjobs.core.machine.cluster.status import RaftStatus
@@ -187,6 +188,11 @@ class Node:
         """See `NodeService`."""
         assert self._feed is not None, "the node is not running yet"
         return await self._feed.events(cursor, query)
+
+    async def records(self, first: Index, committed: Index, *, accept_gap: bool) -> RecordPage | NoLeader:
+        """See `NodeService`."""
+        assert self._feed is not None, "the node is not running yet"
+        return await self._feed.records(first, committed, accept_gap=accept_gap)
 
     def queue_position(self, run: RunId) -> int:
         """See `NodeService`."""

@@ -8,8 +8,9 @@ from typing import Protocol
 import msgspec
 
 from slimjobs.core.decide.commands import Command, Result
-from slimjobs.core.decide.errors import EventsGone, Refusal
+from slimjobs.core.decide.errors import EventsGone, NoLeader, Refusal
 from slimjobs.core.event_feed.cursor import Cursor, EventPage, EventQuery
+from slimjobs.core.event_feed.records import RecordPage
 from slimjobs.core.history.api import HistoryService
 from slimjobs.core.machine.cluster.status import RaftStatus
 from slimjobs.core.machine.requests.queries import Query, View
@@ -44,6 +45,11 @@ class NodeService(Protocol):
     async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone:
         """The next events from a cursor on, all committed and in the order of the log. Waits for them without a limit.
         A page is empty if none of the new events are wanted.
+        """
+
+    async def records(self, first: Index, committed: Index, *, accept_gap: bool) -> RecordPage | NoLeader:
+        """A page of committed records from `first` on, once this node has the log up to `committed`. Waits without a
+        limit. Dropped entries are skipped if the gap is accepted, or if no other node has them.
         """
 
     def queue_position(self, run: RunId) -> int:

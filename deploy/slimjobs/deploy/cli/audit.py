@@ -8,14 +8,13 @@ from collections import Counter
 from collections.abc import Iterable
 from datetime import UTC, datetime
 from itertools import filterfalse
-from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from slimjobs.core.audit.schedules import MAX_FIRES_PER_PASS, AuditLine, InstantOutcome, ScheduleAudit, partial_lines
 from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.deploy.cli.log import LOG_ERRORS, LogCompacted, Replayer, open_replayer, retry_if_compacted
-from slimjobs.deploy.cli.options import MAX_MS
+from slimjobs.deploy.cli.options import MAX_MS, ArchiveLocation, LogLocation
 from slimjobs.deploy.cli.tables import print_line
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
@@ -24,10 +23,13 @@ from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.raft import Index
 from slimjobs.projections.schedules.tables import LATE_MS
 
+if TYPE_CHECKING:
+    from slimjobs.deploy.cli.archive_source import ArchiveReplayer
+
 FAILING_VERDICTS: Final = frozenset({InstantOutcome.UNACCOUNTED, InstantOutcome.TWICE})
 
 
-def audit(directory: Path, from_ms: int, to_ms: int, job: str | None, as_json: bool) -> None:
+def audit(directory: LogLocation, from_ms: int, to_ms: int, job: str | None, as_json: bool) -> None:
     """Print a line for each instant; instants that were skipped together share one.
 
     Raises `CommandError`: 1 if an instant is unaccounted for or fired twice, or if the log does not cover the period; 4
@@ -42,7 +44,7 @@ def audit(directory: Path, from_ms: int, to_ms: int, job: str | None, as_json: b
                 print_line(_format_json(line) if as_json else _format_text(line))
 
     try:
-        log, first_pass, indices = retry_if_compacted(lambda: _first_pass(directory))
+        log, first_pass, indices = retry_if_compacted(lambda: _first_pass(directory, to_ms))
         if unknown := sorted(filterfalse(is_time_zone, first_pass.time_zones())):
             text = f"this machine does not know the time zone '{unknown[0]}'; run the audit on a machine that does"
             raise CommandError(ExitCode.USAGE, text)
@@ -57,7 +59,7 @@ def audit(directory: Path, from_ms: int, to_ms: int, job: str | None, as_json: b
         parts, ends_at = first_pass.parts(job), first_pass.at
         del first_pass  # a long log is read again for each part, and only one audit fits in memory
         for part in parts:
-            show(_read_part(directory, part, indices).lines(from_ms, to_ms, TimetableCache()))
+            show(_read_part(directory, to_ms, part, indices).lines(from_ms, to_ms, TimetableCache()))
     except LOG_ERRORS as error:
         raise CommandError(ExitCode.DAMAGE, str(error)) from None
     words = {verdict: verdict.name.lower().replace("_", " ") for verdict in InstantOutcome}
@@ -74,17 +76,27 @@ def audit(directory: Path, from_ms: int, to_ms: int, job: str | None, as_json: b
         raise CommandError(ExitCode.FAILED)
 
 
-def _first_pass(directory: Path) -> tuple[Replayer, ScheduleAudit, tuple[Index, Index]]:
+def _open(directory: LogLocation, to_ms: int) -> Replayer | ArchiveReplayer:
+    if isinstance(directory, ArchiveLocation):
+        from slimjobs.deploy.cli.archive_source import ArchiveReplayer
+
+        return ArchiveReplayer(directory, to_ms)
+    return open_replayer(directory, with_runs=False)
+
+
+def _first_pass(
+    directory: LogLocation, to_ms: int
+) -> tuple[Replayer | ArchiveReplayer, ScheduleAudit, tuple[Index, Index]]:
     """The replayed log, the audit of this pass, and the first and last index of the pass."""
-    log = open_replayer(directory, with_runs=False)
+    log = _open(directory, to_ms)
     result, begin = ScheduleAudit(log.state.schedules, limit=MAX_FIRES_PER_PASS), log.state.index
     for record in log:
         result.read(record)
     return log, result, (begin, log.state.index)
 
 
-def _read_part(directory: Path, part: set[int], indices: tuple[Index, Index]) -> ScheduleAudit:
-    log = open_replayer(directory, with_runs=False)
+def _read_part(directory: LogLocation, to_ms: int, part: set[int], indices: tuple[Index, Index]) -> ScheduleAudit:
+    log = _open(directory, to_ms)
     if log.state.index != indices[0]:
         raise LogCompacted
     result = ScheduleAudit(log.state.schedules, part)

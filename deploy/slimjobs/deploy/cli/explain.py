@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from datetime import UTC, datetime
-from pathlib import Path
 
 import click
 from click.core import ParameterSource
@@ -12,7 +11,7 @@ from click.core import ParameterSource
 from slimjobs.core.event_feed.rendering import format_event
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.history_source import find_run, open_source
-from slimjobs.deploy.cli.options import data_directory, history_options, split_name_and_id
+from slimjobs.deploy.cli.options import LogLocation, data_directory, history_options, split_name_and_id
 from slimjobs.deploy.cli.run_text import warn_if_partial
 from slimjobs.deploy.cli.tables import print_line
 from slimjobs.deploy.exits import CommandError, ExitCode
@@ -24,7 +23,7 @@ from slimjobs.eventlog.storage.identity import IDENTITY
 @click.argument("name_id", metavar="NAME/ID")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @history_options
-def explain(name_id: str, as_json: bool, url: str, directory: Path | None) -> None:
+def explain(name_id: str, as_json: bool, url: str, directory: LogLocation | None) -> None:
     """Show what happened to a run, who triggered it, and what it waited for.
 
     Also works for expired and deleted runs. Without --url and --directory, reads the data directory

@@ -7,7 +7,6 @@ import json
 import shlex
 import sys
 from collections.abc import Callable, Iterable, Iterator
-from pathlib import Path
 from typing import Final, TypeVar, Unpack
 
 import click
@@ -23,7 +22,7 @@ from slimjobs.deploy.cli.history_source import (
     open_source,
 )
 from slimjobs.deploy.cli.json_stream import print_array
-from slimjobs.deploy.cli.options import history_options
+from slimjobs.deploy.cli.options import LogLocation, history_options
 from slimjobs.deploy.cli.output import write_output
 from slimjobs.deploy.cli.run_text import actor_text, run_notes
 from slimjobs.deploy.cli.tables import local_time, print_line, print_table, truncate
@@ -77,7 +76,7 @@ def history(
     as_csv: bool,
     as_json: bool,
     url: str,
-    directory: Path | None,
+    directory: LogLocation | None,
     **options: Unpack[RunOptions],
 ) -> None:
     """List the runs of JOB or of all jobs, last triggered first, including expired and deleted ones.
@@ -122,7 +121,7 @@ def changes(
     as_csv: bool,
     as_json: bool,
     url: str,
-    directory: Path | None,
+    directory: LogLocation | None,
 ) -> None:
     """List who changed which definition, schedule, queue or cluster member, newest first.
 
@@ -141,7 +140,7 @@ def changes(
 
 def _print_listing(
     url: str,
-    directory: Path | None,
+    directory: LogLocation | None,
     listing: Listing,
     where: HistoryFilter,
     limit: int | None,

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from email.message import Message
-from pathlib import Path
 from typing import Final, Literal, Protocol
 
 from slimjobs.client import Client, RequestRefused
 from slimjobs.client.transport import quote_segment, with_query
 from slimjobs.deploy.cli.client import Row, connect
 from slimjobs.deploy.cli.filters import HistoryFilter
+from slimjobs.deploy.cli.options import ArchiveLocation, LogLocation
 from slimjobs.deploy.cli.tables import local_time
 from slimjobs.deploy.exits import CommandError, ExitCode
 
@@ -62,10 +62,16 @@ class HistorySource(Protocol):
 
 
 @contextmanager
-def open_source(url: str, directory: Path | None) -> Iterator[HistorySource]:
-    """The history in the directory if one is given, else that of the service."""
+def open_source(url: str, directory: LogLocation | None) -> Iterator[HistorySource]:
+    """The history in the directory or archive if one is given, else that of the service."""
     if directory is None:
         yield RemoteHistory(connect(url))
+        return
+    if isinstance(directory, ArchiveLocation):
+        from slimjobs.deploy.cli.archive_source import open_archived_history
+
+        with open_archived_history(directory) as archived:
+            yield archived
         return
     from slimjobs.deploy.cli.offline_history import open_offline_history
 

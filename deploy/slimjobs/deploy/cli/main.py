@@ -54,6 +54,8 @@ SECTIONS: Final = {
         LazyCommand("events", "cli.events:print_events", "Print or follow the events of the service."),
         LazyCommand("replay", "cli.replay:replay", "Show runs and definitions as they were at an earlier time."),
         LazyCommand("log", "cli.log:log_group", "Print or verify the event log of a data directory."),
+        LazyCommand("archive", "cli.archive:archive", "Copy events into a signed archive, in a directory or in S3."),
+        LazyCommand("audit", "cli.evidence:audit_group", "Verify an archive, or prove that a run happened."),
     ],
     "Operations": [
         LazyCommand("serve", "cli.nodes:serve", "Run a node."),

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
 import click
 from click.core import ParameterSource
@@ -30,6 +30,8 @@ _UNIT_SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 PEERS_VARIABLE: Final = "slimdata__peers"
 
 PRIORITY: Final = click.IntRange(-9, 9)
+
+_ARCHIVE: Final = "slimjobs.archive"
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 
@@ -146,8 +148,8 @@ def directory_options(command: _F) -> _F:
     )(command)
 
 
-def _directory(context: click.Context, _: click.Parameter, given: str | None) -> Path | None:
-    return None if context.resilient_parsing else data_directory(given)
+def _directory(context: click.Context, _: click.Parameter, given: str | None) -> LogLocation | None:
+    return None if context.resilient_parsing else _archive(context, given) or data_directory(given)
 
 
 def data_directory(given: str | None) -> Path:
@@ -155,8 +157,49 @@ def data_directory(given: str | None) -> Path:
     return load_settings({"directory": given}, is_node=False).directory
 
 
+class ArchiveLocation(NamedTuple):
+    """The value of `--archive`. Commands get it in the place of a data directory."""
+
+    location: str
+
+    def __str__(self) -> str:
+        return self.location
+
+
+LogLocation = Path | ArchiveLocation
+
+
+def archive_option(command: _F) -> _F:
+    """Add `--archive` to a command that has `--directory`. Its `directory` is then a `LogLocation`."""
+
+    def remember(context: click.Context, _: click.Parameter, given: str | None) -> None:
+        context.meta[_ARCHIVE] = given
+
+    return click.option(
+        "--archive",
+        metavar="ARCHIVE",
+        callback=remember,
+        is_eager=True,  # --directory checks for it
+        expose_value=False,
+        help="Read this archive instead. Only 'slimjobs audit verify' checks its signatures.",
+    )(command)
+
+
+def _archive(context: click.Context, directory: str | None) -> ArchiveLocation | None:
+    if (location := context.meta.get(_ARCHIVE)) is None:
+        return None
+    if directory is not None or context.get_parameter_source("url") is ParameterSource.COMMANDLINE:
+        raise click.UsageError(f"Give only one of --archive and {'--url' if directory is None else '--directory'}.")
+    return ArchiveLocation(location)
+
+
 def history_options(command: _F) -> _F:
-    """Add the options of commands that read the history. `directory` is None unless it was given."""
+    """Add the options of commands that read the history. `directory` is None, or a `LogLocation` that was given."""
+    return url_or_directory_options(archive_option(command))
+
+
+def url_or_directory_options(command: _F) -> _F:
+    """Add the options of commands that read from a service or a directory. `directory` is None unless it was given."""
     command = click.option(
         "--directory",
         metavar="DIRECTORY",
@@ -166,9 +209,11 @@ def history_options(command: _F) -> _F:
     return url_option(command)
 
 
-def _directory_without_url(context: click.Context, _: click.Parameter, given: str | None) -> Path | None:
-    if given is None or context.resilient_parsing:
+def _directory_without_url(context: click.Context, _: click.Parameter, given: str | None) -> LogLocation | None:
+    if context.resilient_parsing:
         return None
+    if (archive := _archive(context, given)) is not None or given is None:
+        return archive
     if context.get_parameter_source("url") is ParameterSource.COMMANDLINE:
         raise click.UsageError("Give only one of --url and --directory.")
     return data_directory(given)

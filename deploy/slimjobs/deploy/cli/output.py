@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable, Iterator
-from pathlib import Path
 
 import click
 
@@ -14,7 +13,7 @@ from slimjobs.client.transport import with_query
 from slimjobs.client.watch import POLL_SECONDS, run_path
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.history_source import earlier_attempt_note, find_run, open_source
-from slimjobs.deploy.cli.options import history_options, split_name_and_id
+from slimjobs.deploy.cli.options import LogLocation, history_options, split_name_and_id
 from slimjobs.deploy.cli.run_text import report_status
 from slimjobs.deploy.exits import CommandError
 from slimjobs.deploy.streams import print_stderr
@@ -27,7 +26,7 @@ from slimjobs.deploy.streams import print_stderr
 @click.option("--attempt", type=click.IntRange(min=1), help="Number of the attempt [the latest].")
 @history_options
 def show_output(
-    run: str, url: str, directory: Path | None, *, follow: bool, tail: int | None, attempt: int | None
+    run: str, url: str, directory: LogLocation | None, *, follow: bool, tail: int | None, attempt: int | None
 ) -> None:
     """Write the output of a run to stdout, byte for byte.
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import Any, Final
 
 import click
@@ -15,7 +14,15 @@ from slimjobs.client.json_reader import JsonReader
 from slimjobs.core.decide.runs.deletion import unknown_run
 from slimjobs.deploy.cli.json_stream import print_array
 from slimjobs.deploy.cli.log import state_at
-from slimjobs.deploy.cli.options import MAX_MS, TimeParameter, directory_options, split_name_and_id
+from slimjobs.deploy.cli.options import (
+    MAX_MS,
+    ArchiveLocation,
+    LogLocation,
+    TimeParameter,
+    archive_option,
+    directory_options,
+    split_name_and_id,
+)
 from slimjobs.deploy.cli.runs import print_run, print_runs, print_status
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
@@ -47,14 +54,20 @@ class _IndexOrTime(TimeParameter):
     "--at", metavar="INDEX|TIME", type=_IndexOrTime(), default=MAX_MS, help="Log index or time [the end of the log]."
 )
 @click.option("--job", metavar="NAME[/ID]", help="Show the runs of this job, or one run, instead of all definitions.")
+@archive_option
 @directory_options
-def replay(directory: Path, at: int, job: str | None, as_json: bool) -> None:
+def replay(directory: LogLocation, at: int, job: str | None, as_json: bool) -> None:
     """Show runs and definitions as they were at an earlier time.
 
     The output is that of `list` and `show`. Reads only the event log of a data directory; its node may be running.
     """
     selection = None if job is None else _parse_run(job) if "/" in job else (parse_job_name(job), None)
-    state = state_at(directory, at)
+    if isinstance(directory, ArchiveLocation):
+        from slimjobs.deploy.cli.archive_source import archived_state_at
+
+        state = archived_state_at(directory, at)
+    else:
+        state = state_at(directory, at)
     when = f"at index {state.index}, {_format_time(state.at)}" if state.index else "before the log began"
     print_stderr(f"slimjobs: state {when}")
     match selection:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator
-from pathlib import Path
 from typing import Final
 
 import click
@@ -16,7 +15,7 @@ from slimjobs.core.configuration.nearest import nearest
 from slimjobs.deploy.cli.client import Row, connect
 from slimjobs.deploy.cli.history_source import find_run, open_source
 from slimjobs.deploy.cli.json_stream import print_array, print_chunks
-from slimjobs.deploy.cli.options import client_options, history_options, split_name_and_id
+from slimjobs.deploy.cli.options import LogLocation, client_options, history_options, split_name_and_id
 from slimjobs.deploy.cli.run_text import (
     actor_text,
     command_text,
@@ -143,7 +142,7 @@ def _definitions(reader: JsonReader, problems: list[str]) -> Iterator[Row]:
 @click.argument("run", metavar="NAME/ID")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @history_options
-def show_run(run: str, url: str, directory: Path | None, as_json: bool) -> None:
+def show_run(run: str, url: str, directory: LogLocation | None, as_json: bool) -> None:
     """Show one run: its status, its events, and why it is waiting.
 
     Expired and deleted runs are read from the history.

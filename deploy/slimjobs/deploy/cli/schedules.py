@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 from typing import Final
 
 import click
@@ -17,7 +16,9 @@ from slimjobs.deploy.cli.options import (
     MAX_MS,
     PRIORITY,
     InstantParameter,
+    LogLocation,
     TimeParameter,
+    archive_option,
     client_options,
     directory_options,
     split_name_and_id,
@@ -159,8 +160,9 @@ def schedule_remove(schedule: str, url: str, as_json: bool) -> None:
 )
 @click.option("--to", "last", type=TimeParameter(), default=MAX_MS, help="End of the period [the end of the log].")
 @click.option("--job", help="Only the schedules of this job.")
+@archive_option
 @directory_options
-def schedule_audit(first: int, last: int, job: str | None, directory: Path, as_json: bool) -> None:
+def schedule_audit(first: int, last: int, job: str | None, directory: LogLocation, as_json: bool) -> None:
     """List every time at which a schedule was due, and the outcome.
 
     Exits with 1 if one is unaccounted for, or if the log does not cover the period. Reads only the event log of a data

@@ -15,6 +15,7 @@ from typing import cast
 import msgspec
 
 from slimjobs.eventlog.events.actors import Actor, RecordActors
+from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.events.cluster import (
     Checkpoint,
     CheckpointAgreed,
@@ -97,6 +98,8 @@ Event = (
     | EffectsFailing
     | ForeignJobsChanged
     | HistoryDropped
+    | ArchiveAdvanced
+    | ArchiveForgotten
     | RunEnqueued
     | RunDue
     | RunAdmitted

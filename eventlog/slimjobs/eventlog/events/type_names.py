@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.events.cluster import (
     Checkpoint,
     CheckpointAgreed,
@@ -90,6 +91,8 @@ TYPE_NAMES: Final[Mapping[type[Event], str]] = {
     EffectsFailing: "EffectsFailing",
     ForeignJobsChanged: "ForeignJobsChanged",
     HistoryDropped: "HistoryDropped",
+    ArchiveAdvanced: "ArchiveAdvanced",
+    ArchiveForgotten: "ArchiveForgotten",
     RunEnqueued: "RunEnqueued",
     RunDue: "RunDue",
     RunAdmitted: "RunAdmitted",

@@ -87,7 +87,12 @@ class Reserve(msgspec.Struct, frozen=True):
 
 
 class ApplyRetention(msgspec.Struct, frozen=True):
-    """Drops the history that the retention settings no longer keep. It has a response only if the log changes."""
+    """Drops the history that the retention settings no longer keep. It has a response only if the log changes.
+
+    From now on the settings keep the log after the index `archived`, unless that is None.
+    """
+
+    archived: int | None = None
 
 
 def retention_step_seconds(days: float) -> float:

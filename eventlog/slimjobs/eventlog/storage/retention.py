@@ -76,11 +76,13 @@ class RetainedLog:
     """`base`: the index of the snapshot from which the node's state can be rebuilt; 0 if there is none.
 
     A newer one may be on the disk: a fetched snapshot only becomes the base when the log is restarted after it.
+    `archived`: the settings keep the log after this index, and do not count its size. A full disk does not keep it.
     """
 
     def __init__(self, files: Files, writer: LogWriter, retention: Retention, base: Index) -> None:
         self._files, self._writer, self._segments, self._retention = files, writer, writer.segments, retention
         self.base = base
+        self.archived: int | None = None
         self.budget = SizeBudget()
         self.start = read_log_start(files)
         self._is_marked = bool(log_start_names(files))
@@ -106,12 +108,12 @@ class RetainedLog:
         # stays until the next one, so that an upgrade does not remove it at once.
         if not (self._is_marked or self._has_published):
             return
-        points = self._drop_points(self.droppable)
+        points = self._drop_points(self._expendable)
         if old := [
             point for point, name in points if self._files.age_seconds(name) > self._retention.days * _DAY_SECONDS
         ]:
             self._drop(old[-1], DropReason.AGE)
-        store_bytes, store_start, limit = self._counted_store_bytes(), self.budget.store_start, self.droppable
+        store_bytes, store_start, limit = self._counted_store_bytes(), self.budget.store_start, self._expendable
         if store_bytes and store_start is not None:
             limit = Index(min(limit, store_start - 1))
         self._measure()
@@ -124,6 +126,11 @@ class RetainedLog:
     def droppable(self) -> Index:
         """The index up to which the log is kept only for audits."""
         return Index(min(first_index_for_replication(self._files, self._segments) - 1, self.base))
+
+    @property
+    def _expendable(self) -> Index:
+        """The index up to which the settings may drop the log."""
+        return self.droppable if self.archived is None else Index(min(self.droppable, self.archived))
 
     def drop_oldest(self, limit: Index, reason: DropReason) -> bool:
         """Drops the least history, up to the index `limit` at most, that removes a file. Returns whether it could."""
@@ -209,7 +216,7 @@ class RetainedLog:
 
     def _measure(self) -> None:
         """Updates `budget.log_sizes`. Only the segments and snapshots that the settings may drop count."""
-        droppable = self.droppable
+        droppable = self._expendable
         older = [index for index in snapshot_indices(self._files) if index < droppable]
         snapshots = {index: self._files.size_of(snapshot_name(index)) for index in older}
         segments = [segment.size for segment in self._segments.before(droppable + 1)]

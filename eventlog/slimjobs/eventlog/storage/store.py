@@ -278,8 +278,9 @@ class Storage:
         """
         return self._compacted() if self._space.reclaim(extra_bytes) else None
 
-    def apply_retention(self) -> SnapshotPublished | None:
+    def apply_retention(self, archived: int | None = None) -> SnapshotPublished | None:
         """Drops the history that the settings no longer keep. Returns where the log begins now, if that has changed."""
+        self._retained.archived = archived
         before = self.log_start
         with unless_out_of_descriptors():
             self._retained.apply_settings()

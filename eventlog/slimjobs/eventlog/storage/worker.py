@@ -161,8 +161,8 @@ class DiskWorker:
                 with contextlib.suppress(OutOfSpace):  # the response shows how much space there is
                     self._storage.reserve(size)
                 self._report_space(size)
-            case ApplyRetention():
-                if (compacted := self._storage.apply_retention()) is not None:
+            case ApplyRetention(archived):
+                if (compacted := self._storage.apply_retention(archived)) is not None:
                     self._responses.append(compacted)
             case InstallSnapshot(index):
                 self._persist()

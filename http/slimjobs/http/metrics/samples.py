@@ -92,6 +92,9 @@ def node_samples(raft: RaftStatus, ready: bool, usage: Usage | None, metrics: Pr
     yield Sample("log_index", (), raft.last_index)
     yield Sample("commit_index", (), raft.commit_index)
     yield Sample("applied_index", (), raft.applied_index)
+    if raft.archived_index is not None:
+        yield Sample("archived_index", (), raft.archived_index)
+        yield Sample("archive_lag_entries", (), raft.archive_lag)
     if metrics.syncs is not None:
         yield _durations("fsync_seconds", (), metrics.syncs, US)
     if usage is not None:

@@ -110,6 +110,8 @@ METRICS: Final = (
     Metric("log_index", G, NODE, (), "The last entry of the node's log."),
     Metric("commit_index", G, NODE, (), "The last entry that the node knows to be committed."),
     Metric("applied_index", G, NODE, (), "The last entry that is applied to the node's state."),
+    Metric("archived_index", G, NODE, (), "The last entry that every archive has; absent without an archive."),
+    Metric("archive_lag_entries", G, NODE, (), "Entries that the archive furthest behind lacks; absent without one."),
     Metric("fsync_seconds", H, NODE, (), "Duration of the log's fdatasync calls."),
     Metric("log_bytes", G, NODE, (), "Disk space of the log, including history and reserve."),
     Metric("snapshot_bytes", G, NODE, (), "Disk space of the snapshots."),

@@ -10,6 +10,7 @@ from typing import Final
 
 from slimjobs.core.backups.document import BackupHead
 from slimjobs.core.configuration.rendering import ResourcesJson, SubscriptionJson, VariableJson
+from slimjobs.core.event_feed.records import RecordPage, StoredRecord
 from slimjobs.core.history.rendering import (
     AttemptJson,
     CallerJson,
@@ -47,6 +48,7 @@ from slimjobs.http.openapi.wire import (
     TriggerRequest,
     VariableRequest,
 )
+from slimjobs.http.routes.archives import ArchiveJson, ArchiveReportRequest
 from slimjobs.http.routes.identity import WhoAmIJson
 from slimjobs.http.routes.overview import OutcomeJson, RecentJson
 from slimjobs.http.routes.schedule_preview import PreviewJson
@@ -66,6 +68,8 @@ from slimjobs.projections.views import Fire, FireOutcome, FollowUp, RunEvent, Ru
 
 SCHEMA_NAMES: Final[Mapping[type, str]] = {
     HealthJson: "Alive",
+    ArchiveJson: "Archive",
+    ArchiveReportRequest: "ArchiveReport",
     AttemptJson: "Attempt",
     CallerJson: "Caller",
     ActorKind: "CallerKind",
@@ -100,6 +104,8 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     PausedJson: "Paused",
     PercentilesJson: "Percentiles",
     RecentJson: "RecentOutcomes",
+    RecordPage: "RecordPage",
+    StoredRecord: "StoredRecord",
     QueueJson: "Queue",
     QueueLimitJson: "QueueLimit",
     QueueLimitRequest: "QueueLimitRequest",

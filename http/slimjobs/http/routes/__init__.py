@@ -5,5 +5,6 @@ Each handler follows its declaration: method, path, parameters, body, responses 
 import the web framework.
 
 Reading order: `declaration`, `parameters`, `table` (all routes), then `triggers`, `runs`, `schedules`, `history`,
-`history_lists`, `overview`, `schedule_preview`, `events`, `cluster`, `node`, `identity` and `dashboard`.
+`history_lists`, `overview`, `schedule_preview`, `events`, `archives`,
+`cluster`, `node`, `identity` and `dashboard`.
 """

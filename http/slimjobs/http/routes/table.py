@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from slimjobs.http.routes import (
+    archives,
     cluster,
     dashboard,
     events,
@@ -36,6 +37,7 @@ ROUTES: Final = tuple(
         history,
         overview,
         events,
+        archives,
         cluster,
         node,
         identity,
@@ -50,6 +52,7 @@ TAGS: Final[Mapping[str, str]] = {
     "schedules": "Schedules trigger jobs automatically.",
     "history": "Past and present runs and changes, for as long as the log is kept.",
     "events": "Everything that happened, in log order.",
+    "archives": "What `slimjobs archive` reads and reports; for internal callers only.",
     "cluster": "The nodes of the cluster; for internal callers only.",
     "node": "The node that handles the request.",
     "methods": "The methods of each path.",

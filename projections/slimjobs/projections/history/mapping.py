@@ -11,6 +11,7 @@ from typing import Final, Protocol
 
 import msgspec
 
+from slimjobs.eventlog.events.archives import ArchiveForgotten
 from slimjobs.eventlog.events.cluster import (
     ClockReset,
     ClusterFounded,
@@ -103,6 +104,7 @@ _CLUSTER_ACTIONS: Final[Mapping[type, str]] = {
     ClockReset: "ClockReset",
     LeaderTransferRequested: "LeaderTransferred",
     HistoryDropped: "HistoryDropped",
+    ArchiveForgotten: "ArchiveForgotten",
 }
 _CHANGES: Final = frozenset(
     {DefinitionDeclared, DefinitionRemoved, MemberNamed, MemberDropped, *_CLUSTER_ACTIONS}
@@ -463,6 +465,8 @@ def _subject_of(event: Event) -> tuple[ChangeSubject, str, str]:
             return ChangeSubject.SCHEDULE, schedule_id_text(event.schedule), event.job
         case MemberNamed() | MemberDropped():
             return ChangeSubject.MEMBER, event.name, ""
+        case ArchiveForgotten():
+            return ChangeSubject.CLUSTER, event.archive, ""
         case HistoryDropped():
             return ChangeSubject.CLUSTER, event.name, ""
         case _:

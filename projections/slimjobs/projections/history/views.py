@@ -256,8 +256,10 @@ class HistoryChange(msgspec.Struct, frozen=True):
     """A change. `name` is that of the definition or member, or the id of the schedule or cluster.
 
     `action` is Added, Changed, Removed, Paused or Resumed; for a queue also Limited or LimitRemoved; for the cluster
-    Founded, Restored, LevelRaised, ClockReset, LeaderTransferred or HistoryDropped. `partial`: the previous value is
-    unknown. External callers get no `actor` and no `cause`, and fields as they see them in events.
+    Founded, Restored, LevelRaised, ClockReset, LeaderTransferred, HistoryDropped or ArchiveForgotten. `partial`: the
+    previous value is unknown.
+
+    External callers get no `actor` and no `cause`, and fields as they see them in events.
     """
 
     index: int

@@ -29,10 +29,12 @@ from slimjobs.core.decide.commands import (
     RunSchedule,
     ScheduleCommand,
     Trigger,
+    UpdateArchive,
 )
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.machine.requests.queries import CheckTrigger, ListFires, Query, ShowRun, View
 from slimjobs.eventlog.events.actors import Actor, is_valid_actor
+from slimjobs.eventlog.events.archives import is_archive_id
 from slimjobs.eventlog.events.definitions import Overrides, Resources
 from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.names import is_job_name
@@ -209,6 +211,8 @@ def validate_request(request: Command | Query) -> str:
             return "a request with an invalid job name"
         case RestrictQueue():
             return _validate_text(getattr(request.change, "note", ""), "reason", MAX_NOTE_CHARACTERS)
+        case UpdateArchive() if not is_archive_id(request.change.archive):
+            return "a request with an invalid archive id"
         case RestoreBackup(backup=backup):
             return next(filter(None, map(_validate_backup_schedule, backup.schedules)), "")
     return _validate_schedule_request(request) if isinstance(request, ScheduleCommand | ListFires) else ""

@@ -6,12 +6,15 @@ the log beyond that segment, and the third makes the second droppable.
 
 Members report where their logs start, and the leader writes `HistoryDropped` when that is later than the state says.
 That event counts towards no checkpoint. So it causes no further drop, and an idle cluster stops writing.
+
+The settings drop nothing that an archive still lacks. A full disk does.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
+from slimjobs.core.decide.archives import archived_through
 from slimjobs.core.machine.cluster.checkpoints import Checkpoints
 from slimjobs.core.machine.cluster.reports import MemberReports
 from slimjobs.core.machine.inputs import Now
@@ -38,6 +41,7 @@ class RetentionTimer:
         self._outbox = outbox
         self._step_seconds = None if days is None else retention_step_seconds(days)
         self.next_wake_ns: int | None = None
+        self._archived: int | None = None
 
     def on_log_start(self, start: LogStart) -> None:
         """The disk reports where its log starts: once after the node has started, and whenever that changes."""
@@ -68,6 +72,13 @@ class RetentionTimer:
 
     def apply_if_due(self, now: Now) -> None:
         """On every node: let the disk apply the settings, at the start and then several times in each step."""
-        if self._step_seconds is not None and now.monotonic_ns >= (self.next_wake_ns or now.monotonic_ns):
-            self._outbox.outputs.append(ApplyRetention())
+        if self._step_seconds is None:
+            return
+        # Until the log is replayed, an archive may be unknown because its first report follows the snapshot.
+        archived = archived_through(self._journal.state) if self._journal.has_replayed else 0
+        is_due = now.monotonic_ns >= (self.next_wake_ns or now.monotonic_ns)
+        if is_due or archived != self._archived:
+            self._archived = archived
+            self._outbox.outputs.append(ApplyRetention(archived))
+        if is_due:
             self.next_wake_ns = now.monotonic_ns + int(min(self._step_seconds / 2, MAX_CHECK_SECONDS) * 1e9)

@@ -9,7 +9,8 @@ class RaftStatus(msgspec.Struct, frozen=True):
     """`is_leader`: it leads and has applied everything written before. `knows_leader`: there is one, perhaps this node.
 
     The indices are those of the last entry in its log, the last known to be committed, and the last applied to its
-    state.
+    state. `archived_index`: that of the archive that is furthest behind, if there is any. `archive_lag`: the entries
+    that it lacks.
     """
 
     term: int
@@ -19,3 +20,5 @@ class RaftStatus(msgspec.Struct, frozen=True):
     commit_index: int
     applied_index: int
     voters: int = 1
+    archived_index: int | None = None
+    archive_lag: int = 0

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from itertools import filterfalse
 
 from slimjobs.core.configuration.cron import is_time_zone
+from slimjobs.core.decide.archives import archive_problems
 from slimjobs.core.decide.clock import time_ahead
 from slimjobs.core.decide.runs.idempotency import key_problems
 from slimjobs.core.machine.inputs import (
@@ -100,6 +101,7 @@ class KnownProblems:
         if (expected := state.schedules.expected) is not None:
             yield f"The schedules in the backup of {expected.node} are not restored yet"
         yield from self._unknown_authors.problems(state)
+        yield from archive_problems(state)
         yield from webhook_problems(state, self.webhooks, self.wall_ms)
         yield from map(_describe_foreign_jobs, state.foreign_clusters or self.of_foreign_jobs)
         for name, problems in sorted(state.refused.items()):

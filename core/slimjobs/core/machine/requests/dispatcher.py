@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 
 import msgspec
 
+from slimjobs.core.decide.archives import decide_archive
 from slimjobs.core.decide.clock import decide_clock_reset
 from slimjobs.core.decide.commands import (
     AddSchedule,
@@ -26,6 +27,7 @@ from slimjobs.core.decide.commands import (
     TransferLeadership,
     Transferred,
     Trigger,
+    UpdateArchive,
 )
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.definitions import decide_configuration
@@ -80,6 +82,7 @@ _FINAL = frozenset({RunStatus.SUCCEEDED, RunStatus.FAILED})
 _OMITTED_DEFINITION = Definition()
 _NO_NEW_WORK = frozenset(
     {DeleteRun, RestrictQueue, CancelRun, EndRuns, RemoveSchedule, PauseSchedule, RemoveMember, ResetClock}
+    | {UpdateArchive}
 )
 _DELETION_UNCONFIRMED = Deleted(promised=False)
 
@@ -254,6 +257,7 @@ class RequestDispatcher:
         | CancelRun
         | EndRuns
         | RestrictQueue
+        | UpdateArchive
         | Configure
         | ScheduleCommand
         | RestoreBackup
@@ -291,6 +295,8 @@ class RequestDispatcher:
                 return decide_restore(state, command, self._timetables, now.wall_ms)
             case RemoveMember(name):
                 return self._members.decide_removal(name)
+            case UpdateArchive():
+                return decide_archive(state, command)
             case ResetClock():
                 return decide_clock_reset(state, now.wall_ms)
 

@@ -1,0 +1,19 @@
+"""The errors of archives. Each message is complete, and meant for users."""
+
+from __future__ import annotations
+
+
+class ArchiveError(Exception):
+    """The work cannot be done."""
+
+
+class ArchiveUnavailable(ArchiveError):
+    """The archive cannot be read or written now, for example because its disk is full."""
+
+
+class ArchiveMismatch(ArchiveError):
+    """The key, source and archive that were given do not belong together, or one of them is not what it should be."""
+
+
+class ArchiveAltered(ArchiveError):
+    """An archive, proof or log is not as it was signed."""

@@ -1,0 +1,51 @@
+"""Decides about the reports of archivers, and describes what their archives lack."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from slimjobs.core.decide.commands import ArchiveUpdated, UpdateArchive
+from slimjobs.core.decide.decision import Decision
+from slimjobs.core.decide.errors import NotPossible, Refusal
+from slimjobs.eventlog.events.archives import ArchiveForgotten
+from slimjobs.projections.state import State
+
+MAX_ARCHIVES: Final = 8
+
+
+def decide_archive(state: State, command: UpdateArchive) -> Decision | Refusal:
+    """No events for a report that is known or outdated, and for forgetting an unknown archive."""
+    change = command.change
+    known = state.archives.get(change.archive)
+    if isinstance(change, ArchiveForgotten):
+        return Decision(ArchiveUpdated(-1)) if known is None else Decision(ArchiveUpdated(known.through), (change,))
+    if known is not None and (known == change or known.through > change.through):
+        return Decision(ArchiveUpdated(known.through))
+    if change.through > state.index:
+        return NotPossible(f"The archive reaches index {change.through}, but this log ends at {state.index}.")
+    if known is None and len(state.archives) >= MAX_ARCHIVES:
+        names = ", ".join(sorted(state.archives))
+        return NotPossible(f"{MAX_ARCHIVES} archives are known already. Use 'slimjobs audit forget' on one of {names}.")
+    return Decision(ArchiveUpdated(change.through), (change,))
+
+
+def archived_through(state: State) -> int | None:
+    """The index up to which every archive has the log; None if there is no archive."""
+    return min((report.through for report in state.archives.values()), default=None)
+
+
+def archive_problems(state: State) -> Iterator[str]:
+    """The gaps that archivers have recorded, and those that they will find."""
+    for name, report in sorted(state.archives.items()):
+        if report.gap_last:
+            yield (
+                f"The archive {name} has a gap: the log entries {report.gap_first} to {report.gap_last} were dropped "
+                "before they were archived"
+            )
+        dropped = min((state.history_dropped.get(member, 0) for member in state.members), default=0)
+        if 0 < report.through < dropped:
+            yield (
+                f"The archive {name} ends at index {report.through}, and no node has the entries up to {dropped} any "
+                f"more. Start its archiver, or run 'slimjobs audit forget {name}'"
+            )

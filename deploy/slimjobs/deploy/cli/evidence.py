@@ -1,0 +1,161 @@
+"""`slimjobs audit`: the keys of archives, their verification, and proofs for single runs."""
+
+from __future__ import annotations
+
+import json
+import os
+from pathlib import Path
+
+import click
+import msgspec
+
+from slimjobs.core.archive.errors import ArchiveError, ArchiveMismatch
+from slimjobs.core.archive.keys import DEFAULT_KEY_NAME, VerifierKey, generate_key, read_keys, read_signing_key
+from slimjobs.core.archive.parts import open_checkpoint
+from slimjobs.core.archive.proofs import prove_run, verify_proof
+from slimjobs.core.archive.stores import MAX_FILE_BYTES, open_store
+from slimjobs.core.archive.verification import LogComparison, verify_archive
+from slimjobs.deploy.cli.archive import archive_errors
+from slimjobs.deploy.cli.client import connect
+from slimjobs.deploy.cli.options import FileName, client_options
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import print_stderr, printable, progress
+from slimjobs.eventlog.events.archives import is_archive_id
+from slimjobs.eventlog.events.runs import parse_run_id
+
+_FILE = FileName(path_type=Path)
+
+
+@click.group("audit")
+def audit_group() -> None:
+    """Make keys for archives, verify archives, and prove single runs."""
+
+
+@audit_group.command("keygen")
+@click.argument("file", type=_FILE)
+@click.option("--name", help=f"The key's name in signatures, such as example.com/jobs [{DEFAULT_KEY_NAME}].")
+@click.option("--replaces", metavar="FILE", type=_FILE, help="Rotate this private key, and keep its digest key.")
+def keygen(file: Path, name: str | None, replaces: Path | None) -> None:
+    """Write a private key to FILE, and its public key to FILE.pub."""
+    with archive_errors():
+        earlier = None if replaces is None else read_signing_key(replaces)
+        default_name = DEFAULT_KEY_NAME if earlier is None else earlier.public.name
+        key = generate_key(default_name if name is None else name, earlier)
+        key.save(file)
+    click.echo(str(key.public))
+
+
+@audit_group.command("verify")
+@click.argument("archive")
+@click.option("--key", "key_file", required=True, type=_FILE, help="The public key.")
+@click.option("--since", metavar="CHECKPOINT", type=_FILE, help="Also check that the archive extends this checkpoint.")
+@click.option("--directory", type=_FILE, help="Also compare the log in this data directory with the archive.")
+@click.option("--save", metavar="FILE", type=_FILE, help="Write the newest checkpoint, for a later --since.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+def verify(
+    archive: str, key_file: Path, since: Path | None, directory: Path | None, save: Path | None, as_json: bool
+) -> None:
+    """Check an archive, or a file from 'slimjobs audit prove'.
+
+    Exits with 4 and names the first alteration, if there is one.
+    """
+    with archive_errors():
+        keys, private = read_keys(key_file)
+        if Path(archive).is_file():
+            if since or directory or save:
+                raise click.UsageError("--since, --directory and --save need an archive, not a proof.")
+            _verify_proof(Path(archive), keys, as_json)
+            return
+        saved = None if since is None else open_checkpoint(_read(since), keys, str(since))
+        log = None if directory is None else LogComparison(directory, private.digest_key if private else None)
+        with progress("parts") as report:
+            result = verify_archive(open_store(archive), keys, saved, log, report)
+        if save is not None:
+            _write(save, result.checkpoint.encode(), replace=since is not None and save.resolve() == since.resolve())
+    if as_json:
+        compared = log and {"Records": log.records, "FirstIndex": log.first, "LastIndex": log.last}
+        click.echo(json.dumps(msgspec.to_builtins(result) | {"Compared": compared}))
+        return
+    click.echo(
+        f"intact: {result.lines} lines in {result.parts} parts, up to index {result.last_index} "
+        f"(archive {result.archive} of cluster {result.cluster})"
+    )
+    for first, last in result.gaps:
+        click.echo(f"signed gap: the entries {first} to {last} were dropped before they were archived")
+    if saved is not None:
+        click.echo(f"it extends the saved checkpoint of {saved.size} lines")
+    if log is not None:
+        click.echo(f"the log in {directory} matches: {log.records} records, from index {log.first} to {log.last}")
+
+
+def _verify_proof(path: Path, keys: tuple[VerifierKey, ...], as_json: bool) -> None:
+    proof, head = verify_proof(_read(path), keys, str(path))
+    if as_json:
+        events = [json.loads(each.line) for each in proof.lines]
+        click.echo(json.dumps({"Run": proof.run, "Origin": head.origin, "Lines": head.size, "Events": events}))
+        return
+    click.echo(printable(f"proven: {len(proof.lines)} events of run {proof.run} are in the archive {head.origin}"))
+    for each in proof.lines:
+        click.echo(printable(each.line))
+
+
+@audit_group.command("prove")
+@click.argument("archive")
+@click.argument("run", metavar="[NAME/]ID")
+@click.option("--output", "-o", metavar="FILE", type=_FILE, help="Write the proof to this new file [stdout].")
+def prove(archive: str, run: str, output: Path | None) -> None:
+    """Write the events of one run, with proofs that they are in the archive.
+
+    Whoever has the public key can check the result with 'slimjobs audit verify'.
+    """
+    if parse_run_id(run_id := run.rpartition("/")[2]) is None:
+        raise CommandError(ExitCode.USAGE, f"'{run}' is not a run id; 'slimjobs history --archive ARCHIVE' shows them")
+    with archive_errors():
+        with progress("parts") as report:
+            proof = prove_run(open_store(archive), run_id, report)
+        content = msgspec.json.encode(proof) + b"\n"
+        if output is None:
+            click.echo(content, nl=False)
+        else:
+            _write(output, content)
+            print_stderr(f"slimjobs: wrote {len(proof.lines)} events to {output}")
+
+
+@audit_group.command("forget")
+@click.argument("archive", metavar="ID")
+@client_options
+def forget(archive: str, url: str, as_json: bool) -> None:
+    """Stop keeping the cluster's log for an archive.
+
+    The archive itself is not changed. If its archiver still runs, it registers again.
+    """
+    if not is_archive_id(archive):
+        raise CommandError(ExitCode.USAGE, f"'{archive}' is not the id of an archive, which has 16 hexadecimal digits")
+    result = connect(url).request("DELETE", f"/archives/{archive}").body
+    if result["Through"] < 0:
+        raise CommandError(ExitCode.FAILED, f"the cluster knows no archive {archive}")
+    click.echo(json.dumps(result) if as_json else f"forgot archive {archive}, which was at index {result['Through']}")
+
+
+def _read(path: Path) -> bytes:
+    try:
+        with path.open("rb") as file:
+            return file.read(MAX_FILE_BYTES)
+    except OSError as error:
+        raise ArchiveMismatch(f"cannot read {path}: {error.strerror}") from None
+
+
+def _write(path: Path, content: bytes, *, replace: bool = False) -> None:
+    target, is_created = Path(f"{path}.{os.getpid()}.tmp") if replace else path, False
+    try:
+        with target.open("xb") as file:
+            is_created = True
+            file.write(content)
+            file.flush()
+            os.fsync(file.fileno())
+        if replace:
+            target.replace(path)
+    except OSError as error:
+        if is_created:
+            target.unlink()
+        raise ArchiveError(f"cannot create {path}: {error.strerror}") from None

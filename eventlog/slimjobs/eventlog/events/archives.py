@@ -1,0 +1,37 @@
+"""Events of the archives of the log. An archiver reports its progress, so that retention keeps what it still needs."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+import msgspec
+
+from slimjobs.eventlog.events.levels import added
+from slimjobs.eventlog.raft.types import Index
+
+ARCHIVE_ID: Final = "[0-9a-f]{16}"
+
+
+def is_archive_id(text: str) -> bool:
+    return re.fullmatch(ARCHIVE_ID, text) is not None
+
+
+@added(2, name="reporting the progress of an archive")
+class ArchiveAdvanced(msgspec.Struct, frozen=True, array_like=True, tag=93, gc=False):
+    """The archive of this id covers the log up to the index `through`. It is alone in its record.
+
+    `gap_first` to `gap_last` are the entries that it has recently found to be lost; both are 0 if there are none.
+    """
+
+    archive: str
+    through: Index
+    gap_first: int = 0
+    gap_last: int = 0
+
+
+@added(2, name="forgetting an archive")
+class ArchiveForgotten(msgspec.Struct, frozen=True, array_like=True, tag=94, gc=False):
+    """Retention no longer waits for this archive."""
+
+    archive: str

@@ -1,0 +1,114 @@
+"""The routes that an archiver uses: it reads committed records, and reports its progress.
+
+They are for internal callers only. Records contain the values of variables and kept output, which `/events` shows to
+the same callers.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+import msgspec
+import trio
+
+from slimjobs.core.decide.commands import ArchiveUpdated, UpdateArchive
+from slimjobs.core.decide.errors import NoLeader, NotPossible
+from slimjobs.core.event_feed.records import RecordPage
+from slimjobs.core.machine.requests.queries import ListRuns
+from slimjobs.core.node.service import Reply
+from slimjobs.eventlog.events.archives import ARCHIVE_ID, ArchiveAdvanced, ArchiveForgotten, is_archive_id
+from slimjobs.eventlog.raft.types import Index
+from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.http.responses import HttpResponse, json_response
+from slimjobs.http.routes.declaration import JSON_TYPE, READ, WRITE, BodySpec, RouteGroup, json_spec
+from slimjobs.http.routes.parameters import RouteArguments, bad_request, in_path, integer, switch
+from slimjobs.projections.views import RunPage
+
+MAX_INDEX: Final = 10**15 - 1
+READ_TIMEOUT_SECONDS: Final = 5.0
+
+ARCHIVE: Final = in_path("id", f"^{ARCHIVE_ID}$", "9f86d081884c7d65", "The id of an archive.")
+FROM: Final = integer("from", 1, MAX_INDEX, 1, 1, "The index of the first entry.")
+ACCEPT_GAP: Final = switch("acceptGap", "Skip what this node has dropped, even if another node may still have it.")
+
+_LogIndex = Annotated[int, msgspec.Meta(ge=0, le=MAX_INDEX)]
+
+
+class ArchiveReportRequest(msgspec.Struct, frozen=True, rename="pascal", forbid_unknown_fields=True):
+    """The last index that the archive covers, and the entries of a recent gap in it."""
+
+    through: _LogIndex
+    gap_first: _LogIndex = 0
+    gap_last: _LogIndex = 0
+
+
+class ArchiveJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """An archive, and the highest index that was reported for it; -1 if it was unknown."""
+
+    id: str
+    through: int
+
+
+group: Final = RouteGroup("archives", external_error="Only internal callers may archive the log.")
+
+
+@group.add(
+    "GET /log/records",
+    "readRecords",
+    "Read committed records as they are stored",
+    json_spec(200, "About 256 KiB of records, or none.", RecordPage("5d41402abc4b2a76", 2, 6, 7, 7, [])),
+    refusals=READ,
+    parameters=(FROM, ACCEPT_GAP),
+    description="For `slimjobs archive`. `First` is greater than `from` if entries were dropped. As long as another "
+    "node may have them, the response is 503 instead.",
+)
+async def read_records(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    reply = api.observe(await api.service.query(ListRuns("", True, limit=1)))  # only for its read index
+    if not isinstance(reply.value, RunPage):
+        return api.refusal(reply, context)
+    page: RecordPage | NoLeader = NoLeader("this node is behind, or its disk is slow")
+    with trio.move_on_after(READ_TIMEOUT_SECONDS):
+        page = await api.service.records(Index(arguments[FROM]), reply.index, accept_gap=arguments[ACCEPT_GAP])
+    if isinstance(page, NoLeader):
+        return api.refusal(Reply(reply.index, page), context)
+    return json_response(200, page, page.committed)
+
+
+@group.add(
+    "PUT /archives/{id}",
+    "reportArchive",
+    "Report how far an archive is",
+    json_spec(200, "Retention keeps the log after this index.", ArchiveJson("9f86d081884c7d65", 1)),
+    refusals=(*WRITE, NotPossible),
+    parameters=(ARCHIVE,),
+    body=BodySpec({JSON_TYPE: (ArchiveReportRequest, {"Through": 1})}, required=True),
+    description="For `slimjobs archive`. An index below one that was reported before changes nothing.",
+)
+async def report_archive(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    try:
+        report = msgspec.json.decode(arguments.request.body, type=ArchiveReportRequest)
+    except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
+        raise bad_request(f"the body is not a valid report: {error}") from None
+    change = ArchiveAdvanced(arguments[ARCHIVE], Index(report.through), report.gap_first, report.gap_last)
+    return await _update(api, context, change)
+
+
+@group.add(
+    "DELETE /archives/{id}",
+    "forgetArchive",
+    "Stop keeping the log for an archive",
+    json_spec(200, "The archive is unknown, until its archiver reports again.", ArchiveJson("9f86d081884c7d65", 1)),
+    refusals=(*WRITE, NotPossible),
+    parameters=(ARCHIVE,),
+)
+async def forget_archive(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    return await _update(api, context, ArchiveForgotten(arguments[ARCHIVE]))
+
+
+async def _update(api: ApiContext, context: RequestContext, change: ArchiveAdvanced | ArchiveForgotten) -> HttpResponse:
+    if not is_archive_id(change.archive):
+        raise bad_request("the id of an archive has 16 characters of 0-9 and a-f")
+    reply = await api.command(UpdateArchive(change), context)
+    if isinstance(reply.value, ArchiveUpdated):
+        return json_response(200, ArchiveJson(change.archive, reply.value.through), reply.index)
+    return api.refusal(reply, context)

@@ -1,0 +1,159 @@
+"""Any single alteration of an archive or of a proof is detected, and located."""
+
+import gzip
+import re
+from functools import cache
+
+import msgspec
+import pytest
+from hypothesis import assume, given, settings
+from hypothesis import strategies as st
+
+from slimjobs.core.archive import reader
+from slimjobs.core.archive.errors import ArchiveAltered, ArchiveError
+from slimjobs.core.archive.keys import generate_key
+from slimjobs.core.archive.merkle import InclusionProver, MerkleTree, is_included, leaf_hash
+from slimjobs.core.archive.parts import CHECKPOINTS, EVENTS, FOLDERS, open_checkpoint, part_name
+from slimjobs.core.archive.proofs import prove_run, verify_proof
+from slimjobs.core.archive.verification import verify_archive
+from slimjobs.eventlog.events.runs import run_id_text
+from tests.core.archive.support.archives import KEY, MemoryLog, MemoryStore, archive, run_id
+
+LAST_PART = 3
+RUN = run_id_text(run_id(4))
+EXAMPLES = settings(max_examples=200, deadline=None)
+
+
+@pytest.fixture(autouse=True, scope="module")
+def no_running_archiver():
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(reader, "WRITER_WAIT_SECONDS", 0)
+        yield
+
+
+@cache
+def original(copy=0):
+    """The files of an archive. Each copy is another archive of the same log, with the same key."""
+    store, log = MemoryStore(), MemoryLog()
+    for _ in range(LAST_PART):
+        archive(store, log.add_runs(3))
+    assert verify_archive(store, KEY.verifiers).parts == LAST_PART + 1
+    return store.files
+
+
+def finding(files, **options):
+    with pytest.raises(ArchiveAltered) as raised:
+        verify_archive(MemoryStore(files), KEY.verifiers, **options)
+    return str(raised.value)
+
+
+def altered_bytes(data, content):
+    at = data.draw(st.integers(0, len(content) - 1))
+    byte = bytes([data.draw(st.integers(0, 255))])
+    head, tail = content[:at], content[at + 1 :]
+    return data.draw(
+        st.sampled_from([head + byte + tail, head + tail, head + byte + content[at:], head, content + byte])
+    )
+
+
+@EXAMPLES
+@given(st.data())
+def test_any_altered_byte_is_found(data):
+    name = data.draw(st.sampled_from(sorted(original())))
+    content = altered_bytes(data, original()[name])
+    assume(content != original()[name])
+    assert finding(original() | {name: content}).startswith(name)
+
+
+@EXAMPLES
+@given(st.data(), st.integers(1, LAST_PART), st.sampled_from(["changed", "removed", "inserted", "reordered"]))
+def test_any_altered_line_is_located(data, part, kind):
+    name = part_name(EVENTS, part)
+    lines = gzip.decompress(original()[name]).splitlines()
+    at = data.draw(st.integers(0, len(lines) - 1 - (kind == "reordered")))
+    if kind == "changed":
+        lines[at] = lines[at].replace(b'"cause":"internal"', b'"cause":"external"')
+    elif kind == "removed":
+        del lines[at]
+    elif kind == "inserted":
+        lines.insert(at, b'{"index":1}')
+    else:
+        other = data.draw(st.integers(at + 1, len(lines) - 1))
+        lines[at], lines[other] = lines[other], lines[at]
+    found = finding(original() | {name: gzip.compress(b"".join(line + b"\n" for line in lines))})
+    assert re.fullmatch(rf"{name}, line {at + 1}: .* {kind}", found)
+
+
+def test_any_missing_or_replaced_file_is_found():
+    files = original()
+    for name in files:
+        assert finding({key: value for key, value in files.items() if key != name}).startswith(f"{name} is missing")
+        assert name in finding(files | {name: original(1)[name]}) or name.startswith("manifests/000000/000000000")
+        for other in files.keys() - {name}:
+            assert finding(files | {name: files[other]}).startswith(name)
+        assert finding(files | {name: files[name] * 2}).startswith(name)
+
+
+@pytest.mark.parametrize(
+    "name", ["notes", "events/x", "events/000000/x.ndjson.gz", "events/000007/000000001.ndjson.gz", "events/000000/a/b"]
+)
+def test_added_file_is_found(name):
+    assert re.match(rf"{name.removesuffix('/b')} was added", finding(original() | {name: b""}))
+
+
+@pytest.mark.parametrize("folder", FOLDERS)
+def test_repeated_last_file_is_found(folder):
+    found = finding(original() | {part_name(folder, LAST_PART + 1): original()[part_name(folder, LAST_PART)]})
+    assert found.startswith(part_name(EVENTS, LAST_PART + 1))
+
+
+def test_saved_checkpoint_finds_a_cut_or_forked_tail():
+    saved = [
+        open_checkpoint(original()[part_name(CHECKPOINTS, part)], KEY.verifiers, "") for part in range(LAST_PART + 1)
+    ]
+    for head in saved:
+        assert verify_archive(MemoryStore(original()), KEY.verifiers, head).parts == LAST_PART + 1
+    cut = MemoryStore({name: content for name, content in original().items() if f"{LAST_PART:09}" not in name})
+    assert "the end of the archive is missing" in finding(cut.files, since=saved[-1])
+    archive(cut, MemoryLog().add_runs(3).add_runs(3).add_runs(5))
+    assert "differ from those of the saved checkpoint" in finding(cut.files, since=saved[-1])
+    assert "is of the archive" in finding(original(1), since=saved[0])
+    assert "is empty" in finding({}, since=saved[0])
+
+
+def test_every_leaf_has_an_inclusion_proof():
+    for size in range(1, 20):
+        leaves, tree, prover = [leaf_hash(bytes([each])) for each in range(size)], MerkleTree(), InclusionProver()
+        tree.extend(leaves)
+        for leaf in leaves:
+            prover.append(leaf, chosen=True)
+        for number, path in prover.finish().items():
+            positions = [at for at in range(-1, size + 1) if is_included(leaves[number], at, path, size, tree.root())]
+            assert positions == [number]
+
+
+@cache
+def proof_file():
+    return msgspec.json.encode(prove_run(MemoryStore(original()), RUN))
+
+
+def test_proof_has_only_its_run():
+    proof, _ = verify_proof(proof_file(), KEY.verifiers, "proof")
+    types = [msgspec.json.decode(each.line)["type"] for each in proof.lines]
+    assert types == ["RunEnqueued", "RunAdmitted", "RunFailed", "RunExpired"]
+    assert [number for number in range(9) if run_id_text(run_id(number)).encode() in proof_file()] == [4]
+    with pytest.raises(ArchiveAltered, match="wrong key"):
+        verify_proof(proof_file(), generate_key().verifiers, "proof")
+    with pytest.raises(ArchiveError, match="has no run"):
+        prove_run(MemoryStore(original()), run_id_text(run_id(99)))
+
+
+@EXAMPLES
+@given(st.data())
+def test_any_altered_proof_is_refused(data):
+    content = altered_bytes(data, proof_file())
+    try:
+        proof, _ = verify_proof(content, KEY.verifiers, "proof")
+    except ArchiveAltered:
+        return
+    assert msgspec.json.encode(proof) == proof_file(), "only white space between JSON tokens may differ"

@@ -1,0 +1,124 @@
+"""`slimjobs archive`, `audit` and `--archive`, with a real node."""
+
+import json
+import shutil
+from types import SimpleNamespace
+
+import pytest
+
+from slimjobs.eventlog.events.record import Record, decode_record, encode_record
+from slimjobs.eventlog.events.runs import RunEnqueued, RunFailed, RunSucceeded
+from slimjobs.eventlog.raft import Entry, EntryKind
+from slimjobs.eventlog.storage.files import DirectoryOnDisk
+from slimjobs.eventlog.storage.log_reader import read_log
+from slimjobs.eventlog.storage.store import Storage, StorageOptions
+from tests.core.archive.support.archives import MemoryLog, archive, files_of, lines_of
+from tests.deploy.support.nodes import node, slimjobs
+
+pytestmark = pytest.mark.slow
+
+SECRET = "hunter2"
+FAILING = {
+    "Command": ["sh", "-c", "echo $A; exit 1"],
+    "BackoffLimit": 0,
+    "Environments": [{"name": "A", "value": SECRET}],
+}
+
+
+def succeeds(*arguments):
+    result = slimjobs(*map(str, arguments))
+    assert result.returncode == 0, result.stderr
+    return result.stdout
+
+
+def fails(code, *arguments):
+    result = slimjobs(*map(str, arguments))
+    assert (result.returncode, "Traceback" in result.stderr) == (code, False), result.stderr
+    return result.stderr
+
+
+@pytest.fixture(scope="module")
+def made(tmp_path_factory):
+    """A stopped node with a failed run, and its archive: first from the service, then from its directory."""
+    root = tmp_path_factory.mktemp("archive")
+    made = SimpleNamespace(data=root / "data", archive=root / "archive", key=root / "key", public=root / "key.pub")
+    succeeds("audit", "keygen", made.key)
+    with node(made.data, {"fail": FAILING}) as running:
+        made.run = running.trigger("fail")
+        running.until_status("fail", made.run, "Failed")
+        running.client.request("POST", "/job-schedules/fail", {"Schedule": "0 0 1 1 *"})
+        summary = json.loads(succeeds("archive", made.archive, "--key", made.key, "--url", running.url, "--json"))
+        made.forgotten = succeeds("audit", "forget", summary["Archive"], "--url", running.url)
+        assert running.stop() == 0
+    succeeds("archive", made.archive, "--key", made.key, "--directory", made.data)
+    return made
+
+
+def test_archive_matches_the_log_without_secrets(made):
+    result = json.loads(
+        succeeds("audit", "verify", made.archive, "--key", made.public, "--directory", made.data, "--json")
+    )
+    assert result["Compared"]["LastIndex"] == result["LastIndex"] == read_log(made.data).last_index()
+    assert not any(SECRET.encode() in line for line in lines_of(made.archive))
+    assert made.forgotten.startswith("forgot archive")
+
+
+def test_rewritten_log_is_detected(made, tmp_path):
+    def forge(entry):
+        if entry.kind is not EntryKind.RECORD:
+            return entry
+        record = decode_record(entry.payload)
+        events = tuple(RunSucceeded(each.run) if isinstance(each, RunFailed) else each for each in record.events)
+        payload = encode_record(Record(record.at, record.cause, events, record.actors))
+        return Entry(entry.index, entry.term, entry.kind, payload)
+
+    storage = Storage.open(DirectoryOnDisk(tmp_path), "0" * 32, StorageOptions())
+    storage.write_hard_state(read_log(made.data).stat().hard_state)
+    storage.append(None, list(map(forge, read_log(made.data).entries())))
+    storage.sync()
+    storage.close()
+    error = fails(4, "audit", "verify", made.archive, "--key", made.public, "--directory", tmp_path)
+    assert '"type":"RunSucceeded"' in error
+    assert '"type":"RunFailed"' in error
+
+
+def test_proof_and_saved_checkpoint_need_only_the_public_key(made, tmp_path):
+    proof, saved, cut = tmp_path / "proof.json", tmp_path / "checkpoint", tmp_path / "cut"
+    succeeds("audit", "prove", made.archive, f"fail/{made.run}", "-o", proof)
+    assert '"type":"RunFailed"' in succeeds("audit", "verify", proof, "--key", made.public)
+    succeeds("audit", "verify", made.archive, "--key", made.public, "--save", saved)
+    shutil.copytree(made.archive, cut)
+    for folder in cut.glob("*/000000"):
+        max(folder.iterdir()).unlink()
+    assert "end of the archive is missing" in fails(4, "audit", "verify", cut, "--key", made.public, "--since", saved)
+
+
+def test_recovered_cluster_is_refused(made, tmp_path):
+    shutil.copytree(made.data, tmp_path / "data", ignore=shutil.ignore_patterns("*.sock"))
+    succeeds("cluster", "recover", "--directory", tmp_path / "data", "--yes")
+    before = files_of(made.archive)
+    assert "needs a new archive" in fails(
+        2, "archive", made.archive, "--key", made.key, "--directory", tmp_path / "data"
+    )
+    assert files_of(made.archive) == before
+
+
+@pytest.mark.parametrize("command", ["history", "changes", "explain fail/RUN", "replay", "schedule audit"])
+def test_archive_is_a_source(made, command):
+    arguments = [*command.replace("RUN", made.run).split(), "--json"]
+    archived = succeeds(*arguments, "--archive", made.archive)
+    digest = next(json.loads(line) for line in lines_of(made.archive) if b'"name":"A"' in line)
+    expected = succeeds(*arguments, "--directory", made.data)
+    assert archived.replace(digest["definition"]["environments"][0]["value"], SECRET) == expected
+
+
+def test_archive_with_a_late_start_has_history_but_no_state(made, tmp_path):
+    entries = list(read_log(made.data).entries())
+    log = MemoryLog()
+    log.records = [decode_record(each.payload) for each in entries if each.kind is EntryKind.RECORD]
+    log.dropped = next(at for at, record in enumerate(log.records) if isinstance(record.events[0], RunEnqueued))
+    archive(tmp_path, log)
+    assert "RunFailed" in succeeds("explain", f"fail/{made.run}", "--archive", tmp_path)
+    [run] = json.loads(succeeds("history", "--json", "--archive", tmp_path))
+    assert (run["Status"], run["Partial"]) == ("Failed", True)
+    assert f"lacks the entries 1 to {log.dropped}" in fails(1, "replay", "--archive", tmp_path)

@@ -1,0 +1,111 @@
+"""Archives against other people's programs: a real S3 server, and Go's implementation of notes and Merkle trees."""
+
+import json
+import os
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import boto3
+import msgspec
+import pytest
+from botocore.exceptions import BotoCoreError, ClientError
+
+from slimjobs.core.archive import archiver
+from slimjobs.core.archive.errors import ArchiveAltered, ArchiveUnavailable
+from slimjobs.core.archive.keys import generate_key
+from slimjobs.core.archive.parts import EVENTS, part_name
+from slimjobs.core.archive.proofs import prove_run
+from slimjobs.core.archive.reader import read_records
+from slimjobs.core.archive.stores import DirectoryStore, open_store
+from slimjobs.core.archive.verification import verify_archive
+from slimjobs.eventlog.events.runs import run_id_text
+from tests.cluster.binary import built
+from tests.core.archive.support.archives import KEY, MemoryLog, archive, lines_of, run_id
+from tests.deploy.cluster.support.machines import free_ports
+from tests.deploy.support.nodes import until
+
+WEED = Path(sys.prefix, "s3/bin/weed")  # `make e2e` installs it
+ACCESS_KEY, SECRET_KEY = "archiver", "only-for-this-test"
+
+
+def test_go_verifies_checkpoints_and_proofs(tmp_path):
+    directory, log, key = tmp_path / "archive", MemoryLog(), generate_key(replaces=KEY)
+    key.save(tmp_path / "key")
+    for count in (1, 2, 7):
+        archive(directory, log.add_runs(count))
+    archive(directory, log.add_runs(3), key, rotate_key=True)
+    proofs = [tmp_path / f"{number}.json" for number in range(log.runs)]
+    for number, path in enumerate(proofs):
+        path.write_bytes(msgspec.json.encode(prove_run(DirectoryStore(directory), run_id_text(run_id(number)))))
+    command = [built(Path(__file__).parents[1] / "transparency"), tmp_path / "key.pub", directory, *proofs]
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert result.stdout == f"6 parts, {len(lines_of(directory))} lines, {4 * log.runs} proven\n", result.stderr
+    proofs[0].write_text(proofs[0].read_text().replace("RunFailed", "RunSucceeded"))
+    assert "invalid transparency proof" in subprocess.run(command, capture_output=True, text=True, check=False).stderr
+
+
+@pytest.fixture
+def s3(tmp_path, monkeypatch):
+    """A client of a server on loopback, which has the bucket `evidence`. The environment leads only to that server."""
+    ports = dict(zip(["master", "volume", "filer", "s3"], zip(*[iter(free_ports(8))] * 2, strict=True), strict=True))
+    for name in [name for name in os.environ if name.startswith("AWS_") or name.lower().endswith("_proxy")]:
+        monkeypatch.delenv(name)
+    for name, value in {
+        "ENDPOINT_URL": f"http://127.0.0.1:{ports['s3'][0]}",
+        "ACCESS_KEY_ID": ACCESS_KEY,
+        "SECRET_ACCESS_KEY": SECRET_KEY,
+        "DEFAULT_REGION": "us-east-1",
+        "EC2_METADATA_DISABLED": "true",
+        "CONFIG_FILE": os.devnull,
+        "SHARED_CREDENTIALS_FILE": os.devnull,
+    }.items():
+        monkeypatch.setenv(f"AWS_{name}", value)
+    identity = {
+        "name": "test",
+        "credentials": [{"accessKey": ACCESS_KEY, "secretKey": SECRET_KEY}],
+        "actions": ["Admin"],
+    }
+    (tmp_path / "s3.json").write_text(json.dumps({"identities": [identity]}))
+    command = [WEED, "server", f"-dir={tmp_path}", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-s3", "-s3.config=s3.json"]
+    command += ["-master.volumeSizeLimitMB=16", "-volume.max=20", "-volume.minFreeSpace=0", "-master.telemetry=false"]
+    command += ["-s3.port.iceberg=0", "-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock"]
+    for part, (port, grpc) in ports.items():
+        command += [f"-{part}.port={port}", f"-{part}.port.grpc={grpc}"]
+    client = boto3.session.Session().client("s3")
+
+    def has_bucket():
+        assert server.poll() is None, (tmp_path / "weed.log").read_text()
+        try:
+            return bool(client.create_bucket(Bucket="evidence"))
+        except (BotoCoreError, ClientError):
+            return False
+
+    with (tmp_path / "weed.log").open("w") as output, subprocess.Popen(command, cwd=tmp_path, stderr=output) as server:
+        try:
+            until(has_bucket, "the S3 server is ready", 90)
+            yield client
+        finally:
+            server.kill()
+            client.close()
+
+
+def test_two_archivers_share_a_bucket(s3, monkeypatch):
+    monkeypatch.setattr(archiver, "PART_BYTES", 2000)
+    location, log = "s3://evidence/jobs/", MemoryLog().add_runs(20)
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda store: archive(store, log, keep_values=True), [open_store(location) for _ in range(2)]))
+    store, name = open_store(location), part_name(EVENTS, 2)
+    archive(store, log.add_runs(1))
+    assert not store.create(name, b"another content")
+    assert verify_archive(store, KEY.verifiers).last_index == len(log.records)
+    assert list(read_records(store)) == list(enumerate(log.records, 1))
+    s3.delete_object(Bucket="evidence", Key=f"jobs/{name}")
+    with pytest.raises(ArchiveAltered, match=f"{name} is missing"):
+        verify_archive(store, KEY.verifiers)
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "wrong")
+    with pytest.raises(
+        ArchiveUnavailable, match=r"cannot read the archive s3://evidence/jobs: .*SignatureDoesNotMatch"
+    ):
+        archive(open_store(location), log)

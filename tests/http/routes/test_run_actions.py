@@ -258,6 +258,17 @@ async def test_bulk_never_widens_filter(client, external, path):
     assert (await client.get("/runs?status=Queued,Failed")).json == before
 
 
+@pytest.mark.parametrize("action", ["cancel", "delete"])
+async def test_bulk_with_from_spares_earlier_unfinished_runs(client, action):
+    running = await started(client)
+    await trio.sleep(0.002)  # the next trigger gets a later millisecond
+    since = (await client.get(f"/runs/{await trigger(client)}")).json["InQueueTimestamp"]
+    assert await count(client, f"/runs/{action}?from={since + 3_600_000}") == 0
+    assert await count(client, f"/runs/{action}?from={since}&dryRun=true") == 1
+    assert await count(client, f"/runs/{action}?from={since}") == 1
+    assert (await client.get(f"/runs/{running}")).json["Status"] == "Running"
+
+
 async def test_bulk_for_runs_that_never_started_spares_others(client):
     running, queued = await started(client), await trigger(client)
     assert await count(client, "/runs/cancel?job=slow&started=false") == 1

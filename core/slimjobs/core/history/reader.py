@@ -281,6 +281,8 @@ class HistoryReader:
                 *[selected.text.casefold()] * 2,
             )
         ended_from, enqueued_before = selected.from_ms, selected.to_ms
+        if selected.strict_from and selected.from_ms is not None:
+            where.add("(ended_at IS NOT NULL OR enqueued_at >= ?)", selected.from_ms)
         if selected.started is not None:
             where.add("(admitted_at IS NOT NULL) = ?", selected.started)
         for sql, at in (("admitted_at <= ?", selected.active_at), ("coalesce(admitted_at > ?, 1)", selected.queued_at)):

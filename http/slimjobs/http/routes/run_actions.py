@@ -68,6 +68,7 @@ UNFINISHED: Final = tuple(status for status in HistoryStatus if status not in EN
 DRY_RUN: Final = switch("dryRun", "Only count the runs.")
 _COUNTED: Final = ResponseSpec(200, "The number of runs.", {JSON_TYPE: (CountJson, CountJson(3))})
 _FILTERED: Final = "For internal callers. It needs at least one of the filters of `GET /runs`."
+_SPARED: Final = "Unfinished runs that were triggered before `from` are left alone."
 _IN_BATCHES: Final = "An error midway has the `Count` so far; repeat the request for the rest."
 
 group: Final = RouteGroup("runs")
@@ -179,7 +180,7 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
     _COUNTED,
     refusals=(*WRITE, NotPossible, 503),
     parameters=(*RUN_FILTERS, DRY_RUN),
-    description=f"{_FILTERED} {_IN_BATCHES}",
+    description=f"{_FILTERED} {_SPARED} {_IN_BATCHES}",
 )
 async def cancel_runs(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     return await _end_runs(api, context, arguments, delete=False)
@@ -192,7 +193,7 @@ async def cancel_runs(api: ApiContext, context: RequestContext, arguments: Route
     _COUNTED,
     refusals=(*WRITE, NotPossible, 503),
     parameters=(*RUN_FILTERS, DRY_RUN),
-    description=f"{_FILTERED} {_IN_BATCHES}",
+    description=f"{_FILTERED} {_SPARED} {_IN_BATCHES}",
 )
 async def delete_runs(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     return await _end_runs(api, context, arguments, delete=True)
@@ -206,7 +207,9 @@ async def _end_runs(
     Runs that hold a slot come last. Before, their slots would go to queued runs that are about to be ended.
     """
     _check_request(arguments)
-    where = _narrowed(_required_filter(arguments), tuple(HistoryStatus) if delete else UNFINISHED)
+    # An unfinished run overlaps every period up to now and beyond, so `from` as lists read it would spare none.
+    requested = msgspec.structs.replace(_required_filter(arguments), strict_from=True)
+    where = _narrowed(requested, tuple(HistoryStatus) if delete else UNFINISHED)
     if where is None:
         return json_response(200, CountJson(0), api.newest_index)
     async with acquire_slot(api.bulk_lock, QUEUE_TIMEOUT_SECONDS) as acquired:

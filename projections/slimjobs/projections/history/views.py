@@ -58,6 +58,7 @@ class RunFilter(msgspec.Struct, frozen=True):
     """Selects runs. All conditions must hold.
 
     - `from_ms` (inclusive), `to_ms` (exclusive): the time from the run's trigger to its end overlaps this range
+    - `strict_from`: a run that has not ended must also have been triggered at `from_ms` or later
     - `active_at`: the run held a slot at this time
     - `queued_at`: the run was queued at this time; `started`: whether it got a slot at some time
     - `caller`: equals the kind, address, pod, service account, user or name of its actor
@@ -76,6 +77,7 @@ class RunFilter(msgspec.Struct, frozen=True):
     queued_at: int | None = None
     started: bool | None = None
     ids: tuple[RunId, ...] = ()
+    strict_from: bool = False
 
 
 class HistoryRun(msgspec.Struct, frozen=True):

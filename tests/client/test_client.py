@@ -32,7 +32,7 @@ from slimjobs.client import (
 )
 from slimjobs.client.client import MAX_KEYED_RETRY_SECONDS
 from slimjobs.core.decide.runs.idempotency import SHORT_KEY_LIFETIME_MS
-from tests.client.support.relay import BAD_GATEWAY, PASS, cut_after, problem, refuse_with, relay, replace_with
+from tests.client.support.relay import BAD_GATEWAY, PASS, cut_after, foreign, problem, refuse_with, relay, replace_with
 from tests.deploy.cluster.support.machines import free_ports
 from tests.deploy.support.nodes import node, until
 from tests.test_documents import blocks, table
@@ -105,6 +105,12 @@ def test_trigger_passes_text_unchanged(client):
     assert {client.get(each).ref for each in (run, run.ref, str(run.ref), run.id)} == {run.ref}
 
 
+def test_get_by_id_alone_says_why_a_run_waits(client):
+    run = client.trigger("echo", not_before=timedelta(hours=1))
+    assert [cause.kind for cause in client.get(run.id).why] == ["NotBefore"]
+    client.delete(run.id)
+
+
 def test_deleted_run_comes_from_the_history(client):
     run = client.trigger("brief")
     client.wait(run)
@@ -144,7 +150,20 @@ def test_bulk_action_never_widens_its_filters(client):
             client.delete_runs(**filters)
     with pytest.raises(TypeError, match="'statuss'"):
         client.delete_runs(job="sleep", statuss="Failed")
+    assert [client.delete_runs(ids=each, dry_run=True) for each in (run, str(run), client.get(run))] == [1, 1, 1]
     assert client.delete_runs(ids=[run]) == 1
+
+
+def test_action_refuses_a_run_of_another_job(client):
+    run = client.trigger("sleep")
+    for act in (client.cancel, client.retry, client.delete):
+        with pytest.raises(NotFound):
+            act(f"echo/{run.id}")
+    assert not client.get(run).has_ended
+    client.delete(run)
+    with pytest.raises(NotFound):
+        client.retry(f"echo/{run.id}")
+    client.delete(client.retry(f"SLEEP/{run.id}"))
 
 
 def test_results_tolerate_unknown_and_missing_fields():
@@ -216,7 +235,11 @@ def test_write_without_key_is_not_repeated(served, client):
     assert (caught.value.outcome_unknown, caught.value.idempotency_key, count(client, "keyless")) == (True, None, 1)
 
 
-@pytest.mark.parametrize("later", [problem(503, "no-leader"), problem(429, "too-many-keys")], ids=["503", "429"])
+@pytest.mark.parametrize(
+    "later",
+    [problem(503, "no-leader"), problem(429, "too-many-keys"), problem(403, "forbidden"), foreign(404)],
+    ids=["503", "429", "403", "404"],
+)
 def test_later_refusal_keeps_the_outcome_unknown(served, client, later):
     marker = f"uncertain-{later[9:12].decode()}"
     with relay(served, cut_after(b""), refuse_with(later)) as proxy, pytest.raises(ResponseLost) as caught:
@@ -224,6 +247,32 @@ def test_later_refusal_keeps_the_outcome_unknown(served, client, later):
     assert caught.value.outcome_unknown
     client.trigger("echo", [marker], key=caught.value.idempotency_key)
     assert count(client, marker) == 1
+
+
+@pytest.mark.parametrize(
+    ("response", "is_unknown"),
+    [
+        (foreign(500), True),
+        (foreign(524), True),
+        (foreign(200), True),
+        (problem(500, "x"), True),
+        (foreign(401), False),
+    ],
+    ids=["500", "524", "200", "node-500", "401"],
+)
+def test_unclear_response_leaves_the_outcome_unknown(served, response, is_unknown):
+    with relay(served, refuse_with(response)) as proxy, pytest.raises(ClientError) as caught:
+        Client(proxy.url).trigger("echo")
+    assert (caught.value.outcome_unknown, len(proxy.requests)) == (is_unknown, 1)
+    assert caught.value.idempotency_key == proxy.requests[0]["Idempotency-Key"]
+
+
+def test_generated_key_is_not_resent_after_its_time(served, monkeypatch):
+    """As after a first try that hung for longer than the service keeps the key."""
+    monkeypatch.setattr("slimjobs.client.client.MAX_KEYED_RETRY_SECONDS", 0)
+    with relay(served, cut_after(b"")) as proxy, pytest.raises(ResponseLost):
+        Client([proxy.url, proxy.url]).trigger("echo")
+    assert len(proxy.requests) == 1
 
 
 def test_retries_end_after_their_time(closed_url):

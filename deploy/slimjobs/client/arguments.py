@@ -42,7 +42,7 @@ class RunFilters(TypedDict, total=False):
     schedule: str | None
     caller: str | None
     search: str | None
-    ids: Iterable[RunLike] | None
+    ids: RunLike | Iterable[RunLike] | None
 
 
 def trigger_body(args: Sequence[str] | None, options: TriggerOptions) -> dict[str, object]:
@@ -66,6 +66,7 @@ def run_query(filters: RunFilters) -> dict[str, object]:
     """The query parameters of these filters."""
     _reject_unknown(filters, RunFilters.__annotations__)
     ids = filters.get("ids")
+    runs = [ids] if isinstance(ids, RunRef | JobRun | str) else ids
     return {
         "job": filters.get("job"),
         "status": comma_separated(filters.get("status")),
@@ -76,7 +77,7 @@ def run_query(filters: RunFilters) -> dict[str, object]:
         "schedule": filters.get("schedule"),
         "caller": filters.get("caller"),
         "q": filters.get("search"),
-        "id": None if ids is None else comma_separated(ids if isinstance(ids, str) else (split_run(x)[1] for x in ids)),
+        "id": None if runs is None else comma_separated(split_run(each)[1] for each in runs),
     }
 
 

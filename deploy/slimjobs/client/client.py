@@ -129,11 +129,7 @@ class Client:
 
     def get(self, run: RunLike) -> JobRun:
         """The present state of a run, also of one that has expired or was deleted."""
-        job, run_id = split_run(run)
-        if job is not None:
-            return read_run(self.transport, RunRef(job, run_id))
-        with self._route("find a run by its id alone"):
-            return JobRun(self.request("GET", f"/runs/{quote_segment(run_id)}").body)
+        return read_run(self.transport, self._ref(run))
 
     def wait(
         self, run: RunLike, timeout: float | None = None, *, on_status: Callable[[JobRun], None] | None = None
@@ -186,7 +182,7 @@ class Client:
     def retry(self, run: RunLike, *, key: str | None = None) -> RunRef:
         """Run an ended run again, with the same overrides. Returns the new run."""
         with self._route("retry runs"):
-            response = self._create(f"/runs/{quote_segment(split_run(run)[1])}/retry", None, key)
+            response = self._create(f"/runs/{self._checked_id(run)}/retry", None, key)
         location = next(value for name, value in response.headers.items() if name.lower() == "location")
         return RunRef(*location.split("/")[-2:])
 
@@ -196,7 +192,7 @@ class Client:
         Returns whether the orchestrator has confirmed that nothing of it can start any more.
         """
         with self._route("cancel runs"):
-            return self.request("POST", f"/runs/{quote_segment(split_run(run)[1])}/cancel").status == 200
+            return self.request("POST", f"/runs/{self._checked_id(run)}/cancel").status == 200
 
     def delete(self, run: RunLike) -> bool:
         """Stop a run and remove it with its output; only the history keeps it. Returns what `cancel` does."""
@@ -306,9 +302,10 @@ class Client:
         """A POST that creates runs, with the caller's key or a generated one."""
         if key is None and self._generates_keys:
             headers = {KEY_HEADER: SHORT_LIVED_KEY_PREFIX + os.urandom(16).hex()}
-            seconds = min(self.transport.retry_seconds, MAX_KEYED_RETRY_SECONDS)
             try:
-                return self.transport.request("POST", path, body, headers, timeout=timeout, retry_seconds=seconds)
+                return self.transport.request(
+                    "POST", path, body, headers, timeout=timeout, key_seconds=MAX_KEYED_RETRY_SECONDS
+                )
             except LimitReached as refused:
                 # The caller did not ask for a key, so the lack of one must not fail the call. No try has had an
                 # effect: after an uncertain one, the transport raises that one's error.
@@ -333,7 +330,16 @@ class Client:
 
     def _ref(self, run: RunLike) -> RunRef:
         job, run_id = split_run(run)
-        return RunRef(job or self.get(run_id).job, run_id)
+        if job is not None:
+            return RunRef(job, run_id)
+        with self._route("find a run by its id alone"):
+            return JobRun(self.request("GET", f"/runs/{quote_segment(run_id)}").body).ref
+
+    def _checked_id(self, run: RunLike) -> str:
+        """The id for a route that does not take the job. Raises `NotFound` if `NAME/ID` names another job's run."""
+        if isinstance(run, str) and "/" in run:
+            self.get(run)
+        return quote_segment(split_run(run)[1])
 
     @contextmanager
     def _route(self, feature: str) -> Iterator[None]:

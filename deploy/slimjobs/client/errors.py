@@ -10,6 +10,7 @@ UNAVAILABLE: Final = frozenset({502, 503, 504})
 """Statuses of a temporary outage, from the service or from a proxy in front of it."""
 
 _PROBLEM_URN: Final = "urn:slimjobs:problem:"
+_MAY_BE_DONE: Final = "; the request may or may not have been carried out"
 
 
 class ClientError(Exception):
@@ -22,7 +23,7 @@ class ClientError(Exception):
     """Whether the request may have been carried out nevertheless."""
 
     idempotency_key: str | None = None
-    """The key that the request had. Repeating the call with it is safe."""
+    """The key that the request had. Repeating the call with it is safe; with a generated one, for 5 minutes."""
 
 
 class InvalidArgument(ClientError, ValueError):
@@ -60,7 +61,7 @@ class ResponseLost(ClientError):
         self.url, self.reason, self.outcome_unknown = url, reason, is_write
 
     def __str__(self) -> str:
-        note = "; the request may or may not have been carried out" if self.outcome_unknown else ""
+        note = _MAY_BE_DONE if self.outcome_unknown else ""
         return f"no complete response from {self.url} ({self.reason}){note}"
 
 
@@ -71,10 +72,11 @@ class UnexpectedServer(ClientError):
         super().__init__(url, status, is_write)
         self.url, self.status = url, status
         self.is_temporary = status in UNAVAILABLE
-        self.outcome_unknown = is_write and self.is_temporary
+        self.outcome_unknown = is_write and not 300 <= status < 500
 
     def __str__(self) -> str:
-        return f"the server at {self.url} is not slimjobs (it answered {self.status})"
+        note = _MAY_BE_DONE if self.outcome_unknown and self.status >= 500 else ""
+        return f"the server at {self.url} is not slimjobs (it answered {self.status}){note}"
 
 
 class ServerTooOld(ClientError):
@@ -113,7 +115,7 @@ class RequestRefused(ClientError):
             InvalidField(each.get("pointer", ""), each.get("detail", "")) for each in problem.get("errors", ())
         )
         self.is_temporary = status in UNAVAILABLE
-        self.outcome_unknown = status == 504
+        self.outcome_unknown = status in (500, 504)
 
     @property
     def retry_after(self) -> int | None:

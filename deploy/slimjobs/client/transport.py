@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import http.client
 import json
+import math
 import random
 import ssl
 import time
@@ -41,6 +42,9 @@ FIRST_DELAY_SECONDS: Final = 0.1
 MAX_DELAY_SECONDS: Final = 2.0
 
 _BLOCK_BYTES: Final = 64 * 1024
+
+_CONCLUSIVE: Final = frozenset({400, 409, 422})
+"""With these statuses, the service would have refused an earlier try of the same request too."""
 
 _T = TypeVar("_T")
 
@@ -88,7 +92,7 @@ class _Node(NamedTuple):
 
 
 class _Request(NamedTuple):
-    """A request. `timeout` is the idle timeout in seconds."""
+    """A request. `timeout` is the idle timeout in seconds; `key_seconds` is how long its key may be relied on."""
 
     method: str
     path: str
@@ -96,6 +100,7 @@ class _Request(NamedTuple):
     headers: Mapping[str, str]
     timeout: float | None
     is_write: bool
+    key_seconds: float = math.inf
 
 
 class _ResponseHead(NamedTuple):
@@ -135,14 +140,16 @@ class HttpTransport:
         timeout: float | None = None,
         retry_seconds: float | None = None,
         is_write: bool | None = None,
+        key_seconds: float = math.inf,
     ) -> ClientResponse:
         """Send a request and read its JSON response. A body of bytes is sent unchanged.
 
-        `is_write` is False for a POST that may be repeated without a key, such as a dry run.
+        `is_write` is False for a POST that may be repeated without a key, such as a dry run. A request with a key is
+        not repeated later than `key_seconds` after the first try that may have been applied.
         """
         content = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
         is_write = method != "GET" if is_write is None else is_write
-        request = _Request(method, path, content, _checked(headers), timeout or self.timeout, is_write)
+        request = _Request(method, path, content, _checked(headers), timeout or self.timeout, is_write, key_seconds)
 
         def read(head: _ResponseHead) -> ClientResponse:
             with closing(head.connection):
@@ -151,8 +158,8 @@ class HttpTransport:
             if status == http.HTTPStatus.NO_CONTENT:
                 return ClientResponse(status, headers, None)
             if head.response.headers.get_content_type() != "application/json":
-                raise UnexpectedServer(head.url, status)
-            return ClientResponse(status, headers, _parse_json(head.url, status, data))
+                raise UnexpectedServer(head.url, status, is_write)
+            return ClientResponse(status, headers, _parse_json(head.url, status, data, is_write))
 
         return self._send_with_retries(request, read, retry_seconds)
 
@@ -207,21 +214,25 @@ class HttpTransport:
         key = request.headers.get(KEY_HEADER)
         # Once a write may have been applied, a later "nothing was done" is true only of that later try.
         uncertain: ClientError | None = None
+        key_expires_at = math.inf
         while True:
             failures: list[ClientError] = []
             for node in self._nodes:
+                began = time.monotonic()
+                if uncertain and began >= key_expires_at:
+                    raise uncertain
                 try:
                     result = read(self._send(node, request))
                 except ClientError as error:
                     error.idempotency_key = key
                     if not error.is_temporary:
-                        if uncertain and isinstance(error, RequestRefused) and error.status in (429, 500, 507):
+                        if uncertain and not (isinstance(error, RequestRefused) and error.status in _CONCLUSIVE):
                             raise uncertain from error
                         raise
                     if request.is_write and error.outcome_unknown:
                         if key is None:
                             raise
-                        uncertain = error
+                        uncertain, key_expires_at = error, min(key_expires_at, began + request.key_seconds)
                     failures.append(error)
                 else:
                     self._nodes = (node, *(each for each in self._nodes if each is not node))
@@ -252,7 +263,7 @@ class HttpTransport:
                 connection.request(request.method, node.path + request.path, request.content, headers)
                 response = stack.enter_context(connection.getresponse())
                 if response.status >= 400 and response.headers.get_content_type() == "application/problem+json":
-                    problem = _parse_json(node.url, response.status, response.read())
+                    problem = _parse_json(node.url, response.status, response.read(), request.is_write)
                     raise refusal(response.status, problem, response.headers)
             except (OSError, http.client.HTTPException) as error:
                 if request.is_write:
@@ -291,11 +302,11 @@ def _read_blocks(head: _ResponseHead, is_write: bool = False) -> Iterator[bytes]
         raise ResponseLost(head.url, f"{head.response.length} more bytes expected", is_write)
 
 
-def _parse_json(url: str, status: int, data: bytes) -> Any:
+def _parse_json(url: str, status: int, data: bytes, is_write: bool) -> Any:
     try:
         return json.loads(data)
     except ValueError:
-        raise UnexpectedServer(url, status) from None
+        raise UnexpectedServer(url, status, is_write) from None
 
 
 def _checked(headers: Mapping[str, str] | None) -> Mapping[str, str]:

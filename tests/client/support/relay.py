@@ -5,7 +5,13 @@ import socketserver
 import threading
 from contextlib import contextmanager, suppress
 
-BAD_GATEWAY = b"HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\n\r\n"
+
+def foreign(status):
+    """A response of a proxy."""
+    return b"HTTP/1.1 %d X\r\nContent-Length: 0\r\n\r\n" % status
+
+
+BAD_GATEWAY = foreign(502)
 
 
 def problem(status, kind):

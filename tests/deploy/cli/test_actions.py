@@ -68,6 +68,15 @@ def test_cancel_keeps_the_output(served, command):
     assert json.loads(command("delete", run.id, "--json").out) == {"Id": run.id, "Certain": True}
 
 
+def test_id_alone_names_a_run_in_every_command(served, command):
+    run = served.client.wait(served.client.trigger("fail", ["name"]))
+    until(lambda: any(served.client.events(run=run, types="OutputKept")), "its output is kept")
+    for name in ("show", "logs", "explain"):
+        for source in (("--url", served.url), ("--directory", served.directory)):
+            assert command(name, run.id, *source).out == command(name, run.ref, *source).out
+            assert f"no run {'a' * 16}" in command(name, "a" * 16, *source, code=1).err
+
+
 def test_filters_need_yes_without_a_terminal(served, command):
     served.client.request("POST", "/jobs", [{"Name": "backlog", "Args": [each]} for each in "abbb"])
     assert command("cancel", "backlog", "--status", "queued", "--dry-run").out == "3 runs would be cancelled\n"
@@ -116,8 +125,7 @@ def test_confirmation_spares_later_runs(served):
     for declined in (b"\n", b"\x04"):
         with question(served, "cancel", "--job", "asked") as (_, answer):
             assert answer(declined) == (1, "")
-    # The period begins after both were triggered, but they are still queued in it.
-    with question(served, "cancel", "asked", "--since", str(int(time.time() * 1000))) as (text, answer):
+    with question(served, "cancel", "asked", "--since", "1h") as (text, answer):
         assert text == "Cancel 2 runs? [y/N] "
         later = client.trigger("asked")
         assert answer(b"y\n") == (0, "2 runs cancelled\n")

@@ -601,7 +601,7 @@ def test_module_runs_and_help_groups_commands():
     [
         (["frobnicate"], "No such command"),
         (["run"], "Missing argument 'NAME'"),
-        (["show"], "Missing argument 'NAME/ID'"),
+        (["show"], "Missing argument '[NAME/]ID'"),
         (["list", "--nonsense"], "No such option"),
         (["completion", "tcsh"], "'tcsh' is not one of"),
         (["run", "echo", "--logs", "--json"], "use --wait --json, then `slimjobs logs`"),

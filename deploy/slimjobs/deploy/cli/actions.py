@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import json
-import re
 import sys
-import time
 from collections.abc import Callable
 from functools import partial
 from typing import Final, TypeVar, Unpack
@@ -15,16 +13,16 @@ import click
 from slimjobs.client import Client, RequestRefused, RunFilters
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.filters import TIMES, HistoryFilter, RunOptions, period_options, run_filter, run_options
-from slimjobs.deploy.cli.options import client_options, split_name_and_id
+from slimjobs.deploy.cli.options import RUN_ID, client_options, run_argument
 from slimjobs.deploy.cli.trigger import report_new_run
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 
-RUN_ID: Final = re.compile("[a-z2-7]{16}")
 PAST_TENSE: Final = {"retry": "retried", "cancel": "cancelled", "delete": "deleted"}
 EPILOG: Final = (
     "With filters, the command counts the runs and asks before it acts; an argument is then the name of a job, as for "
-    f"`history`. {TIMES}"
+    "`history`. Cancelled runs count as failed. --since spares unfinished runs that were triggered before it. "
+    f"{TIMES}"
 )
 
 _F = TypeVar("_F", bound=Callable[..., None])
@@ -116,7 +114,7 @@ def _target(argument: str | None, options: RunOptions, dry_run: bool) -> str | H
     if where == HistoryFilter():
         if argument is None:
             raise click.UsageError("Give a run as NAME/ID, or at least one filter, such as --job NAME.")
-        run = argument if RUN_ID.fullmatch(argument) else "/".join(split_name_and_id(argument))
+        run = run_argument(argument)
         if dry_run:
             raise click.UsageError("--dry-run needs filters, not one run.")
         return run
@@ -173,8 +171,6 @@ def _without_later_runs(client: Client, where: HistoryFilter) -> RunFilters | No
     newest = next(client.runs(limit=1, **where.for_client()), None)
     if newest is None:
         return None
-    if where.since is not None and where.since > time.time() * 1000:
-        raise click.UsageError("--since must not be in the future.")
     until = max(newest.raw["InQueueTimestamp"], where.since or 0) + 1
     return where._replace(until=min(until, where.until or until)).for_client()
 

@@ -11,7 +11,7 @@ from click.core import ParameterSource
 from slimjobs.core.event_feed.rendering import format_event
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.history_source import find_run, open_source
-from slimjobs.deploy.cli.options import LogLocation, data_directory, history_options, split_name_and_id
+from slimjobs.deploy.cli.options import LogLocation, data_directory, history_options, run_argument
 from slimjobs.deploy.cli.run_text import warn_if_partial
 from slimjobs.deploy.cli.tables import print_line
 from slimjobs.deploy.exits import CommandError, ExitCode
@@ -20,7 +20,7 @@ from slimjobs.eventlog.storage.identity import IDENTITY
 
 
 @click.command()
-@click.argument("name_id", metavar="NAME/ID")
+@click.argument("name_id", metavar="[NAME/]ID")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @history_options
 def explain(name_id: str, as_json: bool, url: str, directory: LogLocation | None) -> None:
@@ -30,7 +30,8 @@ def explain(name_id: str, as_json: bool, url: str, directory: LogLocation | None
     (SlimData__Directory or ./data) if it has a log. Asks the service if it has none, or if the run is not in it and
     SLIMJOBS_URL is set.
     """
-    job, run_id = split_name_and_id(name_id, list_command="history")
+    name = run_argument(name_id, list_command="history")
+    job, _, run_id = name.rpartition("/")
     if parse_run_id(run_id) is None:
         raise CommandError(ExitCode.USAGE, f"'{run_id}' is not a run id; 'slimjobs history {job}' shows them")
     # Release 0.1.0 read the default directory and ignored SLIMJOBS_URL, so the directory comes first.
@@ -40,10 +41,10 @@ def explain(name_id: str, as_json: bool, url: str, directory: LogLocation | None
         if (default / IDENTITY).exists():
             with open_source(url, default) as source:
                 if url_from is ParameterSource.DEFAULT or source.run(run_id) is not None:
-                    run = find_run(source, job, run_id)
+                    run = find_run(source, name)
     if run is None:
         with open_source(url, directory) as source:
-            run = find_run(source, job, run_id)
+            run = find_run(source, name)
     warn_if_partial(run)
     if as_json:
         print_line(json.dumps({"Job": run["Job"], "Events": run["LogEvents"], "HeldBack": run["Waits"]}))

@@ -79,15 +79,16 @@ def open_source(url: str, directory: LogLocation | None) -> Iterator[HistorySour
         yield source
 
 
-def find_run(source: HistorySource, job: str, run_id: str) -> Row:
-    """The run of this job. Raises `CommandError` with 1 if the history does not have it."""
+def find_run(source: HistorySource, name: str) -> Row:
+    """The run `NAME/ID` or `ID`. Raises `CommandError` with 1 if the history does not have it."""
+    job, _, run_id = name.rpartition("/")
     run = source.run(run_id)
-    if run is not None and run["Job"] == job.lower():
+    if run is not None and job.lower() in ("", run["Job"]):
         return run
     if run is not None:
-        raise CommandError(ExitCode.FAILED, f"there is no run {job}/{run_id}; did you mean {run['Job']}/{run_id}?")
+        raise CommandError(ExitCode.FAILED, f"there is no run {name}; did you mean {run['Job']}/{run_id}?")
     begins = f"; it begins at {local_time(source.begins_at, dated=True)}" if source.begins_at else ""
-    raise CommandError(ExitCode.FAILED, f"the history at {source.location} has no run {job}/{run_id}{begins}")
+    raise CommandError(ExitCode.FAILED, f"the history at {source.location} has no run {name}{begins}")
 
 
 def earlier_attempt_note(source: HistorySource, run: Row) -> str:

@@ -29,6 +29,8 @@ _UNIT_SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 
 PEERS_VARIABLE: Final = "slimdata__peers"
 
+RUN_ID: Final = re.compile("[a-z2-7]{16}")
+
 PRIORITY: Final = click.IntRange(-9, 9)
 
 _ARCHIVE: Final = "slimjobs.archive"
@@ -227,3 +229,8 @@ def split_name_and_id(text: str, kind: str = "run", list_command: str = "list") 
     if not slash or not name or not identifier or "/" in identifier:
         raise CommandError(ExitCode.USAGE, f"'{text}' is not NAME/ID; 'slimjobs {list_command} NAME' shows the ids")
     return name, identifier
+
+
+def run_argument(text: str, list_command: str = "list") -> str:
+    """A run as `NAME/ID`, or as its id alone. Raises `CommandError`."""
+    return text if RUN_ID.fullmatch(text) else "/".join(split_name_and_id(text, list_command=list_command))

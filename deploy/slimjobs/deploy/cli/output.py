@@ -13,14 +13,14 @@ from slimjobs.client.transport import with_query
 from slimjobs.client.watch import POLL_SECONDS, run_path
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.history_source import earlier_attempt_note, find_run, open_source
-from slimjobs.deploy.cli.options import LogLocation, history_options, split_name_and_id
+from slimjobs.deploy.cli.options import LogLocation, history_options, run_argument
 from slimjobs.deploy.cli.run_text import report_status
 from slimjobs.deploy.exits import CommandError
 from slimjobs.deploy.streams import print_stderr
 
 
 @click.command("logs")
-@click.argument("run", metavar="NAME/ID")
+@click.argument("run", metavar="[NAME/]ID")
 @click.option("--follow", "-f", is_flag=True, help="Follow the output until the attempt ends.")
 @click.option("--tail", type=click.IntRange(min=0), help="Only the last lines.")
 @click.option("--attempt", type=click.IntRange(min=1), help="Number of the attempt [the latest].")
@@ -34,6 +34,7 @@ def show_output(
     """
     if follow and directory is not None:
         raise click.UsageError("--follow needs a running service, not --directory.")
+    run = run_argument(run)
     refusal: RequestRefused | None = None
     if directory is None:
         try:
@@ -45,7 +46,7 @@ def show_output(
             refusal = refused
     try:
         with open_source(url, directory) as source:
-            found = find_run(source, *split_name_and_id(run))
+            found = find_run(source, run)
             write_output(source.output(found["Id"], attempt, tail))
     except (CommandError, ClientError):
         if refusal is None or "History" in refusal.problem:
@@ -58,7 +59,8 @@ def show_output(
 
 
 def _live_output(client: Client, run: str, *, follow: bool, tail: int | None, attempt: int | None) -> Iterator[bytes]:
-    path = run_path(RunRef(*split_name_and_id(run)))
+    job, _, run_id = run.rpartition("/")
+    path = run_path(RunRef(job or client.get(run_id).job, run_id))
     if follow:
         state = JobRun(client.request("GET", path).body)
         while state.attempts < (attempt or 1) and not state.has_ended:

@@ -8,14 +8,14 @@ from typing import Final
 
 import click
 
-from slimjobs.client import JobRun, RunRef
+from slimjobs.client import JobRun
 from slimjobs.client.json_reader import JsonReader
 from slimjobs.client.transport import quote_segment
 from slimjobs.core.configuration.nearest import nearest
 from slimjobs.deploy.cli.client import Row, connect
 from slimjobs.deploy.cli.history_source import find_run, open_source
 from slimjobs.deploy.cli.json_stream import print_array, print_chunks
-from slimjobs.deploy.cli.options import LogLocation, client_options, history_options, split_name_and_id
+from slimjobs.deploy.cli.options import LogLocation, client_options, history_options, run_argument
 from slimjobs.deploy.cli.run_text import (
     actor_text,
     command_text,
@@ -139,7 +139,7 @@ def _definitions(reader: JsonReader, problems: list[str]) -> Iterator[Row]:
 
 
 @click.command("show")
-@click.argument("run", metavar="NAME/ID")
+@click.argument("run", metavar="[NAME/]ID")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @history_options
 def show_run(run: str, url: str, directory: LogLocation | None, as_json: bool) -> None:
@@ -149,10 +149,9 @@ def show_run(run: str, url: str, directory: LogLocation | None, as_json: bool) -
     """
     if directory is not None:
         with open_source(url, directory) as source:
-            print_run(find_run(source, *split_name_and_id(run)), as_json)
+            print_run(find_run(source, run_argument(run)), as_json)
         return
-    ref = RunRef(*split_name_and_id(run))
-    print_run(connect(url).get(ref).raw, as_json)
+    print_run(connect(url).get(run_argument(run)).raw, as_json)
 
 
 def print_run(detail: Row, as_json: bool) -> None:

@@ -6,7 +6,7 @@ import time
 import pytest
 from playwright.sync_api import expect
 
-from tests.deploy.support.nodes import node
+from tests.deploy.support.nodes import node, until
 from tests.e2e.dashboard.support.browser import card, confirm, fact, press, row, visit
 from tests.e2e.dashboard.support.jobs import FAILS, SLEEPS, SUCCEEDS, WAITS, ended, get, post, runs_of
 
@@ -17,6 +17,7 @@ JOBS = {
     "double": WAITS,
     "lost": WAITS,
     "words": SUCCEEDS,
+    "late": SUCCEEDS,
     "retried": FAILS,
     "again": FAILS,
     "flaky": {**FAILS, "Command": ["/bin/sh", "-c", "exit $0"]},
@@ -120,6 +121,7 @@ def test_lost_response_enqueues_once(page, served):
     press(form, "Trigger")
     expect(form.get_by_role("alert")).to_contain_text("did not confirm")
     confirm(page, "Trigger")
+    expect(page.locator(".toast")).to_contain_text("An earlier try had already gone through")
     assert len(runs_of(served, "lost")) == 1
     press(page, "Trigger")
     confirm(page, "Trigger")
@@ -130,10 +132,43 @@ def test_trigger_with_changes_keeps_arguments(page, served):
     arguments = ["a b", "it's", '"', "\\", "$HOME *", "", "two\nlines", "é"]
     visit(page, f"{served.url}/#/words/{ended(served, 'words', *arguments)}")
     press(page, "Trigger with changes")
+    expect(page.get_by_role("dialog")).to_contain_text("Only the arguments are taken from the run")
     field = page.get_by_role("dialog").get_by_label("Arguments")
     field.fill(field.input_value() + " more")
     confirm(page, "Trigger")
     assert runs_of(served, "words")[0]["Args"] == [*arguments, "more"]
+
+
+def test_late_response_leaves_the_next_view_alone(page, served):
+    run, held = ended(served, "late"), []
+
+    def leave_before_response():
+        until(lambda: page.title() and held, "the request is held")  # routes run only during a call to the browser
+        page.get_by_role("link", name="Schedules").click()
+        expect(page.get_by_role("heading", level=1)).to_have_text("Schedules")
+        with page.expect_request_finished(lambda request: request == held[0].request):
+            held[0].continue_()
+        with page.expect_response("**/events"):  # the next poll
+            held.clear()
+        assert page.evaluate("location.hash") == "#schedules"
+        expect(page.get_by_role("dialog")).to_have_count(0)
+
+    def hold(pattern):
+        page.route(re.compile(pattern), lambda route: held.append(route), times=1)
+
+    for button, pattern in (("Retry", "/retry"), ("Trigger with changes", "/jobs/status")):
+        visit(page, f"{served.url}/#/late/{run}")
+        hold(pattern)
+        press(page, button)
+        leave_before_response()
+    visit(page, f"{served.url}/#runs?job=late")
+    page.get_by_label(f"Select {run}").check()
+    hold("/runs/delete")
+    press(page, "Delete")
+    leave_before_response()
+    hold(r"/runs\?id=")
+    page.goto(f"{served.url}/#runs?q={run}")
+    leave_before_response()
 
 
 def test_failure_is_found_read_and_retried(page, served):

@@ -201,6 +201,31 @@ def test_expired_run_shows_phases_and_output(page, shown):
     with page.expect_download() as saved:
         press(page, "Download")
     assert saved.value.path().read_bytes() == KEPT_OUTPUT % 1
+    page.go_back()
+    expect(page.get_by_role("log")).to_contain_text("attempt 2")
+
+
+def test_time_names_an_offset_that_is_not_todays(browser, shown):
+    twice = [1_761_438_600_000, 1_761_442_200_000]  # 2025-10-26 02:30 in Paris
+    with browser.new_context(timezone_id="Europe/Paris") as context:
+        page = context.new_page()
+        visit(page, f"{shown.node.url}/#schedules")
+        texts = page.evaluate("async (all) => all.map((await import('./static/lib/format.js')).shortTime)", twice)
+    text = "2025-10-26 02:30:00"
+    assert texts in ([f"{text} UTC+2", text], [text, f"{text} UTC+1"])
+
+
+@pytest.mark.parametrize(("view", "name", "submit"), [("runs", "from", "Search"), ("at", "time", "Show")])
+def test_untouched_time_keeps_its_instant(browser, shown, view, name, submit):
+    at = 1_761_442_200_250  # 2025-10-26 02:30 in Paris, for the second time that night
+    with browser.new_context(timezone_id="Europe/Paris") as context:
+        page = context.new_page()
+        visit(page, f"{shown.node.url}/#{view}?{name}={at}")
+        press(page, submit)
+        assert page.evaluate("location.hash") == f"#{view}?{name}={at}"
+        page.locator(f"input[name={name}]").fill("2025-10-26T04:00")
+        press(page, submit)
+        assert page.evaluate("location.hash") == f"#{view}?{name}=1761447600000"
 
 
 def test_queued_run_shows_why_and_estimate(page, shown):

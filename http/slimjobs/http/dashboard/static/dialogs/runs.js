@@ -3,7 +3,7 @@
 import { create, getJson, send } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { count } from "../lib/format.js";
-import { navigate, runUrl } from "../lib/urls.js";
+import { navigate, rememberUrl, runUrl } from "../lib/urls.js";
 import { perform, toast } from "../parts/toasts.js";
 import { runLink } from "../parts/widgets.js";
 import { openDialog } from "./dialog.js";
@@ -13,7 +13,7 @@ const ACTIONS = {
     verb: "Retry",
     done: "Retried",
     effect: "Each is triggered again with the same overrides.",
-    applies: "Only runs that have ended can be retried.",
+    applies: "Only runs that have ended can be retried. That includes cancelled ones.",
   },
   cancel: {
     verb: "Cancel",
@@ -29,12 +29,15 @@ const ACTIONS = {
   },
 };
 
+const SPARED = "Unfinished runs that were triggered before the period are left alone.";
+
 /** Retries a run. With `isOpened`, the page goes to the new one. */
 export const retryRun = (run, isOpened) =>
   perform(`retry ${run.Id}`, async () => {
-    const { Id } = await create(`runs/${run.Id}/retry`);
-    if (isOpened) navigate(runUrl(run.Job, Id));
-    return [`Retried ${run.Job}: `, runLink(run.Job, Id)];
+    const isStillHere = rememberUrl();
+    const { Id, remark } = await create(`runs/${run.Id}/retry`);
+    if (isOpened && isStillHere()) navigate(runUrl(run.Job, Id));
+    return [remark, `Retried ${run.Job}: `, runLink(run.Job, Id)];
   });
 
 function confirmRun(run, action, method, path) {
@@ -65,22 +68,25 @@ export const confirmMany = (action, filter, onDone) =>
   perform("many", async () => {
     const { verb, done, effect, applies } = ACTIONS[action];
     const path = `runs/${action}`;
+    const isStillHere = rememberUrl();
+    const scope = filter.from && action !== "retry" ? `${applies} ${SPARED}` : applies;
     const query = filter.id ? filter : await withoutLaterRuns(filter);
     const { Count: affected } = await send("POST", path, { query: { ...query, dryRun: true } });
+    if (!isStillHere()) return;
     if (!affected) {
-      toast(`There is nothing to ${action}. ${applies}`, "neutral");
+      toast(`There is nothing to ${action}. ${scope}`, "neutral");
       return;
     }
     const submit = async () => {
-      const { Count } = await (action === "retry" ? create(path, { query }) : send("POST", path, { query }));
+      const { Count, remark } = await (action === "retry" ? create(path, { query }) : send("POST", path, { query }));
       onDone();
-      return `${done} ${count(Count, "run")}.`;
+      return [remark, `${done} ${count(Count, "run")}.`];
     };
     const question = `${verb} ${count(affected, "run")}`;
     const isPartial = !filter.id || affected < filter.id.split(",").length;
     openDialog(
       { title: `${question}?`, action: question, submit, isDestructive: action !== "retry" },
       h("p", null, effect),
-      isPartial && h("p", { class: "quiet" }, applies),
+      isPartial && h("p", { class: "quiet" }, scope),
     );
   });

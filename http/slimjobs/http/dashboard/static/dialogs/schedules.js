@@ -59,8 +59,8 @@ export function openAddSchedule(job, definition) {
   const submit = async ({ StartingDeadlineSeconds: deadline, ...values }) => {
     const body = { ...overridesOf(values), Schedule: values.Schedule.trim() };
     if (deadline.trim()) body.StartingDeadlineSeconds = numberOrText(deadline);
-    const { Id } = await create(`job-schedules/${job}`, { body });
-    return ["Added the schedule ", scheduleLink(job, Id, body.Schedule)];
+    const { Id, remark } = await create(`job-schedules/${job}`, { body });
+    return [remark, "Added the schedule ", scheduleLink(job, Id, body.Schedule)];
   };
   const more = fieldRow(
     field("If an earlier run is unfinished", select({ name: "ConcurrencyPolicy" }, POLICIES, "Allow")),
@@ -84,18 +84,17 @@ export function openAddSchedule(job, definition) {
   );
 }
 
-/** Triggers the run that a schedule did not start at this instant. */
-export const makeUp = ({ Name: job, Id: id }, instant) =>
-  perform(`make up ${id}`, async () => {
-    const { Id } = await create(`job-schedules/${job}/${id}/run`, { query: { for: instant } });
-    return [`Triggered ${job}: `, runLink(job, Id)];
+/** Triggers a run of a schedule: for now, or to make up for an instant at which it started none. */
+export const runSchedule = ({ Name: job, Id: id }, instant) =>
+  perform(`run ${id} ${instant}`, async () => {
+    const { Id, remark } = await create(`job-schedules/${job}/${id}/run`, { query: { for: instant } });
+    return [remark, `Triggered ${job}: `, runLink(job, Id)];
   });
 
 /** The buttons for one schedule. Only its source can remove one that is declared. */
 export function scheduleButtons({ Name: job, Id: id, Schedule: expression, Paused: isPaused, Source: source }, kind) {
   const path = `job-schedules/${job}/${id}`;
-  const runNow = () =>
-    perform(path, async () => [`Triggered ${job}: `, runLink(job, (await create(`${path}/run`)).Id)]);
+  const runNow = () => runSchedule({ Name: job, Id: id });
   const toggle = () =>
     perform(path, async () => {
       await send("POST", `${path}/${isPaused ? "resume" : "pause"}`);

@@ -2,8 +2,9 @@
 
 import { create, getJson, send } from "../lib/api.js";
 import { h, render } from "../lib/dom.js";
+import { rememberUrl } from "../lib/urls.js";
 import { perform } from "../parts/toasts.js";
-import { runLink } from "../parts/widgets.js";
+import { quiet, runLink } from "../parts/widgets.js";
 import { openDialog } from "./dialog.js";
 import { overrideFields, overridesOf } from "./overrides.js";
 
@@ -17,18 +18,19 @@ export function openTrigger(job, definition, args) {
   };
   const submit = async (values) => {
     render(verdict);
-    const { Id } = await create(`job/${job}`, { body: overridesOf(values) });
-    return [`Triggered ${job}: `, runLink(job, Id)];
+    const { Id, remark } = await create(`job/${job}`, { body: overridesOf(values) });
+    return [remark, `Triggered ${job}: `, runLink(job, Id)];
   };
   const options = { title: `Trigger ${job}`, action: "Trigger", submit, secondary: { text: "Check", run: check } };
-  openDialog(options, overrideFields(definition, { args, canDelay: true }), verdict)?.addEventListener("input", () =>
-    render(verdict),
-  );
+  const origin = args && h("p", null, quiet("Only the arguments are taken from the run, not its other overrides."));
+  const form = openDialog(options, origin, overrideFields(definition, { args, canDelay: true }), verdict);
+  form?.addEventListener("input", () => render(verdict));
 }
 
 /** Opens the form with the arguments of a run, and today's definition of its job. */
 export const openTriggerLike = (run) =>
   perform("trigger like", async () => {
+    const isStillHere = rememberUrl();
     const [job] = (await getJson("jobs/status", { job: run.Job, rows: 0 })).Definitions;
-    openTrigger(run.Job, job.Definition, run.Args);
+    if (isStillHere()) openTrigger(run.Job, job.Definition, run.Args);
   });

@@ -64,29 +64,37 @@ export async function getPage(path, query) {
   return { items: await bodyOf(response), next: next && decodeURIComponent(next) };
 }
 
-/** A request that changes something. Returns its JSON, if it has any. */
-export async function send(method, path, { query, body, headers } = {}) {
-  const response = await request(method, path, {
+const write = (method, path, { query, body, headers } = {}) =>
+  request(method, path, {
     query,
     body: body && JSON.stringify(body),
     headers: { ...headers, ...(body && { "Content-Type": "application/json" }) },
     signal: AbortSignal.timeout(WRITE_TIMEOUT_MS),
   });
+
+/** A request that changes something. Returns its JSON, if it has any. */
+export async function send(method, path, options) {
+  const response = await write(method, path, options);
   return response.status === 204 ? null : bodyOf(response);
 }
 
 /** The idempotency keys of requests that are under way, or whose outcome is unknown. */
 const openKeys = new Map();
 
-/** A POST that creates something. Until it has succeeded, repeating it uses the same key, so it takes effect once. */
+/**
+ * A POST that creates something. Until it has succeeded, repeating it uses the same key, so it takes effect once.
+ * The viewer may have meant the repetition as a new request, so the result then has a `remark` for the message.
+ */
 export async function create(path, { query, body } = {}) {
   const identity = JSON.stringify([path, query, body]);
   // `crypto.randomUUID` exists only on HTTPS and localhost.
   if (!openKeys.has(identity)) openKeys.set(identity, crypto.getRandomValues(new Uint32Array(4)).join("-"));
   try {
-    const created = await send("POST", path, { query, body, headers: { "Idempotency-Key": openKeys.get(identity) } });
+    const response = await write("POST", path, { query, body, headers: { "Idempotency-Key": openKeys.get(identity) } });
+    const created = await bodyOf(response);
     openKeys.delete(identity);
-    return created;
+    const isReplayed = response.headers.has("Idempotent-Replayed");
+    return { ...created, remark: isReplayed && "An earlier try had already gone through, so it was not repeated. " };
   } catch (error) {
     if (error.status !== 0 && error.status !== 502 && error.status !== 504) throw error;
     throw new ApiError(error.status, "The service did not confirm this. Try again: it will not be done twice.");

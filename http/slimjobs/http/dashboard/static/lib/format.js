@@ -42,11 +42,12 @@ export function offset(ms) {
     : "UTC";
 }
 
-/** The time, with as much of the date as differs from today's. */
+/** The time, with as much of the date as differs from today's, and its offset if that is not the present one. */
 export function shortTime(ms) {
   const [at, today] = [new Date(ms), new Date(now())];
-  if (isoDate(at) === isoDate(today)) return clock(ms);
-  return `${at.getFullYear() === today.getFullYear() ? day(ms) : isoDate(at)} ${clock(ms)}`;
+  const time = offset(ms) === offset(now()) ? clock(ms) : `${clock(ms)} ${offset(ms)}`;
+  if (isoDate(at) === isoDate(today)) return time;
+  return `${at.getFullYear() === today.getFullYear() ? day(ms) : isoDate(at)} ${time}`;
 }
 
 /** "Mon 2026-03-02 14:05:09 UTC+1" */

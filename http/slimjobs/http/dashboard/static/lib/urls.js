@@ -24,6 +24,12 @@ export function urlWith(changes) {
   return `#${path || "/"}${queryString({ ...query, ...changes })}`;
 }
 
+/** Returns a test of whether the URL is still the present one. A late response must not disturb the next view. */
+export function rememberUrl() {
+  const { hash } = location;
+  return () => location.hash === hash;
+}
+
 export function navigate(url) {
   location.hash = url;
 }

@@ -37,12 +37,16 @@ export const textFilter = (label, name, query, placeholder, kind) =>
     kind,
   );
 
-export const timeFilter = (label, name, query) =>
-  filterField(
-    label,
-    h("input", { type: "datetime-local", step: 1, name, value: inputTime(parseTime(query[name])) }),
-    "time",
-  );
+export const timeInput = (name, at, required) =>
+  h("input", { type: "datetime-local", step: 1, name, value: inputTime(at), "data-at": at, required });
+
+/** Its time. Unless the viewer has changed it, that is the given one: its text is ambiguous when clocks go back. */
+export function timeOf({ value, defaultValue, dataset }) {
+  const typed = new Date(value).getTime();
+  return typed === new Date(defaultValue).getTime() ? Number(dataset.at) : typed;
+}
+
+export const timeFilter = (label, name, query) => filterField(label, timeInput(name, parseTime(query[name])), "time");
 
 export const choiceFilter = (label, name, query, choices) =>
   filterField(
@@ -65,8 +69,8 @@ export const jobFilter = (query, names) =>
 /** A form that puts its values into the URL. */
 export function filterForm(fields) {
   const submit = (_, form) => {
-    const valueOf = ({ type, value }) =>
-      type === "datetime-local" && value ? new Date(value).getTime() : value.trim();
+    const valueOf = (control) =>
+      control.type === "datetime-local" && control.value ? timeOf(control) : control.value.trim();
     const values = Object.fromEntries(
       [...form.elements].filter(({ name }) => name).map((control) => [control.name, valueOf(control)]),
     );

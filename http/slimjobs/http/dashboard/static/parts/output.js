@@ -13,7 +13,11 @@ const REREAD_MS = 3000;
 const WRITE_INTERVAL_MS = 400; // some jobs write faster than a browser can lay out lines
 const TERMINAL_CODES = /\x1b\[[0-9;?]*[A-Za-z]/g;
 
+let readers = 0;
+
 export class OutputReader {
+  /** The key of its element. Views of one run must not share that, since each reader remembers what it has written. */
+  key = `output ${++readers}`;
   /** Why there is no text, or why it may be incomplete. */
   message = "Loading…";
   /** Whether the text is the copy that the log keeps of a failed attempt. */

@@ -1,6 +1,6 @@
 // Schedules in a table, and the next instants and the ledger of one.
 
-import { instantList, makeUp, nextInstants, scheduleButtons } from "../dialogs/schedules.js";
+import { instantList, nextInstants, runSchedule, scheduleButtons } from "../dialogs/schedules.js";
 import { getJson } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { count, duration, fullTime } from "../lib/format.js";
@@ -77,7 +77,7 @@ function makeUpButton(schedule, fire, fires) {
   const instant = fire.Count > 1 ? fire.Until : fire.Instant;
   if (!isInternal() || fires.some((other) => other.Id && other.Instant === instant)) return null;
   const text = fire.Count > 1 ? "Make up last" : "Make up";
-  return button(text, () => makeUp(schedule, instant), { kind: "small", label: `${text}: ${fullTime(instant)}` });
+  return button(text, () => runSchedule(schedule, instant), { kind: "small", label: `${text}: ${fullTime(instant)}` });
 }
 
 export const ledgerTable = ({ schedule, fires }) =>

@@ -3,10 +3,10 @@
 import { outcomesChart, outcomesLegend } from "../charts/outcomes.js";
 import { bodyOf, getJson, read } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { HOUR, MINUTE, SECOND, elapsed, fullTime, inputTime, now, number, parseTime, relative } from "../lib/format.js";
+import { HOUR, MINUTE, SECOND, elapsed, fullTime, now, number, parseTime, relative } from "../lib/format.js";
 import { Source } from "../lib/source.js";
 import { navigate, runsUrl, urlWith } from "../lib/urls.js";
-import { filterField } from "../parts/lists.js";
+import { filterField, timeInput, timeOf } from "../parts/lists.js";
 import { periodChoice, periodOf, rangeOf, statsSource } from "../parts/period.js";
 import { RUN_COLUMNS, runsTable } from "../parts/runs.js";
 import {
@@ -50,16 +50,11 @@ export function momentView(query) {
   );
 
   function picker() {
-    const submit = (_, form) =>
-      form.elements.time.value && navigate(momentUrl(new Date(form.elements.time.value).getTime()));
+    const submit = (_, { elements: { time } }) => time.value && navigate(momentUrl(timeOf(time)));
     return h(
       "form",
       { class: "filters", on: { submit } },
-      filterField(
-        "Moment",
-        h("input", { type: "datetime-local", step: 1, name: "time", value: inputTime(at), required: true }),
-        "time",
-      ),
+      filterField("Moment", timeInput("time", at, true), "time"),
       buttons(
         h("button", null, "Show"),
         segments(

@@ -204,7 +204,7 @@ export function runView(query, job, id) {
             : "This is the end of the output. The download has all of it.",
         ),
       h("pre", {
-        key: "text",
+        key: output.key,
         class: "output",
         tabindex: 0,
         role: "log",

@@ -6,7 +6,7 @@ import { h } from "../lib/dom.js";
 import { count, fullTime } from "../lib/format.js";
 import { isInternal, redraw, refresh } from "../lib/service.js";
 import { Source } from "../lib/source.js";
-import { runUrl, urlWith } from "../lib/urls.js";
+import { rememberUrl, runUrl, urlWith } from "../lib/urls.js";
 import {
   PAGE_SIZE,
   choiceFilter,
@@ -71,8 +71,9 @@ export function runsView(query) {
   /** A search for the id of a run finds that run, whatever its arguments. */
   async function loadSearch() {
     const id = !page.value?.items.length && !query.continue && filter.q?.match(RUN_ID)?.[1];
+    const isStillHere = rememberUrl();
     const [found] = id ? await getJson("runs", { id }) : [];
-    if (found) location.replace(runUrl(found.Job, id));
+    if (found && isStillHere()) location.replace(runUrl(found.Job, id));
     return loadPage();
   }
 

@@ -7,6 +7,7 @@ import io
 import json
 import platform
 import subprocess
+import sys
 import tarfile
 from collections.abc import Mapping
 from pathlib import Path
@@ -64,3 +65,7 @@ def _tar(files: Mapping[str, bytes], links: Mapping[str, str]) -> bytes:
             member.type, member.linkname = tarfile.SYMTYPE, target
             archive.addfile(member)
     return written.getvalue()
+
+
+if __name__ == "__main__":
+    write_archives(Path(sys.argv[1]))

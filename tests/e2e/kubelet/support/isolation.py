@@ -39,6 +39,8 @@ NETWORK_SYSCTLS: Final = (Path("/proc/sys/net/ipv4/ip_forward"), Path("/proc/sys
 # The kubelet, containerd and the network plugins write here, whatever their configuration says.
 PRIVATE_FOLDERS: Final = ("/run", "/var/lib", "/var/log")
 NAMESPACES: Final = ("--mount", "--net", "--pid", "--uts", "--ipc", "--cgroup")
+BUILD_NAMESPACES: Final = ("--mount", "--pid")
+"""For a command that downloads packages, and would leave mounts behind if it were interrupted."""
 INTERRUPTS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
@@ -61,13 +63,14 @@ def hierarchies() -> list[Hierarchy]:
     return found
 
 
-def run_isolated(command: Sequence[str]) -> int:
+def run_isolated(command: Sequence[str], namespaces: Sequence[str] = NAMESPACES) -> int:
     """Run the command, and return its exit code. Raises AssertionError if the machine is not as before."""
     before = _machine_state()
     try:
         with _control_groups() as groups:
             join = "".join(f"echo $$ > '{group}/cgroup.procs' && " for group in groups)
-            unshare = ["setpriv", "--pdeathsig=KILL", "unshare", *NAMESPACES, "--propagation=private", "--kill-child"]
+            unshare = ["setpriv", "--pdeathsig=KILL", "unshare", *namespaces, "--propagation=private"]
+            unshare += ["--mount-proc", "--kill-child"]
             with subprocess.Popen(["sh", "-c", f'{join}exec "$@"', "sh", *unshare, *command]) as process:
                 try:
                     return process.wait()
@@ -81,7 +84,6 @@ def run_isolated(command: Sequence[str]) -> int:
 def enter(directory: Path) -> None:
     """Give the new namespaces their own view of the kernel. What is written to system folders goes to the directory."""
     assert os.getpid() == 1, "this must run in the namespaces of run_isolated"
-    _mount("--types=proc", "proc", "/proc")
     mounted = hierarchies()
     # A new sysfs shows this network namespace, and a new mount of a hierarchy has our control group as its root.
     subprocess.run(["umount", "--lazy", "/sys"], check=True)
@@ -120,7 +122,7 @@ def _mount(*arguments: str | Path) -> None:
 def _control_groups() -> Iterator[list[Path]]:
     """A new group in each hierarchy, below that of this process, whose limits therefore still apply."""
     groups = [each.own_group / f"slimjobs-kubelet-{os.getpid()}" for each in hierarchies()]
-    with ExitStack() as undo:
+    with ExitStack() as restore_handlers, ExitStack() as undo:
         for group in groups:
             group.mkdir()
             undo.callback(until, lambda group=group: _remove(group), f"{group} is removed", 60)
@@ -130,8 +132,8 @@ def _control_groups() -> Iterator[list[Path]]:
         try:
             yield groups
         finally:
-            for number in INTERRUPTS:  # a second ctrl-C must not stop the clean-up
-                signal.signal(number, signal.SIG_IGN)
+            for number in INTERRUPTS:  # ctrl-C must not stop the clean-up
+                restore_handlers.callback(signal.signal, number, signal.signal(number, signal.SIG_IGN))
 
 
 def _remove(group: Path) -> bool:

@@ -18,8 +18,7 @@ from pathlib import Path
 from typing import Final
 
 from tests.cluster.binary import HELM, built
-from tests.e2e.kubelet.support import isolation
-from tests.e2e.kubelet.support.images import write_archives
+from tests.e2e.kubelet.support import images, isolation
 from tests.e2e.kubelet.support.machine import PLUGINS, real_cluster
 from tests.e2e.support.image import PROJECT_ROOT
 
@@ -45,12 +44,14 @@ def main(programs: str, *arguments: str) -> int | str:
     if not any(each.controllers == "memory" for each in isolation.hierarchies()):
         return "these tests need cgroup v1; boot with systemd.unified_cgroup_hierarchy=0"
     for number in isolation.INTERRUPTS:
-        signal.signal(number, signal.default_int_handler)
+        signal.signal(number, _interrupt_once)
     try:
         built()  # inside, no module could be fetched
         built(HELM)
         with tempfile.TemporaryDirectory(prefix="slimjobs-kubelet-") as directory:
-            write_archives(Path(directory))
+            build = ["env", f"TMPDIR={directory}", sys.executable, "-m", images.__name__, directory]
+            if isolation.run_isolated(build, isolation.BUILD_NAMESPACES) != 0:
+                return "the images could not be built"
             code = isolation.run_isolated([sys.executable, "-c", INSIDE, directory, programs, *arguments])
             if code != 0:
                 _keep_logs(Path(directory))
@@ -74,6 +75,12 @@ def inside(directory: str, programs: str, *arguments: str) -> int:
         pytest = [sys.executable, "-m", "pytest", *TESTS, f"--kubeconfig={plane.kubeconfig('admin')}"]
         options = ["--numprocesses=2", "--dist=loadfile", f"--basetemp={root}/pytest"]
         return subprocess.run([*pytest, *options, *arguments], check=False).returncode
+
+
+def _interrupt_once(*_: object) -> None:
+    for number in isolation.INTERRUPTS:
+        signal.signal(number, signal.SIG_IGN)
+    raise KeyboardInterrupt
 
 
 def _keep_logs(directory: Path) -> None:

@@ -13,7 +13,7 @@ from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from tests.core.archive.support.archives import MemoryLog, archive, files_of, lines_of
-from tests.deploy.support.nodes import node, slimjobs
+from tests.deploy.support.nodes import node, slimjobs, until
 
 pytestmark = pytest.mark.slow
 
@@ -122,3 +122,17 @@ def test_archive_with_a_late_start_has_history_but_no_state(made, tmp_path):
     [run] = json.loads(succeeds("history", "--json", "--archive", tmp_path))
     assert (run["Status"], run["Partial"]) == ("Failed", True)
     assert f"lacks the entries 1 to {log.dropped}" in fails(1, "replay", "--archive", tmp_path)
+
+
+def test_dropped_entries_become_a_signed_gap(made, tmp_path):
+    data, target = tmp_path / "data", tmp_path / "archive"
+    with node(data, {"fail": FAILING}, SlimData__RetentionDays=f"{1 / 86_400:.8f}") as running:
+        command = ("archive", str(target), "--key", str(made.key), "--url", running.url)
+        last = json.loads(succeeds(*command, "--no-report", "--json"))["LastIndex"]
+        running.trigger("fail")
+        until(lambda: read_log(data).start().first_index > last + 1, "retention drops what is not archived")
+        assert "--accept-gap" in fails(1, *command[:4], "--directory", data)
+        assert f"the entries {last + 1} to " in slimjobs(*command).stderr
+        [problem] = [each for each in running.client.request("GET", "/jobs/status").body["Problems"] if "gap" in each]
+    assert f"has a gap: the log entries {last + 1} to " in problem
+    assert f"signed gap: the entries {last + 1} to " in succeeds("audit", "verify", target, "--key", made.public)

@@ -5,8 +5,9 @@ import secrets
 
 import pytest
 
+from slimjobs.deploy.cli.archive_source import archived_state_at
 from slimjobs.deploy.cli.audit import audit
-from slimjobs.deploy.cli.options import MAX_MS
+from slimjobs.deploy.cli.options import MAX_MS, ArchiveLocation
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.eventlog.events.cluster import ClusterFounded, DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Definition, Source
@@ -21,6 +22,7 @@ from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from slimjobs.projections.fold import apply
 from slimjobs.projections.snapshot import snapshot_frames
 from slimjobs.projections.state import State
+from tests.core.archive.support.archives import MemoryLog, archive
 
 START_MS, STEP_MS, FIRES = 1_700_000_100_000, 300_000, 100
 ACTIVE, PAUSED = b"ticking---", b"paused----"
@@ -102,3 +104,23 @@ def test_audit_marks_early_fires_as_partial(directory, capfd):
         audit(directory, instant(70), instant(90), "fib", as_json=True)
     expected = [(instant(number), "Fired", number < 80) for number in range(70, 91)]
     assert [(line["Instant"], line["Verdict"], line["Partial"]) for line in printed(capfd)] == expected
+
+
+def test_archive_is_audited_and_replayed_up_to_its_gap(tmp_path, capfd):
+    log, location, every = MemoryLog(), ArchiveLocation(str(tmp_path)), list(records())
+    log.records = every[:51]
+    archive(tmp_path, log)
+    audit(location, 0, MAX_MS, "fib", True)
+    assert [line["Instant"] for line in printed(capfd)] == [instant(number) for number in range(1, 51)]
+    log.records, log.dropped = every, 60
+    archive(tmp_path, log)
+    audit(location, 0, instant(10), "fib", True)
+    assert len(printed(capfd)) == 10
+    assert archived_state_at(location, instant(10)).index == archived_state_at(location, 11).index == 11
+    for beyond in (
+        lambda: audit(location, 0, MAX_MS, "fib", True),
+        lambda: archived_state_at(location, 55),
+        lambda: archived_state_at(location, instant(55)),
+    ):
+        with pytest.raises(CommandError, match="lacks the entries 52 to 60"):
+            beyond()

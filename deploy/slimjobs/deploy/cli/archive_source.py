@@ -56,8 +56,12 @@ def archived_state_at(archive: ArchiveLocation, target: int) -> State:
     state, last = State(), sys.maxsize if target == MAX_MS else target
     with archive_errors():
         if MIN_TIME_MS <= target < MAX_MS:  # a clock reset may follow a later record, so all of them count
-            records = (each for each in _read(archive) if not isinstance(each, ArchiveGap))
-            last = max((index for index, record in records if record.at <= target), default=0)
+            last = 0
+            for each in _read(archive):
+                if not isinstance(each, ArchiveGap):
+                    last = each[0] if each[1].at <= target else last
+                elif last == each.first - 1:  # the time may be within the gap
+                    last = each.first
         for each in _read(archive):
             if (each.first if isinstance(each, ArchiveGap) else each[0]) > last:
                 return state

@@ -23,8 +23,9 @@ RUN pip install --no-deps --no-index --no-build-isolation --no-compile . \
  && pip uninstall --quiet --yes hatchling packaging pathspec pluggy tomlkit trove-classifiers setuptools pip \
  && cd /slimjobs/lib/python*/site-packages/kubernetes \
  && rm -r aio client/api client/models/[!_]* \
- && find ../botocore/data ../boto3/data -mindepth 1 -maxdepth 1 -type d \
-    ! -name s3 ! -name sts ! -name 'sso*' ! -name signin -exec rm -r {} +
+ && for service in ../botocore/data/*/ ../boto3/data/*/; do \
+      case $service in */s3/ | */sts/ | */sso*/ | */signin/) ;; *) rm -r "$service" ;; esac; \
+    done
 
 FROM python:3.12-slim
 COPY --from=build /slimjobs /slimjobs

@@ -36,6 +36,7 @@ from tests.bench import (
     schedules,
     storage,
     transport,
+    what_if,
 )
 from tests.bench.table import Row, print_table
 
@@ -55,6 +56,7 @@ PARTS: Final[Mapping[str, tuple[str, Callable[[], list[Row]]]]] = {
     "notifications": ("Notifications of one node", notifications.main),
     "history": ("The history store", history.main),
     "archive": ("Archives of 100,000 and 1,000,000 runs", archive.main),
+    "what-if": ("A month under another configuration", what_if.main),
     "dashboard": ("The dashboard, with 50,000 queued runs and a million in the history", dashboard.main),
     "catching-up": ("An empty node behind a log of a million records", catch_up.main),
     "kubernetes": ("Jobs of a real control plane, beside Jobs created directly", on_kubernetes.main),

@@ -64,7 +64,7 @@ def _is_writable() -> bool:
 
 
 @contextlib.contextmanager
-def progress(unit: str) -> Iterator[Callable[[int, int | None], None]]:
+def progress(unit: str, verb: str = "reading") -> Iterator[Callable[[int, int | None], None]]:
     """Yield a function of the amount done and the total, if known. It updates a line if stderr is a terminal."""
     due = time.monotonic() + PROGRESS_SECONDS if os.isatty(STDERR) else float("inf")
 
@@ -74,7 +74,7 @@ def progress(unit: str) -> Iterator[Callable[[int, int | None], None]]:
         if (now := time.monotonic()) >= due:
             due, _progress_shown = now + PROGRESS_SECONDS, True
             of_total = f" of {total:,} ({min(100, 100 * done // total)}%)" if total else ""
-            _write(f"\rreading {unit}: {done:,}{of_total}\x1b[K")
+            _write(f"\r{verb} {unit}: {done:,}{of_total}\x1b[K")
 
     try:
         yield report

@@ -73,6 +73,25 @@ def archived_state_at(archive: ArchiveLocation, target: int) -> State:
     return state
 
 
+def archived_records_after(
+    archive: ArchiveLocation, target: int | None, until_ms: int
+) -> tuple[State, Iterator[tuple[int, Record]]]:
+    """See `log.records_after`. The records end at a gap after `until_ms`."""
+    state = State() if target is None else archived_state_at(archive, target)
+
+    def records(start: int, at: int) -> Iterator[tuple[int, Record]]:
+        for each in _read(archive):
+            if isinstance(each, ArchiveGap):
+                if at > until_ms:
+                    return
+                raise _no_state(archive, each)
+            if each[0] > start:
+                at = each[1].at
+                yield each
+
+    return state, records(state.index, state.at)
+
+
 class ArchiveReplayer:
     """What a schedule audit needs of `log.Replayer`, without runs. It ends at a gap after `until_ms`."""
 

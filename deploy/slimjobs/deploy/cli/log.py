@@ -198,6 +198,13 @@ def state_at(directory: Path, target: int) -> State:
         raise CommandError(ExitCode.DAMAGE, str(error)) from None
 
 
+def records_after(directory: Path, target: int | None) -> tuple[State, Iterator[tuple[int, Record]]]:
+    """The state at a target of `state_at`, or else the oldest one, and all later records with their indices."""
+    state = open_replayer(directory).state if target is None else state_at(directory, target)
+    records = _records(_open_reader(directory), state.index + 1)
+    return state, ((entry.index, record) for entry, record in records)
+
+
 def _state_at(directory: Path, target: int) -> State:
     reader = _open_reader(directory)
     extent = reader.stat()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any, Final
 
 import click
@@ -17,6 +18,7 @@ from slimjobs.deploy.cli.log import state_at
 from slimjobs.deploy.cli.options import (
     MAX_MS,
     ArchiveLocation,
+    FileName,
     LogLocation,
     TimeParameter,
     archive_option,
@@ -54,13 +56,43 @@ class _IndexOrTime(TimeParameter):
     "--at", metavar="INDEX|TIME", type=_IndexOrTime(), default=MAX_MS, help="Log index or time [the end of the log]."
 )
 @click.option("--job", metavar="NAME[/ID]", help="Show the runs of this job, or one run, instead of all definitions.")
+@click.option(
+    "--what-if",
+    "configuration",
+    metavar="FILE",
+    type=FileName(path_type=Path, dir_okay=False, allow_dash=True),
+    help="Simulate the recorded runs under this jobs configuration ('-' is stdin).",
+)
+@click.option("--from", "from_ms", type=TimeParameter(), help="Start of the period for --what-if [that of the log].")
+@click.option("--to", "to_ms", type=TimeParameter(), help="End of the period for --what-if [that of the log].")
 @archive_option
 @directory_options
-def replay(directory: LogLocation, at: int, job: str | None, as_json: bool) -> None:
+def replay(
+    directory: LogLocation,
+    at: int,
+    job: str | None,
+    as_json: bool,
+    *,
+    configuration: Path | None,
+    from_ms: int | None,
+    to_ms: int | None,
+) -> None:
     """Show runs and definitions as they were at an earlier time.
 
     The output is that of `list` and `show`. Reads only the event log of a data directory; its node may be running.
+
+    With --what-if, compares the recorded waits, slots and skipped instants of each job with those that another
+    configuration would have given.
     """
+    if configuration is not None:
+        if at != MAX_MS or job is not None:
+            raise click.UsageError("--what-if takes --from and --to, not --at or --job.")
+        from slimjobs.deploy.cli.what_if import what_if
+
+        what_if(directory, configuration, from_ms or 0, to_ms or MAX_MS, as_json)
+        return
+    if from_ms is not None or to_ms is not None:
+        raise click.UsageError("--from and --to need --what-if; --at shows the state at one time.")
     selection = None if job is None else _parse_run(job) if "/" in job else (parse_job_name(job), None)
     if isinstance(directory, ArchiveLocation):
         from slimjobs.deploy.cli.archive_source import archived_state_at

@@ -8,8 +8,8 @@ cannot compute the next instant, so the schedule stays due for the next leader.
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from typing import Final
+from collections.abc import Callable, Collection, Sequence
+from typing import Final, Protocol
 
 from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.decide.commands import DeleteRun, RunRequest, Trigger
@@ -27,25 +27,43 @@ from slimjobs.core.decide.schedules.firing import (
 )
 from slimjobs.core.decide.schedules.management import correct_next_due, retiming
 from slimjobs.core.machine.inputs import Now
-from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
-from slimjobs.core.machine.memory_gauge import MemoryGauge
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.actors import Actor, ActorKind, RecordActors, sole_actor
 from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
 from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.state import State
 
 MAX_FIRES_PER_BATCH: Final = 256
 """At most this many per call; the rest wait for the next one. Ten thousand would delay heartbeats by a second."""
+
+
+class SchedulerJournal(Protocol):
+    """What the scheduler uses of `Journal`. A what-if simulation has no log, and provides it too."""
+
+    state: State
+
+    def record(self, events: Sequence[Event], cause: str, wall_ms: int, actors: RecordActors = ()) -> bool: ...
+
+    def append(
+        self, events: Sequence[Event], cause: str, wall_ms: int, *, new_work: bool, actors: RecordActors = ()
+    ) -> object | None: ...
+
+
+class NewWorkLimiter(Protocol):
+    """What the scheduler uses of `MemoryGauge`."""
+
+    def decide_new_work(self, decide: Callable[[Limits], Decision | Refusal]) -> Decision | Refusal: ...
 
 
 class Scheduler:
     """The schedules, by the leader's clock."""
 
     def __init__(
-        self, journal: Journal, timetables: TimetableCache, memory: MemoryGauge, settings: MachineSettings
+        self, journal: SchedulerJournal, timetables: TimetableCache, memory: NewWorkLimiter, settings: MachineSettings
     ) -> None:
         self._journal = journal
         self._timetables = timetables

@@ -1,0 +1,106 @@
+"""`slimjobs replay --what-if`: a recorded period beside its simulation under another configuration."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+import click
+import msgspec
+
+from slimjobs.core.configuration.jobs import Configuration, read_configuration
+from slimjobs.core.configuration.source import MAX_BYTES
+from slimjobs.core.decide.decision import Limits
+from slimjobs.core.node.configuration_task import proposal
+from slimjobs.core.what_if.comparison import WhatIfReport, compare_period, format_instant
+from slimjobs.core.what_if.figures import JobFigures
+from slimjobs.deploy.cli.log import LOG_ERRORS, records_after, retry_if_compacted
+from slimjobs.deploy.cli.options import MIN_TIME_MS, ArchiveLocation, LogLocation, load_settings
+from slimjobs.deploy.cli.tables import print_line, print_table
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import progress
+from slimjobs.eventlog.events.record import Record
+from slimjobs.projections.state import State
+
+_HEADER: Final = ("Job", "", "Admitted", "Waiting", "Wait p50", "p95", "Worst", "Peak slots", "Refused", "Skipped")
+
+
+def what_if(directory: LogLocation, file: Path, from_ms: int, to_ms: int, as_json: bool) -> None:
+    """Print the comparison. `from_ms` is 0 for the beginning of the log.
+
+    Raises `CommandError`: 2 for an invalid configuration, 1 if the log does not have the period, 4 if it is damaged.
+    """
+    if from_ms >= to_ms:
+        raise click.UsageError("--from must be before --to.")
+    settings = load_settings({}, is_node=False)
+    configuration = proposal(_read_file(file), settings.job_default_time_zone)
+    limits = Limits(queued_jobs=settings.max_queued_jobs, queued_bytes=settings.max_queued_bytes)
+
+    def compare() -> WhatIfReport:
+        state, records = _open_period(directory, from_ms, to_ms)
+        with progress("log entries", "simulating") as report:
+            return compare_period(state, records, configuration, limits, (from_ms, to_ms), report)
+
+    try:
+        result = retry_if_compacted(compare)
+    except LOG_ERRORS as error:
+        raise CommandError(ExitCode.DAMAGE, str(error)) from None
+    except sqlite3.Error as error:
+        text = f"the temporary file cannot be written: {error}; set TMPDIR to a directory with free space"
+        raise CommandError(ExitCode.FAILED, text) from None
+    if result.to_ms < result.from_ms:
+        edge = f"ends at {format_instant(result.to_ms)}" if 0 < result.to_ms < from_ms else "begins later"
+        raise CommandError(ExitCode.FAILED, f"the log in {directory} has nothing of this period: it {edge}")
+    if as_json:
+        click.echo(msgspec.json.encode(result))
+        return
+    print_line(f"From {format_instant(result.from_ms)} to {format_instant(result.to_ms)}")
+    rows = (
+        (name, side, *_cells(figures))
+        for each in result.jobs
+        for name, side, figures in ((each.job, "recorded", each.recorded), ("", "simulated", each.simulated))
+    )
+    print_table(_HEADER, rows, "No run waited or ran in this period, and no instant was skipped.")
+    print_line("Assumptions:")
+    for assumption in result.assumptions:
+        print_line(f"- {assumption}")
+
+
+def _open_period(directory: LogLocation, from_ms: int, to_ms: int) -> tuple[State, Iterator[tuple[int, Record]]]:
+    """The state before the period, or the oldest one if `from_ms` is 0, and all records after it."""
+    before = max(from_ms - 1, MIN_TIME_MS) if from_ms else None
+    if isinstance(directory, ArchiveLocation):
+        from slimjobs.deploy.cli.archive_source import archived_records_after
+
+        return archived_records_after(directory, before, to_ms)
+    return records_after(directory, before)
+
+
+def _read_file(file: Path) -> Configuration:
+    try:
+        with click.open_file(file, "rb") as opened:
+            content = opened.read(MAX_BYTES + 1)
+    except OSError as error:
+        raise CommandError(ExitCode.USAGE, f"the file {file} cannot be read: {error.strerror}") from None
+    if len(content) > MAX_BYTES:
+        raise CommandError(ExitCode.USAGE, f"the file {file} is larger than the limit of {MAX_BYTES} bytes")
+    result = read_configuration(content)
+    if result.configuration is None:
+        raise CommandError(ExitCode.USAGE, *(f"{file}: {problem}" for problem in result.problems))
+    return result.configuration
+
+
+def _cells(figures: JobFigures) -> list[str]:
+    wait = figures.wait_milliseconds
+    waits = ("", "", "") if wait is None else map(_duration_text, (wait.p50, wait.p95, wait.worst))
+    skipped = ", ".join(f"{count} {reason}" for reason, count in figures.skipped.items()) or "0"
+    return [str(figures.admitted), str(figures.waiting), *waits, str(figures.peak_slots), str(figures.refused), skipped]
+
+
+def _duration_text(milliseconds: int) -> str:
+    if milliseconds < 60_000:
+        return f"{milliseconds / 1000:.1f}s"
+    minutes, seconds = divmod(milliseconds // 1000, 60)
+    return f"{minutes}m{seconds:02}s" if minutes < 60 else f"{minutes // 60}h{minutes % 60:02}m"

@@ -6,6 +6,7 @@ import secrets
 import pytest
 
 from slimjobs.client import Client
+from tests.deploy.support.nodes import slimjobs
 from tests.e2e.kubelet.support.images import NODE
 from tests.e2e.kubelet.support.installation import eventually, new_installation
 
@@ -112,7 +113,9 @@ def test_failed_init_container_has_output(nodes, job):
     row = nodes.result(job, run)
     assert (row["Status"], row["Reason"]) == ("Failed", "BackoffLimitExceeded")
     assert "Init:Error with exit code 3" in row["Events"][-1]["Detail"]
-    assert nodes.output(job, run) == "no database\n"
+    # Under OnFailure, Kubernetes deletes the pod, and only the kept output remains.
+    shown = slimjobs("logs", f"{job}/{run}", "--url", nodes.client().url, SLIMJOBS_TOKEN=TOKEN)
+    assert shown.stdout == "no database\n", shown.stderr
 
 
 def test_job_triggers_another_by_its_url(nodes):

@@ -108,8 +108,8 @@ class Installation:
         eventually(lambda: self.request("GET", path)["Status"] in ("Succeeded", "Failed"), f"{job}/{run} ends")
         return self.request("GET", path)
 
-    def output(self, job: str, run: str, query: str = "") -> str:
-        return b"".join(self.client().stream(f"/job/{job}/{run}/logs{query}")).decode()
+    def output(self, job: str, run: str) -> str:
+        return b"".join(self.client().stream(f"/job/{job}/{run}/logs")).decode()
 
 
 @contextmanager

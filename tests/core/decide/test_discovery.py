@@ -17,13 +17,17 @@ from slimjobs.core.decide.definitions import (
     decide_discovery,
 )
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.core.orchestrators.kubernetes.cron_jobs import found_definition
 from slimjobs.core.orchestrators.ports import FoundDefinition
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved, DiscoveryRefused, LevelRaised
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunAdmitted
+from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from tests.core.decide.support.log_builder import LogBuilder
+from tests.core.orchestrators.kubernetes.support.cron_jobs import ADOPT, cron_job
+from tests.core.orchestrators.kubernetes.test_cron_jobs import read
 
 ONE, TWO = Definition(command=("one",)), Definition(command=("two",), number_parallel_job=2)
 
@@ -138,18 +142,38 @@ def test_hidden_cron_job_keeps_its_schedules(cluster: Cluster) -> None:
     assert cluster.in_force("cron") == (Source.CONFIGURATION, TWO)
 
 
-def test_schedule_in_both_places_fires_once(cluster: Cluster) -> None:
-    cluster.configure({"cron": (daily("1").plan("UTC"),)}, cron=TWO)
+@pytest.mark.parametrize("times", [("@daily", "UTC"), ("0  0 * * ?", "UTC"), ("@daily", "Etc/UTC")])
+def test_schedule_in_both_places_fires_once(cluster: Cluster, times) -> None:
+    cluster.configure({"cron": (Plan(*times, Overrides(args=("1",))),)}, cron=TWO)
     cluster.find(valid("cron", ONE, daily("1"), daily("2")))
     found = [(each.source, each.plan.overrides.args) for each in cluster.log.state.schedules.of("cron")]
     assert found == [(Source.CONFIGURATION, ("1",)), (Source.ANNOTATION, ("2",))]
 
 
-def test_resumed_cron_job_loses_its_schedules(cluster: Cluster) -> None:
-    cluster.find(valid("cron", ONE, daily()))
-    cluster.find(msgspec.structs.replace(broken("cron"), is_suspended=False))
-    assert cluster.log.state.schedules.by_id == {}
-    assert cluster.in_force("cron") == (Source.ANNOTATION, ONE)
+HOURLY = {"SlimFaas/Schedules": '[{"Schedule": "@hourly"}]'}
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "kept"),
+    [(ADOPT, ADOPT, []), (ADOPT, {}, []), (ADOPT | HOURLY, HOURLY, []), (HOURLY, HOURLY, ["@hourly"])],
+)
+def test_resumed_cron_job_loses_only_adopted_schedules(cluster: Cluster, before, after, kept) -> None:
+    suspended = found_definition(read(cron_job(annotations=before)))
+    cluster.find(suspended)
+    assert cluster.log.state.schedules.by_id
+    cluster.find(found_definition(read(cron_job(annotations=after, spec={"suspend": False}))))
+    assert [each.plan.expression for each in cluster.log.state.schedules.of("nightly")] == kept
+    assert cluster.in_force("nightly") == (Source.ANNOTATION, suspended.definition)
+
+
+def test_error_precedes_warnings(cluster: Cluster) -> None:
+    warnings = tuple(map(str, range(MAX_PROBLEMS)))
+    chained = msgspec.structs.replace(ONE, on_success=("absent",))
+    cluster.find(FoundDefinition("a_b", ONE, problems=warnings))
+    assert "level 2" in cluster.log.state.refused["a_b"][0]
+    cluster.log.append((LevelRaised(2),))
+    cluster.find(FoundDefinition("cron", chained, problems=warnings))
+    assert "absent" in cluster.log.state.refused["cron"][0]
 
 
 def test_undeclared_cron_job_is_removed_and_reported(cluster: Cluster) -> None:

@@ -20,8 +20,9 @@ from slimjobs.core.decide.commands import (
 from slimjobs.core.decide.errors import Forbidden, Invalid, NotPossible
 from slimjobs.core.machine.inputs import DiscoveryObserved
 from slimjobs.core.machine.leader.reconciler import lookup_in
-from slimjobs.core.machine.requests.queries import ListRuns
+from slimjobs.core.machine.requests.queries import ListRuns, ShowGauges, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.orchestrators.kubernetes.cron_jobs import found_definition
 from slimjobs.core.orchestrators.ports import DefinitionsFound, FoundDefinition
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
@@ -30,6 +31,8 @@ from tests.core.machine.support.world import World, definition
 from tests.core.machine.test_machine import SECOND, run_of
 from tests.core.machine.test_make_up import FIRST, HOUR
 from tests.core.machine.test_schedules import ID
+from tests.core.orchestrators.kubernetes.support.cron_jobs import ADOPT, TOKYO, cron_job
+from tests.core.orchestrators.kubernetes.test_cron_jobs import read as read_cron_job
 
 PUBLIC = Definition(command=("run",), visibility=Visibility.PUBLIC)
 VARIABLE = Overrides(args=("$(TARGET)",))
@@ -90,6 +93,27 @@ def test_refused_cron_job_does_not_run_default():
     assert isinstance(hidden, Forbidden)
     assert hidden.detail == trigger(world, "fib", internal=False).detail.replace("fib", "broken")
     assert isinstance(trigger(world, "warned", internal=False), RunsAccepted)
+
+
+@pytest.mark.parametrize(
+    ("parts", "listed", "counted"),
+    [
+        ({"spec": {"concurrencyPolicy": "Allow", "successfulJobsHistoryLimit": 3, "failedJobsHistoryLimit": 1}}, 0, 0),
+        ({"spec": {"successfulJobsHistoryLimit": 0, "failedJobsHistoryLimit": 5}}, 1, 0),
+        ({"spec": {"schedule": "0 0 31 2 *"}, "annotations": ADOPT}, 1, 0),
+        ({"job": {"podReplacementPolicy": "TerminatingOrFailed"}}, 1, 0),
+        ({"job_metadata": {"labels": {"team": "a"}}}, 1, 0),
+        ({"spec": TOKYO | {"failedJobsHistoryLimit": 5}}, 2, 1),
+        ({"spec": {"suspend": False}}, 1, 1),
+    ],
+)
+def test_harmless_fields_raise_no_alert(parts, listed, counted):
+    world = new_world(event_level=1)
+    found = found_definition(read_cron_job(cron_job(**parts)))
+    world.turn(DiscoveryObserved(world.watch_number, DefinitionsFound((found,))))
+    world.settle()
+    assert len(world.request(ShowStatus(True)).problems) == listed
+    assert world.request(ShowGauges(True)).problems == counted
 
 
 def test_only_declared_overrides_expand():

@@ -8,7 +8,13 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers, printable, to_builtins
-from slimjobs.core.configuration.readers import JsonObject, known_keys, read_string, report_large_numbers
+from slimjobs.core.configuration.readers import (
+    MAX_TEXT_BYTES,
+    JsonObject,
+    known_keys,
+    read_string,
+    report_large_numbers,
+)
 from slimjobs.eventlog.events.definitions import Definition, RestartPolicy
 
 KUEUE_QUEUE: Final = "kueue.x-k8s.io/queue-name"
@@ -16,7 +22,8 @@ KUEUE_QUEUE: Final = "kueue.x-k8s.io/queue-name"
 
 _KINDS: Final = known_keys("labels", "annotations")
 _NAME: Final = "[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?"
-_PREFIX: Final = "[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?"
+_PREFIX: Final = r"(?=[^/]{1,253}/)[a-z0-9]+((-+|\.)[a-z0-9]+)*"
+_OWN_LABELS: Final = ("slimfaas-job-name", "slimfaas-job-element-id", "slimfaas-cluster", "slimfaas-installation")
 
 
 def metadata_error(kind: str, key: str, value: str) -> str:
@@ -25,10 +32,14 @@ def metadata_error(kind: str, key: str, value: str) -> str:
         return "Kueue would write spec.suspend, which decides when a run may start; limit runs with NumberParallelJob"
     if key.startswith("SlimFaas/"):
         return "on a Job, names that begin with SlimFaas/ are reserved"
+    if kind == "labels" and key in _OWN_LABELS:
+        return "this label is reserved, since it says which run and installation a Job belongs to"
     if not re.fullmatch(f"({_PREFIX}/)?{_NAME}", key if kind == "labels" else key.lower()):
         return "Kubernetes accepts names of at most 63 letters, digits, '-', '_' and '.', after an optional 'domain/'"
     if kind == "labels" and not re.fullmatch(f"({_NAME})?", value):
         return "Kubernetes accepts values of at most 63 letters, digits, '-', '_' and '.', with none of these at an end"
+    if "\0" in value or len(value.encode()) > MAX_TEXT_BYTES:
+        return f"a value has at most {MAX_TEXT_BYTES} bytes, and no NUL character"
     return ""
 
 
@@ -58,6 +69,20 @@ class _Policy(msgspec.Struct):
     rules: list[_Rule] | None = None
 
 
+class _Container(msgspec.Struct, rename="camel"):
+    name: str = ""
+    restart_policy: str | None = None
+
+
+class _PodSpec(msgspec.Struct, rename="camel"):
+    containers: list[_Container] | None = None
+    init_containers: list[_Container] | None = None
+
+
+class _PodTemplate(msgspec.Struct):
+    spec: _PodSpec | None = None
+
+
 def read_pod_failure_policy(location: JsonLocation) -> bytes | None:
     """A PodFailurePolicy as canonical JSON. The API server validates its content."""
     if not isinstance(location.value, JsonMembers):
@@ -81,6 +106,18 @@ def pod_failure_policy_error(definition: Definition) -> str:
         is_never = definition.restart_policy is RestartPolicy.NEVER
         return "" if is_never else "Kubernetes accepts it only with the restart policy Never"
     rules = msgspec.json.decode(definition.pod_failure_policy, type=_Policy).rules or ()
-    if any(rule.on_exit_codes and not rule.on_exit_codes.container_name for rule in rules):
-        return "with StopSidecars, set containerName in each onExitCodes, or the exit of a stopped sidecar would match"
-    return ""
+    named = {rule.on_exit_codes.container_name or "" for rule in rules if rule.on_exit_codes}
+    if named.isdisjoint({"", *_sidecars(definition.pod_template)}):
+        return ""
+    # After `Ignore`, Kubernetes would replace the pod although its main container has succeeded.
+    return "with StopSidecars, each onExitCodes needs a containerName that is no sidecar's, or stopping it would match"
+
+
+def _sidecars(pod_template: bytes | None) -> list[str]:
+    """The containers that are stopped when the first one has ended."""
+    try:
+        spec = msgspec.json.decode(pod_template or b"{}", type=_PodTemplate).spec or _PodSpec()
+    except msgspec.ValidationError:
+        return []  # no Job is created from such a template
+    native = (each for each in spec.init_containers or () if each.restart_policy == "Always")
+    return [each.name for each in (*(spec.containers or ())[1:], *native)]

@@ -49,6 +49,13 @@ class DeclaredSchedule(msgspec.Struct, frozen=True):
         )
 
 
+def due_times(expression: CronExpression, time_zone: str) -> object:
+    """Equal for different spellings of the same times, such as `@daily` in UTC and `0 0 * * ?` in Etc/UTC."""
+    fields = (expression.minutes, expression.hours, expression.days, expression.months, expression.weekdays)
+    ordinal = expression.calendar_day and expression.calendar_day.ordinal
+    return [field.values for field in fields], expression.either_day, ordinal, time_zone.removeprefix("Etc/")
+
+
 def read_schedule(fields: JsonObject) -> DeclaredSchedule | None:
     """The schedule in these members; None if its expression is missing or invalid."""
     expression = fields.require("Schedule", _read_expression)

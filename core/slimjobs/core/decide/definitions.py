@@ -12,14 +12,16 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
 from slimjobs.core.configuration.follow_ups import follow_up_errors
 from slimjobs.core.configuration.job_fields import JOB_METADATA
+from slimjobs.core.configuration.schedules import due_times
 from slimjobs.core.decide.commands import Configure, Configured
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.runs.admission import admit_next
 from slimjobs.core.decide.schedules.management import Calendar, decide_declared
-from slimjobs.core.orchestrators.ports import FoundDefinition
+from slimjobs.core.orchestrators.ports import NOTE_SUFFIX, FoundDefinition
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved, DiscoveryRefused
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.levels import blocking, needs_level
@@ -92,13 +94,13 @@ def _within_level(found: FoundDefinition, level: int, time_zone: str) -> FoundDe
     if missing := blocking(Definition(job_metadata=found.definition.job_metadata), level):
         warning = f"{needs_level(missing, level)}; until then, Jobs lack the labels and annotations of {JOB_METADATA}"
         definition = msgspec.structs.replace(found.definition, job_metadata=None)
-        found = msgspec.structs.replace(found, definition=definition, problems=(*found.problems, warning))
+        found = msgspec.structs.replace(found, definition=definition, problems=(*found.problems, warning + NOTE_SUFFIX))
     plans = [schedule.plan(time_zone) for schedule in found.schedules]
     missing = name_additions((found.name,), level) + blocking((found.definition, plans), level)
     if not missing:
         return found
     problem = f"{needs_level(missing, level)}; it takes effect once all nodes are upgraded and the level has risen"
-    return msgspec.structs.replace(found, definition=None, schedules=(), problems=(*found.problems, problem))
+    return msgspec.structs.replace(found, definition=None, schedules=(), problems=(problem, *found.problems))
 
 
 # A refused CronJob keeps its last definition or has none, which may make the follow-ups of others invalid in turn.
@@ -116,7 +118,7 @@ def _refuse_invalid_follow_ups(state: State, discovered: dict[str, FoundDefiniti
         if not errors:
             return
         for job, key, text in errors:
-            problems = (*discovered[job].problems, f"the annotation SlimFaas/{key}: {text}")
+            problems = (f"the annotation SlimFaas/{key}: {text}", *discovered[job].problems)
             discovered[job] = msgspec.structs.replace(discovered[job], definition=None, schedules=(), problems=problems)
 
 
@@ -163,14 +165,16 @@ def _refusals(state: State, discovered: Mapping[str, FoundDefinition]) -> Iterat
 
 
 def _plans(state: State, found: Mapping[str, FoundDefinition], time_zone: str) -> dict[str, list[Plan]]:
-    """The declared schedules. A broken CronJob keeps its last ones, unless Kubernetes has taken it over again."""
+    """The declared schedules. A broken CronJob keeps its last ones, except those that Kubernetes runs again."""
     plans: dict[str, list[Plan]] = {}
     for name, each in found.items():
         known = list(state.schedules.of(name))
+        written = [schedule.plan(time_zone) for schedule in each.schedules]
         if each.definition is not None:
-            plans[name] = [schedule.plan(time_zone) for schedule in each.schedules]
-        elif each.is_declared and each.is_suspended:
-            plans[name] = [schedule.plan for schedule in known if schedule.source is Source.ANNOTATION]
+            plans[name] = written
+        elif each.is_declared:
+            last = (schedule.plan for schedule in known if schedule.source is Source.ANNOTATION)
+            plans[name] = [plan for plan in last if each.is_suspended or plan in written]
         # A job that was moved into the configuration together with its schedules must not fire twice.
         if name in plans and _source(state, name) is Source.CONFIGURATION:
             configured = [_occasion(schedule.plan) for schedule in known if schedule.source is Source.CONFIGURATION]
@@ -178,5 +182,5 @@ def _plans(state: State, found: Mapping[str, FoundDefinition], time_zone: str) -
     return plans
 
 
-def _occasion(plan: Plan) -> tuple[str, str, Overrides]:
-    return plan.expression, plan.time_zone, plan.overrides
+def _occasion(plan: Plan) -> tuple[object, Overrides]:
+    return due_times(parse_cron(plan.expression), plan.time_zone), plan.overrides

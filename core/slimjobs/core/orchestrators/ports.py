@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import enum
 from collections.abc import AsyncIterator, Mapping
-from typing import Literal, Protocol
+from typing import Final, Literal, Protocol
 
 import msgspec
 
@@ -247,12 +247,17 @@ class ServiceVanished(msgspec.Struct, frozen=True, tag="ServiceVanished"):
     name: str
 
 
+NOTE_SUFFIX: Final = " (no action needed)"
+"""Ends a warning about something harmless. It is listed, but the metric of problems does not count it."""
+
+
 @added(2, "is_suspended", "is_declared")
 class FoundDefinition(msgspec.Struct, frozen=True):
     """A job that a Kubernetes object declares. `name` is the object's name, which need not be a valid job name.
 
     Without a `definition` the declaration is invalid, for the reasons in `problems`, and the last valid one stays in
-    force. With one, `problems` are warnings. Unless it `is_suspended`, Kubernetes starts Jobs from the object itself.
+    force. With one, `problems` are warnings. Unless it `is_suspended`, Kubernetes starts Jobs from the object itself,
+    and only those of its last schedules stay that are in `schedules`.
     Unless it `is_declared`, it was only meant to declare a job, and no earlier definition stays.
     """
 

@@ -105,7 +105,7 @@ METRICS: Final = (
     Metric("leads", G, NODE, (), "1 if the node is the leader."),
     Metric("knows_leader", G, NODE, (), "1 if the node knows a leader."),
     Metric("voters", G, NODE, (), "Number of voting members in the node's log."),
-    Metric("problems", G, NODE, (), "Number of problems listed in /jobs/status."),
+    Metric("problems", G, NODE, (), "Number of problems listed in /jobs/status that need action."),
     Metric("raft_term", G, NODE, (), "The Raft term, which each election increases."),
     Metric("log_index", G, NODE, (), "The last entry of the node's log."),
     Metric("commit_index", G, NODE, (), "The last entry that the node knows to be committed."),

@@ -120,6 +120,11 @@ def test_active_cron_job_is_refused():
         ({"annotations": {"SlimFaas/DefaultTrust": "Trusted"}}, "belongs in spec.jobTemplate.spec.template.metadata"),
         ({"job_metadata": {"annotations": AT_THREE}}, "belongs in metadata.annotations"),
         ({"job_metadata": {"labels": {"team": "two words"}}}, "'team' is left off the Jobs"),
+        ({"job_metadata": {"labels": {"a..b/c": "d"}}}, "'a..b/c' is left off the Jobs"),
+        ({"job_metadata": {"labels": {"a-.b/c": "d"}}}, "'a-.b/c' is left off the Jobs"),
+        ({"job_metadata": {"labels": {"slimfaas-cluster": "d"}}}, "reserved"),
+        ({"job_metadata": {"annotations": {"a": "x\0y"}}}, "'a' is left off the Jobs"),
+        ({"job_metadata": {"annotations": {"a": "é" * 70_000}}}, "'a' is left off the Jobs"),
         ({"spec": {"failedJobsHistoryLimit": 10}}, "spec.failedJobsHistoryLimit: ignored"),
         ({"job": {"suspend": True}}, "spec.jobTemplate.spec.suspend: ignored"),
         ({"job": {"podReplacementPolicy": "TerminatingOrFailed"}}, "podReplacementPolicy: ignored"),
@@ -162,8 +167,11 @@ def test_job_template_reaches_the_job():
     job = job_of(declared)
     assert (job["metadata"]["annotations"], job["spec"]["podFailurePolicy"]) == (metadata["annotations"], FAIL_ON_2)
     assert [job["metadata"]["labels"].get(key) for key in labels] == [None, "42", "nightly", None]
-    [problem] = declared.problems
-    assert "kueue.x-k8s.io/queue-name" in problem
+    assert [key for key in labels if any(key in each for each in declared.problems)] == [
+        "kueue.x-k8s.io/queue-name",
+        "slimfaas-job-name",
+        "slimfaas-installation",
+    ]
 
 
 def test_kueue_label_of_pods_stays_off_the_job():
@@ -189,3 +197,22 @@ def test_numbers_above_int32_are_accepted():
 def test_windows_pod_gets_no_linux_setting():
     [container] = job_of(found(pod={"os": {"name": "windows"}}))["spec"]["template"]["spec"]["containers"]
     assert "securityContext" not in container
+
+
+@pytest.mark.parametrize(("container", "is_valid"), [("main", True), ("setup", True), ("proxy", False), ("log", False)])
+def test_failure_policy_cannot_match_a_stopped_sidecar(container, is_valid):
+    codes = {"containerName": container, "operator": "In", "values": [143]}
+    declared = found(
+        annotations={"SlimFaas/StopSidecars": "true"},
+        job={"podFailurePolicy": {"rules": [{"action": "Ignore", "onExitCodes": codes}]}},
+        pod={
+            "containers": [{"name": "main", "image": "a"}, {"name": "proxy", "image": "b"}],
+            "initContainers": [{"name": "setup"}, {"name": "log", "restartPolicy": "Always"}],
+        },
+    )
+    assert (declared.definition is not None) == is_valid
+
+
+def test_names_of_one_zone_give_one_schedule():
+    text = '[{"Schedule": "0 3 * * *", "TimeZone": "UTC"}]'
+    assert len(found(annotations=ADOPT | {"SlimFaas/Schedules": text}, spec={"timeZone": "Etc/UTC"}).schedules) == 1

@@ -18,6 +18,7 @@ from slimjobs.core.machine.requests.queries import (
     ShowStatus,
     View,
 )
+from slimjobs.core.orchestrators.ports import NOTE_SUFFIX
 from slimjobs.eventlog.events.names import is_basic_name
 from slimjobs.projections.metrics.gauges import gauges_of
 from slimjobs.projections.runs.listing import (
@@ -52,7 +53,8 @@ def read(
     if isinstance(query, ShowBackup):
         return backup_view(state)
     if isinstance(query, ShowGauges):
-        return gauges_of(state, internal=query.internal, problems=len(problems(state)))
+        count = sum(not problem.endswith(NOTE_SUFFIX) for problem in problems(state))
+        return gauges_of(state, internal=query.internal, problems=count)
     if (refusal := forbid_if_private(state, query.job, query.internal)) is not None:
         return refusal
     if isinstance(query, ListRuns | ListSchedules) and _is_undefined(state, query.job):

@@ -14,12 +14,13 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from slimjobs.core.configuration.cron import CronError, CronExpression, NeverDue, parse_cron, time_zone_complaint
+from slimjobs.core.configuration.cron import CronError, NeverDue, parse_cron, time_zone_complaint
 from slimjobs.core.configuration.json_tree import JsonLocation
 from slimjobs.core.configuration.readers import MAX_INTEGER, JsonObject, read_array
 from slimjobs.core.configuration.relaxed_json import RelaxedDocument
-from slimjobs.core.configuration.schedules import KEYS, DeclaredSchedule, read_schedule
+from slimjobs.core.configuration.schedules import KEYS, DeclaredSchedule, due_times, read_schedule
 from slimjobs.core.orchestrators.kubernetes.cron_job_annotations import ADOPTS, SCHEDULES
+from slimjobs.core.orchestrators.ports import NOTE_SUFFIX
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 
@@ -95,16 +96,12 @@ def adopted_schedules(
     try:
         expression = parse_cron(timing.schedule[prefix.end() if prefix else 0 :])
     except NeverDue:  # the usual way to write a CronJob that is only started by hand
-        warnings.append(f"spec.schedule: it is never due, so it adds no schedule; {ADOPTS} is not needed for triggers")
+        warnings.append(f"spec.schedule: it is never due, so it adds no schedule{NOTE_SUFFIX}")
     except CronError as error:
         errors.append(f"spec.schedule: {error}")
     else:
-        if not any(each.time_zone == zone and _times(each.expression) == _times(expression) for each in schedules):
+        if due_times(expression, zone) not in [
+            due_times(each.expression, each.time_zone or zone) for each in schedules
+        ]:
             schedules = (DeclaredSchedule(expression, Overrides(), zone, timing.policy, deadline), *schedules)
     return tuple(replace(each, catches_up=each.concurrency_policy is ConcurrencyPolicy.FORBID) for each in schedules)
-
-
-def _times(expression: CronExpression) -> object:
-    """Equal for different spellings of one expression, such as `@daily` and `0 0 * * ?`."""
-    fields = (expression.minutes, expression.hours, expression.days, expression.months, expression.weekdays)
-    return [field.values for field in fields], expression.either_day, expression.calendar_day

@@ -44,7 +44,7 @@ from slimjobs.core.orchestrators.kubernetes.cron_job_schedules import (
     annotated_schedules,
     ignored_timing,
 )
-from slimjobs.core.orchestrators.ports import FoundDefinition
+from slimjobs.core.orchestrators.ports import NOTE_SUFFIX, FoundDefinition
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 
 KUBERNETES_BACKOFF_LIMIT: Final = 6
@@ -165,7 +165,9 @@ def found_definition(cron_job: CronJob) -> FoundDefinition:
     definition = read_definition(document.root)
     errors += (f"{_cron_job_path(problem.path)}: {problem.text}" for problem in document.problems)
     if errors:
-        return FoundDefinition(name, None, problems=(*errors, *warnings), is_suspended=bool(spec.suspend))
+        # Kubernetes itself runs what was adopted from a CronJob that is not suspended.
+        kept = () if spec.suspend or adopts == "true" else schedules
+        return FoundDefinition(name, None, kept, (*errors, *warnings), is_suspended=bool(spec.suspend))
     return FoundDefinition(name, definition, schedules, tuple(warnings))
 
 
@@ -191,11 +193,15 @@ def _ignored_fields(manifest: Mapping[str, Any]) -> Iterator[str]:
         f"spec.{key}" for key, default in _HISTORY_LIMITS.items() if manifest["spec"].get(key) not in (None, default)
     ]
     if limits:
-        yield f"{', '.join(limits)}: ignored; remove, and set {JOB_SPEC}.ttlSecondsAfterFinished to keep ended Jobs"
+        yield f"{', '.join(limits)}: ignored; ended Jobs stay for {JOB_SPEC}.ttlSecondsAfterFinished{NOTE_SUFFIX}"
     job = _at_path(manifest, JOB_SPEC)
     for key, value in job.items() if isinstance(job, dict) else ():
-        is_as_in_runs = value is None or value is False or (key, value) == ("podReplacementPolicy", "Failed")
-        if key not in _READ_OF_JOB and not is_as_in_runs:
+        if key in _READ_OF_JOB or value is None or value is False:
+            continue
+        if key == "podReplacementPolicy":
+            if value != "Failed":
+                yield f"{JOB_SPEC}.{key}: ignored; a pod is replaced only once it has ended{NOTE_SUFFIX}"
+        else:
             yield f"{JOB_SPEC}.{printable(key)}: ignored, because the Jobs of runs do not get it; remove it"
 
 

@@ -52,7 +52,7 @@ export function problemList({ Definitions: jobs, Problems: problems }, recentOf)
   const failures = jobs.map((job) => failing(job, recentOf(job.Name))).filter(Boolean);
   const items = [
     ...members.filter(isUnreachable).map(({ Name }) => item(`node ${Name}`, "bad", `The node ${Name} is unreachable.`)),
-    ...problems.map((text) => item(text, "bad", text)),
+    ...problems.map((text) => item(text, text.endsWith("(no action needed)") ? "waiting" : "bad", text)),
     ...jobs.map(notPulling),
     ...failures.toSorted((one, other) => other.isLast - one.isLast).map(({ element }) => element),
     ...jobs.map(paused),

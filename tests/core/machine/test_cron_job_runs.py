@@ -18,6 +18,7 @@ from slimjobs.core.decide.commands import (
     Trigger,
 )
 from slimjobs.core.decide.errors import Forbidden, Invalid, NotPossible
+from slimjobs.core.event_feed.redaction import WITHHELD, redacted
 from slimjobs.core.machine.inputs import DiscoveryObserved
 from slimjobs.core.machine.leader.reconciler import lookup_in
 from slimjobs.core.machine.requests.queries import ListRuns, ShowGauges, ShowStatus
@@ -89,6 +90,7 @@ def test_refused_cron_job_does_not_run_default():
     world.turn(DiscoveryObserved(world.watch_number, DefinitionsFound(found)))
     world.settle()
     assert trigger(world, "broken") == NotPossible("The CronJob 'broken' declares no job yet: why")
+    assert redacted(trigger(world, "broken").detail, internal=False) == WITHHELD  # as a skipped instant records it
     hidden = trigger(world, "broken", internal=False)
     assert isinstance(hidden, Forbidden)
     assert hidden.detail == trigger(world, "fib", internal=False).detail.replace("fib", "broken")

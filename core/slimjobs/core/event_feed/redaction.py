@@ -2,6 +2,7 @@
 
 The kubelet and the API server name the kind beside the object (`secret "db" not found`), or in the path of a field. An
 admission policy may quote any part of the pod. Such a message is withheld whole, since names have no fixed place in it.
+So are the problems of a refused CronJob, which stay in the events of skipped instants after its job has become public.
 """
 
 from __future__ import annotations
@@ -11,9 +12,9 @@ from typing import Final
 
 WITHHELD: Final = "the cause is shown to internal callers only"
 
-_MAY_NAME_SECRET: Final = re.compile(r"secret|config ?map|admission ?(webhook|policy)", re.IGNORECASE)
+_INTERNAL_ONLY: Final = re.compile(r"secret|config ?map|admission ?(webhook|policy)|The CronJob '", re.IGNORECASE)
 
 
 def redacted(message: str, internal: bool) -> str:
     """The message as this caller may see it."""
-    return message if internal or _MAY_NAME_SECRET.search(message) is None else WITHHELD
+    return message if internal or _INTERNAL_ONLY.search(message) is None else WITHHELD

@@ -39,6 +39,7 @@ from slimjobs.eventlog.events.schedules import (
     SkipReason,
 )
 from slimjobs.projections.fold import apply
+from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.state import State
 
 START = 1_800_000_000_000  # a full hour
@@ -218,6 +219,25 @@ def test_readiness_is_as_recorded():
     assert "'cache' is taken as ready" in log.assumptions
 
 
+def test_run_with_two_dependencies_keeps_its_place():
+    log = Log(cap(1, DependsOn=["web"]))
+    log.add(0, DependencyChanged("db", True), cause="surroundings")
+    log.add(1, log.enqueued(A, depends_on=("db", "web")))
+    log.add(2, log.enqueued(B))
+    log.add(41, DependencyChanged("web", True), cause="surroundings")
+    log.add(41, RunAdmitted(A), cause="surroundings")
+    log.add(51, RunSucceeded(A), RunAdmitted(B))
+    assert waits(log.simulated(cap(1, DependsOn=["web"]))) == (40, 49, 49)
+
+
+def test_new_leader_admits_once_it_has_observed_a_dependency():
+    log = Log(cap(1))
+    log.add(0, DependencyChanged("db", True), cause="surroundings")
+    log.add(40, log.enqueued(A, depends_on=("db",)))
+    log.add(43, RunAdmitted(A), cause="surroundings")
+    assert waits(log.simulated(cap(2))) == (3, 3, 3)
+
+
 @pytest.mark.parametrize(
     ("stop", "end"), [(RunDeleted(B), RunGone(B)), (RunStopping(B, CANCELLED), RunFailed(B, CANCELLED))]
 )
@@ -315,3 +335,13 @@ def test_clock_that_was_ahead_adds_no_instants():
     assert jobs["other"].simulated.admitted == 2
     assert waits(jobs["job"].simulated) == (18, 29, 29)  # B takes 19, from 30 on
     assert "clock was ahead" in log.assumptions
+
+
+def test_log_may_begin_while_the_clock_is_ahead():
+    log = Log(cap(1))
+    log.add(YEAR, Checkpoint())
+    state, start = restore(snapshot_frames(log.state)), len(log.records)
+    log.add(20, ClockReset(ms(YEAR), ms(20)))
+    log.add(31, log.enqueued(A), RunAdmitted(A))
+    report = compare_period(state, log.records[start:], cap(1), Limits(), (0, ms(2 * YEAR)))
+    assert (report.from_ms, report.to_ms, report.jobs[0].simulated.admitted) == (ms(20), ms(31), 1)

@@ -59,6 +59,8 @@ def compare_period(
         recording.read(records)
         if not first_index:
             from_ms = next((record.at for _, record in recording.inputs()), recording.until_ms + 1)
+        # The state may be from a time when the clock was ahead.
+        from_ms = min([from_ms, *(at for index, at in recording.reset_at.items() if index <= recording.last_index)])
         if recording.until_ms < from_ms:
             return WhatIfReport(from_ms, recording.until_ms, [], [])
         simulation = WhatIfSimulation(state, recording, configuration, limits, listener)

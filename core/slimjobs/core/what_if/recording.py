@@ -158,6 +158,7 @@ class Recording:
         self._sources = {name: state.versions[number].source for name, number in state.current.items()}
         self._declared = {key for key, each in state.schedules.by_id.items() if each.source is Source.CONFIGURATION}
         self._observed_in: dict[str, int] = {}
+        self._last_change = 0, ""
         self._restored_at = 0
         self._live: dict[RunId, _LiveRun] = {}
         self.last_index: int = state.index
@@ -216,7 +217,11 @@ class Recording:
             case RunAdmitted(run):
                 live = self._live[run]
                 live.facts.admitted_at = live.held_since = at
-                is_late = record.cause == "surroundings"
+                # A change of readiness explains the admissions in the next record. Otherwise the leader was late.
+                changed_in, changed = self._last_change
+                is_late = record.cause == "surroundings" and not (
+                    changed_in == index - 1 and changed in live.depends_on
+                )
                 for name in live.depends_on:
                     self._note_observed(name, index, at, is_new=is_late)
                 return is_late or record.cause == "leader"
@@ -252,6 +257,7 @@ class Recording:
                 return not _is_by_scheduler(record)
             case DependencyChanged(name):
                 self._note_observed(name, index, at, is_new=True)
+                self._last_change = index, name
                 return True
             case DefinitionDeclared() | DefinitionRemoved() | ScheduleAdded() | ScheduleRemoved():
                 self._note_declaration(event, index, at)

@@ -145,6 +145,63 @@ def test_variable_leads_to_another_file(check):
     assert (code, line.partition(": unknown key")[0]) == (2, "2.yaml:7: document 1, ConfigMap jobs: $.Jobs")
 
 
+def workload(*variables, **container):
+    """A StatefulSet with these variables, and with the ConfigMap `jobs` as a volume in three forms."""
+    renamed = {"name": "jobs", "items": [{"key": "other", "path": "sub/config.json"}]}
+    volumes = [
+        {"name": "plain", "configMap": {"name": "jobs"}},
+        {"name": "renamed", "configMap": renamed},
+        {"name": "projected", "projected": {"sources": [{"configMap": renamed}]}},
+    ]
+    env = [{"name": name, "value": value} for name, value in variables]
+    pod = {"containers": [{"env": env, **container}], "volumes": volumes}
+    return yaml.safe_dump({"kind": "StatefulSet", "metadata": {"name": "a"}, "spec": {"template": {"spec": pod}}})
+
+
+@pytest.mark.parametrize(
+    ("key", "mount"),
+    [
+        ("config.json", {"name": "plain", "mountPath": "/etc/sub/"}),
+        ("other", {"name": "plain", "mountPath": "/etc/sub/config.json", "subPath": "other"}),
+        ("other", {"name": "renamed", "mountPath": "/etc"}),
+        ("other", {"name": "projected", "mountPath": "/etc"}),
+    ],
+)
+def test_file_leads_to_its_mounted_key_only(check, key, mount):
+    ours = CONFIG_MAP.replace("SlimFaas__JobsConfiguration", key).replace("Configurations", "Jobs")
+    unrelated = ours.replace("name: jobs", "name: web").replace(key, "config.json")
+    mounting = workload(("SlimFaas__JobsConfigurationFile", "/etc/sub/config.json"), volumeMounts=[mount])
+    code, [line] = check(mounting, ours, unrelated)
+    assert (code, line.partition(": unknown key")[0]) == (2, "2.yaml:7: document 1, ConfigMap jobs: $.Jobs")
+
+
+@pytest.mark.parametrize(
+    ("variables", "expected", "words"),
+    [
+        ([("SlimFaas__CorsAllowOrigin", "app.example.com")], 2, "SlimFaas__CorsAllowOrigin: 'app.example.com' is not"),
+        ([("SlimFaas__HttpPort", 5000)], 2, 'write "5000" in quotes'),
+        ([("SlimFaas__JobsConfiguration", "{}"), ("SlimFaas__JobsConfigurationFile", "/a")], 2, "both set"),
+        ([("SlimData__Directroy", "/data")], 0, "did you mean 'SlimData__Directory'?"),
+        ([("SlimFaas__HttpPort", "$(PORT)"), ("SlimData__Port", ""), ("PORT", "x")], 0, "valid: 2 definitions"),
+    ],
+)
+def test_settings_are_read_as_by_a_node(check, variables, expected, words):
+    code, lines = check(workload(*variables), CONFIG_MAP)
+    assert (code, words in lines[-1]) == (expected, True), lines
+
+
+def test_missing_key_of_a_file_is_a_problem(check):
+    mounts = [{"name": "plain", "mountPath": "/etc"}]
+    mounting = workload(("SlimFaas__JobsConfigurationFile", "/etc/jobs.json"), volumeMounts=mounts)
+    code, [line] = check(mounting, CONFIG_MAP)
+    assert (code, line.endswith("the ConfigMap 'jobs', which has no 'jobs.json'")) == (2, True)
+
+
+def test_blank_variable_is_no_configuration(check):
+    blank = CONFIG_MAP.replace(f"|\n    {JOBS}", '" "')
+    assert check(blank, CRON_JOB)[0] == 0
+
+
 @pytest.mark.parametrize(
     ("text", "words"),
     [

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import base64
-import posixpath
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import PurePosixPath
 from typing import Final
 
 import msgspec
 
 from slimjobs.core.configuration.characters import visible
+from slimjobs.core.configuration.host import detect_environment
 from slimjobs.core.configuration.job_fields import ANNOTATION_PREFIX
 from slimjobs.core.configuration.jobs import Configuration, read_configuration
 from slimjobs.core.configuration.nearest import is_typo, nearest
+from slimjobs.core.configuration.settings import PREFIXES, read_settings
 from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, found_definition
 from slimjobs.core.orchestrators.ports import FoundDefinition
 from slimjobs.deploy.cli.manifests import ManifestError, ManifestValue, read_manifest
@@ -24,6 +26,10 @@ FILE_VARIABLE: Final = "SlimFaas__JobsConfigurationFile"
 _HAS_CONFIGURATIONS: Final = re.compile(r'"Configurations"\s*:\s*\{')
 _KINDS: Final = ("ConfigMap", "CronJob")
 _REFERENCES: Final = {"configMapKeyRef": "ConfigMap", "secretKeyRef": "Secret"}
+_VOLUMES: Final = {"configMap": "ConfigMap", "secret": "Secret"}
+
+_Key = tuple[str, str, str]
+"""The kind and name of a ConfigMap or Secret, and a key in it."""
 
 
 class ManifestCheck:
@@ -35,8 +41,8 @@ class ManifestCheck:
         self.configurations: list[tuple[str, Configuration]] = []
         self.cron_jobs: list[tuple[str, FoundDefinition]] = []
         self._objects: list[ManifestValue] = []
-        self._used_keys: set[tuple[str, str, str]] = set()  # kind, name and key
-        self._file_names: set[str] = set()
+        self._variable_keys: set[_Key] = set()
+        self._file_keys: set[_Key] = set()
 
     def add(self, text: str, file: str) -> None:
         """Read the objects of one file."""
@@ -50,8 +56,7 @@ class ManifestCheck:
         for each in self._objects:
             pod = each if each.at("kind").text == "Pod" else each.at("spec", "template")
             for container in pod.at("spec", "containers").items():
-                for variable in container.at("env").items():
-                    self._check_variable(each, variable)
+                self._check_container(each, pod, container)
         for each in self._objects:
             kind = each.at("kind").text
             if kind == "CronJob":
@@ -65,32 +70,65 @@ class ManifestCheck:
             elif not re.fullmatch("[A-Za-z0-9]+", kind):
                 self.problems.append(f"{each.place()}: '{visible(kind)}' is not a kind")
 
-    def _check_variable(self, workload: ManifestValue, variable: ManifestValue) -> None:
-        name, value = variable.at("name").text.casefold(), variable.at("value")
-        if name == FILE_VARIABLE.casefold():
-            self._file_names.add(posixpath.basename(value.text))
-        if name != VARIABLE.casefold():
-            return
-        if value.value not in (None, ""):
+    def _check_container(self, workload: ManifestValue, pod: ManifestValue, container: ManifestValue) -> None:
+        variables = {each.at("name").text.casefold(): each for each in container.at("env").items()}
+        for name, each in variables.items():
+            if name.startswith(PREFIXES) and name != VARIABLE.casefold():
+                self._check_setting(workload, each.at("name").text, each.at("value"))
+        variable, file = variables.get(VARIABLE.casefold()), variables.get(FILE_VARIABLE.casefold())
+        has_text = variable is not None and self._check_variable(workload, variable)
+        if file is not None and (path := file.at("value").text.strip()):
+            keys = [] if "$(" in path else _mounted_keys(pod, container, PurePosixPath(path))
+            self._file_keys.update(keys)
+            self._require_key(f"{_place(workload, file)}: {visible(path)}", keys, is_optional=False)
+            if has_text:
+                self.problems.append(f"{_place(workload, file)}: {VARIABLE} and {FILE_VARIABLE} are both set")
+
+    # Each is read alone: the others may come from flags, references or the host. The kubelet expands `$(VAR)`.
+    def _check_setting(self, workload: ManifestValue, name: str, value: ManifestValue) -> None:
+        place = _place(workload, value)
+        if _needs_quotes(value):
+            self.problems.append(f"{place}: {_quoting_advice(value)}")
+        result = read_settings({name: "" if "$(" in value.text else value.text}, {}, detect_environment({}))
+        self.problems += (f"{place}: {each}" for each in result.problems if each.startswith(f"{name}: "))
+        self.warnings += (f"{place}: {each}" for each in result.warnings)
+
+    def _check_variable(self, workload: ManifestValue, variable: ManifestValue) -> bool:
+        """Check the variable with the configuration. Returns whether it certainly has one."""
+        value = variable.at("value")
+        if has_text := not _is_blank(value):
             self._check_configuration(workload, value)
-        for key, kind in _REFERENCES.items():
-            reference = variable.at("valueFrom", key)
-            if reference.value is None:
-                continue
-            target, wanted = reference.at("name").text, reference.at("key").text
-            self._used_keys.add((kind, target, wanted))
-            holders = [each for each in self._objects if _identity(each) == (kind, target)]
-            start = f"{_place(workload, reference)}: {VARIABLE} comes from the {kind} '{visible(target)}'"
-            if not holders:
-                self.warnings.append(f"{start}, which is not in these files and was not checked")
-            elif not any(wanted == each for holder in holders for each, _, _ in _entries(holder)):
+        for field, kind in _REFERENCES.items():
+            reference = variable.at("valueFrom", field)
+            if reference.value is not None:
+                key = kind, reference.at("name").text, reference.at("key").text
+                self._variable_keys.add(key)
                 is_optional = reference.at("optional").value is True
-                (self.warnings if is_optional else self.problems).append(f"{start}, which has no '{visible(wanted)}'")
+                found = self._require_key(f"{_place(workload, reference)}: {VARIABLE}", [key], is_optional=is_optional)
+                has_text = found is not None and not _is_blank(found)
+        return has_text
+
+    def _require_key(self, subject: str, keys: Sequence[_Key], *, is_optional: bool) -> ManifestValue | None:
+        """The value of any of these keys. Reports why there is none."""
+        entries = {(*_identity(each), key): value for each in self._objects for key, value, _ in _entries(each)}
+        found = next((entries[key] for key in keys if key in entries), None)
+        if keys and found is None:
+            unknown = [key for key in keys if key[:2] not in map(_identity, self._objects)]
+            kind, name, key = (unknown or keys)[0]
+            start = f"{subject} comes from the {kind} '{visible(name)}'"
+            if unknown:
+                self.warnings.append(f"{start}, which is not in these files and was not checked")
+            else:
+                (self.warnings if is_optional else self.problems).append(f"{start}, which has no '{visible(key)}'")
+        return found
 
     def _check_data(self, holder: ManifestValue) -> None:
         for key, value, is_base64 in _entries(holder):
-            is_used = key.casefold() == VARIABLE.casefold() or (*_identity(holder), key) in self._used_keys
-            is_used = is_used or key in self._file_names
+            is_file = (*_identity(holder), key) in self._file_keys
+            is_variable = key.casefold() == VARIABLE.casefold() or (*_identity(holder), key) in self._variable_keys
+            is_used = is_file or is_variable
+            if is_variable and not is_file and _is_blank(value):
+                continue
             is_misspelled = not is_used and key.casefold() != FILE_VARIABLE.casefold() and _resembles_variable(key)
             if is_misspelled:
                 self.warnings.append(
@@ -140,10 +178,7 @@ class ManifestCheck:
             if any(key.startswith(ANNOTATION_PREFIX) for key in annotations) and "SlimFaas/Job" not in annotations:
                 self.warnings.append(f'{_place(manifest, manifest)}: it declares no job without SlimFaas/Job: "true"')
             return
-        for each in unquoted:
-            is_scalar = isinstance(each.node.value, str)
-            advice = f'write "{visible(each.node.value)}" in quotes' if is_scalar else "put it in quotes, or after '|'"
-            self.problems.append(f"{_place(manifest, each)}: Kubernetes expects a string here; {advice}")
+        self.problems += (f"{_place(manifest, each)}: {_quoting_advice(each)}" for each in unquoted)
         found = found_definition(cron_job)
         if found.definition is not None:
             self.cron_jobs.append((_place(manifest, manifest), found))
@@ -176,6 +211,31 @@ def _entries(holder: ManifestValue) -> Iterator[tuple[str, ManifestValue, bool]]
         yield from ((key, value, is_base64) for key, value in holder.at(section).members().items())
 
 
+def _mounted_keys(pod: ManifestValue, container: ManifestValue, file: PurePosixPath) -> list[_Key]:
+    """The keys that can supply this file of the container. A projected volume may have several sources."""
+    mounts = [each for each in container.at("volumeMounts").items() if file.is_relative_to(each.at("mountPath").text)]
+    if not mounts:
+        return []
+    mount = max(mounts, key=lambda each: len(each.at("mountPath").text))
+    path = mount.at("subPath").text / file.relative_to(mount.at("mountPath").text)
+    volumes = [each for each in pod.at("spec", "volumes").items() if each.at("name").text == mount.at("name").text]
+    keys = []
+    for source in (each for volume in volumes for each in (volume, *volume.at("projected", "sources").items())):
+        for field, kind in _VOLUMES.items():
+            name = source.at(field, "name").text or source.at(field, "secretName").text
+            renamed = {
+                PurePosixPath(each.at("path").text): each.at("key").text for each in source.at(field, "items").items()
+            }
+            if name and (path in renamed or not renamed):
+                keys.append((kind, name, renamed.get(path, str(path))))
+    return keys
+
+
+def _is_blank(value: ManifestValue) -> bool:
+    """Whether a node takes a variable with this value as absent."""
+    return isinstance(value.value, str | None) and not value.text.strip()
+
+
 def _resembles_variable(key: str) -> bool:
     """Other settings begin alike, so only the rest is compared."""
     section, rest = key[: len("SlimFaas")].casefold(), key[len("SlimFaas") :].lstrip("_.:-")
@@ -190,6 +250,12 @@ def _container_strings(cron_job: ManifestValue) -> Iterator[ManifestValue]:
 
 def _needs_quotes(value: ManifestValue) -> bool:
     return not isinstance(value.value, str | None)
+
+
+def _quoting_advice(value: ManifestValue) -> str:
+    written = value.node.value
+    advice = f'write "{visible(written)}" in quotes' if isinstance(written, str) else "put it in quotes, or after '|'"
+    return f"Kubernetes expects a string here; {advice}"
 
 
 def _as_strings(values: Mapping[str, ManifestValue]) -> dict[str, str]:

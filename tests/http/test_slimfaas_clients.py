@@ -113,6 +113,23 @@ async def test_listed_schedule_can_be_posted_back():
         assert created != listed["Id"]
 
 
+async def test_masked_schedule_is_not_posted_back_with_empty_values():
+    async with serving() as client:
+        given = [{"name": "A", "value": "1"}, {"name": "B", "value": ""}]
+        await client.post("/job-schedules/open", {"Schedule": "0 0 1 1 *", "Environments": given})
+        [masked] = (await client.get("/job-schedules/open", EXTERNAL)).json
+        refused = await client.post("/job-schedules/open", masked, headers=EXTERNAL)
+        assert (refused.status, b"/Environments/1" in refused.body) == (400, True)
+        restored = await client.post("/job-schedules/open", {**masked, "Environments": given}, headers=EXTERNAL)
+        assert restored.status == 201
+
+
+async def test_new_schedule_cannot_be_named():
+    async with serving() as client:
+        refused = await client.post("/job-schedules/open", {"Name": "nightly", "Schedule": "0 0 1 1 *"})
+        assert (refused.status, b"unknown key 'Name'" in refused.body) == (400, True)
+
+
 async def test_paths_may_end_in_a_slash():
     async with serving() as client:
         run = (await client.post("/job/open/")).json["Id"]

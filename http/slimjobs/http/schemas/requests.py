@@ -48,10 +48,10 @@ TRANSFER_KEYS: Final = known_keys("To")
 PAUSE_KEYS: Final = known_keys("Until", "Reason")
 LIMIT_KEYS: Final = known_keys("Limit", "Until", "Reason")
 SCHEDULE_KEYS: Final = known_keys(*schedules.KEYS.values(), "Paused")
-_POSTED_SCHEDULE_KEYS: Final = known_keys(
+_LISTED_SCHEDULE_KEYS: Final = known_keys(
     *SCHEDULE_KEYS.values(), "Id", "Name", "Source", "NextExecutionTimestamp", "LastExecutionTimestamp"
 )
-"""The keys that only the service sets are ignored, so that an item of a list can be posted back."""
+"""In an item of a list that is posted back, the keys that only the service sets are ignored."""
 BATCH_KEYS: Final = known_keys("Name", *OVERRIDE_KEYS.values())
 _WHITESPACE: Final = b" \t\r\n"
 _CR_BETWEEN_OBJECTS: Final = re.compile(rb"\},?[ \t]*+\r\s*+\{")
@@ -107,11 +107,23 @@ def read_trigger(body: bytes) -> Overrides:
 def read_schedule(body: bytes, default_time_zone: str) -> ParsedSchedule:
     """Read a schedule: when it fires, and the overrides of its runs. Raises BadBody."""
     document = BodyDocument()
-    fields = JsonObject(_root_object(document, body), _POSTED_SCHEDULE_KEYS)
+    root = _root_object(document, body)
+    is_listed = any(key.lower() in ("id", "source") for key, _ in root.members())
+    fields = JsonObject(root, _LISTED_SCHEDULE_KEYS if is_listed else SCHEDULE_KEYS)
+    if is_listed:
+        fields.get("Environments", _report_masked_variables)
     declared, paused = schedules.read_schedule(fields), fields.get_or("Paused", read_boolean, False)
     parsed = [] if declared is None else [ParsedSchedule(declared.plan(default_time_zone), paused)]
     _raise_errors(document, parsed)
     return parsed[0]
+
+
+def _report_masked_variables(variables: JsonLocation) -> None:
+    """External callers see only the names of variables. Posted back like that, their values would become empty."""
+    for index, item in enumerate(variables.value if isinstance(variables.value, list) else ()):
+        if isinstance(item, JsonMembers) and [key for key, _ in item] == ["name"]:
+            message = "its value is hidden from external callers; add 'value' or 'valueFrom'"
+            JsonLocation(variables.document, item, variables, index).error(message)
 
 
 def read_batch(body: bytes) -> Batch:

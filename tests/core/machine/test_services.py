@@ -257,6 +257,19 @@ def test_service_is_released_once_asleep(world: World, by: str) -> None:
     assert (scalings_when_idle(world), world.machine.state.woken) == ([], set())
 
 
+def test_service_that_others_woke_again_stays_up(world: World) -> None:
+    world.list_services(ASLEEP)
+    world.request(trigger(1, overrides=ON_CACHE))
+    world.settle()
+    world.turn(ScalingEnded(world.scalings.pop().number, Accepted()))
+    for replicas, version in ((1, "ours"), (0, "theirs"), (1, "theirs again")):
+        observe(world, msgspec.structs.replace(ASLEEP, replicas=replicas, version=version))
+    while world.scalings:  # they were faster than our second request
+        world.turn(ScalingEnded(world.scalings.pop().number, Missing()))
+    observe(world, AWAKE)
+    assert (status_of(world, 1), scalings_when_idle(world)) == (RunStatus.SUCCEEDED, [])
+
+
 def test_level_1_leader_remembers_only_its_own_wakes() -> None:
     world = World({"fib": definition(cap=2)}, settings=MachineSettings(event_level=1))
     world.settle()

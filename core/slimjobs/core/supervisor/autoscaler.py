@@ -135,6 +135,8 @@ class Autoscaler:
             progress.replicas, progress.is_needed = service.replicas, name in needed
             replicas = _desired_replicas(service, service.scaling, name in needed, now_ns - progress.needed_ns)
             progress.seen_awake |= service.replicas > 0
+            if progress.seen_awake and not service.replicas:  # it slept since our request
+                progress.may_have_woken = False
             if replicas is None or not self._is_ours(name):
                 progress.error, progress.failures = "", 0
             elif (

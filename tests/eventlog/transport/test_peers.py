@@ -304,3 +304,16 @@ async def test_known_address_is_dialed_instead_of_a_stale_host(caplog) -> None:
             await logged(caplog, "b at 127.0.0.9")
             known["b"] = "127.0.0.1"
             await a.connected(b)
+
+
+async def test_warnings_about_former_addresses_are_forgotten(caplog) -> None:
+    caplog.set_level("INFO")
+    closed, known = await new_listener("b"), {}
+    await closed.listeners[0].aclose()
+    a = TransportNode("a", 1, [closed.address], address_of=lambda name: known.get(name, ""))
+    with trio.fail_after(5):
+        async with running((a, [])):
+            for address in ("127.0.0.1", "127.0.0.2", "127.0.0.1"):
+                caplog.clear()
+                known["b"] = address
+                await logged(caplog, f"b at {address}")

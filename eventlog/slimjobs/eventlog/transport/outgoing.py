@@ -44,9 +44,11 @@ class OutboundConnection(Generic[M]):
         """Dials as long as the peer is among `peers`. Links write in tasks of the nursery."""
         delay = self._limits.initial_redial_seconds
         while True:
-            self._peer = peers.get(self._peer.name, self._peer)
+            previous, self._peer = self._description, peers.get(self._peer.name, self._peer)
             if self._address_of is not None and (address := self._address_of(self._peer.name)):
                 self._peer = msgspec.structs.replace(self._peer, host=address)
+            if self._description != previous:  # or the former addresses of restarted pods would use up the warnings
+                self._warnings.forget(previous)
             if await self._connect(nursery) >= self._limits.max_redial_seconds:
                 delay = self._limits.initial_redial_seconds
                 continue  # at once: a refusal now shows that the process has ended, long before a timeout would

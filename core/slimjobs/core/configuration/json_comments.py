@@ -28,9 +28,10 @@ def without_trailing_commas(body: bytes) -> bytes:
 
 
 def _blank(body: bytes, pattern: bytes) -> bytes:
-    result = bytearray(body)
+    result = bytearray()  # most bodies that get here only have a URL in a string, and need no copy
     without_escapes = body.replace(rb"\\", b"__").replace(rb"\"", b"__")
     for match in re.finditer(pattern, without_escapes):
         if (found := match[1]) and (not found.startswith(b"/*") or found.endswith(b"*/", 2)):
+            result = result or bytearray(body)
             result[match.start(1) : match.end()] = found.translate(_TO_SPACES)
-    return bytes(result)
+    return bytes(result) or body

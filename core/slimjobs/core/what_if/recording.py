@@ -30,6 +30,7 @@ from slimjobs.eventlog.events.cluster import (
 )
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
+from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.queues import QueueEvent
 from slimjobs.eventlog.events.record import Event, Record, decode_record, encode_record
 from slimjobs.eventlog.events.runs import (
@@ -136,7 +137,6 @@ class _LiveRun(msgspec.Struct, gc=False):
     held_since: int = -1
 
 
-_encode = msgspec.msgpack.Encoder().encode
 _decode_run = msgspec.msgpack.Decoder(RecordedRun).decode
 
 
@@ -289,7 +289,7 @@ class Recording:
                 self._durations[self._meter.name_of(live.job)].add(facts.held_ms)
         elif index and live.not_before is not None and live.not_before <= at:  # withdrawn before a leader saw it due
             self._add_timer(TimerKind.DELAY, live.not_before, RecordedTimer(index, at, live.not_before))
-        self._database.execute("INSERT INTO runs VALUES (?, ?, ?, ?)", (run, live.job, live.instant, _encode(facts)))
+        self._database.execute("INSERT INTO runs VALUES (?, ?, ?, ?)", (run, live.job, live.instant, encode(facts)))
 
     def _note_due(self, run: RunId, index: int, record: Record) -> None:
         due, self._live[run].not_before = self._live[run].not_before, None
@@ -397,4 +397,4 @@ def _clamped(packed: bytes, at: int) -> bytes:
     facts = _decode_run(packed)
     if 0 <= facts.admitted_at <= at:
         facts.held_ms = min(facts.held_ms, at - facts.admitted_at)
-    return _encode(facts)
+    return encode(facts)

@@ -135,7 +135,7 @@ def test_demo_survives_the_leaders_death(tmp_path: Path) -> None:
 def test_demo_leaves_a_failure_a_queue_and_schedules(tmp_path: Path) -> None:
     with demonstration(tmp_path) as demo:
         demo.wait_for_output(r"in the dashboard: \S+\n")
-        client = connect(*in_order(demo.stdout, r"in the dashboard: (\S+)/\n"))
+        client = connect(*in_order(demo.stdout, r"in the dashboard: (\S+)/#/\?period=15m\n"))
         until(lambda: client.request("GET", "/runs?status=Failed").body, "an import fails")
         [failed] = client.request("GET", "/runs?status=Failed").body
         assert b"expected a price" in b"".join(client.stream(f"/runs/{failed['Id']}/logs"))

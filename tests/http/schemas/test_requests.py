@@ -335,3 +335,8 @@ def test_accepted_schedule_survives_backup(plan: Mapping[str, object]) -> None:
         return
     backup = Backup("c1", 1, 2, (BackupSchedule(ScheduleId(b"schedule-1"), "fib", planned.plan, next_due=3),))
     assert read_backup(read_head(document(head_of(backup)))) == backup
+
+
+def test_batch_line_may_have_carriage_returns_inside():
+    body = b'{"Name": "fib", "Environments": [{"name": "A", "value": "1"},\r{"name": "B", "value": "2"}]}'
+    assert read_batch(body) == read_batch(body.replace(b"\r", b" "))

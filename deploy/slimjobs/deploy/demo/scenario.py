@@ -58,7 +58,7 @@ class DemoScenario:
         """Start the further jobs, and print where to watch them."""
         await start_showcase(self._cluster.url())
         click.echo("\nMore jobs have been started: an import that fails, a queue of videos, and scheduled reports.")
-        click.echo(f"Watch them in the dashboard: {self._cluster.url(NODES[0])}/")
+        click.echo(f"Watch them in the dashboard: {self._cluster.url(NODES[0])}/#/?period=15m")
 
     @property
     def _expected(self) -> Sequence[str]:

@@ -138,7 +138,7 @@ def read_batch(body: bytes) -> Batch:
         raise BadBody((FieldError("", JOINED_LINES),))  # otherwise the triggers after the comment would be lost
     else:
         # Lines are parsed one at a time, later. One more than MAX_BATCH is enough to reject the body.
-        plain = plain.replace(b"\r", b"\n") if b"\n" not in plain and _CR_BETWEEN_OBJECTS.search(plain) else plain
+        plain = plain.replace(b"\r", b"\n") if _has_cr_line_ends(plain) else plain
         numbered = ((number, line) for number, line in enumerate(BytesIO(plain), start=1) if line.strip(_WHITESPACE))
         by_number = dict(islice(numbered, MAX_BATCH + 1))
         items, lines = [line.rstrip(_WHITESPACE).removesuffix(b",") for line in by_number.values()], tuple(by_number)
@@ -151,6 +151,17 @@ def read_batch(body: bytes) -> Batch:
     triggers = [_read_named_trigger(root, index, item) for index, item in enumerate(items)]
     _raise_errors(document, triggers, lines)
     return Batch(tuple(trigger for trigger in triggers if trigger is not None), lines)
+
+
+def _has_cr_line_ends(body: bytes) -> bool:
+    """Whether CR alone separates the triggers. Inside a single one it is white space."""
+    if b"\n" in body or not _CR_BETWEEN_OBJECTS.search(body):
+        return False
+    try:
+        msgspec.json.decode(body, type=msgspec.Raw)
+    except (msgspec.DecodeError, RecursionError):
+        return True
+    return False
 
 
 def read_transfer(body: bytes) -> str:

@@ -4,6 +4,7 @@ from slimjobs.core.decide.archives import MAX_ARCHIVES, archive_problems, decide
 from slimjobs.core.decide.commands import ArchiveUpdated, UpdateArchive
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import NotPossible
+from slimjobs.core.decide.recovery import recover
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.storage.log_reader import LogReader
@@ -66,3 +67,9 @@ def test_gaps_are_problems():
     state.archives[ID] = ArchiveAdvanced(ID, 30, 11, 15)
     [problem] = archive_problems(state)
     assert "has a gap: the log entries 11 to 15" in problem
+
+
+def test_recovery_forgets_the_archives_that_cannot_continue():
+    state = State()
+    state.archives = {ID: ArchiveAdvanced(ID, 10)}
+    assert ArchiveForgotten(ID) in recover(state, "c2", "a", 1)

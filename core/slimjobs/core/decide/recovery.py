@@ -7,6 +7,7 @@ up every object of the old one. Nodes of the old cluster can join it only with e
 from __future__ import annotations
 
 from slimjobs.core.decide.runs.follow_ups import due_follow_ups
+from slimjobs.eventlog.events.archives import ArchiveForgotten
 from slimjobs.eventlog.events.cluster import ClusterFounded, MemberDropped, MemberNamed
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import CANCELLED, FollowUpDropped, RunFailed, RunGone
@@ -27,6 +28,7 @@ def recover(state: State, cluster: str, name: str, node: NodeId) -> tuple[Event,
         *(FollowUpDropped(each.parent, each.target, _OUTCOME_UNKNOWN) for each in due_follow_ups(state, failed)),
         *(RunGone(run) for run in state.deleted),
         *(MemberDropped(member) for member in state.members if member != name),
+        *map(ArchiveForgotten, sorted(state.archives)),  # they cannot continue, so retention would wait for ever
         ClusterFounded(cluster, state.checks_peer_addresses),
         MemberNamed(name, node),
     )

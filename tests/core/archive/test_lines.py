@@ -18,7 +18,7 @@ from slimjobs.core.archive.errors import ArchiveMismatch
 from slimjobs.core.archive.forms import EVENT_FORMS, NESTED_FORMS
 from slimjobs.core.archive.lines import decode_records, line_fields, line_type, record_lines
 from slimjobs.eventlog.events.actors import Actor, ActorKind
-from slimjobs.eventlog.events.cluster import DefinitionDeclared
+from slimjobs.eventlog.events.cluster import CheckpointAgreed, DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Source
 from slimjobs.eventlog.events.record import Event, Record, decode_record, encode_record
 from slimjobs.eventlog.events.runs import (
@@ -50,6 +50,9 @@ TEMPLATE = {
         "containers": [{"livenessProbe": {"httpGet": {"httpHeaders": [{"name": "Token", "value": SECRET}]}}}],
     },
 }
+# Only the API server validates a template, after it is in the log.
+MISWRITTEN = [{"env": [{"Name": "A", "Value": SECRET}, f"A={SECRET}"]}, {"Env": {"A": SECRET, "B": [SECRET]}}]
+ANNOTATED = json.dumps({"annotations": {"example.com/token": SECRET}, "labels": {"team": "a"}}).encode()
 WITH_SECRETS = (
     DefinitionDeclared(1, "fib", Source.CONFIGURATION, Definition(environments=VARIABLES)),
     DefinitionDeclared(1, "fib", Source.ANNOTATION, Definition(pod_template=json.dumps(TEMPLATE).encode())),
@@ -57,6 +60,9 @@ WITH_SECRETS = (
     ScheduleAdded(run_id(2), "fib", Source.API, Plan("@daily", "UTC", Overrides(environments=VARIABLES)), AT),
     OutputKept(run_id(1), "fib", 1, b"\xff" + SECRET.encode()),
     KeyUsed(b"k" * 16, b"b" * 16, pack_ids(ids_of_batch(run_id(1), 3))),
+    DefinitionDeclared(1, "fib", Source.CONFIGURATION, Definition(pod_template=json.dumps(MISWRITTEN).encode())),
+    DefinitionDeclared(1, "fib", Source.CONFIGURATION, Definition(job_metadata=ANNOTATED)),
+    CheckpointAgreed(7, b"k" * 16),  # a hash of all records, against which a guessed value could be tested
 )
 CALLER = Actor(ActorKind.INTERNAL, "10.0.0.1", "r1", "pod", "account", "alice", "name", "node-0", run_id(2), AT)
 RECORDS = [

@@ -5,10 +5,9 @@ has its default is left out, so adding one changes no line either. A name in a r
 
 A row has the line's `type` (nothing for a nested struct), then a name for each field, perhaps with a kind:
 
-    name:hex        bytes, in hexadecimal
-    name:json       a JSON document, as text; the values of variables in it are secret
+    name:json       a JSON document, as text; the values of variables and annotations in it are secret
     name:secret     text or bytes that are replaced by a digest, unless the archive keeps values
-    name:digest     a plain digest of something secret; it is replaced by a keyed one of the same length
+    name:digest     a plain digest of anything that contains a secret; a keyed one of the same length replaces it
     name>Type       ids of runs other than the line's own; each gets a line of this type instead
 """
 
@@ -38,7 +37,7 @@ EVENT_FORMS: Final[Mapping[type[msgspec.Struct], str]] = {
     cluster.MemberNamed: "MemberNamed name node",
     cluster.MemberDropped: "MemberDropped name",
     cluster.LeaderTransferRequested: "LeaderTransferRequested leader to",
-    cluster.CheckpointAgreed: "CheckpointAgreed checkpoint state_hash:hex",
+    cluster.CheckpointAgreed: "CheckpointAgreed checkpoint state_hash:digest",
     cluster.LevelRaised: "LevelRaised level",
     cluster.ClockReset: "ClockReset from_ms to_ms",
     cluster.DefinitionDeclared: "DefinitionDeclared version job source definition",

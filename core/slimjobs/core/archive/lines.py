@@ -35,8 +35,8 @@ DIGEST: Final = re.compile(rb"hmac-sha256:[0-9a-f]*")
 DIGEST_BYTES: Final = 16
 
 _HEAD: Final = ("index", "event", "at", "cause", "type", "actor")
-_NAMED_VALUES: Final = frozenset({"env", "httpHeaders"})
-_LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"  # a copy of an object, with its variables
+_NAMED_VALUES: Final = frozenset({"env", "httpheaders"})
+_NOT_SECRET: Final = frozenset({"name", "valuefrom"})
 
 Json = Any  # Python has no exact type for JSON, nor for the field of any struct
 
@@ -203,22 +203,33 @@ def _digest(value: bytes, key: bytes, size: int = DIGEST_BYTES) -> str:
 
 
 def _write_document(document: bytes, key: bytes | None) -> str:
-    if key is not None and (digested := _digest_variables(parsed := json.loads(document), key)) != parsed:
-        return json.dumps(digested, ensure_ascii=False, separators=(",", ":"))
+    if key is not None and (digested := _digest_document(parsed := json.loads(document), key)) != parsed:
+        return _compact(digested)
     return document.decode()
 
 
-def _digest_variables(node: Json, key: bytes, is_variable: bool = False) -> Json:
+# A template enters the log before the API server validates it. So this names what may stay, whatever the shape is.
+def _digest_document(node: Json, key: bytes, parent: str = "") -> Json:
     if isinstance(node, list):
-        return [_digest_variables(each, key, is_variable) for each in node]
+        return [_digest_document(each, key, parent) for each in node]
+    if parent not in _NAMED_VALUES and parent != "annotations":
+        if not isinstance(node, dict):
+            return node
+        return {name: _digest_document(value, key, name.lower()) for name, value in node.items()}
     if not isinstance(node, dict):
-        return node
+        return _digest_member(node, key)
     return {
-        name: _digest((value if isinstance(value, str) else json.dumps(value)).encode(), key)
-        if name == _LAST_APPLIED or (is_variable and name == "value")
-        else _digest_variables(value, key, name in _NAMED_VALUES)
+        name: value if parent in _NAMED_VALUES and name.lower() in _NOT_SECRET else _digest_member(value, key)
         for name, value in node.items()
     }
+
+
+def _digest_member(value: Json, key: bytes) -> str | None:
+    return None if value is None else _digest((value if isinstance(value, str) else _compact(value)).encode(), key)
+
+
+def _compact(document: Json) -> str:
+    return json.dumps(document, ensure_ascii=False, separators=(",", ":"))
 
 
 # Ids ------------------------------------------------------------------------------------------------------------------
@@ -238,7 +249,6 @@ _CODECS: Final[dict[tuple[object, str], _Codec]] = {
     (ScheduleId, ""): _ID,
     (NotificationId, ""): _ID,
     (NodeId, ""): _Codec(lambda node, _: str(node), int),  # jq would round a number of 60 bits
-    (bytes, "hex"): _Codec(lambda value, _: value.hex(), bytes.fromhex),
     (bytes, "json"): _Codec(_write_document, str.encode),
     (str, "secret"): _Codec(lambda text, key: text if key is None else _digest(text.encode(), key), str),
     (bytes, "secret"): _Codec(

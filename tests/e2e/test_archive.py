@@ -1,7 +1,6 @@
 """Archives against other people's programs: a real S3 server, and Go's implementation of notes and Merkle trees."""
 
 import json
-import os
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -23,6 +22,7 @@ from slimjobs.core.archive.verification import verify_archive
 from slimjobs.eventlog.events.runs import run_id_text
 from tests.cluster.binary import built
 from tests.core.archive.support.archives import KEY, MemoryLog, archive, lines_of, run_id
+from tests.core.archive.support.s3_mock import use_only_endpoint
 from tests.deploy.cluster.support.machines import free_ports
 from tests.deploy.support.nodes import until
 
@@ -50,18 +50,7 @@ def test_go_verifies_checkpoints_and_proofs(tmp_path):
 def s3(tmp_path, monkeypatch):
     """A client of a server on loopback, which has the bucket `evidence`. The environment leads only to that server."""
     ports = dict(zip(["master", "volume", "filer", "s3"], zip(*[iter(free_ports(8))] * 2, strict=True), strict=True))
-    for name in [name for name in os.environ if name.startswith("AWS_") or name.lower().endswith("_proxy")]:
-        monkeypatch.delenv(name)
-    for name, value in {
-        "ENDPOINT_URL": f"http://127.0.0.1:{ports['s3'][0]}",
-        "ACCESS_KEY_ID": ACCESS_KEY,
-        "SECRET_ACCESS_KEY": SECRET_KEY,
-        "DEFAULT_REGION": "us-east-1",
-        "EC2_METADATA_DISABLED": "true",
-        "CONFIG_FILE": os.devnull,
-        "SHARED_CREDENTIALS_FILE": os.devnull,
-    }.items():
-        monkeypatch.setenv(f"AWS_{name}", value)
+    use_only_endpoint(monkeypatch, ports["s3"][0], ACCESS_KEY, SECRET_KEY)
     identity = {
         "name": "test",
         "credentials": [{"accessKey": ACCESS_KEY, "secretKey": SECRET_KEY}],

@@ -33,14 +33,15 @@ class S3Store:
         except (BotoCoreError, ValueError) as error:
             raise ArchiveMismatch(f"the settings for S3 are not valid: {error}") from None
 
+    # Keys are not paths: a folder may have no name, or that of a file. It then keeps its slash, so that it is noticed.
     def names(self, folder: str) -> list[str]:
-        prefix, found = self._prefix + (folder and f"{folder}/"), set()
+        prefix, files, folders = self._prefix + (folder and f"{folder}/"), set(), set()
         with self._errors("read"):
             pages = self._client.get_paginator("list_objects_v2")
             for page in pages.paginate(Bucket=self._bucket, Prefix=prefix, Delimiter="/"):
-                found |= {each["Key"] for each in page.get("Contents", ())}
-                found |= {each["Prefix"] for each in page.get("CommonPrefixes", ())}
-        return sorted({key.removeprefix(prefix).removesuffix("/") for key in found} - {""})
+                files |= {each["Key"].removeprefix(prefix) for each in page.get("Contents", ())}
+                folders |= {each["Prefix"].removeprefix(prefix)[:-1] for each in page.get("CommonPrefixes", ())}
+        return sorted(files - {""} | {name if name and name not in files else f"{name}/" for name in folders})
 
     def read(self, name: str) -> bytes | None:
         with self._errors("read"):
@@ -54,10 +55,14 @@ class S3Store:
             finally:
                 body.close()
 
-    # Some servers ignore the condition. Two archivers would then overwrite each other, so the first file is sent twice.
+    # Some servers ignore the condition, and two archivers would overwrite each other. So the first file is sent once
+    # more, with the content that it has on the server.
     def create(self, name: str, content: bytes) -> bool:
-        is_new = self._put(name, content)
-        if is_new and not self._refuses_overwrites and self._put(name, content):
+        if self._refuses_overwrites:
+            return self._put(name, content)
+        existing = self.read(name)
+        is_new = existing is None and self._put(name, content)
+        if (is_new or existing is not None) and self._put(name, content if existing is None else existing):
             raise ArchiveMismatch(f"the server of {self.location} ignores If-None-Match, so it could overwrite files")
         self._refuses_overwrites = True
         return is_new

@@ -17,16 +17,10 @@ from tests.core.history.support.month import write_month
 
 SIZES = (100_000, 1_000_000)
 
-# The month's log has no membership, so its directory does not show what is committed. The peak is read from /proc,
-# since getrusage would include that of the parent.
+# The peak is read from /proc, since getrusage would include that of the parent.
 COMMAND = """
 import atexit, sys
 from slimjobs.deploy.entry import main
-if sys.argv[1] == "archive":
-    from slimjobs.core.archive.sources import DirectorySource
-    def refresh(source):
-        source.cluster, source.committed = "bench", source._log.last_index()
-    DirectorySource.refresh = refresh
 atexit.register(lambda: print(open("/proc/self/status").read().split("VmHWM:")[1].split()[0], file=sys.stderr))
 main()
 """

@@ -210,3 +210,20 @@ def test_missing_s3_extra_is_named(monkeypatch):
     monkeypatch.delitem(sys.modules, "slimjobs.core.archive.s3", raising=False)
     with pytest.raises(ArchiveMismatch, match=r"pip install 'slimjobs\[s3\]'"):
         open_store("s3://bucket")
+
+
+def test_new_archive_takes_no_gap_that_another_node_can_fill():
+    class ReplacedNode(MemoryLog):
+        def page(self, first, *, accept_gap):
+            if first <= self.dropped and not accept_gap:
+                raise ArchiveUnavailable("another node may have older entries")
+            return super().page(first, accept_gap=accept_gap)
+
+    store, log = MemoryStore(), ReplacedNode().add_runs(2)
+    log.dropped = 2
+    with pytest.raises(ArchiveUnavailable):
+        archive(store, log, keep_values=True)
+    [gap] = archive(MemoryStore(store.files), log, accept_gap=True).new_gaps
+    assert (gap.first, gap.last) == (1, 2)
+    archive(store, MemoryLog().add_runs(2))
+    assert_complete(store, log)

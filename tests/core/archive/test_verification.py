@@ -13,11 +13,20 @@ from slimjobs.core.archive import reader
 from slimjobs.core.archive.errors import ArchiveAltered, ArchiveError
 from slimjobs.core.archive.keys import generate_key
 from slimjobs.core.archive.merkle import InclusionProver, MerkleTree, is_included, leaf_hash
-from slimjobs.core.archive.parts import CHECKPOINTS, EVENTS, FOLDERS, open_checkpoint, part_name
+from slimjobs.core.archive.parts import (
+    CHECKPOINTS,
+    EVENTS,
+    FOLDERS,
+    MANIFESTS,
+    PartManifest,
+    compress,
+    open_checkpoint,
+    part_name,
+)
 from slimjobs.core.archive.proofs import prove_run, verify_proof
 from slimjobs.core.archive.verification import verify_archive
 from slimjobs.eventlog.events.runs import run_id_text
-from tests.core.archive.support.archives import KEY, MemoryLog, MemoryStore, archive, run_id
+from tests.core.archive.support.archives import KEY, MemoryLog, MemoryStore, archive, run_id, verify
 
 LAST_PART = 3
 RUN = run_id_text(run_id(4))
@@ -121,6 +130,55 @@ def test_saved_checkpoint_finds_a_cut_or_forked_tail():
     assert "is empty" in finding({}, since=saved[0])
 
 
+def test_emptied_folders_are_a_cut_tail(tmp_path):
+    (tmp_path / EVENTS / "000000").mkdir(parents=True)
+    saved = open_checkpoint(original()[part_name(CHECKPOINTS, 1)], KEY.verifiers, "")
+    with pytest.raises(ArchiveAltered, match="is empty"):
+        verify(tmp_path, since=saved)
+
+
+def test_changed_line_of_an_unfinished_part_is_an_alteration():
+    files, checkpoint = dict(original()), part_name(CHECKPOINTS, LAST_PART)
+    files[part_name(EVENTS, LAST_PART)] = compress([b"{}"], files.pop(checkpoint))
+    assert "does not match its checkpoint" in finding(files)
+
+
+def signed(*parts):
+    """The files that the holder of some keys could write. Each part is a key, and then its lines."""
+    files, manifest = {}, PartManifest()
+    for key, *lines in parts:
+        manifest = manifest.followed_by(lines, list(map(leaf_hash, lines)))
+        checkpoint = key.sign(str(manifest.head))
+        manifest = manifest.of_file(file := compress(lines, checkpoint))
+        for folder, content in ((EVENTS, file), (MANIFESTS, key.sign(manifest.text)), (CHECKPOINTS, checkpoint)):
+            files[part_name(folder, manifest.part)] = content
+    return MemoryStore(files)
+
+
+def test_replaced_key_can_neither_hide_a_gap_nor_sign_later_parts():
+    new = generate_key(replaces=KEY)
+    created = gzip.decompress(original()[part_name(EVENTS, 0)]).strip()
+    gap, changed = (
+        b'{"type":"ArchiveGap","first":4,"last":5,"at":1}',
+        f'{{"type":"ArchiveKeyChanged","key":"{new.public}"}}'.encode(),
+    )
+    one, two, three, six, seven, eight = (b'{"index":%d}' % index for index in (1, 2, 3, 6, 7, 8))
+    first = [(KEY, created), (KEY, one, two, three), (KEY, gap), (KEY, six)]
+    last = [(new, changed), (new, seven), (new, eight)]
+    assert verify_archive(signed(*first, *last), new.verifiers).gaps == [(4, 5)]
+    for message, parts in [
+        ("not alone in its part", [first[0], (KEY, one), (KEY, two), (KEY, three, gap, six), *last]),
+        ("although .* signs there", [*first, last[0], (KEY, seven), last[2]]),
+        ("although .* signs there", [*first, (KEY, changed), *last[1:]]),
+        ("although .* signs there", [*first, *last[1:]]),
+        ("begins another archive", [*first, (KEY, created), *last]),
+        ("does not follow index 3", [*first[:2], (KEY, two), *last]),
+        ("does not follow index 1", [first[0], (KEY, one), (KEY, gap), *last]),
+    ]:
+        with pytest.raises(ArchiveAltered, match=message):
+            verify_archive(signed(*parts), new.verifiers)
+
+
 def test_every_leaf_has_an_inclusion_proof():
     for size in range(1, 20):
         leaves, tree, prover = [leaf_hash(bytes([each])) for each in range(size)], MerkleTree(), InclusionProver()
@@ -146,6 +204,12 @@ def test_proof_has_only_its_run():
         verify_proof(proof_file(), generate_key().verifiers, "proof")
     with pytest.raises(ArchiveError, match="has no run"):
         prove_run(MemoryStore(original()), run_id_text(run_id(99)))
+
+
+@pytest.mark.parametrize("key", [b'"line":', b'"run":'])
+def test_proof_with_a_repeated_key_is_refused(key):
+    with pytest.raises(ArchiveAltered, match="twice"):
+        verify_proof(proof_file().replace(key, key + b'"RunSucceeded",' + key, 1), KEY.verifiers, "proof")
 
 
 @EXAMPLES

@@ -86,6 +86,9 @@ def test_proof_and_saved_checkpoint_need_only_the_public_key(made, tmp_path):
     proof, saved, cut = tmp_path / "proof.json", tmp_path / "checkpoint", tmp_path / "cut"
     succeeds("audit", "prove", made.archive, f"fail/{made.run}", "-o", proof)
     assert '"type":"RunFailed"' in succeeds("audit", "verify", proof, "--key", made.public)
+    succeeds("audit", "keygen", tmp_path / "new", "--replaces", made.key)
+    rotated = slimjobs("audit", "verify", str(proof), "--key", str(tmp_path / "new.pub"))
+    assert (rotated.returncode, "signed by the replaced key" in rotated.stderr) == (0, True)
     succeeds("audit", "verify", made.archive, "--key", made.public, "--save", saved)
     shutil.copytree(made.archive, cut)
     for folder in cut.glob("*/000000"):
@@ -121,7 +124,12 @@ def test_archive_with_a_late_start_has_history_but_no_state(made, tmp_path):
     assert "RunFailed" in succeeds("explain", f"fail/{made.run}", "--archive", tmp_path)
     [run] = json.loads(succeeds("history", "--json", "--archive", tmp_path))
     assert (run["Status"], run["Partial"]) == ("Failed", True)
-    assert f"lacks the entries 1 to {log.dropped}" in fails(1, "replay", "--archive", tmp_path)
+    jobs = made.data.with_name("jobs.json")
+    jobs.write_text(json.dumps({"Configurations": {"fail": FAILING}}))
+    for command in (["replay"], ["replay", "--what-if", jobs], ["schedule", "audit"]):
+        error = fails(1, *command, "--archive", tmp_path)
+        assert f"lacks the entries 1 to {log.dropped}" in error
+        assert "use --directory" in error
 
 
 def test_dropped_entries_become_a_signed_gap(made, tmp_path):
@@ -133,6 +141,8 @@ def test_dropped_entries_become_a_signed_gap(made, tmp_path):
         until(lambda: read_log(data).start().first_index > last + 1, "retention drops what is not archived")
         assert "--accept-gap" in fails(1, *command[:4], "--directory", data)
         assert f"the entries {last + 1} to " in slimjobs(*command).stderr
+        late = slimjobs("archive", str(tmp_path / "late"), *command[2:], "--no-report")
+        assert (late.returncode, "the entries 1 to " in late.stderr) == (0, True), late.stderr
         [problem] = [each for each in running.client.request("GET", "/jobs/status").body["Problems"] if "gap" in each]
     assert f"has a gap: the log entries {last + 1} to " in problem
     assert f"signed gap: the entries {last + 1} to " in succeeds("audit", "verify", target, "--key", made.public)

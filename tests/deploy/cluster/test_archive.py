@@ -82,6 +82,8 @@ def test_archive_survives_leader_kills_and_retention(tmp_path):
     source.refresh()
     assert source.committed == max(read_log(nodes.machines[0].directory).stat().snapshots)
     assert source.unconfirmed == len(log.entries) - source.committed > 0
+    offline = slimjobs("archive", str(tmp_path / "offline"), *command[2:4], "--directory", source.location)
+    assert f"{source.unconfirmed} later entries are left out" in offline.stderr
 
     result = verify(directory)
     records = [each for each in log.entries[: result.last_index] if each.kind is EntryKind.RECORD]

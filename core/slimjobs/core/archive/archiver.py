@@ -61,12 +61,14 @@ class ArchiverOptions(NamedTuple):
 class Archiver:
     """Opens or creates an archive. `manifest` is that of the newest part. All methods raise `ArchiveError`.
 
-    After an error that is temporary, `step` may be called again.
+    `new_gaps` are those that it has recorded, for the caller to take. After an error that is temporary, `step` may be
+    called again.
     """
 
     def __init__(self, store: ArchiveStore, key: SigningKey, source: RecordSource, options: ArchiverOptions) -> None:
         self._store, self._key, self._source, self._options = store, key, source, options
         self.manifest, self._signer, self._may_rotate = PartManifest(), key.public, options.rotate_key
+        self.new_gaps: list[ArchiveGap] = []
         if (last := last_part(store)) < 0:
             if others := [name for name in store.names("") if name not in FOLDERS]:
                 raise ArchiveMismatch(f"{store.location} is neither empty nor an archive: it contains '{others[0]}'")
@@ -131,10 +133,11 @@ class Archiver:
         lines: list[bytes] = []
         size, is_news, following = 0, False, self.manifest.index + 1
         while following <= target and size < PART_BYTES:
-            page = self._page(following, accept_gap=self._options.accept_gap or following == 1)
+            page = self._page(following, accept_gap=self._accepts_gap(following))
             if page.first > following:
                 if not lines:
-                    self._append_own(ArchiveGap(following, page.first - 1, _now_ms()))
+                    if self._append_own(gap := ArchiveGap(following, page.first - 1, _now_ms())):
+                        self.new_gaps.append(gap)
                     return True
                 is_news = True
                 break
@@ -153,6 +156,10 @@ class Archiver:
         if is_news:
             self._append(lines)
         return is_news
+
+    def _accepts_gap(self, first: int) -> bool:
+        """A new archive takes a directory as it is. A service knows whether another node has older entries."""
+        return self._options.accept_gap or (first == 1 and not self._source.is_current)
 
     def _page(self, first: int, *, accept_gap: bool) -> RecordPage:
         page = self._source.page(first, accept_gap=accept_gap)
@@ -182,19 +189,20 @@ class Archiver:
         while (file := self._store.read(part_name(EVENTS, self.manifest.part + 1))) is not None:
             self._adopt(file)
 
-    def _append_own(self, line: OwnLine) -> None:
-        self._append([msgspec.json.encode(line)])
+    def _append_own(self, line: OwnLine) -> bool:
+        return self._append([msgspec.json.encode(line)])
 
-    def _append(self, lines: Sequence[bytes]) -> None:
-        """Create the next part. If another archiver was faster, adopt its part instead."""
+    def _append(self, lines: Sequence[bytes]) -> bool:
+        """Create the next part. If another archiver was faster, adopt its part instead, and return False."""
         manifest = self.manifest.followed_by(lines, list(map(leaf_hash, lines)))
         checkpoint, name = self._key.sign(str(manifest.head)), part_name(EVENTS, manifest.part)
         file = compress(lines, checkpoint)
-        if self._store.create(name, file):
+        if is_new := self._store.create(name, file):
             self._complete(manifest.of_file(file), checkpoint)
             self._signer = self._key.public
         else:
             self._adopt(read_required(self._store, name))
+        return is_new
 
     def _adopt(self, file: bytes) -> None:
         part = open_part(self.manifest, file, self._key.verifiers)

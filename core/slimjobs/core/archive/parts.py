@@ -19,7 +19,7 @@ from typing import Final, Literal, NamedTuple
 
 import msgspec
 
-from slimjobs.core.archive.errors import ArchiveAltered, ArchiveMismatch
+from slimjobs.core.archive.errors import ArchiveAltered, ArchiveError, ArchiveMismatch
 from slimjobs.core.archive.keys import OpenedNote, VerifierKey, from_base64, open_note, to_base64
 from slimjobs.core.archive.merkle import MerkleTree, leaf_hash
 from slimjobs.core.archive.stores import MAX_FILE_BYTES, ArchiveStore
@@ -37,6 +37,7 @@ FINGERPRINT_BYTES: Final = 3
 """So much of each leaf hash is kept. It only locates an alteration; the tree and the file's hash detect it."""
 
 _MANIFEST_TITLE: Final = "slimjobs archive manifest\n"
+_RECORD_START: Final = b'{"index":'
 _GZIP_START: Final = b"\x1f\x8b\x08\x04\x00\x00\x00\x00\x00\xff"  # RFC 1952: an extra field, no time, no system
 _EXTRA: Final = struct.Struct("<H2sH")
 _SUBFIELD: Final = b"SJ"
@@ -84,7 +85,7 @@ class _RecordLine(msgspec.Struct):
 
 def own_line(line: bytes) -> OwnLine | None:
     """A line about the archive itself; None for the line of an event. Raises `ArchiveMismatch`."""
-    if line.startswith(b'{"index":'):
+    if line.startswith(_RECORD_START):
         return None
     try:
         parsed: OwnLine = msgspec.json.decode(line, type=OwnLine)
@@ -233,10 +234,31 @@ def open_part(before: PartManifest, file: bytes, keys: Sequence[VerifierKey] | N
     checkpoint = file[start : start + _EXTRA.unpack_from(file, len(_GZIP_START))[2]]
     note = open_note(checkpoint, keys, name)
     leaves = list(map(leaf_hash, lines))
-    manifest = before.followed_by(lines, leaves).of_file(file)
+    mismatch = ArchiveAltered(f"{name} does not match its checkpoint: it was changed, or belongs elsewhere")
+    try:
+        manifest = before.followed_by(lines, leaves).of_file(file)
+    except ArchiveError:  # an unknown line is from a newer version only if it is signed
+        tree = MerkleTree(before.size, before.subtrees)
+        tree.extend(leaves)
+        if open_checkpoint(checkpoint, None, name).root != tree.root():
+            raise mismatch from None
+        raise
     if note.text != str(manifest.head):
-        raise ArchiveAltered(f"{name} does not match its checkpoint: it was changed, or belongs elsewhere")
+        raise mismatch
+    _check_sequence(before, lines, name)
     return ArchivePart(manifest, lines, leaves, checkpoint, note)
+
+
+# The tree does not say where parts end. Without this, a replaced key could move a gap to where no reader looks.
+def _check_sequence(before: PartManifest, lines: Sequence[bytes], name: str) -> None:
+    if len(lines) > 1 and not all(line.startswith(_RECORD_START) for line in lines):
+        raise ArchiveAltered(f"{name} was forged: a line about the archive is not alone in its part")
+    own = own_line(lines[0])
+    if isinstance(own, ArchiveCreated) and before.size:
+        raise ArchiveAltered(f"{name} was forged: it begins another archive")
+    is_misplaced_gap = isinstance(own, ArchiveGap) and not before.index + 1 == own.first <= own.last
+    if is_misplaced_gap or (own is None and index_of(lines[0]) <= before.index):
+        raise ArchiveAltered(f"{name} was forged: it does not follow index {before.index}")
 
 
 # Names ----------------------------------------------------------------------------------------------------------------

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from typing import Final
 
@@ -63,8 +64,9 @@ def verify_proof(content: bytes, keys: Sequence[VerifierKey], name: str) -> tupl
     """Check the proof file of this name. Raises `ArchiveAltered`."""
     try:
         proof = msgspec.json.decode(content, type=RunProof)
+        json.loads(content, object_pairs_hook=_refuse_repeated_keys)
         paths = [list(map(from_base64, each.path)) for each in proof.lines]
-    except (msgspec.DecodeError, ValueError) as error:
+    except (msgspec.DecodeError, ValueError, RecursionError) as error:
         raise ArchiveAltered(f"{name} is not a proof, or it is damaged: {error}") from None
     if proof.format != PROOF_FORMAT or not proof.lines or not proof.run:
         raise ArchiveAltered(f"{name} is not a proof of the format {PROOF_FORMAT}, or it is empty")
@@ -80,6 +82,12 @@ def verify_proof(content: bytes, keys: Sequence[VerifierKey], name: str) -> tupl
             raise ArchiveAltered(f"{name}, event {number}: it is repeated or out of order")
         previous = each.leaf
     return proof, head
+
+
+# Only the last value would be checked, while a person or another parser may read the first.
+def _refuse_repeated_keys(members: list[tuple[str, object]]) -> None:
+    if len(dict(members)) < len(members):
+        raise ValueError("an object has a key twice")
 
 
 def _run_of(line: bytes) -> str | None:

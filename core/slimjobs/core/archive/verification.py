@@ -16,10 +16,12 @@ from slimjobs.core.archive.parts import (
     FOLDERS,
     ArchiveCreated,
     ArchiveGap,
+    ArchiveKeyChanged,
     ArchivePart,
     TreeHead,
     header_of,
     index_of,
+    last_part,
     own_line,
     part_name,
     part_number,
@@ -106,12 +108,13 @@ def verify_archive(
     progress: OnPartRead | None = None,
 ) -> VerifiedArchive:
     """Check every file. `keys` begin with the current one. Raises `ArchiveAltered` at the first alteration."""
-    if since is not None and not store.names(""):
+    if since is not None and last_part(store) < 0:
         raise ArchiveAltered(f"{store.location} is empty, but the saved checkpoint has {since.size} lines")
     parts = read_parts(store, keys, progress)
     header: ArchiveCreated | None = None
     part: ArchivePart | None = None
     gaps: list[tuple[int, int]] = []
+    signer = ""
     for part in parts:
         header, manifest = header or header_of(part), part.manifest
         if since is not None and since.origin != header.origin:
@@ -122,6 +125,12 @@ def verify_archive(
             since = None
         if isinstance(own := own_line(part.lines[0]), ArchiveGap):
             gaps.append((own.first, own.last))
+        signer = own.key if isinstance(own, ArchiveKeyChanged) else signer or str(part.note.signer)
+        if str(part.note.signer) != signer:
+            raise ArchiveAltered(
+                f"{part_name(EVENTS, manifest.part)} was forged: it is signed by {part.note.signatures[0][0]}, "
+                f"although {signer} signs there"
+            )
         if log is not None:
             log.compare(header, part)
     assert header is not None
@@ -155,5 +164,6 @@ def _foreign_files(store: ArchiveStore) -> Iterator[str]:
             path = f"{folder}/{shard}"
             names = [f"{path}/{name}" for name in store.names(path)]
             yield from (name for name in names if part_number(name) is None)
-            if not names and store.read(path) is not None:  # an empty folder is left by an interrupted archiver
+            # An empty folder is left by an interrupted archiver.
+            if not names and not (shard.isdecimal() and store.read(path) is None):
                 yield path

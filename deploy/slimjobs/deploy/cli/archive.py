@@ -19,6 +19,7 @@ from slimjobs.client.transport import with_query
 from slimjobs.core.archive.archiver import Archiver, ArchiverOptions
 from slimjobs.core.archive.errors import ArchiveAltered, ArchiveError, ArchiveMismatch, ArchiveUnavailable
 from slimjobs.core.archive.keys import read_signing_key
+from slimjobs.core.archive.parts import ArchiveGap
 from slimjobs.core.archive.sources import DirectorySource, RecordSource
 from slimjobs.core.archive.stores import open_store
 from slimjobs.core.event_feed.records import RecordPage
@@ -62,6 +63,9 @@ class ServiceSource:
         try:
             page = msgspec.convert(self._client.request("GET", path).body, RecordPage)
         except RequestRefused as refused:
+            if refused.status == 503 and "may have older entries" in str(refused):
+                advice = "add that node to --url, or record the gap with --accept-gap"
+                raise ArchiveUnavailable(f"{refused}; {advice}") from None
             if refused.status != 404:
                 raise
             advice = "upgrade it, or read its data directory with --directory"
@@ -126,7 +130,6 @@ def archive(
         while True:
             try:
                 archiver = archiver or Archiver(store, key, source, options)
-                gap = archiver.manifest.gap
                 with progress("log entries") as report:
                     archiver.step(report)
             except (ClientError, ArchiveUnavailable) as error:
@@ -137,14 +140,22 @@ def archive(
                 failure = text
                 time.sleep(min(interval / 1000, MAX_RETRY_PAUSE_SECONDS))
                 continue
-            if (found := archiver.manifest.gap) is not None and found != gap:
-                print_stderr(f"slimjobs: the entries {found.first} to {found.last} are lost; the gap is recorded")
+            finally:
+                while archiver is not None and archiver.new_gaps:
+                    _print_gap(archiver.new_gaps.pop(0))
             if archiver.manifest.part != shown or failure:
                 _print_summary(archiver, source, as_json)
             shown, failure = archiver.manifest.part, ""
             if not follow:
                 return
             time.sleep(interval / 1000)
+
+
+def _print_gap(gap: ArchiveGap) -> None:
+    print_stderr(
+        f"slimjobs: the entries {gap.first} to {gap.last} were dropped before they were archived; the gap is recorded. "
+        "'replay' and 'schedule audit' cannot read this archive beyond it"
+    )
 
 
 def _print_summary(archiver: Archiver, source: RecordSource, as_json: bool) -> None:

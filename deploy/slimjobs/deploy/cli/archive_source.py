@@ -127,5 +127,7 @@ def _describe(archive: ArchiveLocation, gap: ArchiveGap) -> str:
 
 
 def _no_state(archive: ArchiveLocation, gap: ArchiveGap) -> CommandError:
-    advice = "so no later state can be rebuilt; 'slimjobs history' still reads it"
-    return CommandError(ExitCode.FAILED, f"{_describe(archive, gap)}, {advice}")
+    cause = "It has no snapshots, so no later state can be rebuilt"
+    earlier = "" if gap.first == 1 else "choose an earlier time, or "
+    advice = f"{earlier}use --directory on a node that still has the period; 'history' and 'explain' read past a gap"
+    return CommandError(ExitCode.FAILED, f"{_describe(archive, gap)}. {cause}: {advice}")

@@ -10,7 +10,14 @@ import click
 import msgspec
 
 from slimjobs.core.archive.errors import ArchiveError, ArchiveMismatch
-from slimjobs.core.archive.keys import DEFAULT_KEY_NAME, VerifierKey, generate_key, read_keys, read_signing_key
+from slimjobs.core.archive.keys import (
+    DEFAULT_KEY_NAME,
+    VerifierKey,
+    generate_key,
+    open_note,
+    read_keys,
+    read_signing_key,
+)
 from slimjobs.core.archive.parts import open_checkpoint
 from slimjobs.core.archive.proofs import prove_run, verify_proof
 from slimjobs.core.archive.stores import MAX_FILE_BYTES, open_store
@@ -90,6 +97,8 @@ def verify(
 
 def _verify_proof(path: Path, keys: tuple[VerifierKey, ...], as_json: bool) -> None:
     proof, head = verify_proof(_read(path), keys, str(path))
+    if (signer := open_note(proof.checkpoint.encode(), keys, str(path)).signer) is not None and signer != keys[0]:
+        print_stderr(f"slimjobs: signed by the replaced key {signer.label}; if that was stolen, ask for a new proof")
     if as_json:
         events = [json.loads(each.line) for each in proof.lines]
         click.echo(json.dumps({"Run": proof.run, "Origin": head.origin, "Lines": head.size, "Events": events}))

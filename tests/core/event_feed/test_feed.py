@@ -92,3 +92,26 @@ async def test_visibility_uses_committed_state() -> None:
     [page] = pages
     assert isinstance(page, EventPage)
     assert page.events
+
+
+async def test_records_skip_a_gap_unless_another_node_may_fill_it() -> None:
+    world = World({"web": Definition(command=("run",))})
+    world.settle()
+
+    def read(index: Index, near: BatchPosition | None, through: Index, max_bytes: int) -> Page | Compacted:
+        if index < through:  # as release 0.1.0 leaves it: no event says that this was dropped
+            return Compacted(through, from_snapshot=False)
+        return Page([world.disk.history[index]], BatchPosition("", 0))
+
+    async def first_page(accept_gap: bool = False):
+        feed = EventFeed(world.machine, read, trio.lowlevel.checkpoint)
+        return await feed.records(Index(1), Index(1), accept_gap=accept_gap)
+
+    state, last = world.machine.state, world.machine.settled
+    state.level = 2
+    assert (await first_page()).first == last
+    state.members["other"] = 99
+    assert "; other may have older entries. Add" in (await first_page()).detail
+    assert (await first_page(accept_gap=True)).first == last
+    state.history_dropped["other"] = last - 1
+    assert (await first_page()).first == last

@@ -22,7 +22,6 @@ from slimjobs.core.event_feed.filter import EventFilter, StateResolver, known_fr
 from slimjobs.core.event_feed.records import RecordPage, StoredRecord
 from slimjobs.core.event_feed.rendering import render_event
 from slimjobs.core.machine.machine import Machine
-from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.record import Record, decode_record
 from slimjobs.eventlog.raft.types import EntryKind, Index
 from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, Page
@@ -107,9 +106,11 @@ class EventFeed:
                 return RecordPage(state.cluster, state.level, settled, begin, entries[-1].index + 1, records)
             begin = found.oldest
             # Level 1 does not record what the members have dropped, so there all of them may have more.
-            holders = [name for name in sorted(state.members) if state.history_dropped.get(name, 0) < begin - 1]
-            if holders and not accept_gap and (state.level > FIRST_LEVEL or len(holders) > 1):
-                return NoLeader(f"this node's log begins at index {begin}; {', '.join(holders)} may have older entries")
+            others = sorted(name for name, node in state.members.items() if node != self._machine.hello.node)
+            holders = ", ".join(name for name in others if state.history_dropped.get(name, 0) < begin - 1)
+            if holders and not accept_gap:
+                advice = "Add them to the archiver's --url, or record a gap with --accept-gap"
+                return NoLeader(f"this node's log begins at index {begin}; {holders} may have older entries. {advice}")
         return RecordPage(state.cluster, state.level, settled, begin, begin, [])
 
     # A leader's state is ahead of what is committed. It may say that a job is public because of a record that is then

@@ -63,9 +63,6 @@ class ServiceSource:
         try:
             page = msgspec.convert(self._client.request("GET", path).body, RecordPage)
         except RequestRefused as refused:
-            if refused.status == 503 and "may have older entries" in str(refused):
-                advice = "add that node to --url, or record the gap with --accept-gap"
-                raise ArchiveUnavailable(f"{refused}; {advice}") from None
             if refused.status != 404:
                 raise
             advice = "upgrade it, or read its data directory with --directory"

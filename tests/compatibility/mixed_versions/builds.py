@@ -88,12 +88,12 @@ def extract_release(tree):
 
 
 def copy_with_priority_field(tree, *, gated):
-    """Copy the working tree and add `priority: int = 0` to `Definition`, with or without `@added(2, "priority")`."""
+    """Copy the working tree and add `extra_priority: int = 0` to `Definition`, with or without `@added`."""
     for portion in REPOSITORY.glob("*/slimjobs"):
         shutil.copytree(portion, tree / portion.relative_to(REPOSITORY), ignore=shutil.ignore_patterns("__pycache__"))
     path, definition = _find_top_level(tree, ast.ClassDef, "Definition")
     fields = [node for node in definition.body if isinstance(node, ast.AnnAssign)]
-    name = "extra_priority" if any(field.target.id == "priority" for field in fields) else "priority"
+    name = "extra_priority"
     if not gated:
         # The gate rejects a plain field behind a gated one, so this one follows the last field of the release.
         arguments = [node for decorator in definition.decorator_list for node in ast.walk(decorator)]

@@ -19,6 +19,7 @@ from schemathesis.core.failures import AcceptedNegativeData
 
 from slimjobs.core.configuration.readers import MAX_INSTANT_MS, MAX_INTEGER, MIN_INSTANT_MS
 from slimjobs.core.history.filters import parse_time
+from slimjobs.eventlog.events.names import is_basic_name, job_name
 from slimjobs.http.routes.history_lists import LIMIT
 from slimjobs.http.routes.runs import MAX_ROWS, MAX_WAIT_SECONDS
 
@@ -68,8 +69,11 @@ def before_call(_: schemathesis.HookContext, case: schemathesis.Case[Any], __: M
         if key in _used_keys:
             del case.headers["Idempotency-Key"]
         _used_keys.add(key)
+    _replace_undeclared_name(case.path_parameters, "name")
     body: object = case.body
     for each in body if isinstance(body, list) else [body]:
+        if isinstance(each, dict):
+            _replace_undeclared_name(each, "Name")
         if isinstance(each, dict) and isinstance(each.get("Environments"), list):
             each["Environments"] = _without_repeated_names(each["Environments"])
         if isinstance(each, dict) and _is_instant(each.get("NotBefore")):
@@ -103,6 +107,13 @@ def _has_lenient_form(value: object, key: str = "") -> bool:
     if key in ("Args[]", "value"):
         return isinstance(value, int | float)
     return isinstance(value, str) and re.fullmatch("(?i) *[+-]?[0-9]+ *|true|false", value) is not None and key in TYPED
+
+
+def _replace_undeclared_name(values: dict[str, Any], key: str) -> None:
+    """A schema cannot say that some valid names, such as those of one letter, must have a definition."""
+    name = job_name(values[key]) if isinstance(values.get(key), str) else None
+    if name is not None and not is_basic_name(name):
+        values[key] = "nobody"
 
 
 def _fit_history_filters(query: dict[str, Any]) -> None:

@@ -14,7 +14,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
 
-from slimjobs.deploy.exits import CommandError
+from slimjobs.client import ClientError
 from tests.cluster.api import AdminApi
 from tests.cluster.components import free_ports
 from tests.cluster.control_plane import ControlPlane, kubeconfig
@@ -131,7 +131,7 @@ class FaultWorld:
         """Delete a run, and wait until the deletion is acknowledged."""
 
         def is_acknowledged() -> bool:
-            with suppress(CommandError):
+            with suppress(ClientError):
                 return self.node.client.request("DELETE", f"/job/{self.runs[run]}/{run}").status == 200
             return self.row(run) is None  # it was 202 before, and is done by now
 
@@ -140,7 +140,7 @@ class FaultWorld:
 
     def row(self, run: str) -> Mapping[str, Any] | None:
         """A run as the node shows it. None if it does not exist any more."""
-        with suppress(CommandError):
+        with suppress(ClientError):
             row: Mapping[str, Any] = self.node.client.request("GET", f"/job/{self.runs[run]}/{run}").body
             return row
         return None

@@ -200,6 +200,7 @@ async def test_records_show_no_more_than_events_do(internal_client: Client) -> N
     ("archive", "body", "status"),
     [
         ("0" * 16, '{"Through": 1}', 200),
+        ("0" * 16, '{"Through": 1.0, /* as in every body */}', 200),
         ("0" * 16, '{"Through": 999}', 409),
         ("0" * 16, "{}", 400),
         ("x", '{"Through": 1}', 400),

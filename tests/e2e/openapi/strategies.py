@@ -26,9 +26,10 @@ from slimjobs.http.routes.runs import MAX_ROWS, MAX_WAIT_SECONDS
 ENTRY: Final = st.sampled_from(["*", "*/7", "1-5", "2,3"])
 SHORTLY: Final = 0.01
 FEW: Final = 10
+BULK: Final = ("/runs/cancel", "/runs/retry", "/runs/delete")
 TYPED: Final = (
     *("BackoffLimit", "TtlSecondsAfterFinished", "Priority", "StartingDeadlineSeconds", "Limit"),
-    *("NotBefore", "Until", "Paused", "optional"),
+    *("NotBefore", "Until", "Paused", "optional", "Through", "GapFirst", "GapLast"),
 )
 LINES: Final = st.lists(st.sampled_from(['{"Name":"fibonacci"}', '{"Name":"nobody","Args":["1"]}', ""]))
 
@@ -59,8 +60,10 @@ def before_call(_: schemathesis.HookContext, case: schemathesis.Case[Any], __: M
     """Set no variable twice, use no key twice, keep waits short, and read only a part of the log."""
     if case.operation.path == "/events":
         case.query.setdefault("limit", FEW)
-    if case.operation.path in ("/runs", "/stats", "/changes"):
+    if case.operation.path in ("/runs", "/stats", "/changes", *BULK):
         _fit_history_filters(case.query)
+    if case.operation.path in BULK:  # they need a filter, and retrying every run again and again would flood the node
+        case.query.setdefault("id", "a" * 16)
     with suppress(KeyError, TypeError, ValueError):
         seconds = float(case.query["wait"])
         if seconds > SHORTLY and (seconds <= MAX_WAIT_SECONDS or case.operation.method.upper() == "POST"):

@@ -12,7 +12,7 @@ import msgspec
 import trio
 
 from slimjobs.core.decide.commands import ArchiveUpdated, UpdateArchive
-from slimjobs.core.decide.errors import NoLeader, NotPossible
+from slimjobs.core.decide.errors import Invalid, NoLeader, NotPossible
 from slimjobs.core.event_feed.records import RecordPage
 from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.node.service import Reply
@@ -21,10 +21,10 @@ from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.responses import HttpResponse, json_response
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, WRITE, BodySpec, RouteGroup, json_spec
-from slimjobs.http.routes.parameters import RouteArguments, bad_request, in_path, integer, switch
+from slimjobs.http.routes.parameters import BadRequest, RouteArguments, bad_request, in_path, integer, switch
+from slimjobs.http.schemas.requests import MAX_INDEX, BadBody, read_archive_report
 from slimjobs.projections.views import RunPage
 
-MAX_INDEX: Final = 10**15 - 1
 READ_TIMEOUT_SECONDS: Final = 5.0
 
 ARCHIVE: Final = in_path("id", f"^{ARCHIVE_ID}$", "9f86d081884c7d65", "The id of an archive.")
@@ -38,8 +38,8 @@ class ArchiveReportRequest(msgspec.Struct, frozen=True, rename="pascal", forbid_
     """The last index that the archive covers, and the entries of a recent gap in it."""
 
     through: _LogIndex
-    gap_first: _LogIndex = 0
-    gap_last: _LogIndex = 0
+    gap_first: _LogIndex | None = None
+    gap_last: _LogIndex | None = None
 
 
 class ArchiveJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -86,10 +86,9 @@ async def read_records(api: ApiContext, context: RequestContext, arguments: Rout
 )
 async def report_archive(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     try:
-        report = msgspec.json.decode(arguments.request.body, type=ArchiveReportRequest)
-    except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
-        raise bad_request(f"the body is not a valid report: {error}") from None
-    change = ArchiveAdvanced(arguments[ARCHIVE], Index(report.through), report.gap_first, report.gap_last)
+        change = read_archive_report(arguments[ARCHIVE], arguments.request.body)
+    except BadBody as error:
+        raise BadRequest(Invalid(error.problems)) from None
     return await _update(api, context, change)
 
 

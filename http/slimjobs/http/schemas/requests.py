@@ -36,17 +36,21 @@ from slimjobs.core.configuration.strict_json import (
     utf8_body,
 )
 from slimjobs.core.decide.errors import FieldError
+from slimjobs.eventlog.events.archives import ArchiveAdvanced
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
 from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS, QueueLimitChanged, QueuePaused
 from slimjobs.eventlog.events.schedules import Plan
+from slimjobs.eventlog.raft.types import Index
 
 MAX_BATCH: Final = 10_000  # a batch is one decision; this many take about 100 ms, in which other requests wait
 MAX_BATCH_PROBLEMS: Final = 10_000
+MAX_INDEX: Final = 10**15 - 1
 
 TRANSFER_KEYS: Final = known_keys("To")
 PAUSE_KEYS: Final = known_keys("Until", "Reason")
 LIMIT_KEYS: Final = known_keys("Limit", "Until", "Reason")
+ARCHIVE_REPORT_KEYS: Final = known_keys("Through", "GapFirst", "GapLast")
 SCHEDULE_KEYS: Final = known_keys(*schedules.KEYS.values(), "Paused")
 _LISTED_SCHEDULE_KEYS: Final = known_keys(
     *SCHEDULE_KEYS.values(), "Id", "Name", "Source", "NextExecutionTimestamp", "LastExecutionTimestamp"
@@ -194,6 +198,16 @@ def read_limit(job: str, body: bytes) -> QueueLimitChanged:
 def _read_limit(location: JsonLocation) -> int | None:
     """Zero is left to the service too, whose error explains how to stop a queue."""
     return 0 if location.value == "0" else IntegerReader(1)(location)
+
+
+def read_archive_report(archive: str, body: bytes) -> ArchiveAdvanced:
+    """Read how far an archive is. Raises BadBody."""
+    document, read_index = BodyDocument(), IntegerReader(0, MAX_INDEX)
+    fields = JsonObject(_root_object(document, body), ARCHIVE_REPORT_KEYS)
+    through = fields.require("Through", read_index)
+    gap_first, gap_last = fields.get_or("GapFirst", read_index, 0), fields.get_or("GapLast", read_index, 0)
+    _raise_errors(document)
+    return ArchiveAdvanced(archive, Index(through or 0), gap_first, gap_last)
 
 
 def problems_of_unexpected_body(body: bytes) -> tuple[FieldError, ...]:

@@ -18,10 +18,10 @@ from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.archives import ARCHIVE_ID, ArchiveAdvanced, ArchiveForgotten, is_archive_id
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.http.context import ApiContext, BadRequest, RequestContext
 from slimjobs.http.responses import HttpResponse, json_response
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, WRITE, BodySpec, RouteGroup, json_spec
-from slimjobs.http.routes.parameters import BadRequest, RouteArguments, bad_request, in_path, integer, switch
+from slimjobs.http.routes.parameters import RouteArguments, bad_request, in_path, integer, switch
 from slimjobs.http.schemas.requests import MAX_INDEX, BadBody, read_archive_report
 from slimjobs.projections.views import RunPage
 

@@ -100,7 +100,7 @@ def _describe_alteration(file: bytes, manifest: PartManifest) -> str:
     common = min(len(expected), len(found))
     at = next((at for at in range(common) if expected[at] != found[at]), common)
     if at == len(expected) == len(found):
-        return f" was changed {'or compressed anew' if is_whole else f'after its last line, line {at}'}"
+        return f" was changed {'or recompressed' if is_whole else f'after its last line, line {at}'}"
     if not is_whole and at < len(expected):
         what = "the file is damaged or cut off, here or shortly after"
     elif at == len(expected) or (len(found) > len(expected) and expected[at] in found[at + 1 :]):

@@ -56,7 +56,7 @@ class NodeService(Protocol):
         """The position of a run in its queue on this node now, from 1; -1 if it is not queued."""
 
     def estimated_start(self, run: RunId) -> int | None:
-        """When a queued run will start, by this node's state (Unix ms); None if that cannot be told."""
+        """When a queued run will start, by this node's state (Unix ms); None if that is unknown."""
 
     @property
     def history(self) -> HistoryService:

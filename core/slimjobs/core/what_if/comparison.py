@@ -79,7 +79,7 @@ def _assumptions(recording: Recording, simulation: WhatIfSimulation, limits: Lim
         "Triggers, cancellations, pauses, limits, readiness, CronJobs and schedules from the API are as recorded. "
         "Triggers that were refused are not in the log."
     )
-    yield "Schedules and follow-ups are decided anew. Instants are missed only where the log shows an outage."
+    yield "Schedules and follow-ups are recomputed. Instants are missed only where the log shows an outage."
     yield f"Memory and disk never run short, and SlimFaas__MaxQueuedJobs is {limits.queued_jobs}."
     for job, count in sorted(simulation.estimated.items()):
         runs = f"1 run of '{job}' has" if count == 1 else f"{count} runs of '{job}' have"

@@ -60,7 +60,7 @@ def _is_typical(run: Run) -> bool:
 
 
 def estimated_start(state: State, run: RunId, now_ms: int) -> int | None:
-    """When this run will start (Unix ms); None if it is not queued, or if that cannot be told."""
+    """When this run will start (Unix ms); None if it is not queued, or if that is unknown."""
     if (packed := state.queued.get(run)) is None:
         return None
     numbers, queued = queued_numbers(packed), unpack_queued(packed)
@@ -76,7 +76,7 @@ class StartEstimates:
         self._state, self._queue, self._now_ms = state, queue, now_ms or state.at
 
     def of(self, numbers: QueuedNumbers, queued: QueuedRun, position: int) -> int | None:
-        """When the run at this position will start (Unix ms); None if that cannot be told."""
+        """When the run at this position will start (Unix ms); None if that is unknown."""
         state, queue, mean = self._state, self._queue, self._mean
         if mean is None:
             return None

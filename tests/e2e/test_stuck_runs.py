@@ -48,6 +48,10 @@ def objects(admin, namespace):
     return [admin.get(path).body["items"] for path in paths]
 
 
+def has_failed(job):
+    return any(each["type"] == "Failed" for each in job["status"].get("conditions", ()))
+
+
 @pytest.mark.parametrize(
     ("job", "quota", "cause"),
     [
@@ -67,7 +71,11 @@ def test_run_that_cannot_start_fails_with_the_cause(admin, namespace, start, job
         assert (status, reason, attempts) == ("Failed", "StartDeadlineExceeded", 0)
         assert "did not start within 4 s" in detail
         assert cause in detail
-        assert objects(admin, namespace) == [[], []]
+        # The run ends when its Job has failed and has no pod left. The Job's deletion follows.
+        jobs, pods = objects(admin, namespace)
+        assert all(map(has_failed, jobs))
+        assert pods == []
+        until(lambda: objects(admin, namespace) == [[], []], "its Job is deleted", SECONDS)
 
 
 def test_run_ends_with_its_own_container(admin, namespace, start):
@@ -81,11 +89,7 @@ def test_run_ends_with_its_own_container(admin, namespace, start):
     with start() as served:  # after kill -9
         end_main_container(admin, namespace, run, 0)
         assert result(served, "meshed", run)[:3] == ("Succeeded", "", 2)
-
-        def has_ended(job):
-            return any(each["type"] == "Failed" for each in job["status"].get("conditions", ()))
-
-        until(lambda: all(map(has_ended, objects(admin, namespace)[0])), "no Job creates another pod", SECONDS)
+        until(lambda: all(map(has_failed, objects(admin, namespace)[0])), "no Job creates another pod", SECONDS)
         assert [pod["status"]["phase"] for pod in objects(admin, namespace)[1]] == ["Failed"] * 3
         for attempt in "12":
             output = slimjobs("logs", f"meshed/{run}", "--attempt", attempt, "--url", served.url)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 import socket
 import struct
+from collections import Counter
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from functools import partial
@@ -271,6 +272,30 @@ async def test_pipelined_input_is_bounded(monkeypatch: pytest.MonkeyPatch) -> No
     assert max(sizes) <= READ_BYTES
 
 
+async def test_pipelined_requests_let_other_tasks_run() -> None:
+    passes, seen = 0, []
+
+    async def count_passes():
+        nonlocal passes
+        while True:
+            passes += 1
+            await trio.lowlevel.checkpoint()
+
+    async def noting(scope, receive, send):
+        seen.append(passes)
+        await respond(send, HELLO)
+
+    async with serving(noting) as client, await client.connect() as stream, trio.open_nursery() as nursery:
+        nursery.start_soon(count_passes)
+        await stream.send_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n" * 100)
+        received = b""
+        while received.count(HELLO) < 100:
+            received += await stream.receive_some()
+        nursery.cancel_scope.cancel()
+    # Tasks run in any order within a pass, so two requests may see the same count.
+    assert max(Counter(seen).values()) <= 2
+
+
 async def test_slow_head_times_out(clock: trio.abc.Clock) -> None:
     async with serving(hello) as client, await client.connect() as stream:
         connected = trio.current_time()
@@ -339,17 +364,17 @@ async def test_disconnect_is_noticed_behind_pipelined_input() -> None:
 
 async def test_head_and_body_are_one_write(monkeypatch: pytest.MonkeyPatch) -> None:
     written: list[bytes] = []
-    send_all = trio.SocketStream.send_all
+    write = ClientStream.write
 
-    async def recorded(stream: trio.SocketStream, chunk: bytes) -> None:
+    async def recorded(client: ClientStream, chunk: bytes) -> None:
         written.append(bytes(chunk))
-        await send_all(stream, chunk)
+        await write(client, chunk)
 
-    monkeypatch.setattr(trio.SocketStream, "send_all", recorded)
+    monkeypatch.setattr(ClientStream, "write", recorded)
     async with serving(hello) as client, await client.connect() as stream:
         await stream.send_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
         await stream.receive_some()
-    _, responded = written
+    [responded] = written
     assert responded.startswith(b"HTTP/1.1 200 ")
     assert responded.endswith(HELLO)
 

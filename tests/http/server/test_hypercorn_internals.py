@@ -18,8 +18,8 @@ REVIEWED = {
     "hypercorn.protocol.h11": (
         "5d2cfe635578",
         "`connection`, `can_read` can be replaced; errors go through `_send_error_response`; "
-        "only an `Upgrade` header or the HTTP/2 preface switches protocols; "
-        "`Updated(idle=True)` follows a response unless the connection must close",
+        "`_check_protocol` acts only on an `Upgrade` header or the HTTP/2 preface; "
+        "`_maybe_recycle` follows a response, and only `_close_stream` in it concerns that request",
     ),
     "hypercorn.protocol.http_stream": (
         "b28bb59de67f",

@@ -6,6 +6,7 @@ So are refusals above a rate limit, so that a flood cannot fill the disk that ho
 
 from __future__ import annotations
 
+import logging
 from collections import Counter
 from typing import Final
 
@@ -48,9 +49,12 @@ class RequestLog:
         self, method: str, route: str, context: RequestContext, status: int, index: int, seconds: float, problem: bytes
     ) -> None:
         """Log a request. Status 0 is a client that left before its response. `problem` is the body of a refusal."""
+        is_refused = status >= 400 or not status
+        if not is_refused and not _log.is_enabled_for(logging.DEBUG):
+            return
         caller, write = context.caller, _log.debug
         fields: dict[str, object] = {each.name.lower(): each.value for each in context.trace.variables}
-        if status >= 400 or not status:
+        if is_refused:
             known = {"pod": caller.identity.pod, "service_account": caller.identity.service_account}
             known |= {"user": caller.user, "reason": _reason(problem)}
             fields |= {name: text for name, text in known.items() if text}

@@ -21,7 +21,7 @@ import structlog
 import trio
 from hypercorn.app_wrappers import ASGIWrapper
 from hypercorn.config import Config
-from hypercorn.events import Event, RawData, Updated
+from hypercorn.events import Event, RawData
 from hypercorn.protocol.h11 import H11Protocol
 from hypercorn.trio.task_group import TaskGroup
 from hypercorn.trio.worker_context import WorkerContext
@@ -192,13 +192,25 @@ async def serve_http1(context: ServerContext, client: ClientStream) -> None:
         await trio.lowlevel.checkpoint_if_cancelled()  # an evicted client would never learn the outcome
         if not await _Http1Request(context, client).serve(length):
             return
+        if client.buffer:  # pipelined requests may need no wait, and would keep all other tasks from running
+            await trio.lowlevel.checkpoint()
 
 
 class _Http1Protocol(H11Protocol):
+    """Serves one request. `keeps_alive`: the response is complete, and another request may follow."""
+
     error_status = 0
+    keeps_alive = False
 
     async def _send_error_response(self, status_code: int) -> None:
         self.error_status = status_code
+
+    async def _check_protocol(self, event: h11.Request) -> None:
+        """`StrictParser` lets no request through that could switch protocols."""
+
+    async def _maybe_recycle(self) -> None:
+        await self._close_stream()
+        self.keeps_alive = self.connection.our_state is h11.DONE and self.connection.their_state is h11.DONE
 
 
 class _Http1Request(AsgiRequest):
@@ -218,7 +230,6 @@ class _Http1Request(AsgiRequest):
         self._parser = self._protocol.connection = StrictParser()
         self._protocol.can_read = _NEVER_AWAITED
         self._output: list[bytes] = []
-        self._keeps_alive = False
 
     async def serve(self, head_bytes: int) -> bool:
         """Serve the request whose head is in the client's buffer. Returns whether another may follow."""
@@ -239,17 +250,15 @@ class _Http1Request(AsgiRequest):
                 await client.write(closing_response(500, DETAILS[500]))
             elif not self.is_complete and self._scope["http_version"] == "1.0":
                 client.abort()
-            return self.is_complete and self._keeps_alive
+            return self.is_complete and protocol.keeps_alive
         finally:
             if client.requests:
                 client.remove_request(self)
             del self._protocol, protocol.stream  # reference cycles, which would keep evicted requests in memory
 
     async def _on_event(self, event: Event) -> None:
-        if isinstance(event, RawData):
+        if type(event) is RawData:
             self._output.append(event.data)
-        elif isinstance(event, Updated):
-            self._keeps_alive = event.idle
 
     async def _wait_for_input(self) -> None:
         if self._has_whole_body or self._is_last_part:  # after the response, Hypercorn would buffer input unparsed

@@ -7,6 +7,7 @@ idle time and the arrival of a request's head. Writes have their own timeout; th
 from __future__ import annotations
 
 import math
+import os
 import socket
 import ssl
 import struct
@@ -112,11 +113,15 @@ class ClientStream:
 
     async def fill(self) -> bool:
         """Wait for more bytes in `buffer`. False once the client has closed."""
-        if not self.is_secure:  # waiting here, not inside the stream, saves an idle connection its coroutine frames
-            await trio.lowlevel.wait_readable(self.socket)
+        received = None
         try:
-            received = await self._stream.receive_some(READ_BYTES - len(self.buffer))
-        except trio.BrokenResourceError:  # a broken TLS stream raises without yielding
+            if self.is_secure:
+                received = await self._stream.receive_some(READ_BYTES - len(self.buffer))
+            while received is None:  # trio's stream would try to read in vain, and yield once more after the wait
+                await trio.lowlevel.wait_readable(self.socket)
+                with suppress(BlockingIOError):
+                    received = os.read(self.socket.fileno(), READ_BYTES - len(self.buffer))
+        except (OSError, trio.BrokenResourceError):  # a broken TLS stream raises without yielding
             await trio.lowlevel.checkpoint()
             return False
         self.buffer += received
@@ -145,12 +150,21 @@ class ClientStream:
             await trio.sleep(HALF_CLOSED_SECONDS)
 
     async def write(self, data: bytes) -> None:
-        """Send these bytes. If that fails, times out or is cancelled, the connection ends: nothing can follow."""
+        """Send these bytes. If that fails, times out or is cancelled, the connection ends: nothing can follow.
+
+        Other tasks do not run meanwhile if a plain socket takes all bytes at once.
+        """
         is_sent = False
         try:
-            with trio.move_on_after(WRITE_SECONDS), suppress(trio.BrokenResourceError, trio.ClosedResourceError):
-                await self._stream.send_all(data)
-                is_sent = True
+            await trio.lowlevel.checkpoint_if_cancelled()
+            if not self.is_secure:
+                with suppress(OSError):  # the stream gets the same error, or waits
+                    data = data[os.write(self.socket.fileno(), data) :]
+            is_sent = not data
+            if not is_sent:
+                with trio.move_on_after(WRITE_SECONDS), suppress(trio.BrokenResourceError, trio.ClosedResourceError):
+                    await self._stream.send_all(data)
+                    is_sent = True
         finally:
             if not is_sent:
                 self.abort()

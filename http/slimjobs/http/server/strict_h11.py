@@ -47,11 +47,11 @@ class StrictParser(h11.Connection):
     def next_event(self) -> h11.Event | type[h11.NEED_DATA] | type[h11.PAUSED]:
         """See `h11.Connection`. Whatever follows the request is ignored."""
         event = h11.NEED_DATA if self._has_ended else super().next_event()
-        self._has_ended |= isinstance(event, h11.EndOfMessage)
-        return self._checked(event) if isinstance(event, h11.Request) else event
+        self._has_ended |= type(event) is h11.EndOfMessage
+        return self._checked(event) if type(event) is h11.Request else event
 
     def _checked(self, request: h11.Request) -> h11.Request:
-        headers, target = dict(request.headers), request.target
+        headers, target = {name.lower(): value for name, value in request.headers.raw_items()}, request.target
         if not request.http_version.startswith(b"1."):
             raise h11.RemoteProtocolError("unsupported version", 505)
         is_chunked = b"transfer-encoding" in headers

@@ -1,6 +1,7 @@
 # Needs only Python 3.11+, pip, make and a C library. Everything else is installed from the lock files, by hash.
 # `make e2e` also needs Debian or a derivative, root, podman, runc, chromium, npm and promtool (package prometheus).
 # It and `make e2e-oldest` need micromamba. `make e2e-kubelet` needs that too, root, and the packages that it names.
+# `make bench` needs wrk and the git history; its section `nomad` also needs micromamba, root and iproute2.
 #
 #   make demo             run three nodes and kill the leader
 #   make bench            measure the figures of docs/performance.md   (ARGS="SECTION ...")
@@ -45,8 +46,10 @@ CONDA := micromamba create --quiet --yes --override-channels --channel conda-for
 OLDEST := 1.30.3
 KUBELET := 1.34.3
 COREDNS := 1.8.4
+NOMAD := 1.11.3
 OLDEST_PREFIX := $(abspath $(VENV))/kubernetes-server-$(OLDEST)
 KUBELET_PREFIX := $(abspath $(VENV))/kubernetes-node-$(KUBELET)-coredns-$(COREDNS)
+NOMAD_PREFIX := $(abspath $(VENV))/nomad-$(NOMAD)
 
 ENGINE ?= docker
 SEEDS ?= 100
@@ -114,9 +117,9 @@ lock: $(VENV)/.tools
 	$(RESOLVE) --group cluster --output-file requirements-cluster.lock
 	cd $(BROWSER_TESTS) && npm install $(NPM_FLAGS) --package-lock-only --omit-lockfile-registry-resolved --save-exact axe-core@latest
 
-# Only the comparison with etcd needs the Go compiler.
-bench: $(VENV)/.tools $(VENV)/.go
-	$(BIN)/python tests/bench/run.py $(ARGS)
+# The Go compiler builds etcd and the control plane. Nomad is only installed if its section is measured.
+bench: $(VENV)/.tools $(VENV)/.go $(if $(filter nomad,$(or $(ARGS),nomad)),$(NOMAD_PREFIX)/.installed)
+	PATH="$(NOMAD_PREFIX)/bin:$$PATH" $(BIN)/python tests/bench/run.py $(ARGS)
 
 clean:
 	rm -rf $(VENV) dist build .mypy_cache .pytest_cache .ruff_cache .import_linter_cache .hypothesis .coverage*
@@ -160,6 +163,10 @@ $(OLDEST_PREFIX)/.installed: $(VENV)/.locked
 
 $(KUBELET_PREFIX)/.installed: $(VENV)/.locked
 	@$(CONDA) $(@D) kubernetes-node==$(KUBELET) coredns==$(COREDNS)
+	@touch $@
+
+$(NOMAD_PREFIX)/.installed: $(VENV)/.locked
+	@$(CONDA) $(@D) nomad==$(NOMAD)
 	@touch $@
 
 # SeaweedFS, an S3 server for the tests of archives.

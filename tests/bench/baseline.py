@@ -25,7 +25,6 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 
 import trio
 
-from tests.bench.contenders import SLICE_SECONDS, WARM_UP_SECONDS, Puts
 from tests.cluster.components import free_ports
 
 HOST: Final = "127.0.0.1"
@@ -36,24 +35,15 @@ WRITE_BYTES: Final = 512
 FILE_BYTES: Final = 8 << 20
 MAJORITY: Final = 2
 START_SECONDS: Final = 30.0
+WARM_UP_SECONDS: Final = 1.0
+SECONDS: Final = 3.0
 
 
-class Baseline:
-    """A contender for a single caller."""
-
-    name = "I/O only"
-
-    def __init__(self, directory: Path) -> None:
-        self._directory = directory
-
-    def puts(self, callers: int) -> Puts:
-        """Send requests through the three processes, one after the other."""
-        assert callers == 1
-        with _baseline_processes(self._directory) as caller:
-            _call(caller, WARM_UP_SECONDS)
-            taken = _call(caller, SLICE_SECONDS)
-        p50, p99 = statistics.median(taken), statistics.quantiles(taken, n=100)[98]
-        return Puts(len(taken) / sum(taken), 1e6 * p50, 1e6 * p99, 0)
+def baseline_p50_ms(directory: Path) -> float:
+    """The median time of requests that pass through the three processes, one after the other."""
+    with _baseline_processes(directory) as caller:
+        _call(caller, WARM_UP_SECONDS)
+        return 1000 * statistics.median(_call(caller, SECONDS))
 
 
 @contextmanager

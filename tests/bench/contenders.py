@@ -1,6 +1,6 @@
-"""What is compared: systems of three nodes on loopback that commit small records.
+"""What is compared: systems of three replicas on loopback that sync every write.
 
-In each round every contender is measured once, right after the other, on new and empty nodes. Disks and machines
+In each round every contender is measured once, right after the other, on new and empty replicas. Disks and machines
 change their speed within seconds, so only results of the same round are compared. The median of the rounds counts.
 """
 
@@ -10,61 +10,58 @@ import statistics
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
-from signal import Signals
-from typing import Final, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol, TypeVar
 
-import msgspec
+from tests.bench.wrk import HttpRequest
 
 ROUNDS: Final = 5
-CALLERS: Final = (1, 64, 1024)
-SLICE_SECONDS: Final = 4.0
-WARM_UP_SECONDS: Final = 1.0
 PAYLOAD_BYTES: Final = 128
-KILLS: Final = 20
-FAILOVER_CALLERS: Final = 64
-# A request that was lost with the leader is given up after this time, so that callers soon begin new ones. An etcd put
-# would time out only after 7 s. With a timeout of a second, every caller would wait for a lost put, and all outages
-# would be whole seconds.
-REQUEST_TIMEOUT_SECONDS: Final = 0.1
-
-Measured = TypeVar("Measured")
-W = TypeVar("W", bound="Writer")
+PAGE_SIZE: Final = 100
+PARALLEL_RUNS: Final = 8
+POLL_SECONDS: Final = 0.1
+RUNS_TIMEOUT_SECONDS: Final = 600
 
 
-class Puts(msgspec.Struct, frozen=True):
-    """What the callers saw after the warm-up. Each had one record in progress at a time."""
-
-    rate: float  # acknowledged records per second
-    p50_us: float
-    p99_us: float
-    failed: int
-    work_us: tuple[float, ...] = ()  # processor time per record of each process, if it was measured
-
-
-class Writer(Protocol):
-    """A system to which small records can be written."""
-
+class Named(Protocol):
     @property
     def name(self) -> str:
         """Its name in the table."""
 
-    def puts(self, callers: int) -> Puts:
-        """Measure this many concurrent callers, each of which writes durable records of PAYLOAD_BYTES."""
+
+Measured = TypeVar("Measured")
+Contender = TypeVar("Contender", bound=Named)
 
 
-class Contender(Writer, Protocol):
-    """Three nodes that commit records through their leader. Neither they nor their callers run in this process."""
+class LeaderApi(NamedTuple):
+    """The leader of replicas that accept runs but start none, and the requests to it. It has `PAGE_SIZE` runs."""
 
-    def outage_seconds(self, how: Signals) -> float:
-        """Send the leader SIGKILL or SIGSTOP, under FAILOVER_CALLERS that know all three nodes.
+    pid: int
+    trigger: HttpRequest
+    keyed_trigger: HttpRequest
+    read_run: HttpRequest
+    read_page: HttpRequest
 
-        Returns the time from before the signal to the first acknowledgement of a record that was begun after the leader
-        was certainly dead or stopped.
-        """
+
+class RunsOfTrue(NamedTuple):
+    """A job that runs `true`, `PARALLEL_RUNS` at a time: its trigger, and how many of its runs have succeeded."""
+
+    trigger: HttpRequest
+    succeeded: Callable[[], int]
+
+    def complete(self, runs: int) -> float:
+        """Trigger this many runs, one by one. Returns the seconds from the first trigger until all have succeeded."""
+        wanted, started = self.succeeded() + runs, time.perf_counter()
+        for _ in range(runs):
+            self.trigger.send()
+        while (missing := wanted - self.succeeded()) > 0:
+            if time.perf_counter() - started > RUNS_TIMEOUT_SECONDS:
+                raise TimeoutError(f"{missing} of {runs} runs have not succeeded within {RUNS_TIMEOUT_SECONDS} s")
+            time.sleep(POLL_SECONDS)
+        return time.perf_counter() - started
 
 
 def in_rounds(
-    contenders: Sequence[W], measure: Callable[[W], Measured], rounds: int, what: str
+    contenders: Sequence[Contender], measure: Callable[[Contender], Measured], rounds: int, what: str
 ) -> Mapping[str, list[Measured]]:
     """The results of each contender by name, one for each round. The order changes in every round."""
     measured: dict[str, list[Measured]] = {contender.name: [] for contender in contenders}

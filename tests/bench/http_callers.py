@@ -1,18 +1,16 @@
-"""Callers that post triggers to the nodes over HTTP, each on its own keep-alive connection.
+"""The callers of an outage: they post triggers to the nodes over HTTP, each on its own keep-alive connection.
 
-    python tests/bench/http_callers.py --ports=PORT,... --callers=N --seconds=S [--warm-up=S] [--timeout=S]
-        [--marks] [--pids=PID,...]
+    python tests/bench/http_callers.py PORT ...
 
-This process is the counterpart of etcd's `puts`. It prints what its callers saw as one line of JSON. It replies to each
-mark on stdin with the Unix time, in nanoseconds, of the first acknowledgement of a trigger that was begun after it.
+This process is the counterpart of etcd's `puts`. It replies to each mark on stdin with the Unix time, in nanoseconds,
+of the first acknowledgement of a trigger that was begun after it.
 
 Each caller has one trigger at a time. If a node refuses it or does not respond in time, the caller begins another at
-the next node. The output includes the processor time per trigger, for this process and the given ones.
+the next node.
 """
 
 from __future__ import annotations
 
-import argparse
 import os
 import selectors
 import socket
@@ -27,13 +25,12 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 
 import msgspec
 
-from slimjobs.deploy.demo.measurements import is_complete, post_request, summarize
-from slimjobs.deploy.server.process import raise_descriptor_limit
+from slimjobs.deploy.demo.measurements import is_complete, post_request
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
-from tests.bench.contenders import PAYLOAD_BYTES, Puts
-from tests.bench.cpu_time import processor_seconds
+from tests.bench.contenders import PAYLOAD_BYTES
+from tests.bench.outage import CALLERS, MAX_SECONDS, REQUEST_TIMEOUT_SECONDS
 from tests.bench.three_nodes import HOST, JOB
 
 PAUSE_NS: Final = 5_000_000
@@ -65,28 +62,23 @@ class HttpCaller:
 
 
 class Callers:
-    """All callers, spread over these ports. With `marks`, lines on stdin are marks, and its end ends the run."""
+    """All callers, spread over these ports. Lines on stdin are marks, and its end ends the run."""
 
-    def __init__(self, ports: Sequence[int], count: int, timeout_seconds: float, marks: bool) -> None:
+    def __init__(self, ports: Sequence[int]) -> None:
         self._ports = ports
-        self._timeout_ns = int(timeout_seconds * 1e9)
-        self._callers = [HttpCaller(number) for number in range(count)]
+        self._timeout_ns = int(REQUEST_TIMEOUT_SECONDS * 1e9)
+        self._callers = [HttpCaller(number) for number in range(CALLERS)]
         self._selector = selectors.DefaultSelector()
-        if marks:
-            self._selector.register(sys.stdin, selectors.EVENT_READ)
+        self._selector.register(sys.stdin, selectors.EVENT_READ)
         self._mark_ns = 0
-        self._latencies: list[float] = []
-        self._failed = 0
         # All connect before any sends: a busy node accepts connections slowly.
         for caller in self._callers:
             self._connect(caller, wait=True)
         for caller in self._callers:
             self._send(caller)
 
-    def run(self, seconds: float) -> tuple[list[float], int]:
-        """Returns the latencies, in seconds, of the triggers acknowledged in this time, and the number of failures."""
-        self._latencies, self._failed = [], 0
-        end_ns, retry_ns = time.time_ns() + int(seconds * 1e9), 0
+    def run(self) -> None:
+        end_ns, retry_ns = time.time_ns() + int(MAX_SECONDS * 1e9), 0
         while (now_ns := time.time_ns()) < end_ns:
             if now_ns >= retry_ns:
                 retry_ns = now_ns + PAUSE_NS
@@ -98,7 +90,6 @@ class Callers:
                     self._mark_ns = time.time_ns()
                 else:
                     end_ns = 0
-        return self._latencies, self._failed
 
     def _retry(self, now_ns: int) -> None:
         for caller in self._callers:
@@ -134,50 +125,17 @@ class Callers:
         if not chunk or not caller.received.startswith(b"HTTP/1.1 202 "):
             self._fail(caller)
             return
-        now_ns = time.time_ns()
-        self._latencies.append((now_ns - caller.begun_ns) / 1e9)
         if self._mark_ns and caller.begun_ns > self._mark_ns:
             self._mark_ns = 0
-            print(now_ns, flush=True)
+            print(time.time_ns(), flush=True)
         self._send(caller)
 
     def _fail(self, caller: HttpCaller) -> None:
-        self._failed += 1
         self._selector.unregister(caller.connection)
         caller.connection.close()
         caller.connection = None
         caller.node += 1
 
 
-def measure(callers: Callers, seconds: float, pids: Sequence[int]) -> Puts:
-    """Run the callers for this many seconds. Returns what they saw."""
-    worked, started = [processor_seconds(pid) for pid in pids], time.perf_counter()
-    latencies, failed = callers.run(seconds)
-    if not latencies:
-        sys.exit(f"no trigger was acknowledged; {failed} failed")
-    seen = summarize(latencies, time.perf_counter() - started)
-    work = (processor_seconds(pid) - before for pid, before in zip(pids, worked, strict=True))
-    work_us = tuple(1e6 * each / len(latencies) for each in work)
-    return Puts(seen.per_second, 1000 * seen.p50_ms, 1000 * seen.p99_ms, failed, work_us)
-
-
-def main() -> None:
-    """Read the command line, run the callers, and print the results."""
-    parser = argparse.ArgumentParser()
-    parser.add_argument("--ports", required=True)
-    parser.add_argument("--callers", type=int, default=1)
-    parser.add_argument("--seconds", type=float, default=5.0)
-    parser.add_argument("--warm-up", type=float, default=0.0)
-    parser.add_argument("--timeout", type=float, default=10.0)
-    parser.add_argument("--marks", action="store_true")
-    parser.add_argument("--pids", default="")
-    given = parser.parse_args()
-    raise_descriptor_limit(given.callers + 64)
-    callers = Callers([int(port) for port in given.ports.split(",")], given.callers, given.timeout, given.marks)
-    pids = [int(pid) for pid in filter(None, given.pids.split(","))]
-    callers.run(given.warm_up)
-    print(msgspec.json.encode(measure(callers, given.seconds, [os.getpid(), *pids])).decode(), flush=True)
-
-
 if __name__ == "__main__":
-    main()
+    Callers([int(port) for port in sys.argv[1:]]).run()

@@ -17,12 +17,12 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 
 from slimjobs.deploy.server.assembly import SWITCH_INTERVAL_SECONDS
 from tests.bench import (
-    against_etcd,
     archive,
     bulk,
     callers,
     catch_up,
     dashboard,
+    failover,
     history,
     hostile,
     memory,
@@ -34,6 +34,7 @@ from tests.bench import (
     queue_lengths,
     recovery,
     schedules,
+    side_by_side,
     storage,
     transport,
     what_if,
@@ -60,8 +61,8 @@ PARTS: Final[Mapping[str, tuple[str, Callable[[], list[Row]]]]] = {
     "dashboard": ("The dashboard, with 50,000 queued runs and a million in the history", dashboard.main),
     "catching-up": ("An empty node behind a log of a million records", catch_up.main),
     "kubernetes": ("Jobs of a real control plane, beside Jobs created directly", on_kubernetes.main),
-    "cluster": ("Three nodes over HTTP", against_etcd.alone),
-    "etcd": ("Three nodes beside three members of etcd", against_etcd.main),
+    "failover": ("The outage after the leader's death, beside etcd", failover.main),
+    "nomad": (side_by_side.TITLE, side_by_side.main),
 }
 
 

@@ -33,7 +33,7 @@ class Served(msgspec.Struct, frozen=True):
         return connect(f"http://127.0.0.1:{self.port}")
 
     def rss_mib(self) -> float:
-        return _status_kib(self.pid, "VmRSS") / 1024
+        return resident_mib(self.pid)
 
     def peak_mib(self) -> float:
         """Its highest resident memory so far."""
@@ -41,6 +41,10 @@ class Served(msgspec.Struct, frozen=True):
 
     def children_mib(self) -> float:
         return sum(_status_kib(child, "VmRSS") for child in _children(self.pid)) / 1024
+
+
+def resident_mib(pid: int) -> float:
+    return _status_kib(pid, "VmRSS") / 1024
 
 
 def peak_mib(pid: int) -> float:

@@ -1,53 +1,73 @@
-"""This project as a contender: three nodes, and HTTP callers in another process."""
+"""This project as a contender: three nodes and a shared runner."""
 
 from __future__ import annotations
 
-import subprocess
+import json
+import re
 import sys
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from signal import Signals
+from typing import Final
 
-import msgspec
-
+from slimjobs.deploy.cli.client import connect
 from tests.bench import http_callers
-from tests.bench.contenders import FAILOVER_CALLERS, REQUEST_TIMEOUT_SECONDS, SLICE_SECONDS, WARM_UP_SECONDS, Puts
-from tests.bench.outages import MAX_OUTAGE_SECONDS, outage_seconds
-from tests.bench.three_nodes import Member, Nodes, three_nodes
+from tests.bench.contenders import PAGE_SIZE, PARALLEL_RUNS, LeaderApi, RunsOfTrue
+from tests.bench.outage import outage_seconds
+from tests.bench.three_nodes import JOB, Nodes, three_nodes
+from tests.bench.wrk import HOST, KEY, HttpRequest
+
+BODY: Final = json.dumps({"Args": [http_callers.PADDING]})
+TRUE: Final = {"Command": ["/bin/true"], "NumberParallelJob": PARALLEL_RUNS}
+_SUCCEEDED: Final = re.compile(r'^slimfaas_jobs_outcomes_total\{.*outcome="Succeeded".*\} (\S+)$', re.MULTILINE)
 
 
 class Slimjobs:
-    """Triggers whose record is as long as the value of an etcd put. Those that arrive together share one."""
+    """The record of a trigger is as long as the value of an etcd put. Triggers that arrive together share one."""
 
     name = "slimjobs"
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
 
-    def puts(self, callers: int) -> Puts:
-        """Triggers over HTTP to the leader."""
-        with self._nodes() as nodes:
-            pids = ",".join(str(member.pid) for member in nodes.leader_first)
-            command = _callers([nodes.leader], callers, SLICE_SECONDS, f"--warm-up={WARM_UP_SECONDS}", f"--pids={pids}")
-            printed = subprocess.run(command, check=True, capture_output=True, stdin=subprocess.DEVNULL).stdout
-        return msgspec.json.decode(printed, type=Puts)
+    @contextmanager
+    def accepting(self) -> Iterator[LeaderApi]:
+        """The job's only slot is taken, so that runs queue."""
+        with self._nodes(SlimFaas__MaxIdempotencyKeys="10000000") as nodes:
+            leader = nodes.leader
+            trigger = HttpRequest(leader.http_port, "POST", f"/job/{JOB}", BODY)
+            runs = [trigger.send()["Id"] for _ in range(PAGE_SIZE)]
+            read_run = HttpRequest(leader.http_port, "GET", f"/job/{JOB}/{runs[-1]}")
+            read_page = HttpRequest(leader.http_port, "GET", f"/job/{JOB}?limit={PAGE_SIZE}")
+            assert len(read_page.send()) == PAGE_SIZE
+            yield LeaderApi(
+                leader.pid, trigger, trigger._replace(headers={"Idempotency-Key": KEY}), read_run, read_page
+            )
+
+    @contextmanager
+    def running(self) -> Iterator[RunsOfTrue]:
+        with self._nodes(SlimFaas__JobsConfiguration=json.dumps({"Configurations": {"true": TRUE}})) as nodes:
+            yield runs_of_true(nodes.leader.http_port)
 
     def outage_seconds(self, how: Signals) -> float:
-        """See `Contender`. The callers use all three nodes, and give up and retry as those of etcd do."""
+        """The callers use all three nodes, and give up and retry as those of etcd do."""
         with self._nodes() as nodes:
-            given_up = f"--timeout={REQUEST_TIMEOUT_SECONDS}"
-            command = _callers(nodes.all, FAILOVER_CALLERS, MAX_OUTAGE_SECONDS, given_up, "--marks")
+            command = [sys.executable, http_callers.__file__, *(str(member.http_port) for member in nodes.all)]
             return outage_seconds(command, nodes.leader.pid, how)
 
     @contextmanager
-    def _nodes(self) -> Iterator[Nodes]:
-        with tempfile.TemporaryDirectory(dir=self._directory) as directory, three_nodes(Path(directory)) as nodes:
+    def _nodes(self, **settings: str) -> Iterator[Nodes]:
+        with tempfile.TemporaryDirectory(dir=self._directory) as folder, three_nodes(Path(folder), **settings) as nodes:
             yield nodes
 
 
-def _callers(members: Sequence[Member], callers: int, seconds: float, *more: str) -> list[str]:
-    ports = ",".join(str(member.http_port) for member in members)
-    what = [f"--ports={ports}", f"--callers={callers}", f"--seconds={seconds}"]
-    return [sys.executable, http_callers.__file__, *what, *more]
+def runs_of_true(port: int) -> RunsOfTrue:
+    """The job `true` of the node at this port."""
+    client = connect(f"http://{HOST}:{port}")
+
+    def succeeded() -> int:
+        return sum(int(float(count)) for count in _SUCCEEDED.findall(b"".join(client.stream("/metrics")).decode()))
+
+    return RunsOfTrue(HttpRequest(port, "POST", "/job/true", BODY), succeeded)

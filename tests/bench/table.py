@@ -23,6 +23,15 @@ def with_result(goal: str, reached: bool, limit: str) -> str:
     return f"{goal}: reached" if reached else f"{goal}: NOT REACHED, {limit}"
 
 
+def at_least(aim: float, ratio: float, of: str) -> str:
+    """An aim for a ratio, and whether it was reached."""
+    return f"at least {aim:g} times {of}: {'reached' if ratio >= aim else 'NOT REACHED'}"
+
+
+def at_most(aim: float, ratio: float, of: str) -> str:
+    return f"at most {aim:g} times {of}: {'reached' if ratio <= aim else 'NOT REACHED'}"
+
+
 def fdatasync_p50_ms(directory: Path, count: int = 500) -> float:
     """The median time of this many fdatasyncs in this directory."""
     return 1000 * statistics.median(islice(fdatasyncs(directory), count))

@@ -11,11 +11,18 @@ from tests.bench.etcd import Etcd
 from tests.bench.slimjobs_contender import Slimjobs
 
 
-def test_etcd_rate_grows_with_callers(tmp_path: Path) -> None:
-    etcd = Etcd(tmp_path)
-    alone, many = etcd.puts(1), etcd.puts(64)
-    assert alone.failed == many.failed == 0
-    assert many.rate > alone.rate > 0
+@pytest.mark.parametrize("contender", [Etcd, Slimjobs])
+def test_measured_requests_succeed(contender: type[Etcd | Slimjobs], tmp_path: Path) -> None:
+    with contender(tmp_path).accepting() as leader:
+        assert leader.trigger.send() != leader.trigger.send()
+        assert leader.keyed_trigger.send() != leader.keyed_trigger.send()
+        assert len(str(leader.read_page.send())) > len(str(leader.read_run.send()))
+
+
+def test_runs_of_true_are_counted(tmp_path: Path) -> None:
+    with Slimjobs(tmp_path).running() as job:
+        job.complete(10)
+        assert job.succeeded() == 10
 
 
 @pytest.mark.parametrize("contender", [Etcd, Slimjobs])
@@ -28,9 +35,4 @@ def test_killed_etcd_leader_is_replaced(tmp_path: Path) -> None:
 
 
 def test_slimjobs_callers_find_next_leader(tmp_path: Path) -> None:
-    ours = Slimjobs(tmp_path)
-    seen = ours.puts(8)
-    assert seen.rate > 0
-    assert not seen.failed
-    assert len(seen.work_us) == 4
-    assert 0 < ours.outage_seconds(SIGKILL) < 10
+    assert 0 < Slimjobs(tmp_path).outage_seconds(SIGKILL) < 10

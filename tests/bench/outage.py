@@ -13,7 +13,12 @@ from collections.abc import Sequence
 from signal import Signals
 from typing import Final
 
-MAX_OUTAGE_SECONDS: Final = 60.0
+CALLERS: Final = 64
+# A request that was lost with the leader is given up after this time, so that callers soon begin new ones. An etcd put
+# would time out only after 7 s. With a timeout of a second, every caller would wait for a lost put, and all outages
+# would be whole seconds.
+REQUEST_TIMEOUT_SECONDS: Final = 0.1
+MAX_SECONDS: Final = 60.0
 STEADY_SECONDS: Final = 1.5  # of load before the kill
 
 

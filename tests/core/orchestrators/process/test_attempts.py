@@ -50,6 +50,12 @@ async def test_process_leads_a_session_with_default_signals(tmp_path: Path) -> N
         assert await world.output(ended) == b"True SIG_DFL\n"
 
 
+async def test_process_ignores_and_blocks_no_signal(tmp_path: Path) -> None:
+    async with open_world(tmp_path) as world:
+        ended = await world.run(make_job("grep", "-E", "^Sig(Ign|Blk)", "/proc/self/status"))
+        assert [int(mask, 16) for mask in (await world.output(ended)).split()[1::2]] == [0, 0]
+
+
 async def test_process_inherits_only_standard_descriptors(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         ended = await world.run(make_job("ls", "/proc/self/fd"))
@@ -66,7 +72,9 @@ async def test_exit_codes_follow_the_shell(tmp_path: Path, script: str, code: in
         assert (ended.attempts[0].exit_code, ended.attempts[0].reason) == (code, "Error")
 
 
-@pytest.mark.parametrize(("command", "code"), [("no-such-program", 127), ("/etc/passwd", 126), ("/etc", 126)])
+@pytest.mark.parametrize(
+    ("command", "code"), [("no-such-program", 127), ("", 127), ("/etc/passwd", 126), ("/etc", 126)]
+)
 async def test_start_failure_is_a_failed_attempt(tmp_path: Path, command: str, code: int) -> None:
     async with open_world(tmp_path) as world:
         ended = await world.run(make_job(command))

@@ -60,6 +60,10 @@ def _is_free(fd: int) -> bool:
     return True
 
 
+def is_sleeping(pid: int) -> bool:
+    return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "S"
+
+
 async def only_job(world: World) -> ObservedJob:
     await until(lambda: bool(world.jobs))
     return next(iter(world.jobs.values()))
@@ -173,6 +177,7 @@ async def test_orphans_are_killed_before_the_next_attempt(tmp_path: Path) -> Non
     with start_host(directory, stray + STAY.format(path=tmp_path)) as host:
         pid, escaped = await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "stray")
         keeper = parent(pid)
+        await until(lambda: is_sleeping(keeper))  # it has finished starting the process
         for victim in (parent(keeper), host.pid, keeper):  # all at once, like a careless `pkill -9 python`
             os.kill(victim, signal.SIGKILL)
         await locked_within(directory, 1)
@@ -181,6 +186,19 @@ async def test_orphans_are_killed_before_the_next_attempt(tmp_path: Path) -> Non
         job = await only_job(world)
         await until(lambda: world.jobs[job.name].attempts[0].reason == "NodeLost")
         assert not alive(escaped)
+
+
+async def test_kernel_kills_the_group_of_a_killed_keeper(tmp_path: Path) -> None:
+    with start_host(
+        tmp_path / "runner", f"sleep 60 & echo $! > {tmp_path}/child; " + STAY.format(path=tmp_path)
+    ) as host:
+        pids = [await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "child")]
+        keeper = parent(pids[0])
+        await until(lambda: is_sleeping(keeper))
+        os.kill(host.pid, signal.SIGSTOP)  # so that neither it nor its guard can clean up
+        os.kill(parent(keeper), signal.SIGKILL)
+        os.kill(keeper, signal.SIGKILL)
+        await until(lambda: not any(alive(pid) for pid in pids), within_seconds=20)
 
 
 async def test_killed_node_kills_its_services(tmp_path: Path) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import os
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -17,7 +18,10 @@ RUNS = 200
 
 def children_of_the_guard() -> int:
     """The number of this process's grandchildren. Its only child with children is the guard."""
-    stats = [path.read_text() for path in Path("/proc").glob("[0-9]*/stat")]
+    stats = []
+    for path in Path("/proc").glob("[0-9]*/stat"):
+        with suppress(FileNotFoundError, ProcessLookupError):  # it has ended meanwhile
+            stats.append(path.read_text())
     parents = {int(stat.split()[0]): int(stat.rpartition(")")[2].split()[1]) for stat in stats}
     return sum(parents.get(parent) == os.getpid() for parent in parents.values())
 
@@ -26,6 +30,7 @@ def children_of_the_guard() -> int:
 async def test_200_concurrent_runs_leak_nothing(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         await world.run(make_job("true"))
+        await until(lambda: children_of_the_guard() == 0)
         gc.collect()
         before, tasks = descriptors(), trio.lowlevel.current_statistics().tasks_living
 
@@ -39,9 +44,9 @@ async def test_200_concurrent_runs_leak_nothing(tmp_path: Path) -> None:
         async with trio.open_nursery() as nursery:
             for _ in range(RUNS):
                 nursery.start_soon(run_one)
+        await until(lambda: children_of_the_guard() == 0)
         gc.collect()
         assert descriptors() == before
         assert trio.lowlevel.current_statistics().tasks_living == tasks
-        await until(lambda: children_of_the_guard() == 0)
         assert len(list((tmp_path / "objects").iterdir())) == 1
         assert len(list((tmp_path / "outputs").iterdir())) == 1

@@ -1,4 +1,4 @@
-"""The node's side of the guard: starts it, requests a keeper for each attempt, and learns how the attempt ends.
+"""The node's side of the guard: starts it, finds a keeper for each attempt, and learns how the attempt ends.
 
 The docstring of `guard.py` shows the processes and which of them outlives which.
 """
@@ -10,9 +10,10 @@ import os
 import socket
 import subprocess
 import sys
+from collections import deque
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 import structlog
 import trio
@@ -21,6 +22,9 @@ from slimjobs.core.orchestrators.process import guard
 from slimjobs.core.orchestrators.process.states import KEEPER_LOST, Exit
 
 _log = structlog.get_logger(__name__)
+
+KEEPER_IDLE_SECONDS: Final = 1.0
+"""How long a keeper waits for another attempt before it is told to exit."""
 
 _GUARD_EXIT_SECONDS: Final = 2.0
 # Imported rather than run as a file, so that its bytecode is used if there is any: that saves 1 MiB.
@@ -33,14 +37,33 @@ guard.main(*map(int, sys.argv[1:]))
 """
 
 
+class KeeperHandle(NamedTuple):
+    """The channel to a keeper, and the guard that forked it."""
+
+    channel: socket.socket
+    parent: subprocess.Popen[bytes]
+
+    def is_reusable(self) -> bool:
+        """Whether an idle keeper is alive, and so is its guard, which cleans up if the keeper is killed."""
+        try:
+            self.channel.recv(1)
+        except BlockingIOError:
+            return self.parent.poll() is None
+        except ConnectionResetError:
+            pass
+        return False
+
+
 class Guard:
-    """The node's guard process. It is restarted if it is killed; running attempts do not need it."""
+    """The node's guard process and its idle keepers. It is restarted if it is killed; attempts do not need it."""
 
     def __init__(self, lock_fd: int | None) -> None:
         self._lock_fd = lock_fd
         self._starting = trio.Lock()
         self._process: subprocess.Popen[bytes] | None = None
         self._control: trio.socket.SocketType | None = None
+        self._idle: deque[tuple[float, KeeperHandle]] = deque()  # by the time at which each is to exit
+        self._released = trio.lowlevel.ParkingLot()
 
     async def start(self) -> None:
         """Start the guard if it does not run. Raises OSError if that fails."""
@@ -48,26 +71,48 @@ class Guard:
             if self._process is None or self._process.poll() is not None:
                 await self._start()
 
-    async def fork_keeper(self) -> socket.socket:
-        """Request a new keeper, and return the channel to it. Raises OSError if there is no guard to fork one."""
+    async def acquire_keeper(self) -> KeeperHandle:
+        """An idle keeper, or a new one. Raises OSError if there is no guard to fork one."""
+        while self._idle:
+            _, keeper = self._idle.pop()
+            if keeper.is_reusable():
+                return keeper
+            keeper.channel.close()
         ours, theirs = socket.socketpair()
         ours.setblocking(False)
         with theirs:
             try:
-                await self._send(theirs.fileno())
+                return KeeperHandle(ours, await self._request_keeper(theirs.fileno()))
             except BaseException:
                 ours.close()
                 raise
-        return ours
+
+    def release_keeper(self, keeper: KeeperHandle) -> None:
+        """Take back a keeper that has reported the end of its attempt."""
+        self._idle.append((trio.current_time() + KEEPER_IDLE_SECONDS, keeper))
+        self._released.unpark()
+
+    async def end_idle_keepers(self) -> None:
+        """Close the channels of keepers that have been idle for too long, for ever."""
+        while True:
+            if not self._idle:
+                await self._released.park()
+            elif self._idle[0][0] > trio.current_time():
+                await trio.sleep_until(self._idle[0][0])
+            else:
+                self._idle.popleft()[1].channel.close()
 
     async def close(self) -> None:
         """Let the guard end, which it does after its last keeper. Gives up after 2 s."""
+        while self._idle:
+            self._idle.pop()[1].channel.close()
         if self._control is not None:
             self._control.close()
         if self._process is not None:
             await trio.to_thread.run_sync(self._wait, self._process)
 
-    async def _send(self, fd: int) -> None:
+    async def _request_keeper(self, fd: int) -> subprocess.Popen[bytes]:
+        """Request a keeper for this channel. Returns the guard that forks it."""
         rights = [(socket.SOL_SOCKET, socket.SCM_RIGHTS, fd.to_bytes(4, sys.byteorder))]
         for _ in range(2):
             await self.start()
@@ -76,7 +121,7 @@ class Guard:
             process = self._process
             try:
                 await self._control.sendmsg([b"F"], rights)
-                return
+                return process
             except (BrokenPipeError, ConnectionResetError, trio.ClosedResourceError):
                 # The guard was killed, and may not even be a zombie yet. Or another attempt saw that first.
                 await trio.to_thread.run_sync(self._wait, process)
@@ -116,16 +161,21 @@ class Attempt:
     async def run(self, guard_process: Guard) -> Exit:
         """Start the process and wait until nothing of it is left. If this is cancelled, the keeper kills all of it."""
         try:
-            channel = await guard_process.fork_keeper()
+            keeper = await guard_process.acquire_keeper()
         except OSError as error:
             _log.error("cannot start a guard process", error=str(error))
             self._end()
             return KEEPER_LOST
+        exit = KEEPER_LOST
         try:
-            return await self._communicate(channel)
+            exit = await self._communicate(keeper.channel)
+            return exit
         finally:
             self._channel = None
-            channel.close()
+            if exit is KEEPER_LOST:
+                keeper.channel.close()
+            else:
+                guard_process.release_keeper(keeper)
             self._end()
 
     def terminate(self) -> None:
@@ -153,7 +203,8 @@ class Attempt:
         with contextlib.suppress(BrokenPipeError, ConnectionResetError):
             await _send_all(stream, self._request)
             self._channel = channel
-            self._send_commands(self._commands)
+            if self._commands:
+                self._send_commands(self._commands)
             while chunk := await stream.recv(4096):
                 *lines, received = (received + chunk).split(b"\n")
                 for line in lines:
@@ -198,7 +249,7 @@ def _request(output: Path, limit: int, command: tuple[str, ...], environment: Ma
     variables = [f"{name}={value}" for name, value in environment.items()]
     fields = [os.fspath(output.absolute()), str(limit), str(len(command)), *command, *variables]
     body = b"\0".join(os.fsencode(field) for field in fields)
-    return len(body).to_bytes(4, "big") + body
+    return guard.START + len(body).to_bytes(4, "big") + body
 
 
 async def _send_all(channel: trio.socket.SocketType, content: bytes) -> None:

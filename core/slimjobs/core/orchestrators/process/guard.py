@@ -4,7 +4,7 @@
 the standard library. So it starts without our packages and stays small: `_socket` instead of `socket` saves 1 MiB.
 
     node --- control ---> guard            one byte and one descriptor: "fork a keeper for this channel"
-    node <-- channel ---> keeper           one for each attempt: the request, then commands; reports as lines of text
+    node <-- channel ---> keeper           one attempt at a time: the request, then commands; reports as lines of text
                             +-- process    in a session of its own; its output is a pipe to the keeper
                                   +-- ...  whatever it starts; none can hide, since the keeper is their subreaper
 
@@ -13,17 +13,20 @@ This needs no cooperation: open descriptors tell each process when the one that 
 - If the node dies, even by SIGKILL, every channel ends, and each keeper kills everything below it. Guard and keepers
   hold the lock of the node's directory (an inherited descriptor) until nothing is left.
 - If the guard dies, attempts go on, since keepers do not need it. The node starts another guard for the next ones.
-- If a keeper dies, the kernel kills its process by a parent-death signal. (This is reliable here, since a keeper has
-  only one thread.) The guard adopts and kills what that process had started. The node sees the channel end.
+- If a keeper dies, the kernel kills its process group (`_kill_on_close`). The guard adopts and kills whatever else that
+  process had started. The node sees the channel end.
 
 The keeper reads the output, not the node: a process that floods it costs the node nothing.
+
+Forking Python costs several times as much as a short job. So a keeper spawns its process without a fork, and takes the
+next request once nothing of an attempt is left. It exits when the node closes its channel.
 """
 
 from __future__ import annotations
 
 import contextlib
 import ctypes
-import errno
+import fcntl
 import gc
 import os
 import select
@@ -33,10 +36,13 @@ import time
 from _socket import CMSG_LEN, socket
 from collections.abc import Iterator
 
+START = b"S"
 TERMINATE = b"T"
 KILL = b"K"
 NOTIFY_OUTPUT = b"?"
-"""Commands to a keeper: SIGTERM to the process group; SIGKILL to everything; report once when there is new output."""
+"""Commands to a keeper: a request follows; SIGTERM to the process group; SIGKILL to everything; report once when there
+is new output.
+"""
 
 NOT_FOUND = 127
 NOT_STARTED = 126
@@ -55,15 +61,16 @@ _READ_BYTES = 65536
 # down the process that floods it, and leaves that processor time to the node.
 _FLOOD_PAUSE_SECONDS = 0.001
 
-_PR_SET_PDEATHSIG = 1
+_libc = ctypes.CDLL(None)
 _PR_SET_CHILD_SUBREAPER = 36
-_prctl = ctypes.CDLL(None).prctl
+_POSIX_SPAWN_SETSIGDEF = 0x04
+_POSIX_SPAWN_SETSID = 0x80
+_ALL_SIGNALS = b"\xff" * 128  # a sigset_t
+_OpaqueStruct = ctypes.c_uint64 * 64  # larger than the structs of posix_spawn in glibc and musl
 
 # A terminal or an init system may send these to all processes, but only the node handles them. The guard ends after the
 # node.
 _IGNORED_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-# Signals that a started process must find with their default actions. Python ignores the last two.
-_RESET_SIGNALS = (*_IGNORED_SIGNALS, signal.SIGPIPE, signal.SIGXFSZ)
 
 
 # The guard ------------------------------------------------------------------------------------------------------------
@@ -76,7 +83,7 @@ def main(control_fd: int, lock_fd: int | None = None) -> None:
             os.set_inheritable(fd, False)
     for signum in _IGNORED_SIGNALS:
         signal.signal(signum, signal.SIG_IGN)
-    _prctl(_PR_SET_CHILD_SUBREAPER, 1)
+    _libc.prctl(_PR_SET_CHILD_SUBREAPER, 1)
     gc.collect()
     gc.freeze()  # pages that the collector never touches stay shared with the keepers
     keepers: set[int] = set()
@@ -139,30 +146,45 @@ def _reap_keepers(keepers: set[int]) -> None:
 
 
 def run_keeper(channel: int) -> None:
-    """Run one attempt: read the request, start the process, keep its output, report its end, leave nothing running."""
+    """Run one attempt after another: start the process, keep its output, leave nothing running, report its end."""
     os.setsid()  # a signal to the guard's group must not take the keepers with it
-    _prctl(_PR_SET_CHILD_SUBREAPER, 1)
+    _libc.prctl(_PR_SET_CHILD_SUBREAPER, 1)
     sigchld = _sigchld_pipe()
-    request = _receive_request(channel)
-    if request is None:
-        return
-    path, limit, argv, environment = request
-    output = OutputRing(path, limit)
+    death_pipe = os.pipe()
+    while (request := _receive_request(channel)) is not None:
+        path, limit, argv, variables = request
+        with contextlib.closing(OutputRing(path, limit)) as output:
+            report = _run_attempt(channel, argv, variables, output, sigchld, death_pipe)
+        if report is None:
+            return
+        _report(channel, report)
+
+
+def _run_attempt(
+    channel: int,
+    argv: list[bytes],
+    variables: list[bytes],
+    output: OutputRing,
+    sigchld: int,
+    death_pipe: tuple[int, int],
+) -> bytes | None:
+    """The report of how the attempt ended, or None if the node is gone."""
     try:
-        pid, pipe = _start(argv, environment)
+        pid, pipe = _start(argv, variables)
     except OSError as error:
         output.write(b"slimjobs: cannot start %s: %s\n" % (argv[0], os.fsencode(error.strerror or repr(error))))
-        _report(channel, _not_started(error))
-        return
-    _report(channel, b"started %d" % pid)
+        return _not_started(error)
+    _kill_on_close(death_pipe, pid)
     status = Keeper(channel, pid, pipe, output).supervise(sigchld)
-    if status is not None:
-        code = os.waitstatus_to_exitcode(status)
-        _report(channel, b"ended %d" % (code if code >= 0 else 128 - code))
+    os.close(pipe)
+    if status is None:
+        return None
+    code = os.waitstatus_to_exitcode(status)
+    return b"ended %d" % (code if code >= 0 else 128 - code)
 
 
 class Keeper:
-    """Supervises one process: handles commands, stores the output, and exits after all its descendants."""
+    """Supervises one process: handles commands, stores the output, and waits for all its descendants."""
 
     def __init__(self, channel: int, pid: int, pipe: int, output: OutputRing) -> None:
         self._channel = channel
@@ -231,18 +253,17 @@ class Keeper:
             self._output.write(chunk)
 
 
-def _receive_request(channel: int) -> tuple[bytes, int, list[bytes], dict[bytes, bytes]] | None:
-    """The output's path and limit, the command and its environment. None if the node is gone before it sent the
-    request.
-    """
+def _receive_request(channel: int) -> tuple[bytes, int, list[bytes], list[bytes]] | None:
+    """The output's path and limit, the command and its variables. None if the channel ends before a whole request."""
+    while (command := _receive(channel, 1)) != START:  # any other came too late for the previous attempt
+        if not command:
+            return None
     body = _receive(channel, int.from_bytes(_receive(channel, 4), "big"))
     if not body:
         return None
     # NUL separates the fields, since neither arguments, variables nor paths can contain it.
     path, limit, count, *rest = body.split(b"\0")
-    argv, variables = rest[: int(count)], rest[int(count) :]
-    pairs = (variable.partition(b"=") for variable in variables)
-    return path, int(limit), argv, {name: value for name, _, value in pairs}
+    return path, int(limit), rest[: int(count)], rest[int(count) :]
 
 
 def _receive(channel: int, size: int) -> bytes:
@@ -259,39 +280,61 @@ def _receive(channel: int, size: int) -> bytes:
     return bytes(received)
 
 
-def _start(argv: list[bytes], environment: dict[bytes, bytes]) -> tuple[int, int]:
+def _start(argv: list[bytes], variables: list[bytes]) -> tuple[int, int]:
     """Start the process. Returns its pid and the pipe with its output. Raises OSError if it cannot be executed."""
     pipe, output = os.pipe()
-    failure, failed = os.pipe()  # a successful exec closes it, and nothing was written
-    pid = os.fork()
-    if pid == 0:
-        _exec(argv, environment, output, failed)
-    os.close(output)
-    os.close(failed)
-    number = os.read(failure, 16)
-    os.close(failure)
-    if number:
-        os.waitpid(pid, 0)
-        raise OSError(int(number), os.strerror(int(number)))
+    try:
+        pid = _spawn(argv, variables, output)
+    except OSError:
+        os.close(pipe)
+        raise
+    finally:
+        os.close(output)
     os.set_blocking(pipe, False)
     return pid, pipe
 
 
-def _exec(argv: list[bytes], environment: dict[bytes, bytes], output: int, failed: int) -> None:
-    """In the forked child: execute the program, or report the error and exit."""
+# `os.posix_spawnp` cannot start a session if Python was built against a glibc before 2.26, as portable builds are.
+def _spawn(argv: list[bytes], variables: list[bytes], output: int) -> int:
+    """Execute a program in a new session, with default signal actions and an empty input. Raises OSError."""
+    path = next(variable for variable in variables if variable.startswith(b"PATH="))
+    os.putenv(b"PATH", path.removeprefix(b"PATH="))  # posix_spawnp searches the caller's PATH
+    pid, actions, attributes = ctypes.c_int(), _OpaqueStruct(), _OpaqueStruct()
     try:
-        os.setsid()
-        _prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
-        for signum in _RESET_SIGNALS:
-            signal.signal(signum, signal.SIG_DFL)
-        null = os.open(os.devnull, os.O_RDONLY)
-        for source, target in ((null, 0), (output, 1), (output, 2)):
-            os.dup2(source, target)
-        os.execvpe(argv[0], argv, environment)
-    except OSError as error:
-        os.write(failed, b"%d" % (error.errno or errno.EIO))
+        _check(_libc.posix_spawn_file_actions_init(actions))
+        _check(_libc.posix_spawn_file_actions_addopen(actions, 0, b"/dev/null", os.O_RDONLY, 0))
+        _check(_libc.posix_spawn_file_actions_adddup2(actions, output, 1))
+        _check(_libc.posix_spawn_file_actions_adddup2(actions, output, 2))
+        _check(_libc.posix_spawnattr_init(attributes))
+        _check(_libc.posix_spawnattr_setsigdefault(attributes, _ALL_SIGNALS))
+        _check(_libc.posix_spawnattr_setflags(attributes, _POSIX_SPAWN_SETSID | _POSIX_SPAWN_SETSIGDEF))
+        _check(_libc.posix_spawnp(ctypes.byref(pid), argv[0], actions, attributes, _array(argv), _array(variables)))
     finally:
-        os._exit(NOT_STARTED)
+        _libc.posix_spawn_file_actions_destroy(actions)
+        _libc.posix_spawnattr_destroy(attributes)
+    return pid.value
+
+
+def _check(error_number: int) -> None:
+    if error_number:
+        raise OSError(error_number, os.strerror(error_number))
+
+
+def _array(strings: list[bytes]) -> ctypes.Array[ctypes.c_char_p]:
+    """A C array of these strings that ends with NULL."""
+    return (ctypes.c_char_p * (len(strings) + 1))(*strings)
+
+
+# This replaces a parent-death signal, which only code that runs between fork and exec could request.
+def _kill_on_close(pipe: tuple[int, int], group: int) -> None:
+    """Have the kernel kill a process group when this unused pipe is closed, that is, when this process dies.
+
+    Closing one end of a pipe signals the owner of the other (`O_ASYNC` in fcntl(2)). Either may be closed first.
+    """
+    for fd in pipe:
+        fcntl.fcntl(fd, fcntl.F_SETSIG, signal.SIGKILL)
+        fcntl.fcntl(fd, fcntl.F_SETOWN, -group)
+        fcntl.fcntl(fd, fcntl.F_SETFL, os.O_ASYNC)
 
 
 def _report(channel: int, line: bytes) -> None:
@@ -314,10 +357,18 @@ class OutputRing:
         self._head_bytes = limit // 2
         self._ring_bytes = limit - self._head_bytes
         # If the disk is full, the job goes on without its output.
+        self._fd = -1
         try:
             self._fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
             self._write_header(0, self._head_bytes, self._ring_bytes, 0, 0)
         except OSError:
+            self.close()
+
+    def close(self) -> None:
+        """Close the file. Further output is lost."""
+        if self._fd >= 0:
+            with contextlib.suppress(OSError):
+                os.close(self._fd)
             self._fd = -1
 
     @property

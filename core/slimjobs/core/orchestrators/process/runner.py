@@ -175,6 +175,7 @@ class ProcessRunner:
     def resume(self) -> None:
         """Resume a former runner's objects: drive active and ending ones, collect expired ones."""
         self._nursery.start_soon(self._collector.run)
+        self._nursery.start_soon(self._context.guard.end_idle_keepers)
         for run in self._context.store:
             self._reconcile(run)
 

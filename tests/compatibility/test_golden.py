@@ -99,7 +99,7 @@ def test_message_matches_golden_bytes(name, label):
 @pytest.mark.parametrize("label", runner.OBJECTS)
 def test_runner_file_matches_golden_bytes(label, tmp_path):
     sample, files = runner.OBJECTS[label], ObjectFiles(tmp_path)
-    files.write(sample)
+    assert files.commit({sample.name: sample}) == {}
     golden("runner_files", label, (tmp_path / f"{sample.name}.json").read_bytes())
     assert list(files.load()) == [sample]
 

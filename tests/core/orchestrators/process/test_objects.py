@@ -15,6 +15,7 @@ from slimjobs.core.orchestrators.ports import (
     Create,
     Created,
     Expire,
+    Job,
     Listed,
     Missing,
     Phase,
@@ -136,6 +137,21 @@ async def test_disk_error_is_unavailable_and_changes_nothing(tmp_path: Path) -> 
         assert job.name not in world.jobs
         (tmp_path / "objects" / f".{job.name}.json.new").rmdir()
         assert (await world.run(job)).phase is Phase.SUCCEEDED
+
+
+async def test_disk_error_spares_changes_written_with_it(tmp_path: Path) -> None:
+    jobs, outcomes = [make_job("true") for _ in range(5)], {}
+    async with open_world(tmp_path) as world, trio.open_nursery() as nursery:
+        (tmp_path / "objects" / f".{jobs[2].name}.json.new").mkdir()
+
+        async def create(job: Job) -> None:
+            outcomes[job.name] = type(await world.runner.carry_out(Create(job)))
+
+        for job in jobs:
+            nursery.start_soon(create, job)
+    assert [outcomes[job.name] for job in jobs] == [Created, Created, Unavailable, Created, Created]
+    written = {path.stem for path in (tmp_path / "objects").glob("*.json")}
+    assert written == {job.name for job in jobs} - {jobs[2].name}
 
 
 async def test_idle_object_is_deleted_on_a_full_disk(tmp_path: Path) -> None:

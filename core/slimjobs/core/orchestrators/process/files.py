@@ -1,12 +1,14 @@
 """Objects on the disk: a small file each, written whole and renamed, so that a crash leaves the old or the new one.
 
-`store.py` calls this in threads. When a call returns, its change is durable: the file by fdatasync,
-its name by fsync of the directory.
+`store.py` calls this in a thread. When a call returns, its changes are durable: each file by fdatasync, and all their
+names by one fsync of the directory.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import os
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
 
@@ -17,10 +19,10 @@ from slimjobs.core.orchestrators.process.states import RunObject
 from slimjobs.eventlog.events.levels import canonical
 from slimjobs.eventlog.storage.files import (
     PRIVATE_DIRECTORY_MODE,
+    PRIVATE_FILE_MODE,
     TEMPORARY_SUFFIX,
     make_directory,
     sync_directory,
-    write_atomically,
 )
 
 FORMAT: Final = 1
@@ -53,17 +55,49 @@ class ObjectFiles:
             elif path.suffix == _SUFFIX:
                 yield _read(path)
 
-    def write(self, run: RunObject) -> None:
-        """Write or replace the object of this name. Raises OSError if the disk refuses; the old one then stays."""
-        write_atomically(self._path(run.name), msgspec.json.encode(canonical(_File(FORMAT, run))))
+    def commit(self, objects: Mapping[str, RunObject | None]) -> dict[str, OSError]:
+        """Write or replace the objects of these names, or remove them (None).
 
-    def remove(self, name: str) -> None:
-        """Remove the object, if there is one."""
-        self._path(name).unlink(missing_ok=True)
-        sync_directory(self._directory)
+        Returns the errors by name. Where the disk refuses a write, the old object stays.
+        """
+        errors: dict[str, OSError] = {}
+        written: dict[str, int] = {}
+        with ExitStack() as open_files:
+            for name, run in objects.items():
+                try:
+                    if run is None:
+                        Path(self._path(name)).unlink(missing_ok=True)
+                    else:
+                        written[name] = self._write_temporary(run, open_files)
+                except OSError as error:
+                    errors[name] = error
+            for name, fd in written.items():
+                try:
+                    os.fdatasync(fd)
+                    os.rename(self._temporary_path(name), self._path(name))
+                except OSError as error:
+                    errors[name] = error
+        try:
+            sync_directory(self._directory)
+        except OSError as error:
+            return dict.fromkeys(objects, error)
+        return errors
 
-    def _path(self, name: str) -> Path:
-        return self._directory / f"{name}{_SUFFIX}"
+    def _write_temporary(self, run: RunObject, open_files: ExitStack) -> int:
+        fd = os.open(self._temporary_path(run.name), os.O_WRONLY | os.O_CREAT | os.O_TRUNC, PRIVATE_FILE_MODE)
+        open_files.callback(os.close, fd)
+        content = msgspec.json.encode(canonical(_File(FORMAT, run)))
+        while content:
+            content = content[os.write(fd, content) :]
+        # Linux starts writing the file now, so the disk works on all files at once and their fdatasyncs overlap.
+        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+        return fd
+
+    def _path(self, name: str) -> str:
+        return f"{self._directory}/{name}{_SUFFIX}"
+
+    def _temporary_path(self, name: str) -> str:
+        return f"{self._directory}/.{name}{_SUFFIX}{TEMPORARY_SUFFIX}"
 
 
 def _read(path: Path) -> RunObject:

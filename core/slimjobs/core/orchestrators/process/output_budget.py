@@ -5,6 +5,7 @@ A runner whose volume is full cannot record the end of an attempt, so it could n
 
 from __future__ import annotations
 
+import math
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from typing import Final
@@ -21,6 +22,9 @@ SHARE: Final = 4
 
 MIN_OUTPUT_BYTES: Final = 4096
 
+MEASUREMENT_SECONDS: Final = 0.1
+"""How long a measurement of ample space is used for further attempts."""
+
 
 class OutputBudget:
     """`max_bytes`: the limit of an attempt's output while there is enough space. `volume` may block."""
@@ -29,18 +33,30 @@ class OutputBudget:
         self._max_bytes = max_bytes
         self._volume = volume
         self._reserved_bytes = 0
+        self._released_bytes = 0  # by all attempts that have ended; they may have written as much
+        self._free_bytes = 0  # at the last measurement, plus what had been released by then
+        self._measured_at = -math.inf
 
     @asynccontextmanager
     async def allowance(self) -> AsyncIterator[int]:
         """The limit for an attempt that runs during the block."""
-        try:
-            free = (await trio.to_thread.run_sync(self._volume)).free
-        except OSError:  # the attempt's own writes report a disk that fails
-            free = 0
-        share = (free - KEPT_FREE_BYTES - self._reserved_bytes) // SHARE
-        limit = min(self._max_bytes, max(MIN_OUTPUT_BYTES, share))
+        if self._share() < self._max_bytes or trio.current_time() > self._measured_at + MEASUREMENT_SECONDS:
+            await self._measure()
+        limit = min(self._max_bytes, max(MIN_OUTPUT_BYTES, self._share()))
         self._reserved_bytes += limit
         try:
             yield limit
         finally:
             self._reserved_bytes -= limit
+            self._released_bytes += limit
+
+    def _share(self) -> int:
+        return (self._free_bytes - self._released_bytes - self._reserved_bytes - KEPT_FREE_BYTES) // SHARE
+
+    async def _measure(self) -> None:
+        began, released_bytes = trio.current_time(), self._released_bytes
+        try:
+            free = (await trio.to_thread.run_sync(self._volume)).free
+        except OSError:  # the attempt's own writes report a disk that fails
+            free = 0
+        self._free_bytes, self._measured_at = free + released_bytes, began

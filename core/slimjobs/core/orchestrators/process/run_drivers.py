@@ -124,7 +124,8 @@ class RunDriver:
         self.attempt = attempt = Attempt(number, path, max_output_bytes, run.program.command, variables)
         started = await self._persist(lambda run: attempt_started(run, self._context.now_ms()))
         if started is not None and started.running:  # else it was stopped or deleted meanwhile
-            await self._remove_output(run.uid, number - KEPT_ATTEMPTS)
+            if number > KEPT_ATTEMPTS:
+                await self._remove_output(run.uid, number - KEPT_ATTEMPTS)
             await self._supervise(attempt, started)
         self.attempt = None
 

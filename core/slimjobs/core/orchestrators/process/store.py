@@ -1,7 +1,7 @@
 """The runner's objects. Every change is durable before it becomes visible, and changes of one object never overlap.
 
-The runner decides on changes, and `files.py` writes them. Disk calls run in a few threads of their
-own, never in the event loop.
+The runner decides on changes, and `files.py` writes them, in a thread. Changes that arrive during a write are written
+together after it (group commit). Their callers and watchers then continue together too, which saves the nodes commits.
 """
 
 from __future__ import annotations
@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Final
-from zlib import crc32
 
 import trio
 
@@ -18,11 +17,22 @@ from slimjobs.core.orchestrators.process.files import ObjectFiles
 from slimjobs.core.orchestrators.process.states import RunObject, observed
 from slimjobs.core.orchestrators.process.watch import Watch, Watchers
 
-_DISK_THREADS: Final = 4
-# Objects share these locks by a hash of their names, so that no lock has to be made and forgotten with each object.
-_LOCKS: Final = 64
+_MAX_BATCH: Final = 64
+"""Each change of a batch holds a file open."""
 
 Step = Callable[[RunObject], RunObject]
+_Update = Callable[[RunObject | None], RunObject | None]
+"""What becomes of the object with some name. None stands for no object."""
+
+
+class _Batch:
+    """Updates that are written together, at most one for each name. Once `done`, the objects before and after each."""
+
+    def __init__(self) -> None:
+        self.updates: dict[str, _Update] = {}
+        self.results: dict[str, tuple[RunObject | None, RunObject | None]] = {}
+        self.errors: dict[str, OSError] = {}
+        self.done = trio.Event()
 
 
 class ObjectStore:
@@ -31,8 +41,9 @@ class ObjectStore:
     def __init__(self, files: ObjectFiles, objects: dict[str, RunObject]) -> None:
         self._files = files
         self._objects = objects
-        self._locks = [trio.Lock() for _ in range(_LOCKS)]
-        self._disk = trio.CapacityLimiter(_DISK_THREADS)
+        self._open_batch: _Batch | None = None
+        self._writing = trio.StrictFIFOLock()
+        self._thread = trio.CapacityLimiter(1)  # its own, so that readers of output cannot delay it
         self._watchers: Watchers[Observation] = Watchers(Unobserved(""), self._list)
 
     def get(self, name: str, uid: str) -> RunObject | None:
@@ -49,44 +60,59 @@ class ObjectStore:
 
     async def add(self, run: RunObject) -> RunObject:
         """Add the object if its name is free, and return the one that now has the name. Raises OSError."""
-        async with self._lock(run.name):
-            if run.name in self._objects:
-                return self._objects[run.name]
-            await self._write(run)
-            return run
+        before, _ = await self._update(run.name, lambda found: found or run)
+        return before or run
 
     async def change(self, name: str, uid: str, step: Step) -> RunObject | None:
         """Apply a step to the object and return the result, or None if there is no such object. Raises OSError."""
-        async with self._lock(name):
-            run = self.get(name, uid)
-            if run is None:
-                return None
-            changed = step(run)
-            if changed != run:
-                await self._write(changed)
-            return changed
+        _, after = await self._update(name, lambda run: step(run) if run and run.uid == uid else run)
+        return after if after and after.uid == uid else None
 
     async def remove(self, name: str, uid: str) -> RunObject | None:
         """Remove the object if it is removable, and return its last state; else None. Raises OSError."""
-        async with self._lock(name):
-            run = self.get(name, uid)
-            if run is None or not run.removable:
-                return None
-            await trio.to_thread.run_sync(self._files.remove, name, limiter=self._disk)
-            del self._objects[name]
-            self._watchers.publish(Vanished(observed(run)))
-            return run
+        before, after = await self._update(name, lambda run: None if run and run.uid == uid and run.removable else run)
+        return before if after is None else None
 
-    async def _write(self, run: RunObject) -> None:
-        await trio.to_thread.run_sync(self._files.write, run, limiter=self._disk)
-        before = self._objects.get(run.name)
-        self._objects[run.name] = run
-        shown = observed(run)
+    async def _update(self, name: str, update: _Update) -> tuple[RunObject | None, RunObject | None]:
+        """The object before and after an update. The first caller in a batch writes it for all."""
+        await trio.lowlevel.checkpoint_if_cancelled()
+        batch = self._open_batch
+        if batch is None or name in batch.updates or len(batch.updates) >= _MAX_BATCH:
+            batch = self._open_batch = _Batch()
+        batch.updates[name] = update
+        with trio.CancelScope(shield=True):  # a caller must learn of its change, to act on it
+            if len(batch.updates) > 1:
+                await batch.done.wait()
+            else:
+                try:
+                    async with self._writing:
+                        await self._commit(batch)
+                finally:
+                    batch.done.set()
+        if name in batch.errors:
+            raise batch.errors[name]
+        return batch.results[name]
+
+    async def _commit(self, batch: _Batch) -> None:
+        if self._open_batch is batch:
+            self._open_batch = None
+        results = {name: (run := self._objects.get(name), update(run)) for name, update in batch.updates.items()}
+        changed = {name: after for name, (before, after) in results.items() if after != before}
+        if changed:
+            batch.errors = await trio.to_thread.run_sync(self._files.commit, changed, limiter=self._thread)
+        batch.results = results
+        for name, run in changed.items():
+            if name not in batch.errors:
+                self._publish(name, run)
+
+    def _publish(self, name: str, run: RunObject | None) -> None:
+        if run is None:
+            self._watchers.publish(Vanished(observed(self._objects.pop(name))))
+            return
+        before, shown = self._objects.get(name), observed(run)
+        self._objects[name] = run
         if before is None or observed(before) != shown:
             self._watchers.publish(Changed(shown))
-
-    def _lock(self, name: str) -> trio.Lock:
-        return self._locks[crc32(name.encode()) % _LOCKS]
 
     def _list(self) -> Listed:
         return Listed(tuple(observed(run) for run in self))

@@ -1,0 +1,28 @@
+"""Attempts get no more space for output than the volume has left, also between two measurements."""
+
+from __future__ import annotations
+
+from slimjobs.core.orchestrators.process.output_budget import MEASUREMENT_SECONDS, MIN_OUTPUT_BYTES, OutputBudget
+from slimjobs.eventlog.storage.files import Volume
+
+MIB = 1024 * 1024
+
+
+async def test_ended_attempts_count_until_the_next_measurement(mock_clock):
+    free = 10 * MIB
+    budget = OutputBudget(MIB, lambda: Volume(10 * MIB, free))
+    for _ in range(30):
+        async with budget.allowance() as limit:
+            assert limit == max(MIN_OUTPUT_BYTES, min(MIB, (free - MIB) // 4))
+            free -= limit
+
+
+async def test_ample_space_is_measured_again_after_a_while(mock_clock):
+    volumes = [Volume(1000 * MIB, 0), Volume(1000 * MIB, 1000 * MIB)]
+    budget = OutputBudget(MIB, volumes.pop)
+    for _ in range(3):
+        async with budget.allowance() as limit:
+            assert limit == MIB
+    mock_clock.jump(2 * MEASUREMENT_SECONDS)
+    async with budget.allowance() as limit:
+        assert limit == MIN_OUTPUT_BYTES

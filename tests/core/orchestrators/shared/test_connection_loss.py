@@ -24,11 +24,11 @@ from slimjobs.core.orchestrators.ports import (
     Unavailable,
     Unobserved,
 )
-from slimjobs.core.orchestrators.process import open_runner
+from slimjobs.core.orchestrators.process import open_runner, watch
 from slimjobs.core.orchestrators.shared import calls, handlers, protocol, server, streams
 from slimjobs.core.orchestrators.shared.protocol import list_parts
 from slimjobs.core.orchestrators.shared.remote import open_remote
-from tests.core.orchestrators.process.support.world import QUICK, make_job, script_job, until
+from tests.core.orchestrators.process.support.world import QUICK, World, make_job, script_job, until
 from tests.core.orchestrators.shared.support.shared_world import (
     WithoutServices,
     free_address,
@@ -55,6 +55,7 @@ class Gated(WithoutServices):
         yield Listed(())
         await self.gate.wait()
         yield Unobserved("what runs the jobs is away")
+        await trio.sleep_forever()
 
     async def output(
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
@@ -159,6 +160,28 @@ async def test_orchestrator_errors_reach_the_node() -> None:
             assert world.seen[2] == Unobserved("what runs the jobs is away")
             with pytest.raises(OutputUnavailable, match="what runs the jobs is away"):
                 await anext(output)
+
+
+async def test_list_begins_after_the_node_has_handled_a_gap(tmp_path, monkeypatch):
+    monkeypatch.setattr(watch, "BUFFER_SIZE", 1)
+    with free_address() as address:
+        async with open_runner(tmp_path, QUICK) as runner, served(runner, address), open_remote(address) as remote:
+            world, observations = World(runner), remote.observe()
+            assert [await anext(observations), await anext(observations)] == [Unobserved(""), Listed(())]
+            for _ in range(2):  # the second change overflows the buffer
+                await world.create(make_job("true"))
+            assert await anext(observations) == Unobserved("")
+            late = await world.create(make_job("true"))
+            assert late in (await anext(observations)).jobs
+
+
+async def test_changes_beyond_the_read_ahead_arrive_in_order(tmp_path, monkeypatch):
+    monkeypatch.setattr(streams, "READ_AHEAD", 4)
+    async with open_shared_world(tmp_path) as world:
+        await world.listed()
+        created = [await world.create(make_job("true")) for _ in range(11)]
+        await world.wait_for(lambda: len(world.jobs) == len(created))
+        assert world.seen[2:] == [Changed(job) for job in created]
 
 
 async def test_broken_output_is_an_error() -> None:

@@ -42,7 +42,7 @@ class Watch(AsyncIterator[Item], Generic[Item]):
         self._wakeup.set()
 
     async def __anext__(self) -> Item:
-        await trio.lowlevel.checkpoint()
+        await trio.lowlevel.checkpoint_if_cancelled()  # no pause: changes that are ready together stay together
         while not self._list_next and not self._changes:
             self._wakeup = trio.Event()
             await self._wakeup.wait()

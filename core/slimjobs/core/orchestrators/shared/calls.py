@@ -16,7 +16,7 @@ from slimjobs.core.configuration.setting_types import RunnerAddress
 from slimjobs.core.orchestrators.ports import Effect, Outcome, Rejected, Scale, Unavailable
 from slimjobs.core.orchestrators.shared.address import shown
 from slimjobs.core.orchestrators.shared.backoff import ReconnectBackoff
-from slimjobs.core.orchestrators.shared.connection import ClientConnection, ConnectionLost, dial
+from slimjobs.core.orchestrators.shared.connection import ClientConnection, ConnectionLost, SendQueue, dial
 from slimjobs.core.orchestrators.shared.protocol import EffectRequest, EffectResponse, ForEffects, FrameTooLong, framed
 
 CONNECT_TIMEOUT_SECONDS: Final = 2.0
@@ -44,17 +44,15 @@ class _Channel:
 
     def __init__(self, connection: ClientConnection) -> None:
         self._connection = connection
-        self._send_lock = trio.StrictFIFOLock()
+        self._requests = SendQueue(connection)
         self._calls: dict[int, _Call] = {}
 
     async def carry_out(self, number: int, frame: bytes) -> Outcome:
         call = self._calls[number] = _Call()
         try:
-            await self._send(frame)
             with trio.move_on_after(RESPONSE_TIMEOUT_SECONDS):
+                await self._requests.put(frame)
                 await call.ended.wait()
-        except ConnectionLost as lost:
-            return Unavailable(str(lost))
         finally:
             del self._calls[number]
         return call.outcome or Unavailable(
@@ -62,29 +60,28 @@ class _Channel:
             "the request may have arrived"
         )
 
-    async def _send(self, frame: bytes) -> None:
-        async with self._send_lock:
-            try:
-                await self._connection.send_frame(frame)
-            except BaseException:  # half a frame may have been sent, after which the connection is useless
-                self._connection.close()
-                raise
-
-    async def receive_responses(self) -> str:
-        """Dispatch responses until the connection is lost. Returns the reason."""
+    async def run(self) -> str:
+        """Send requests and dispatch responses until the connection is lost. Returns the reason."""
+        reason = ""
         try:
-            while True:
-                reply = await self._connection.receive(math.inf)
-                if not isinstance(reply, EffectResponse):
-                    raise self._connection.lost("sent an unexpected response to an effect")
-                if call := self._calls.get(reply.number):
-                    call.end(reply.outcome)
-        except ConnectionLost as lost:
-            for call in self._calls.values():
-                call.end(Unavailable(f"{lost}; the request may have arrived"))
-            return str(lost)
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._requests.run)
+                await self._receive_responses()
+        except* ConnectionLost as lost:
+            reason = str(lost.exceptions[0])
         finally:
             self._connection.close()
+        for call in self._calls.values():
+            call.end(call.outcome or Unavailable(f"{reason}; the request may have arrived"))
+        return reason
+
+    async def _receive_responses(self) -> None:
+        while True:
+            reply = await self._connection.receive(math.inf)
+            if not isinstance(reply, EffectResponse):
+                raise self._connection.lost("sent an unexpected response to an effect")
+            if call := self._calls.get(reply.number):
+                call.end(reply.outcome)
 
 
 class EffectClient:
@@ -104,7 +101,7 @@ class EffectClient:
             frame = framed(EffectRequest(number, effect))
         except FrameTooLong as error:
             return Rejected(f"it is too large for the runner: {error}")
-        channel = await self._wait_for_channel()
+        channel = self._channel or await self._wait_for_channel()
         if channel is None:
             return Unavailable(f"{self._error} (tried for {CONNECT_TIMEOUT_SECONDS:g} s)")
         return await channel.carry_out(number, frame)
@@ -134,7 +131,7 @@ class EffectClient:
         self._channel, self._error = channel, ""
         self._connected.set()
         self._connected = trio.Event()
-        reason = await channel.receive_responses()
+        reason = await channel.run()
         self._channel = None
         self._on_error(reason)
 

@@ -31,6 +31,7 @@ from slimjobs.eventlog.transport.frames import FrameReader, ProtocolError
 READ_BYTES: Final = 64 * 1024
 CONNECT_SECONDS: Final = 5.0
 """For connecting and the handshake together."""
+MAX_QUEUED_BYTES: Final = 64 * 1024
 
 W = TypeVar("W")
 
@@ -59,35 +60,34 @@ class RunnerConnection(Generic[W]):
         await self.send_frame(framed(message))
 
     async def send_frame(self, frame: bytes) -> None:
-        """Send a message that is framed already. Raises `ConnectionLost`."""
+        """Send messages that are framed already. Raises `ConnectionLost`."""
         try:
-            with trio.fail_after(IDLE_TIMEOUT_SECONDS):
-                await self._stream.send_all(frame)
-        except trio.TooSlowError:
-            raise self.lost(f"did not read for {IDLE_TIMEOUT_SECONDS:g} s") from None
+            with trio.move_on_after(IDLE_TIMEOUT_SECONDS):
+                return await self._stream.send_all(frame)
         except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
             raise self.lost("closed the connection") from error
+        raise self.lost(f"did not read for {IDLE_TIMEOUT_SECONDS:g} s")
 
     async def receive(self, timeout_seconds: float) -> W:
-        """The next message. Raises `ConnectionLost` at the end, for an invalid message, or if none comes in time."""
+        """The next message. Raises `ConnectionLost` at the end, for an invalid message, or if none comes in time.
+
+        Other tasks do not run between messages that arrived together.
+        """
         try:
-            with trio.fail_after(timeout_seconds):
-                return await self._receive()
-        except trio.TooSlowError:
-            raise self.lost(f"sent nothing for {timeout_seconds:g} s") from None
+            return self._decode(self._frames.take() or await self._receive_frame(timeout_seconds))
+        except (ProtocolError, msgspec.DecodeError) as error:
+            raise self.lost(f"does not speak this protocol: {error}") from error
         except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
             raise self.lost("closed the connection") from error
 
-    async def _receive(self) -> W:
-        try:
-            while (body := self._frames.take()) is None:
-                chunk = await self._stream.receive_some(READ_BYTES)
-                if not chunk:
-                    raise self.lost("closed the connection")
+    async def _receive_frame(self, timeout_seconds: float) -> bytes:
+        with trio.move_on_after(timeout_seconds):
+            while chunk := await self._stream.receive_some(READ_BYTES):
                 self._frames.feed(bytes(chunk))
-            return self._decode(body)
-        except (ProtocolError, msgspec.DecodeError) as error:
-            raise self.lost(f"does not speak this protocol: {error}") from error
+                if (body := self._frames.take()) is not None:
+                    return body
+            raise self.lost("closed the connection")
+        raise self.lost(f"sent nothing for {timeout_seconds:g} s")
 
     def allow_large_frames(self) -> None:
         """Accept long messages from now on: the handshake is complete."""
@@ -96,6 +96,41 @@ class RunnerConnection(Generic[W]):
     def close(self) -> None:
         """Close the connection, even while it is in use. Harmless if it is closed already."""
         self._stream.socket.close()
+
+
+class SendQueue:
+    """Frames that many tasks send on one connection. Those that are ready together go out in one write.
+
+    The other side then wakes once for all of them, and a node commits what follows from them at once.
+    """
+
+    def __init__(self, connection: RunnerConnection[Request] | RunnerConnection[Reply]) -> None:
+        self._connection = connection
+        self._frames = bytearray()
+        self._ended = False
+        self._filled = trio.lowlevel.ParkingLot()
+        self._emptied = trio.lowlevel.ParkingLot()
+
+    async def put(self, frame: bytes) -> None:
+        """Queue a frame. Waits only while the queue is full and `run` has not ended."""
+        while len(self._frames) >= MAX_QUEUED_BYTES and not self._ended:
+            await self._emptied.park()
+        self._frames += frame
+        self._filled.unpark()
+
+    async def run(self) -> None:
+        """Send for ever. Raises `ConnectionLost`."""
+        try:
+            while True:
+                if not self._frames:
+                    await self._filled.park()
+                frames = bytes(self._frames)
+                self._frames.clear()
+                self._emptied.unpark_all()
+                await self._connection.send_frame(frames)
+        finally:
+            self._ended = True
+            self._emptied.unpark_all()
 
 
 class ClientConnection(RunnerConnection[Reply]):

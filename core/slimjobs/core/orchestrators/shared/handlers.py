@@ -14,7 +14,7 @@ from typing import Final, TypeVar
 import trio
 
 from slimjobs.core.orchestrators.ports import Listed, OutputMissing, OutputUnavailable, Runner, Scale, ServiceWatch
-from slimjobs.core.orchestrators.shared.connection import RunnerConnection
+from slimjobs.core.orchestrators.shared.connection import RunnerConnection, SendQueue
 from slimjobs.core.orchestrators.shared.protocol import (
     HEARTBEAT_SECONDS,
     DeclareServices,
@@ -28,6 +28,7 @@ from slimjobs.core.orchestrators.shared.protocol import (
     OutputEnd,
     Reply,
     Request,
+    framed,
     list_parts,
 )
 
@@ -40,32 +41,41 @@ T = TypeVar("T")
 async def serve_effects(connection: RunnerConnection[Request], runner: Runner) -> None:
     """Carry out the requested effects, many at once, and respond to each when it is done."""
     slots = trio.Semaphore(MAX_CONCURRENT_EFFECTS)
-    send_lock = trio.StrictFIFOLock()
+    responses = SendQueue(connection)
 
     async def carry_out(request: EffectRequest) -> None:
         effect = request.effect
         outcome = await (runner.scale(effect) if isinstance(effect, Scale) else runner.carry_out(effect))
-        async with send_lock:
-            await connection.send(EffectResponse(request.number, outcome))
+        await responses.put(framed(EffectResponse(request.number, outcome)))
         slots.release()
 
     async with trio.open_nursery() as nursery:
+        nursery.start_soon(responses.run)
         while True:
-            await slots.acquire()
+            if slots.value:
+                slots.acquire_nowait()  # without a pause, so that effects that arrived together are written together
+            else:
+                await slots.acquire()
             nursery.start_soon(carry_out, await _expect(connection, EffectRequest))
 
 
 async def serve_observations(connection: RunnerConnection[Request], runner: Runner) -> None:
     """Send one observation per request. If a node requests them too slowly, its watch gives it a new list."""
-    async with _closing(runner.observe()) as observations:
+    replies = SendQueue(connection)
+
+    async def send_heartbeats() -> None:
+        while True:
+            await trio.sleep(HEARTBEAT_SECONDS)
+            await replies.put(framed(KeepAlive()))
+
+    async with _closing(runner.observe()) as observations, trio.open_nursery() as nursery:
+        nursery.start_soon(replies.run)
+        nursery.start_soon(send_heartbeats)
         while True:
             await _expect(connection, Next)
-            observation = await _with_heartbeats(connection, lambda: anext(observations))
-            if isinstance(observation, Listed):
-                for part in list_parts(observation.jobs):
-                    await connection.send(part)
-            else:
-                await connection.send(observation)
+            observation = await anext(observations)
+            for message in list_parts(observation.jobs) if isinstance(observation, Listed) else (observation,):
+                await replies.put(framed(message))
 
 
 async def serve_services(connection: RunnerConnection[Request], runner: Runner) -> None:

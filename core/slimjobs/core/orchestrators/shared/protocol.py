@@ -7,9 +7,9 @@ The handshake fixes the purpose of a connection:
     output         Next               ->  KeepAlive ... then OutputChunk, OutputEnd or NoOutput
     services       DeclareServices    ->  KeepAlive ... then one discovery event
 
-All but the first are pulled, with one `Next` or `DeclareServices` for each message. So the runner never sends what the
-node has not requested, nothing is buffered between them, and a list begins only after the previous message was
-received, as the port demands.
+All but the first are pulled, with one `Next` or `DeclareServices` for each message. So the runner sends nothing but
+`KeepAlive` that the node has not requested. A node requests changes of objects in advance, but a list only after it has
+handled the previous message, as the port demands.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ LIST_PART_BYTES: Final = 1024 * 1024
 """The approximate size of the parts into which a list is split."""
 
 HEARTBEAT_SECONDS: Final = 2.0
-"""How often the runner sends `KeepAlive` while it has nothing else to send."""
+"""How often the runner sends `KeepAlive`, at least while it has nothing else to send."""
 
 IDLE_TIMEOUT_SECONDS: Final = 10.0
 """A peer that neither sends when it should nor reads for this long is disconnected."""
@@ -93,7 +93,7 @@ class EffectRequest(msgspec.Struct, frozen=True, tag="Ask"):
 
 
 class Next(msgspec.Struct, frozen=True, tag="Next"):
-    """The previous message was received. Send the next one when there is one."""
+    """Send one more message when there is one."""
 
 
 class DeclareServices(msgspec.Struct, frozen=True, tag="Look"):

@@ -1,9 +1,8 @@
-"""Reads observations, outputs and services from a shared runner: each over its own connection, message by message."""
+"""Reads observations, outputs and services from a shared runner, each over its own connection."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping
-from contextlib import asynccontextmanager
 from typing import Final
 
 from slimjobs.core.configuration.services import Service
@@ -40,39 +39,14 @@ from slimjobs.core.orchestrators.shared.protocol import (
     Output,
     OutputChunk,
     OutputEnd,
-    Purpose,
     Reply,
+    framed,
 )
 
 NEXT: Final = Next()
+READ_AHEAD: Final = 128
+"""How many changes are requested in advance, at most."""
 DISCOVERY_EVENTS: Final = (ServicesListed, ServiceChanged, ServiceVanished, DefinitionsFound, DiscoveryUnavailable)
-
-
-class _PullStream:
-    """A connection on which messages are requested one at a time. After a failure, the next request makes a new one."""
-
-    def __init__(self, address: RunnerAddress, purpose: Purpose) -> None:
-        self._address = address
-        self._purpose = purpose
-        self.backoff = ReconnectBackoff()
-        self._connection: ClientConnection | None = None
-
-    @asynccontextmanager
-    async def requesting(self, request: Next | DeclareServices = NEXT) -> AsyncIterator[ClientConnection]:
-        """Request the next message. The block must receive all of it from the connection. Raises `ConnectionLost`."""
-        # After an interruption, even by cancellation, the next message on the connection is unknown. So it is reused
-        # only after a complete exchange.
-        connection, self._connection = self._connection, None
-        if connection is None:
-            await self.backoff.wait()
-            connection = await dial(self._address, self._purpose)
-        try:
-            await connection.send(request)
-            yield connection
-        except BaseException:
-            connection.close()
-            raise
-        self._connection = connection
 
 
 async def _receive_reply(connection: ClientConnection) -> Reply:
@@ -89,7 +63,11 @@ class RemoteObservations(AsyncIterator[Observation]):
     """
 
     def __init__(self, address: RunnerAddress) -> None:
-        self._stream = _PullStream(address, ForObservations())
+        self._address = address
+        self._backoff = ReconnectBackoff()
+        self._connection: ClientConnection | None = None
+        self._requested = 0
+        self._is_listed = False
         self._error = ""
 
     async def __anext__(self) -> Observation:
@@ -102,12 +80,38 @@ class RemoteObservations(AsyncIterator[Observation]):
                     return Unobserved(self._error)
 
     async def _next(self) -> Observation:
-        async with self._stream.requesting() as connection:
-            observation = await _observation(connection)
-        if isinstance(observation, Listed):
-            self._error = ""
-            self._stream.backoff.reset()
+        while True:
+            observation = await self._receive()
+            if isinstance(observation, Listed):
+                self._is_listed, self._error = True, ""
+                self._backoff.reset()
+            elif isinstance(observation, Unobserved) and self._is_listed:
+                # With requests in advance, the runner has begun its list too early. A new connection gets another.
+                self._close()
+                if not observation.detail:
+                    continue
+            return observation
+
+    async def _receive(self) -> Observation:
+        try:
+            if self._connection is None:
+                await self._backoff.wait()
+                self._connection = await dial(self._address, ForObservations())
+            wanted = READ_AHEAD if self._is_listed else 1
+            if self._requested <= wanted // 2:
+                await self._connection.send_frame(framed(NEXT) * (wanted - self._requested))
+                self._requested = wanted
+            observation = await _observation(self._connection)
+        except BaseException:  # after an interruption, even by cancellation, the next message is unknown
+            self._close()
+            raise
+        self._requested -= 1
         return observation
+
+    def _close(self) -> None:
+        if self._connection is not None:
+            self._connection.close()
+        self._connection, self._requested, self._is_listed = None, 0, False
 
 
 async def _observation(connection: ClientConnection) -> Observation:
@@ -179,7 +183,9 @@ class RemoteServiceWatch:
     """
 
     def __init__(self, address: RunnerAddress) -> None:
-        self._stream = _PullStream(address, ForServices())
+        self._address = address
+        self._backoff = ReconnectBackoff()
+        self._connection: ClientConnection | None = None
         self._error = ""
 
     async def next(self, declared: Mapping[str, Service]) -> DiscoveryEvent:
@@ -193,11 +199,22 @@ class RemoteServiceWatch:
                     return DiscoveryUnavailable("services", self._error)
 
     async def _next(self, request: DeclareServices) -> DiscoveryEvent:
-        async with self._stream.requesting(request) as connection:
+        # After an interruption, even by cancellation, the next message on the connection is unknown. So it is reused
+        # only after a complete exchange.
+        connection, self._connection = self._connection, None
+        if connection is None:
+            await self._backoff.wait()
+            connection = await dial(self._address, ForServices())
+        try:
+            await connection.send(request)
             event = await _receive_reply(connection)
             if not isinstance(event, DISCOVERY_EVENTS):
                 raise connection.lost("sent a message that is not a discovery event")
+        except BaseException:
+            connection.close()
+            raise
+        self._connection = connection
         if isinstance(event, ServicesListed):
             self._error = ""
-            self._stream.backoff.reset()
+            self._backoff.reset()
         return event

@@ -16,7 +16,7 @@ import click
 from slimjobs.core.event_feed.cursor import OLDEST, Cursor, EventQuery, parse_cursor
 from slimjobs.core.event_feed.filter import EventFilter, LogResolver
 from slimjobs.core.event_feed.rendering import format_event, render_event
-from slimjobs.deploy.cli.options import MIN_TIME_MS, directory_options
+from slimjobs.deploy.cli.options import MAX_MS, MIN_TIME_MS, directory_options
 from slimjobs.deploy.cli.tables import print_line
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import progress
@@ -109,7 +109,7 @@ def verify(directory: Path, as_json: bool) -> None:
     first_index, records, partial = 1, 0, 0
     if not problems:
         try:
-            first_index, records, partial = retry_if_compacted(lambda: _replay_all(directory))
+            first_index, records, partial = retry_if_compacted(lambda: _replay_all(directory, reader))
         except LOG_ERRORS as error:
             problems.append(str(error))
     torn = result.torn
@@ -133,9 +133,9 @@ def verify(directory: Path, as_json: bool) -> None:
         raise CommandError(ExitCode.DAMAGE, *(() if as_json else problems))
 
 
-def _replay_all(directory: Path) -> tuple[Index, int, int]:
+def _replay_all(directory: Path, reader: LogReader) -> tuple[Index, int, int]:
     """The first index of the log, and the numbers of replayed and of partial records."""
-    log = open_replayer(directory)
+    log = Replayer(DirectoryOnDisk(directory), reader)
     partial = sum(1 for _ in log.partial())
     return log.first_index, sum(1 for _ in log), partial
 
@@ -216,7 +216,7 @@ def _state_at(directory: Path, target: int) -> State:
     if state is None:
         raise CommandError(ExitCode.FAILED, open_replayer(directory, with_runs=False).describe_start())
     last = target
-    if target >= MIN_TIME_MS:  # a clock reset may follow a record that is later than this, so all of them count
+    if MIN_TIME_MS <= target < MAX_MS:  # a clock reset may follow a later record, so all of them count
         earlier = (entry.index for entry, record in _records(reader, state.index + 1) if record.at <= target)
         last = max(earlier, default=state.index)
     for entry, record in _records(reader, state.index + 1):
@@ -265,7 +265,7 @@ def _records(reader: LogReader, first: int | None = None) -> Iterator[tuple[Entr
             for entry in reader.entries(None if first is None else Index(first), report):
                 if expected is not None and entry.index > expected:
                     raise LogCompacted
-                expected = max(expected or 0, entry.index + 1)
+                expected = entry.index + 1
                 if entry.kind is EntryKind.RECORD:
                     yield entry, decode_record(entry.payload)
     except FileNotFoundError:
@@ -309,13 +309,14 @@ class Replayer:
         for entry, record in _records(self._reader, self.state.index + 1):
             if self._with_runs:
                 apply(self.state, entry.index, entry.payload, record)
-                self._compare_with_snapshot(entry.index)
+                if entry.index in self._snapshots:
+                    self._compare_with_snapshot(entry.index)
             else:
                 apply_without_runs(self.state, entry.index, record)
             yield record
 
     def _compare_with_snapshot(self, index: Index) -> None:
-        snapshot = _load_snapshot(self._files, index) if index in self._snapshots else None
+        snapshot = _load_snapshot(self._files, index)
         if snapshot is not None and state_hash(snapshot) != state_hash(self.state):
             raise BrokenLog(f"the snapshot at index {index} differs from the state that the log gives")
 

@@ -3,6 +3,9 @@
 Nothing is written. The node may append, create and remove segments meanwhile. So apparent damage is reported only if a
 second read finds it at the same offset: a half-written batch changes between reads, real damage does not. A tail that
 is just being written is ignored.
+
+A scan reads the whole log, so `stat` and `entries` reuse the last one while the directory has the same files. They may
+therefore miss entries that were appended since.
 """
 
 from __future__ import annotations
@@ -22,12 +25,15 @@ from slimjobs.eventlog.storage.identity import IDENTITY, read_identity
 from slimjobs.eventlog.storage.log_start import read_log_start
 from slimjobs.eventlog.storage.recovery import ScannedLog, TornTail, scan_log
 from slimjobs.eventlog.storage.recovery_point import find_recovery_point
-from slimjobs.eventlog.storage.segments import SegmentScan, read_entries, segment_names
+from slimjobs.eventlog.storage.segments import SegmentScan, read_batches, segment_names
 from slimjobs.eventlog.storage.slots import HARD_STATE, MARKER, read_slots
 from slimjobs.eventlog.storage.snapshots import SnapshotReader, snapshot_indices
 
 READ_ATTEMPTS: Final = 3
 """The most reads if apparent damage is at another offset each time."""
+
+PROGRESS_ENTRIES: Final = 100
+"""Progress is reported at most once in this many entries."""
 
 
 class LogStat(msgspec.Struct, frozen=True):
@@ -71,13 +77,14 @@ class LogReader:
         if IDENTITY not in files.names():
             raise NotALog(files.location)
         self._identity = read_identity(files)
+        self._last_scan: tuple[list[str], ScannedLog] | None = None
 
     def stat(self) -> LogStat:
         """Returns the contents of the directory, as far as they are readable. Raises `Damage` without a hard state."""
         if (damage := self._slot_damage(HARD_STATE)) is not None:
             raise damage
         state = read_slots(self._files, HARD_STATE, self._identity.key)
-        scanned = self._scan()
+        scanned = self._whole_log()
         return LogStat(
             incarnation=self._identity.incarnation,
             hard_state=HardState(Term(state.one), NodeId(state.two)),
@@ -112,12 +119,13 @@ class LogReader:
 
         `progress` gets the number of entries read, and their total.
         """
-        scanned = self._scan()
+        scanned = self._whole_log()
         low = low or self._first_index(scanned)
-        for count, entry in enumerate(read_entries(self._files, self._identity.key, scanned.segments, low), 1):
-            if progress is not None:
-                progress(count, scanned.chain.next_index - low)
-            yield entry
+        reported = 0
+        for entries in read_batches(self._files, self._identity.key, scanned.segments, low):
+            yield from entries
+            if progress is not None and (count := entries[-1].index + 1 - low) >= reported + PROGRESS_ENTRIES:
+                progress(reported := count, scanned.chain.next_index - low)
         if scanned.damage is not None:
             raise scanned.damage
 
@@ -125,7 +133,8 @@ class LogReader:
         """Checks everything that a node may read: segments, including history, snapshots, hard state and marker."""
         damage = [found for name in (HARD_STATE, MARKER) if (found := self._slot_damage(name))]
         damage += [found for index in snapshot_indices(self._files) if (found := self._snapshot_damage(index))]
-        scanned = self._scan()
+        self._last_scan = None
+        scanned = self._whole_log()
         if scanned.damage is not None:
             damage.append(scanned.damage)
         if not damage and (found := self._start_damage()):
@@ -138,6 +147,12 @@ class LogReader:
     # If the only snapshot was damaged, the node has started from the dropped entries that its first segment still had.
     def _dropped(self) -> int:
         return read_log_start(self._files).dropped if snapshot_indices(self._files) else 0
+
+    def _whole_log(self) -> ScannedLog:
+        names = self._files.names()
+        if self._last_scan is None or self._last_scan[0] != names:
+            self._last_scan = names, self._scan()
+        return self._last_scan[1]
 
     def _scan(self, low: int = 0) -> ScannedLog:
         scanned = self._scan_once(low)
@@ -171,7 +186,10 @@ class LogReader:
         return _persistent_damage(lambda: SnapshotReader(self._files, index).verify())
 
     def _start_damage(self) -> Damage | None:
-        return _persistent_damage(lambda: find_recovery_point(self._files, self._identity.key, 0))
+        def scan(low: int) -> ScannedLog:
+            return self._whole_log() if low > self._dropped() else scan_log(self._files, self._identity.key, low, 0)
+
+        return _persistent_damage(lambda: find_recovery_point(self._files, self._identity.key, scan))
 
 
 def _persistent_damage(check: Callable[[], object]) -> Damage | None:

@@ -69,20 +69,17 @@ class Chain:
         self.synced = 0
         self._started = False
 
-    def mismatch(self, header: BatchHeader, starts_segment: bool) -> BatchError | None:
-        """Why this batch cannot follow. The first of all always can, and a segment may start at any index."""
-        if not self._started:
-            return None
-        if header.number != self.number + 1 or header.previous != self.checksum:
-            return BatchError(f"batch {header.number} out of order", f"batch {self.number + 1} of the chain")
-        if header.first != self.next_index and not starts_segment:
-            return BatchError(f"a batch from index {header.first} on", f"one from index {self.next_index} on")
-        return None
-
-    def accept(self, header: BatchHeader) -> None:
+    def accept(self, header: BatchHeader, starts_segment: bool) -> BatchError | None:
+        """Adds a batch, or returns why it cannot follow. The first always can, and a segment may start at any index."""
+        if self._started:
+            if header.number != self.number + 1 or header.previous != self.checksum:
+                return BatchError(f"batch {header.number} out of order", f"batch {self.number + 1} of the chain")
+            if header.first != self.next_index and not starts_segment:
+                return BatchError(f"a batch from index {header.first} on", f"one from index {self.next_index} on")
         self._started = True
         self.number, self.checksum, self.synced = header.number, header.checksum, header.synced
         self.next_index = header.first + header.entries
+        return None
 
 
 class ScannedLog(NamedTuple):
@@ -204,15 +201,14 @@ class _Scan:
         scan = SegmentScan(self._files, name, self._key)
         segment: Segment | None = None
         for found in scan:
-            mismatch = self.chain.mismatch(found.header, segment is None)
-            if mismatch is not None:
+            header = found.header
+            if (mismatch := self.chain.accept(header, segment is None)) is not None:
                 self._bad_batches[name] = _BadBatch(name, found.offset, mismatch)
                 return segment is not None
             if segment is None:
-                segment = Segment(sequence_of(name), found.header.first, 0, found.header.restarts)
+                segment = Segment(sequence_of(name), header.first, 0, header.restarts)
                 self.segments.append(segment)
-            self.chain.accept(found.header)
-            segment.grow(found.header.first, found.offset, scan.offset)
+            segment.grow(header.first, found.offset, scan.offset)
         if scan.error is not None:
             self._bad_batches[name] = _BadBatch(name, scan.offset, scan.error)
         return segment is not None

@@ -12,12 +12,13 @@ A restarted log says so on disk and no longer has an entry at that index, so the
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import NamedTuple
 
 from slimjobs.eventlog.raft.types import HardState, Index
 from slimjobs.eventlog.storage.errors import Damage
 from slimjobs.eventlog.storage.files import Files
-from slimjobs.eventlog.storage.recovery import ScannedLog, scan_log
+from slimjobs.eventlog.storage.recovery import ScannedLog
 from slimjobs.eventlog.storage.requests import SnapshotHeader
 from slimjobs.eventlog.storage.segments import read_entries
 from slimjobs.eventlog.storage.slots import HARD_STATE
@@ -36,11 +37,11 @@ class RecoveryPoint(NamedTuple):
     restarts: bool
 
 
-def find_recovery_point(files: Files, key: bytes, proven: int) -> RecoveryPoint:
-    """Finds the start; `proven` is the number in the marker. Raises `Damage` if there is a gap after the snapshot."""
+def find_recovery_point(files: Files, key: bytes, scan: Callable[[int], ScannedLog]) -> RecoveryPoint:
+    """Finds the start; `scan` is `scan_log` from an index on. Raises `Damage` if there is a gap after the snapshot."""
     snapshot, damaged = _newest_readable(files)
     low = snapshot.header.index + 1 if snapshot else 1
-    scanned = scan_log(files, key, low, proven)
+    scanned = scan(low)
     if scanned.damage is not None:
         raise scanned.damage
     _check_no_gap(files, scanned, low, damaged)

@@ -12,8 +12,10 @@ from __future__ import annotations
 
 import bisect
 import re
+import sys
 from array import array
 from collections.abc import Iterator
+from itertools import chain
 from typing import Final, NamedTuple
 
 import msgspec
@@ -51,7 +53,7 @@ class BatchError(NamedTuple):
     expected: str
 
 
-class FoundBatch(NamedTuple):
+class FoundBatch(msgspec.Struct, gc=False):
     header: BatchHeader
     offset: int
     view: memoryview
@@ -70,31 +72,26 @@ class SegmentScan:
 
     def __iter__(self) -> Iterator[FoundBatch]:
         with open_file(self._files, self._name) as file:
-            size = self._files.size(file)
-            yield from self._batches(file, size if self._end is None else min(size, self._end))
-
-    def _batches(self, file: int, size: int) -> Iterator[FoundBatch]:
-        block, base = b"", self.offset
-        while size - self.offset >= HEADER_BYTES:
-            at = self.offset - base
-            if at + HEADER_BYTES > len(block):
-                block, base, at = self._files.read(file, READ_BYTES, self.offset), self.offset, 0
-            if at + HEADER_BYTES > len(block):
-                return  # its node has just closed this segment and shortened it
-            header = batch.header_at(block, at)
-            length = HEADER_BYTES + header.length
-            if header.magic != batch.MAGIC or length > size - self.offset:
-                self.error = _header_error(block[at : at + HEADER_BYTES], header, size - self.offset)
-                return
-            if at + length > len(block):
-                block, base, at = self._files.read(file, max(READ_BYTES, length), self.offset), self.offset, 0
-            view = memoryview(block)[at : at + length]
-            if not batch.checksum_matches(view, self._key, header.checksum):
-                self.error = BatchError("bytes that do not match their checksum", f"batch {header.number}")
-                return
-            found = FoundBatch(header, self.offset, view)
-            self.offset += length
-            yield found
+            size = self._files.size(file) if self._end is None else min(self._files.size(file), self._end)
+            unread = memoryview(b"")
+            while size - (offset := self.offset) >= HEADER_BYTES:
+                if len(unread) < HEADER_BYTES:
+                    unread = memoryview(self._files.read(file, READ_BYTES, offset))
+                    if len(unread) < HEADER_BYTES:
+                        return  # its node has just closed this segment and shortened it
+                header = batch.header_at(unread, 0)
+                length = HEADER_BYTES + header.length
+                if header.magic != batch.MAGIC or length > size - offset:
+                    self.error = _header_error(bytes(unread[:HEADER_BYTES]), header, size - offset)
+                    return
+                if len(unread) < length:
+                    unread = memoryview(self._files.read(file, max(READ_BYTES, length), offset))
+                view, unread = unread[:length], unread[length:]
+                if not batch.checksum_matches(view, self._key, header.checksum):
+                    self.error = BatchError("bytes that do not match their checksum", f"batch {header.number}")
+                    return
+                self.offset = offset + length
+                yield FoundBatch(header, offset, view)
 
 
 def _header_error(header_bytes: bytes, header: BatchHeader, left: int) -> BatchError | None:
@@ -190,27 +187,30 @@ def read_entries(files: Files, key: bytes, segments: Segments, low: int) -> Iter
 
     Raises `Damage` for one that cannot be read.
     """
-    index = low
-    while (location := segments.locate(index)) is not None:
+    return chain.from_iterable(read_batches(files, key, segments, low))
+
+
+def read_batches(files: Files, key: bytes, segments: Segments, low: int) -> Iterator[list[Entry]]:
+    """The entries of `read_entries`, as one list for each batch. No list is empty."""
+    while (location := segments.locate(low)) is not None:
         segment, following = location
-        for entry in _entries_of(files, key, segment, index, following):
-            yield entry
-            index = entry.index + 1
-        if index != following:
+        end = sys.maxsize if following is None else following
+        scan = SegmentScan(files, segment.name, key, segment.offset_before(low), segment.size)
+        for found in scan:
+            first = found.header.first
+            if first >= end:
+                break
+            if first + found.header.entries > low:
+                entries = entries_in(files, segment.name, found)
+                if first < low or first + len(entries) > end:
+                    entries = [entry for entry in entries if low <= entry.index < end]
+                if entries:
+                    low = entries[-1].index + 1
+                    yield entries
+        if scan.error is not None:
+            raise Damage(f"{files.location}/{segment.name}", scan.offset, *scan.error)
+        if low != following:
             return
-
-
-def _entries_of(files: Files, key: bytes, segment: Segment, low: int, following: int | None) -> Iterator[Entry]:
-    scan = SegmentScan(files, segment.name, key, segment.offset_before(low), segment.size)
-    for found in scan:
-        if following is not None and found.header.first >= following:
-            return
-        if found.header.first + found.header.entries > low:
-            for entry in entries_in(files, segment.name, found):
-                if entry.index >= low and (following is None or entry.index < following):
-                    yield entry
-    if scan.error is not None:
-        raise Damage(f"{files.location}/{segment.name}", scan.offset, *scan.error)
 
 
 def entries_in(files: Files, name: str, found: FoundBatch) -> list[Entry]:

@@ -21,7 +21,7 @@ from slimjobs.eventlog.storage.errors import Damage, OutOfSpace
 from slimjobs.eventlog.storage.files import Files, Volume
 from slimjobs.eventlog.storage.identity import read_identity
 from slimjobs.eventlog.storage.pages import PageReader
-from slimjobs.eventlog.storage.recovery import TornTail, remove_superseded
+from slimjobs.eventlog.storage.recovery import scan_log, TornTail, remove_superseded
 from slimjobs.eventlog.storage.recovery_point import RecoveryPoint, check_terms, find_recovery_point
 from slimjobs.eventlog.storage.requests import (
     ChunkLoaded,
@@ -153,7 +153,7 @@ class Storage:
             undo.callback(hard_state.close)
             marker = MarkerFile(open_slots(files, MARKER, key))
             undo.callback(marker.close)
-            start = find_recovery_point(files, key, marker.number)
+            start = find_recovery_point(files, key, lambda low: scan_log(files, key, low, marker.number))
             check_terms(files, key, start.scanned, hard_state.state)
             clean_up(files, start, hard_state, marker)
             storage = cls(files, key, start, hard_state, marker, context._replace(created=created))

@@ -95,6 +95,8 @@ from slimjobs.projections.state import (
     Run,
     State,
     Version,
+    decode_run_head,
+    encoded_finished,
     pack_queued,
     queued_history,
     queued_numbers,
@@ -461,7 +463,7 @@ def _gone(state: State, event: RunGone) -> None:
 
 def _expired(state: State, event: RunsExpired) -> None:
     for each in event.runs:
-        leave_lists(state, unpack_finished(state.finished[each]), deleted=False)
+        leave_lists(state, decode_run_head(encoded_finished(state.finished[each])), deleted=False)
 
 
 def _key_used(state: State, event: KeyUsed) -> None:

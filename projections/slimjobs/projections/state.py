@@ -112,7 +112,7 @@ def unpack_queued(packed: bytes) -> QueuedRun:
     return _decode_queued(memoryview(packed)[_NUMBERS.size :])
 
 
-class HistoryEvent(msgspec.Struct, frozen=True, array_like=True):
+class HistoryEvent(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """One event of a run, with its index in the log and the time of its record."""
 
     index: int
@@ -210,6 +210,22 @@ def encoded_finished(packed: bytes) -> bytes:
 
 def unpack_finished(packed: bytes) -> Run:
     return decode_run(encoded_finished(packed))
+
+
+class RunHead(msgspec.Struct, array_like=True, gc=False):
+    """The first fields of an encoded `Run`, which locate it in the indexes. They decode in a third of the time."""
+
+    run: RunId
+    job: str
+    definition: int
+    overrides: msgspec.Raw
+    path: msgspec.Raw
+    enqueued_at: int
+    ordinal: int
+    admission: int
+
+
+decode_run_head = msgspec.msgpack.Decoder(RunHead).decode
 
 
 class DeletedRun(msgspec.Struct, frozen=True, array_like=True):

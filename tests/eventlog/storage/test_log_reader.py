@@ -122,6 +122,17 @@ def test_gap_before_log_is_damage() -> None:
     assert "expected index 1, the first that no snapshot holds" in str(damage)
 
 
+def test_reader_scans_again_only_when_files_change() -> None:
+    files = SimulatedFiles()
+    storage, reader = node(files), LogReader(files)
+    last = reader.stat().last_index
+    storage.append(None, entries(last + 1, last + 1))
+    assert [*reader.entries()][-1].index == last
+    snapshot(storage, storage.last_index)
+    storage.publish(storage.last_index)
+    assert reader.stat().last_index == [*reader.entries()][-1].index == last + 1
+
+
 def test_scan_tolerates_shrinking_segment(monkeypatch: pytest.MonkeyPatch) -> None:
     files = SimulatedFiles()
     node(files).close()

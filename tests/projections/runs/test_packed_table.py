@@ -18,8 +18,11 @@ def test_table_behaves_like_a_dict(seed):
         assert (run in table, table.get(run)) == (run in model, model.get(run))
         assert run[:9] not in table
         if rng.random() < (0.3 if step < 2000 else 0.8) and model:
-            run = run if run in model else table.oldest()
-            assert table.take(run) == model.pop(run)
+            if run in model:
+                assert table.take(run) == model.pop(run)
+            else:
+                table.drop_oldest()
+                del model[next(iter(model))]
         elif run in model:
             table[run] = model[run] = value
         else:
@@ -28,7 +31,6 @@ def test_table_behaves_like_a_dict(seed):
         assert len(table) == len(model)
         if step % 100 == 0 and model:
             assert [*table.rows()] == [*table.items()] == [*model.items()]
-            assert table.oldest() == next(iter(model))
 
 
 def test_missing_run_raises_key_error():

@@ -13,10 +13,11 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import cache, partial
+from functools import cache
 from typing import Final, NamedTuple, TypeVar, cast, get_args
 
 import msgspec
+from msgspec.structs import astuple, replace
 
 FIRST_LEVEL: Final = 1
 
@@ -131,7 +132,7 @@ class _Converters(dict[type, Callable[..., object] | None]):
     def __missing__(self, kind: type) -> Callable[..., object] | None:
         if issubclass(kind, msgspec.Struct):
             layout = _layout(kind)
-            self[kind] = None if layout is None else partial(_canonical_struct, layout)
+            self[kind] = None if layout is None else _struct_converter(kind, layout)
         elif issubclass(kind, tuple | list):
             self[kind] = _canonical_items
         else:
@@ -154,24 +155,35 @@ def _canonical_dict(items: Mapping[object, object]) -> dict[object, object]:
     return {key: canonical(each) for key, each in items.items()}
 
 
-def _canonical_struct(layout: _Layout, struct: msgspec.Struct) -> object:
-    _, nested, _, end, defaults, head = layout
-    fields = msgspec.structs.astuple(struct)
-    if fields[end:] != defaults:
-        end = next(at + 1 for at in reversed(range(end, len(fields))) if fields[at] != defaults[at - end])
-    if head is not None and not nested:
-        return head + fields[:end]
-    values = list(fields[:end])
-    for at in nested:
-        if at < end and (convert := _converters[type(values[at])]) is not None:
-            values[at] = convert(values[at])
-    if head is not None:
-        return [*head, *values]
-    config = struct.__struct_config__
-    if not layout.added:  # it stays a struct: a deterministic encoder sorts the keys of a dict, but not fields
-        return msgspec.structs.replace(struct, **{struct.__struct_fields__[at]: values[at] for at in layout.nested})
-    tag = {} if config.tag is None else {config.tag_field: config.tag}
-    return tag | {key: value for key, value in zip(layout.keys, values, strict=False) if value is not msgspec.UNSET}
+def _struct_converter(kind: type[msgspec.Struct], layout: _Layout) -> Callable[[msgspec.Struct], object]:
+    _, nested, keys, released, defaults, head = layout
+    names, config = [kind.__struct_fields__[at] for at in nested], kind.__struct_config__
+
+    # It stays a struct: a deterministic encoder sorts the keys of a dict, but not fields.
+    def with_canonical_values(struct: msgspec.Struct) -> object:
+        for name in names:
+            if (convert := _converters[type(value := getattr(struct, name))]) is not None:
+                struct = replace(struct, **{name: convert(value)})
+        return struct
+
+    def without_defaults(struct: msgspec.Struct) -> object:
+        fields, end = astuple(struct), released
+        if fields[end:] != defaults:
+            end = len(fields)
+            while fields[end - 1] == defaults[end - 1 - released]:
+                end -= 1
+        if head is not None and not nested:
+            return head + fields[:end]
+        values = list(fields[:end])
+        for at in nested:
+            if at < end and (convert := _converters[type(values[at])]) is not None:
+                values[at] = convert(values[at])
+        if head is not None:
+            return [*head, *values] if head else values
+        tag = {} if config.tag is None else {config.tag_field: config.tag}
+        return tag | {key: value for key, value in zip(keys, values, strict=False) if value is not msgspec.UNSET}
+
+    return without_defaults if layout.added else with_canonical_values
 
 
 _encoder: Final = msgspec.msgpack.Encoder()
@@ -179,7 +191,8 @@ _encoder: Final = msgspec.msgpack.Encoder()
 
 def encode(value: object) -> bytes:
     """Encodes a value as MessagePack. Use this for everything that is stored, sent or hashed."""
-    return _encoder.encode(canonical(value))
+    convert = _converters[type(value)]
+    return _encoder.encode(value if convert is None else convert(value))
 
 
 def additions(value: object, level: int) -> Iterator[Addition]:
@@ -228,7 +241,7 @@ def _without_optional(value: object, level: int) -> object:
         for field in layout.added:
             if field.addition.optional and field.addition.level > level:
                 changes[field.name] = field.default
-        return msgspec.structs.replace(value, **changes)
+        return replace(value, **changes)
     if isinstance(value, tuple | list):
         return type(value)(_without_optional(each, level) for each in value)
     if isinstance(value, Mapping):

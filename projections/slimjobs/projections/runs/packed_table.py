@@ -126,11 +126,16 @@ class PackedTable(MutableMapping[RunId, bytes]):
     def __delitem__(self, run: RunId) -> None:
         self.take(run)
 
-    def oldest(self) -> RunId:
-        """The first run of a table that is not empty."""
-        for chunk in self._chunks.values():
-            return RunId(chunk.ids[:RUN_ID_BYTES])
-        return next(iter(self._newest))
+    def drop_oldest(self) -> None:
+        """Removes the first row of a table that is not empty. It is also the first of its chunk and of its bucket."""
+        for number, chunk in self._chunks.items():
+            del self._index[hash(chunk.ids[:RUN_ID_BYTES]) & _BUCKET_MASK][:_ENTRY_BYTES]
+            self._packed_rows -= 1
+            chunk.ids, chunk.values = chunk.ids[RUN_ID_BYTES:], chunk.values[chunk.sizes.pop(0) :]
+            if not chunk.ids:
+                del self._chunks[number]
+            return
+        self.take(next(iter(self._newest)))
 
     def _entry(self, run: bytes) -> tuple[bytearray, int, bytes] | None:
         """The bucket of a packed run, the offset of its entry there, and the number of its chunk."""

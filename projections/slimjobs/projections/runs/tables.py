@@ -24,6 +24,7 @@ from slimjobs.projections.state import (
     QueuedNumbers,
     QueuedRun,
     Run,
+    RunHead,
     State,
     Version,
     caller_bytes,
@@ -52,13 +53,18 @@ def enter_queue(state: State, run: RunId, ordinal: int, version: Version, queued
     state.queued.append(run, packed)
     state.queued_bytes += caller_bytes(queued.overrides, queued.path)
     _start_waiting(state, queue, place, version.number, queued)
-    job = state.jobs.get(queued.job)
-    if job is None:
-        job = state.jobs[queued.job] = JobIndex()
+    job = _index_of(state, queued.job)
     lane = job.queued.get(version.name)
     if lane is None:
         lane = job.queued[version.name] = Lane()
     lane.add(place)
+
+
+def _index_of(state: State, job: str) -> JobIndex:
+    index = state.jobs.get(job)
+    if index is None:
+        index = state.jobs[job] = JobIndex()
+    return index
 
 
 def leave_queue(state: State, run: RunId) -> tuple[QueuedNumbers, QueuedRun]:
@@ -134,7 +140,7 @@ def count_names(counts: dict[str, int], names: Iterable[str], delta: int) -> Non
 def enter_active(state: State, run: Run) -> None:
     """Gives a run its slot. The caller counts the runs of its version."""
     state.active[run.run] = run
-    state.jobs.setdefault(run.job, JobIndex()).admitted[run.admission] = run.run
+    _index_of(state, run.job).admitted[run.admission] = run.run
     state.queue_of(run.definition).holders[run.run] = None
     count_names(state.needed, state.depends_on(run.definition, run.overrides), 1)
     if run.without_image_since >= 0 and not run.given_up:
@@ -165,7 +171,7 @@ def enter_finished(state: State, run: Run) -> None:
     """Adds an ended run to the lists until it expires. The caller counts the runs of its version."""
     keep_finished(state, run)
     state.queue_of(run.definition).finished[run.run] = None
-    state.jobs.setdefault(run.job, JobIndex()).admitted[run.admission] = run.run
+    _index_of(state, run.job).admitted[run.admission] = run.run
     heapq.heappush(state.expiries, (expiry_of(state, run), run.run))
 
 
@@ -191,7 +197,7 @@ def ttl_seconds(state: State, run: Run) -> int:
 # Removal ------------------------------------------------------------------------------------------------------------
 
 
-def leave_lists(state: State, run: Run, *, deleted: bool) -> None:
+def leave_lists(state: State, run: Run | RunHead, *, deleted: bool) -> None:
     """Removes a run that had left its queue from the lists."""
     queue = state.queue_of(run.definition)
     queue.finished_bytes -= len(state.finished.pop(run.run, b""))
@@ -217,9 +223,9 @@ def depart(state: State, run: RunId, job: str, definition: int, *, deleted: bool
         del state.jobs[job]
     version = state.versions[definition]
     private = version.definition.visibility is Visibility.PRIVATE
-    state.departures[run] = encode(Departure(job, state.at, deleted, state.index, private))
+    state.departures.append(run, encode(Departure(job, state.at, deleted, state.index, private)))
     if len(state.departures) > DEPARTURES_KEPT:
-        del state.departures[state.departures.oldest()]
+        state.departures.drop_oldest()
     version.runs -= 1
     drop_version_if_unused(state, definition)
 

@@ -470,7 +470,7 @@ _RESTORES: Final[Mapping[int, _Restore]] = {
     _Table.ACTIVE: _rows_of(Run, _active),
     _Table.FINISHED: _rows_of(bytes, _finished),
     _Table.DELETED: _rows_of(DeletedRun, enter_deleted),
-    _Table.DEPARTURE: _rows_of(tuple[bytes, bytes], lambda state, row: state.departures.append(*row)),
+    _Table.DEPARTURE: _rows_of(tuple[RunId, bytes], lambda state, row: state.departures.append(*row)),
     _Table.KEY: _rows_of(tuple[bytes, Key], _key),
     _Table.KEY_CHUNK: _rows_of(ChunkRow, lambda state, row: state.keys.restore_chunk(row)),
     _Table.WEBHOOK: _rows_of(WebhookQueue, lambda state, row: state.notifications.restore_queue(row)),

@@ -21,7 +21,7 @@ from slimjobs.eventlog.storage.errors import Damage, OutOfSpace
 from slimjobs.eventlog.storage.files import Files, Volume
 from slimjobs.eventlog.storage.identity import read_identity
 from slimjobs.eventlog.storage.pages import PageReader
-from slimjobs.eventlog.storage.recovery import scan_log, TornTail, remove_superseded
+from slimjobs.eventlog.storage.recovery import TornTail, remove_superseded, scan_log
 from slimjobs.eventlog.storage.recovery_point import RecoveryPoint, check_terms, find_recovery_point
 from slimjobs.eventlog.storage.requests import (
     ChunkLoaded,

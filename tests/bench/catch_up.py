@@ -14,7 +14,6 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
-from slimjobs.core.node.startup import node_id
 from slimjobs.eventlog.events.cluster import ClusterFounded, DefinitionDeclared, MemberNamed
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.record import Event, Record, encode_record
@@ -22,6 +21,7 @@ from slimjobs.eventlog.events.runs import RunEnqueued, RunId
 from slimjobs.eventlog.raft import Membership, encode_membership
 from slimjobs.eventlog.raft.types import Entry, EntryKind, HardState, Index, NodeId, Term
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
+from slimjobs.eventlog.storage.identity import node_id
 from slimjobs.eventlog.storage.store import Storage
 from tests.bench.contenders import ROUNDS
 from tests.bench.http_callers import PADDING

@@ -13,7 +13,7 @@ import trio
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.clock import SystemClock
 from slimjobs.core.node.program import Node
-from slimjobs.core.node.startup import node_id, open_machine
+from slimjobs.core.node.startup import open_machine
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from slimjobs.eventlog.events.cluster import ClusterFounded, DefinitionDeclared, MemberNamed
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
@@ -22,6 +22,7 @@ from slimjobs.eventlog.events.runs import RunEnqueued, RunId
 from slimjobs.eventlog.raft import Membership, encode_membership
 from slimjobs.eventlog.raft.types import Entry, EntryKind, HardState, Index, NodeId, Term
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
+from slimjobs.eventlog.storage.identity import node_id
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from tests.bench.table import Row
 

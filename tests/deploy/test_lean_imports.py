@@ -1,10 +1,12 @@
-"""The modules that long-running processes must not load."""
+"""The modules that nodes and commands must not load."""
 
 from __future__ import annotations
 
 import subprocess
 import sys
 from typing import Final
+
+import pytest
 
 SERVED: Final = """
 import sys
@@ -24,15 +26,27 @@ def test_node_loads_no_unused_libraries() -> None:
     assert done.stdout.split() == []
 
 
-def test_listing_commands_load_nothing_of_the_node() -> None:
+@pytest.mark.parametrize(
+    ("commands", "unused"),
+    [
+        ("", "http.client msgspec slimjobs.eventlog slimjobs.deploy.cli.options"),
+        ("run list show logs retry queue schedule history", "msgspec slimjobs.core.configuration.settings"),
+        ("cluster events", "slimjobs.projections slimjobs.core.configuration.settings"),
+        ("log", "http.client sqlite3"),
+        ("replay explain archive audit check backup", "sqlite3"),
+    ],
+)
+def test_commands_load_only_what_they_use(commands: str, unused: str) -> None:
     code = """
 import sys
-from slimjobs.deploy.cli import actions, history, main, queues, runs, schedules, trigger
-main.slimjobs(["--help"], standalone_mode=False)
-print(*sys.modules)
+from slimjobs.deploy.cli.main import slimjobs
+for arguments in (["--version"], ["--help"], *([command, "--help"] for command in sys.argv[1:])):
+    slimjobs(arguments, standalone_mode=False)
+print(*sys.modules, file=sys.stderr)
 """
-    loaded = subprocess.run([sys.executable, "-c", code], check=True, capture_output=True, text=True).stdout.split()
-    assert not {"importlib.metadata", "msgspec", "rich", "trio", "slimjobs.core.configuration.settings"} & {*loaded}
+    done = subprocess.run([sys.executable, "-c", code, *commands.split()], check=True, capture_output=True, text=True)
+    never = ("importlib.metadata", "rich", "structlog", "trio", "slimjobs.core.machine.machine", "slimjobs.core.node")
+    assert not {*never, *unused.split()} & {*done.stderr.split()}
 
 
 def test_framework_can_load_a_hidden_module() -> None:

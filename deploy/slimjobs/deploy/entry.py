@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import signal
 import sys
 
@@ -18,3 +19,4 @@ def main() -> None:
         sys.exit(ExitCode.INTERRUPTED)
     finally:
         signal.signal(signal.SIGINT, signal.SIG_DFL)  # another ctrl-C during the interpreter's shutdown ends it at once
+        gc.freeze()  # spares the shutdown its collections of all modules and classes, which take milliseconds

@@ -7,7 +7,8 @@ import json
 import pytest
 
 from slimjobs.core.event_feed.cursor import OLDEST, Cursor, cursor_after, id_before, parse_cursor
-from slimjobs.core.event_feed.rendering import format_event, render_event
+from slimjobs.core.event_feed.rendering import render_event
+from slimjobs.core.event_feed.text import format_event
 from slimjobs.eventlog.events.actors import Actor, ActorKind, sole_actor
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Definition, Source

@@ -10,13 +10,12 @@ from typing import Final, Protocol
 
 from slimjobs.core.archive.errors import ArchiveUnavailable
 from slimjobs.core.event_feed.records import RecordPage, StoredRecord
-from slimjobs.core.node.startup import node_id
 from slimjobs.eventlog.events.archives import ArchiveAdvanced
 from slimjobs.eventlog.events.cluster import ClusterFounded, LevelRaised
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.raft import Entry, EntryKind, Index, decode_membership
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
-from slimjobs.eventlog.storage.identity import read_identity
+from slimjobs.eventlog.storage.identity import node_id, read_identity
 from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, PageReader
 from slimjobs.eventlog.storage.segments import segment_names

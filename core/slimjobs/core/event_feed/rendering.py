@@ -1,4 +1,4 @@
-"""An event as users see it, in REST and on the command line: as JSON, or as a line of text.
+"""An event as users see it, in REST and on the command line: as a JSON object.
 
     {"Index": "7.0", "At": 1795557215058, "Cause": "internal", "Type": "RunEnqueued", "Job": "greet", "Id": ..., ...}
 
@@ -9,7 +9,6 @@ the names that the configuration and REST use; empty ones are left out.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from datetime import UTC, datetime
 from functools import cache
 from typing import Any, Final, get_args
 
@@ -38,7 +37,6 @@ from slimjobs.eventlog.events.type_names import type_name
 OUTSIDE: Final = "external"
 """The cause of records that external callers requested. They see no other cause."""
 
-_HEAD: Final = frozenset({"Index", "At", "Cause", "Type", "Job", "Id"})
 _EMPTY: Final[tuple[object, ...]] = (None, "", {})
 
 EventJson = dict[str, Any]  # JSON, for which Python has no exact type
@@ -69,19 +67,6 @@ def actor_fields(actor: Actor) -> EventJson:
     fields: EventJson = {}
     _add_fields(fields, actor, internal=True)
     return fields
-
-
-def format_event(fields: Mapping[str, Any], *, as_json: bool) -> str:
-    """An event as one line of JSON or text.
-
-    The text has the index, time, cause, type, run (`NAME/ID`, as commands accept it), and the other fields.
-    """
-    if as_json:
-        return msgspec.json.encode(fields).decode()
-    at = datetime.fromtimestamp(fields["At"] / 1000, UTC).isoformat(timespec="milliseconds")
-    subject = "/".join(fields[key] for key in ("Job", "Id") if key in fields)
-    rest = [f"{key}={msgspec.json.encode(value).decode()}" for key, value in fields.items() if key not in _HEAD]
-    return " ".join(filter(None, (fields["Index"], at, fields.get("Cause", ""), fields["Type"], subject, *rest)))
 
 
 def _add_fields(fields: EventJson, struct: msgspec.Struct, internal: bool) -> None:

@@ -14,13 +14,12 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.decide.recovery import recover
-from slimjobs.core.node.startup import node_id
 from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text, sole_actor
 from slimjobs.eventlog.events.levels import without_optional
 from slimjobs.eventlog.events.record import Record, decode_record, encode_record
 from slimjobs.eventlog.raft import Entry, EntryKind, HardState, Index, Membership, Term, encode_membership
 from slimjobs.eventlog.storage.files import Files
-from slimjobs.eventlog.storage.identity import IDENTITY
+from slimjobs.eventlog.storage.identity import IDENTITY, node_id
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from slimjobs.projections.fold import apply
 from slimjobs.projections.snapshot import restore

@@ -19,10 +19,11 @@ from slimjobs.core.node.program import NodeDisk
 from slimjobs.eventlog.events.cluster import ClusterFounded
 from slimjobs.eventlog.events.record import decode_record, founded_by
 from slimjobs.eventlog.histogram import Histogram
-from slimjobs.eventlog.raft import EntryKind, Index, Membership, NodeId, Start, Term, decode_membership
+from slimjobs.eventlog.raft import EntryKind, Index, Membership, Start, Term, decode_membership
 from slimjobs.eventlog.storage.disk_thread import DiskThread
 from slimjobs.eventlog.storage.errors import DiskFailed, StorageError
 from slimjobs.eventlog.storage.files import Files, Volume
+from slimjobs.eventlog.storage.identity import node_id
 from slimjobs.eventlog.storage.requests import DiskResponse
 from slimjobs.eventlog.storage.store import RecoveryReport, Storage, StorageOptions
 from slimjobs.eventlog.transport.hello import NO_BACKUP, BackupMark
@@ -193,8 +194,3 @@ def _log_enables_address_check(storage: Storage) -> bool:
         return False
     events = decode_record(first.payload).events
     return any(type(event) is ClusterFounded and event.checks_peer_addresses for event in events)
-
-
-def node_id(incarnation: str) -> NodeId:
-    """The node's id in Raft: the first 60 bits of its incarnation, but never 0, which means no node."""
-    return NodeId(int(incarnation[:15], 16) or 1)

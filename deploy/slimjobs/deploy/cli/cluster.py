@@ -10,7 +10,6 @@ from typing import Final
 import click
 
 from slimjobs.client.transport import quote_segment
-from slimjobs.core.machine.requests.queries import MemberRole
 from slimjobs.deploy.cli.client import Row, connect
 from slimjobs.deploy.cli.options import client_options, load_settings
 from slimjobs.deploy.cli.tables import print_table
@@ -101,14 +100,14 @@ def _format_index(number: int) -> str:
 def _last_contact(row: Row) -> str:
     age_ms = row["LastContactMs"]
     if age_ms < 0:
-        return "" if row["Role"] == MemberRole.ABSENT else "never"
+        return "" if row["Role"] == "Absent" else "never"
     return f"{age_ms} ms ago" if age_ms < 1000 else f"{age_ms / 1000:.1f} s ago"
 
 
 # Without a leader, a restarted node does not know the members.
 def _is_absent(row: Row, view: Row) -> bool:
     """Whether this node is a peer in the settings, but no member."""
-    return bool(view["Leader"]) and row["Role"] == MemberRole.ABSENT
+    return bool(view["Leader"]) and row["Role"] == "Absent"
 
 
 def _problems(view: Row) -> Iterator[str]:

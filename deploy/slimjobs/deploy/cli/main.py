@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import importlib
 import io
 import os
-import pkgutil
 import sys
 from contextlib import suppress
 from typing import Any, Final
 
 import click
 
+from slimjobs.core.version import VERSION
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import discard_output, open_missing_streams, print_stderr, printable
 
@@ -28,7 +29,8 @@ class LazyCommand(click.Command):
         self._location = location
 
     def load(self) -> click.Command:
-        command: click.Command = pkgutil.resolve_name(f"slimjobs.deploy.{self._location}")
+        module, _, name = self._location.partition(":")
+        command: click.Command = getattr(importlib.import_module(f"slimjobs.deploy.{module}"), name)
         return command
 
     def make_context(self, *arguments: Any, **options: Any) -> click.Context:
@@ -87,7 +89,7 @@ class _SectionedGroup(click.Group):
     epilog=EPILOG,
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 120},
 )
-@click.version_option(package_name="slimjobs", prog_name="slimjobs")
+@click.version_option(VERSION, prog_name="slimjobs")
 def slimjobs() -> None:
     """Jobs on Kubernetes or as plain processes: triggered by HTTP, queued, capped, and never lost."""
 

@@ -11,6 +11,7 @@ import hashlib
 import re
 from typing import Final, NamedTuple
 
+from slimjobs.eventlog.raft.types import NodeId
 from slimjobs.eventlog.storage.errors import Damage, NewerFormat
 from slimjobs.eventlog.storage.files import Files, open_file
 
@@ -32,6 +33,11 @@ class Identity(NamedTuple):
     def key(self) -> bytes:
         """The key of the checksums in this directory."""
         return bytes.fromhex(self.incarnation)
+
+
+def node_id(incarnation: str) -> NodeId:
+    """The node's id in Raft: the first 60 bits of its incarnation, but never 0, which means no node."""
+    return NodeId(int(incarnation[:15], 16) or 1)
 
 
 def write_identity(files: Files, identity: Identity) -> None:

@@ -5,7 +5,6 @@ import time
 import uuid
 from random import Random
 
-from slimjobs.core.node.startup import node_id
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import ClusterFounded, DefinitionDeclared, LevelRaised, MemberNamed
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
@@ -23,6 +22,7 @@ from slimjobs.eventlog.events.runs import (
 )
 from slimjobs.eventlog.raft import Entry, EntryKind, HardState, Membership, encode_membership
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
+from slimjobs.eventlog.storage.identity import node_id
 from slimjobs.eventlog.storage.requests import SnapshotHeader
 from slimjobs.eventlog.storage.store import Storage
 from slimjobs.projections.fold import apply

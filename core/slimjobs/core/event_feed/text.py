@@ -1,0 +1,24 @@
+"""A rendered event as a line for the command line. Imports no event types: a client has only their JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import UTC, datetime
+from typing import Any, Final
+
+import msgspec
+
+_HEAD: Final = frozenset({"Index", "At", "Cause", "Type", "Job", "Id"})
+
+
+def format_event(fields: Mapping[str, Any], *, as_json: bool) -> str:
+    """An event as one line of JSON or text.
+
+    The text has the index, time, cause, type, run (`NAME/ID`, as commands accept it), and the other fields.
+    """
+    if as_json:
+        return msgspec.json.encode(fields).decode()
+    at = datetime.fromtimestamp(fields["At"] / 1000, UTC).isoformat(timespec="milliseconds")
+    subject = "/".join(fields[key] for key in ("Job", "Id") if key in fields)
+    rest = [f"{key}={msgspec.json.encode(value).decode()}" for key, value in fields.items() if key not in _HEAD]
+    return " ".join(filter(None, (fields["Index"], at, fields.get("Cause", ""), fields["Type"], subject, *rest)))

@@ -121,7 +121,7 @@ class Host:
         self.generation = 0
         self.first_token = self.last_token = 0
         self.process: Machine | None = None
-        self.inbox: deque[Input] = deque()
+        self.inbox: list[Input] = []
         self.suspended_since: int | None = None
         self.turn_due = False
         self.disk_busy = False
@@ -221,11 +221,11 @@ class ClusterWorld:
 
     def record_line(self, *words: object) -> None:
         """Add a line to the event lines, the transcript and the trace."""
-        self.event_lines.append(self._trace_line(*words)[:MAX_LINE_LENGTH])
+        self.event_lines.append(self._trace_line(" ".join(map(str, words)))[:MAX_LINE_LENGTH])
         self.line_count += 1
 
-    def _trace_line(self, *words: object) -> str:
-        line = f"{self.timeline.now_ns / SECOND:.6f} " + " ".join(map(str, words))
+    def _trace_line(self, text: str) -> str:
+        line = f"{self.timeline.now_ns / SECOND:.6f} {text}"
         self.transcript.append(line)
         self._trace.update(line.encode())
         return line
@@ -340,15 +340,26 @@ class ClusterWorld:
         host.turn_due = False
         if host.suspended_since is not None:
             return
-        inputs, now = list(host.inbox), host.clock.now(self.timeline.now_ns)
-        host.inbox.clear()
+        inputs, host.inbox = host.inbox, []
+        now = host.clock.now(self.timeline.now_ns)
         outputs = host.process.handle(inputs, now)
-        self._trace_line(host.name, "takes", *map(_input_name, inputs))
+        self._trace_line(f"{host.name} takes {' '.join(map(_input_name, inputs))}")
+        responses = []
         for output in outputs:
-            self._carry_out(host, output)
+            match output:  # nearly every turn has the first two, and nothing else
+                case WakeAt():
+                    self._wake_at(host, output.monotonic_ns)
+                case Send():
+                    for message in output.messages:
+                        self.network.send(host.name, message)
+                case Response():
+                    responses.append(output)  # checked after `ConsistencyChecker` has read the log
+                case _:
+                    self._carry_out(host, output)
         self.consistency.check_node(host.process, host.disk, host.generation)
-        self._check_settled_entries(host)
-        for output in (each for each in outputs if isinstance(each, Response)):
+        if host.process.settled > host.served_index:
+            self._check_settled_entries(host)
+        for output in responses:
             response = msgspec.structs.replace(output, token=Token(host.first_token + output.token))
             self.record_line(host.name, "responds", response.token, response.index, response.value)
             self.clients.on_response(host.name, response)
@@ -360,13 +371,10 @@ class ClusterWorld:
     def _check_settled_entries(self, host: Host) -> None:
         """Check that what the node calls settled can be read from its disk, and equals what is committed."""
         first, settled = Index(host.served_index + 1), host.machine.settled
-        if settled >= first:
-            self.consistency.checked.count(Invariant.EVENTS)
-            found = host.disk.read_settled(first, settled)
-            assert not found or found == self.consistency.entries[first - 1 : settled], (
-                f"{host.name} would serve {found}"
-            )
-            host.served_index = settled
+        self.consistency.checked.count(Invariant.EVENTS)
+        found = host.disk.read_settled(first, settled)
+        assert not found or found == self.consistency.entries[first - 1 : settled], f"{host.name} would serve {found}"
+        host.served_index = settled
 
     def _is_too_old(self, host: Host) -> bool:
         """Whether the node stops as too old, and rightly so: newer nodes do not wait for one that has no vote."""
@@ -376,14 +384,9 @@ class ClusterWorld:
 
     def _carry_out(self, host: Host, output: Output) -> None:
         match output:
-            case Response():
-                pass  # checked in `_turn`, after `ConsistencyChecker` has read the log
             case LogMessage(text, fields):
                 self.record_line(host.name, "logs:", text, dict(fields))
                 self.consistency.audit_checker.note_message(text)
-            case Send(messages):
-                for message in messages:
-                    self.network.send(host.name, message)
             case StartEffect(effect_id, effect):
                 self._start_effect(host, effect_id, effect)
             case ReadOutput():
@@ -396,8 +399,6 @@ class ClusterWorld:
                 self._observe_soon(host, host.generation)
             case SaveSnapshot():
                 self._save_snapshot(host, output)
-            case WakeAt(monotonic_ns):
-                self._wake_at(host, monotonic_ns)
             case Stop():
                 self.record_line(host.name, "stops:", output)
                 host.stopped = output

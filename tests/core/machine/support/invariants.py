@@ -6,7 +6,7 @@ import enum
 from collections import Counter
 
 
-class Invariant(enum.Enum):
+class Invariant(enum.StrEnum):
     """Each is checked from outside: against responses, the orchestrator's objects, and the logs."""
 
     ONE_END = "an acknowledged trigger stays in the log and ends exactly once"

@@ -7,7 +7,7 @@ lost, duplicated or late, and may overtake each other. They travel as bytes.
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from functools import partial
 from random import Random
@@ -85,6 +85,7 @@ class MessageNetwork:
         self._endpoints: dict[str, Endpoint] = {}
         self._suspended: set[str] = set()
         self._links: dict[Direction, SimulatedLink] = {}
+        self._links_from: defaultdict[str, dict[Direction, SimulatedLink]] = defaultdict(dict)
 
     # Processes --------------------------------------------------------------------------------------------------------
 
@@ -93,7 +94,8 @@ class MessageNetwork:
         self._endpoints[name] = endpoint
         for other in sorted(self._endpoints.keys() - {name}):
             for direction in ((name, other), (other, name)):
-                self._links.setdefault(direction, SimulatedLink())
+                link = self._links.setdefault(direction, SimulatedLink())
+                self._links_from[direction[0]][direction] = link
                 self._dial_after(direction, self._random.randint(1, 50) * MILLISECOND)
 
     def close(self, name: str) -> None:
@@ -186,9 +188,9 @@ class MessageNetwork:
         self.on_message(sender, message, content)
         if self.loses(message):
             return
-        for (near, far), link in self._links.items():
-            if near == sender and link.peer_hello is not None and link.peer_hello.node == message.to:
-                self._post((near, far), link, content, isinstance(message, Message))
+        for direction, link in self._links_from[sender].items():
+            if link.peer_hello is not None and link.peer_hello.node == message.to:
+                self._post(direction, link, content, isinstance(message, Message))
 
     def _post(self, direction: Direction, link: SimulatedLink, content: bytes, may_double: bool) -> None:
         conditions, random = self.conditions, self._random
@@ -199,7 +201,8 @@ class MessageNetwork:
             self.fault_counts["messages lost"] += 1
             return
         copies = 2 if may_double and random.random() < conditions.duplicated else 1
-        self.fault_counts["messages duplicated"] += copies - 1
+        if copies > 1:
+            self.fault_counts["messages duplicated"] += 1
         for _ in range(copies):
             arrival_ns = self._timeline.now_ns + random.randint(*conditions.latency_ns)
             if random.random() < conditions.late:

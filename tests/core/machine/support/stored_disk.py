@@ -13,10 +13,11 @@ from random import Random
 from typing import Final
 
 from slimjobs.core.machine.outputs import SaveSnapshot
-from slimjobs.core.node.startup import node_id, start_of
+from slimjobs.core.node.startup import start_of
 from slimjobs.eventlog.raft import Entry, Index, NodeId
 from slimjobs.eventlog.storage.errors import StorageError
-from slimjobs.eventlog.storage.pages import Compacted, PageReader
+from slimjobs.eventlog.storage.identity import node_id
+from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, PageReader
 from slimjobs.eventlog.storage.requests import DiskResponse, SnapshotInstalled, SnapshotPublished, SnapshotRefused
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.snapshots import SnapshotReader
@@ -49,6 +50,7 @@ class StoredDisk(ClusterDisk):
         self._storage: Storage | None = None
         self._work: DiskWorker | None = None
         self._pages: PageReader | None = None
+        self._cursor: tuple[Index, BatchPosition | None] = Index(1), None
 
     # Requests ---------------------------------------------------------------------------------------------------------
 
@@ -77,8 +79,10 @@ class StoredDisk(ClusterDisk):
         return responses
 
     def read_settled(self, low: Index, high: Index) -> list[Entry]:
+        """Like a client of the event feed, continues at the position where the previous read has ended."""
         assert self._pages is not None, "the disk is not open"
-        found, near = list[Entry](), None
+        following, near = self._cursor
+        found, near = list[Entry](), near if following == low else None
         while low <= high:
             page = self._pages.read(low, near, high, PAGE_BYTES)
             if isinstance(page, Compacted):
@@ -86,6 +90,7 @@ class StoredDisk(ClusterDisk):
                 break
             found += page.entries
             low, near = Index(found[-1].index + 1), page.near
+        self._cursor = low, near
         return found
 
     # A later request of the same batch may remove the snapshot that a response names, so it is read now.
@@ -127,7 +132,7 @@ class StoredDisk(ClusterDisk):
         if self.node == self._next_node:
             self._next_node = self._mint()
         self._work = DiskWorker(storage, self._deliver, lambda: self._timeline.now_ns / SECOND)
-        self._pages = storage.pages()
+        self._pages, self._cursor = storage.pages(), (Index(1), None)
         self._responses.clear()
         self.pending.clear()
         self.published.clear()

@@ -215,7 +215,7 @@ class SimulatedFiles:
         return Volume(self.volume_bytes, max(0, self.volume_bytes - self.used))
 
     def read(self, file: int, length: int, offset: int) -> bytes:
-        return bytes(self._open[file].seen[offset : offset + length])
+        return bytes(memoryview(self._open[file].seen)[offset : offset + length])
 
     def write(self, file: int, content: Buffer, offset: int) -> None:
         self._check_space(file, offset + len(content))

@@ -131,8 +131,8 @@ def wal_of(path: Path) -> Path:
     return path.with_name(f"{path.name}-wal")
 
 
-def _files(path: Path) -> list[Path]:
-    return [path, *(path.with_name(path.name + suffix) for suffix in ("-wal", "-shm", "-journal"))]
+def _files(path: Path) -> list[str]:
+    return [f"{path}{suffix}" for suffix in ("", "-wal", "-shm", "-journal")]
 
 
 def store_bytes(path: Path) -> int:
@@ -140,11 +140,11 @@ def store_bytes(path: Path) -> int:
     size = 0
     for file in _files(path):
         with suppress(FileNotFoundError):
-            size += file.stat().st_size
+            size += os.path.getsize(file)
     return size
 
 
 def remove_store(path: Path) -> None:
     """Remove the store's files. No connection of this process may be open."""
     for file in _files(path):
-        file.unlink(missing_ok=True)
+        Path(file).unlink(missing_ok=True)

@@ -1,7 +1,8 @@
 """Rows to SQL and back.
 
 Python releases the GIL for every step of a statement, and a busy event loop keeps it for half a millisecond. So one
-statement writes many rows, and many rows are read as one value.
+statement writes many rows, and many rows are read as one value. `sqlite3` binds `int`, `str` and `bytearray` at once,
+but looks for an adapter for any other value, which takes five times as long. The rows of runs have only these types.
 """
 
 from __future__ import annotations
@@ -9,9 +10,10 @@ from __future__ import annotations
 import hashlib
 import sqlite3
 from collections.abc import Collection, Iterable, Sequence
-from functools import cache, lru_cache
-from itertools import chain
-from typing import Final, TypeVar
+from functools import cache, reduce
+from operator import iadd
+from types import GenericAlias
+from typing import Final, TypeVar, cast
 
 import msgspec
 
@@ -25,7 +27,7 @@ from slimjobs.projections.history.statistics import DAY_MS, Sums
 
 _T = TypeVar("_T")
 
-Value = int | str | bytes | None
+Value = int | str | bytes | bytearray | None
 
 RUN_BYTES: Final = (
     "length(body) + coalesce((SELECT length(body) FROM triggers WHERE triggers.seq = runs.seq), 0)"
@@ -38,6 +40,10 @@ _ROWS_PER_STATEMENT: Final = (48, 6, 1)
 
 _IDS_PER_STATEMENT: Final = 128
 
+_RUN_VALUES: Final = (
+    "(?, ?, ?, ?, nullif(?, ''), nullif(?, ''), ?, nullif(?, ''), ?, ?, nullif(?, -1), nullif(?, -1), ?, ?,"
+    " nullif(?, ''), ?)"
+)
 _RUN_UPDATE: Final = "ON CONFLICT (seq) DO UPDATE SET " + ", ".join(
     f"{column} = excluded.{column}"
     for column in (
@@ -59,7 +65,7 @@ _OUTPUT_UPDATE: Final = """ON CONFLICT (seq, attempt) DO UPDATE SET failed = exc
 
 LAST_SEQ: Final = 2**63 - 1
 
-_encode = msgspec.msgpack.encode
+_encode = msgspec.msgpack.Encoder().encode
 
 
 class Meta(msgspec.Struct):
@@ -84,7 +90,7 @@ class Tables:
             f"SELECT count(*), group_concat(hex(body), '') FROM ({select})", parameters
         ).fetchone()
         array = b"\xdd" + count.to_bytes(4) + bytes.fromhex(digits or "")
-        return msgspec.msgpack.decode(array, type=_list_of(kind))
+        return cast("list[_T]", _decoder(GenericAlias(list, kind)).decode(array))
 
     def tuples(self, kind: type[_T], columns: str, select: str, parameters: Sequence[Value] = ()) -> list[_T]:
         """These columns of each row of a SELECT, in no particular order. They cannot be blobs."""
@@ -114,7 +120,7 @@ class Tables:
     def runs(self, ids: Collection[RunId]) -> list[StoredRun]:
         """See `RowSource`."""
         select = f"SELECT body FROM runs WHERE id IN ({', '.join('?' * _IDS_PER_STATEMENT)})"
-        padded: list[Value] = [*ids, *[None] * (-len(ids) % _IDS_PER_STATEMENT)]
+        padded: list[Value] = [*map(bytearray, ids), *[0] * (-len(ids) % _IDS_PER_STATEMENT)]
         starts = range(0, len(padded), _IDS_PER_STATEMENT)
         return [row for at in starts for row in self.bodies(StoredRun, select, padded[at : at + _IDS_PER_STATEMENT])]
 
@@ -134,44 +140,41 @@ class Tables:
 
     def save(self, rows: NewRows) -> None:
         """Insert or update rows."""
-        callers: set[tuple[str, int]] = set()
+        callers = _Callers()
+        self._save_runs(rows, callers)
+        self._save_changes(rows, callers)
+        self._insert("INSERT OR IGNORE INTO callers", callers.rows())
 
-        def caller_of(actor: Actor | None, cause: str) -> int | None:
-            if actor is None:
-                if (kind := kind_of_cause(cause)) is None:
-                    return None
-                actor = Actor(kind)
-            number, names = _caller(actor.kind, actor.address, actor.pod, actor.service_account, actor.user, actor.name)
-            callers.update(names)
-            return number
-
+    def _save_runs(self, rows: NewRows, callers: _Callers) -> None:
         runs = [
             (
                 row.seq,
-                row.id,
+                bytearray(row.id),
                 row.job,
                 row.definition,
-                caller_of(row.actor, row.cause),
-                row.schedule,
+                "" if (caller := callers.number_of(row.actor, row.cause)) is None else caller,
+                row.schedule or "",
                 STATUS_CODES[row.status],
-                row.reason or None,
+                row.reason,
                 row.enqueued_at,
                 row.delay_ms,
-                None if row.admitted_at < 0 else row.admitted_at,
-                None if row.ended_at < 0 else row.ended_at,
+                row.admitted_at,
+                row.ended_at,
                 +row.private,
                 +row.listed,
-                row.retry_of,
-                _encode(row),
+                row.retry_of or "",
+                bytearray(_encode(row)),
             )
             for row in rows.runs.values()
         ]
-        self._insert("INSERT INTO runs", runs, _RUN_UPDATE)
+        self._insert("INSERT INTO runs", runs, _RUN_UPDATE, _RUN_VALUES)
         self._insert("INSERT INTO periods", _periods(rows.runs.values()), _PERIOD_UPDATE)
-        triggers = [(each.seq, _searchable(each.overrides.args), _encode(each)) for each in rows.triggers]
+        triggers = [(each.seq, _searchable(each.overrides.args), bytearray(_encode(each))) for each in rows.triggers]
         self._insert("REPLACE INTO triggers", triggers)
         outputs = [(seq, each.attempt, bool(each.error), _encode(each)) for seq, each in rows.outputs]
         self._insert("INSERT INTO outputs", outputs, _OUTPUT_UPDATE)
+
+    def _save_changes(self, rows: NewRows, callers: _Callers) -> None:
         definitions = [
             (
                 number,
@@ -194,7 +197,7 @@ class Tables:
                 each.at,
                 each.kind.value,
                 each.job,
-                caller_of(each.actor, each.cause),
+                callers.number_of(each.actor, each.cause),
                 each.private,
                 _encode(each),
             )
@@ -203,7 +206,6 @@ class Tables:
         self._insert("REPLACE INTO changes", changes)
         dependencies = [(each.seq, each.at, each.event.name, _encode(each)) for each in rows.dependencies]
         self._insert("REPLACE INTO dependencies", dependencies)
-        self._insert("INSERT OR IGNORE INTO callers", list(callers))
 
     def add_sums(self, hours: Iterable[Sums]) -> None:
         """Add sums of hours to the stored ones, and to those of their days."""
@@ -223,13 +225,37 @@ class Tables:
         kept = [(key, each.job, each.private, _encode(each)) for key, each in added.items() if key not in empty_keys]
         self._insert("INSERT INTO sums", kept, "ON CONFLICT (key) DO UPDATE SET body = excluded.body")
 
-    def _insert(self, head: str, rows: Sequence[Sequence[Value]], tail: str = "") -> None:
+    def _insert(self, head: str, rows: Sequence[Sequence[Value]], tail: str = "", values: str = "") -> None:
+        """`values` is the SQL of one row; by default a parameter for each column."""
         done = 0
         for count in _ROWS_PER_STATEMENT:
             while len(rows) - done >= count:
-                statement = _statement(head, count, len(rows[0]), tail)
-                self.connection.execute(statement, list(chain.from_iterable(rows[done : done + count])))
+                statement = _statement(head, count, values or len(rows[0]), tail)
+                self.connection.execute(statement, reduce(iadd, rows[done : done + count], []))
                 done += count
+
+
+class _Callers:
+    """Numbers the callers of some rows by a hash of their names."""
+
+    def __init__(self) -> None:
+        self._numbers: dict[tuple[str, ...], int] = {}
+
+    def number_of(self, actor: Actor | None, cause: str) -> int | None:
+        if actor is not None:
+            names = actor.kind, actor.address, actor.pod, actor.service_account, actor.user, actor.name
+        elif (kind := kind_of_cause(cause)) is not None:
+            names = kind, "", "", "", "", ""
+        else:
+            return None
+        if (number := self._numbers.get(names)) is None:
+            digest = hashlib.blake2b(_encode(names), digest_size=6).digest()
+            number = self._numbers[names] = int.from_bytes(digest, signed=True)
+        return number
+
+    def rows(self) -> list[tuple[str, int]]:
+        """Their rows of `callers`."""
+        return [(name.casefold(), number) for names, number in self._numbers.items() for name in names if name]
 
 
 EACH: Final = "(SELECT value FROM json_each(?))"
@@ -256,16 +282,14 @@ def _list_of(kind: type[_T]) -> type[list[_T]]:
 
 
 @cache
-def _statement(head: str, rows: int, columns: int, tail: str) -> str:
-    row = f"({', '.join('?' * columns)})"
+def _decoder(kind: object) -> msgspec.msgpack.Decoder[object]:
+    return msgspec.msgpack.Decoder(kind)
+
+
+@cache
+def _statement(head: str, rows: int, values: str | int, tail: str) -> str:
+    row = values if isinstance(values, str) else f"({', '.join('?' * values)})"
     return f"{head} VALUES {', '.join([row] * rows)} {tail}"
-
-
-@lru_cache(maxsize=64)
-def _caller(*names: str) -> tuple[int, tuple[tuple[str, int], ...]]:
-    """The number of the caller with these names, and its rows of `callers`."""
-    number = int.from_bytes(hashlib.blake2b(_encode(names), digest_size=6).digest(), signed=True)
-    return number, tuple((name.casefold(), number) for name in names if name)
 
 
 def _searchable(args: Sequence[str] | None) -> str | None:

@@ -48,17 +48,23 @@ def size_limit(files: Files, own_bytes: int, budget_bytes: int) -> int:
 
     `budget_bytes` is what the log leaves of `SlimData__RetentionBytes`. Raises `StoreDisplaced`.
     """
-    log_bytes = 0
-    for name in segment_names(files):
-        with suppress(FileNotFoundError):
-            log_bytes += files.size_of(name)
     volume = files.volume()
     available = volume.free - volume.allowance + own_bytes
     reserve = min(volume.total // RESERVE_SHARE, 4 * SEGMENT_BYTES)
     if available - reserve < MIN_STORE_BYTES:
         raise StoreDisplaced("the log needs the free space that is left")
-    by_retention = UNCOUNTED_STORE_BYTES + max(0, budget_bytes)
-    return max(MIN_STORE_BYTES, min(by_retention, (available + log_bytes) // VOLUME_SHARE, available - reserve))
+    limit = min(UNCOUNTED_STORE_BYTES + max(0, budget_bytes), available - reserve)
+    if available // VOLUME_SHARE < limit:  # only then can the size of the log matter, which takes a call per segment
+        limit = min(limit, (available + _log_bytes(files)) // VOLUME_SHARE)
+    return max(MIN_STORE_BYTES, limit)
+
+
+def _log_bytes(files: Files) -> int:
+    size = 0
+    for name in segment_names(files):
+        with suppress(FileNotFoundError):
+            size += files.size_of(name)
+    return size
 
 
 class BoundedWriter(HistoryWriter):
@@ -67,7 +73,7 @@ class BoundedWriter(HistoryWriter):
     def __init__(self, path: Path, log: LogSource, retention: Retention, first_index: int = 1) -> None:
         self._limit = size_limit(log.files, store_bytes(path), retention.bytes)
         super().__init__(path, log, first_index)
-        self._path, self._retention = path, retention
+        self._path, self._wal_path, self._retention = path, wal_of(path), retention
         self._aged_at = 0
 
     def step(self, through: int, now_ms: int) -> bool:
@@ -112,7 +118,7 @@ class BoundedWriter(HistoryWriter):
 
     def _wal_bytes(self) -> int:
         try:
-            return wal_of(self._path).stat().st_size
+            return self._wal_path.stat().st_size
         except FileNotFoundError:
             return 0
 

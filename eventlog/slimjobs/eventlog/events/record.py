@@ -142,6 +142,7 @@ CHAIN_START = bytes(32)
 """The hash chain before the first record."""
 
 _EMPTY_HASH = hashlib.blake2b(digest_size=len(CHAIN_START))
+_position_of = itemgetter(0)
 
 
 @added(2, "actors", optional=True)
@@ -158,7 +159,7 @@ class Record(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     def actor_at(self, position: int) -> Actor | None:
         """The actor of the event at this position, if the record names one."""
-        following = bisect_right(self.actors, position, key=itemgetter(0))
+        following = bisect_right(self.actors, position, key=_position_of)
         return self.actors[following - 1][1] if following else None
 
 

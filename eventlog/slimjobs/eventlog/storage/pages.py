@@ -102,9 +102,9 @@ class PageReader:
     def _refresh_segments(self) -> None:
         """Updates the list of segments with those that were created or removed."""
         names = segment_names(self._files)
-        for segment in [each for each in self._segments if each.name not in names]:
-            self._segments.forget(segment)
-        known = {segment.name for segment in self._segments}
+        known = {segment.name: segment for segment in self._segments}
+        for name in known.keys() - names:
+            self._segments.forget(known[name])
         for name in names:
             if name not in known and (new_segment := self._read_segment_start(name)) is not None:
                 self._segments.append(new_segment)

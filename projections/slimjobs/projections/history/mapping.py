@@ -110,6 +110,7 @@ _CHANGES: Final = frozenset(
     {DefinitionDeclared, DefinitionRemoved, MemberNamed, MemberDropped, *_CLUSTER_ACTIONS}
     | {ScheduleAdded, ScheduleRemoved, SchedulePaused, ScheduleResumed}
 )
+_WITH_ACTOR: Final = frozenset({RunDeleted, RunStopping, RunFailed})
 _OF_A_RUN: Final = frozenset(
     {RunDue, RunAdmitted, RunBound, AttemptStarted, AttemptEnded, ImageNotPulled, ImageWaitEnded, ImageGivenUp}
     | {FollowUpEnqueued, FollowUpDropped}
@@ -187,7 +188,7 @@ class RowMapper:
         runs = rows.runs = {row.id: row for row in self._stored.runs(_earlier_runs(events))}
         for index, position, record, event in events:
             if type(event) is RunEnqueued:
-                self._enqueue(index << POSITION_BITS | position, record, event, position)
+                self._enqueue(index, position, record, event)
             elif type(event) is RunsExpired:
                 if (row := runs.get(event.runs[0])) is not None:
                     row.listed = False
@@ -232,7 +233,7 @@ class RowMapper:
 
     # Runs -----------------------------------------------------------------------------------------------------------
 
-    def _enqueue(self, seq: int, record: Record, event: RunEnqueued, position: int) -> None:
+    def _enqueue(self, index: int, position: int, record: Record, event: RunEnqueued) -> None:
         if event.definition not in self._versions:
             declared = self._rows.definitions.get(event.definition) or self._stored.definition(event.definition)
             self._versions[event.definition] = None if declared is None else (declared.name, _is_private(declared))
@@ -241,7 +242,7 @@ class RowMapper:
         load = self._progress.loads.get(queue)
         if load is None:
             load = self._progress.loads[queue] = QueueLoad()
-        index, actor = seq >> POSITION_BITS, record.actor_at(position)
+        seq, actor = index << POSITION_BITS | position, record.actor_at(position)
         is_seeded, priority = index <= self._progress.index, event.overrides.priority or 0
         row = self._rows.runs[event.run] = StoredRun(
             seq,
@@ -424,7 +425,11 @@ class RowMapper:
 
 def _count_from(counts: Mapping[int, int], priority: int) -> int:
     """The sum of the counts of this priority and all higher ones."""
-    return sum([count for each, count in counts.items() if each >= priority])
+    total = 0
+    for each in counts:
+        if each >= priority:
+            total += counts[each]
+    return total
 
 
 def _count_as_due(row: StoredRun, load: QueueLoad) -> None:
@@ -432,20 +437,25 @@ def _count_as_due(row: StoredRun, load: QueueLoad) -> None:
     row.overtaken = _count_from(load.admitted, row.priority + 1)
 
 
-def _earlier_runs(events: Sequence[Located]) -> set[RunId]:
+def _earlier_runs(events: Sequence[Located]) -> list[RunId]:
     """The runs that these events name, but do not enqueue."""
-    named = {
-        each.runs[0] if type(each) is RunsExpired else getattr(each, "run", None) or NO_RUN for _, _, _, each in events
-    }
-    named.update([each.retry_of for _, _, _, each in events if type(each) is RunEnqueued and each.retry_of])
-    named.update(each.follow_up for _, _, _, each in events if type(each) is FollowUpEnqueued)
-    named.difference_update([each.run for _, _, _, each in events if type(each) is RunEnqueued])
-    named.discard(NO_RUN)
-    return named
+    named: set[RunId | None] = set()
+    enqueued: list[RunId] = []
+    for _, _, _, event in events:
+        if type(event) is RunEnqueued:
+            enqueued.append(event.run)
+            named.add(event.retry_of)
+        elif type(event) is RunsExpired:
+            named.add(event.runs[0])
+        else:
+            named.add(getattr(event, "run", None))
+            if type(event) is FollowUpEnqueued:
+                named.add(event.follow_up)
+    return [run for run in named.difference(enqueued) if run]
 
 
 def _append_event(row: StoredRun, index: int, position: int, record: Record, event: Event) -> None:
-    actor = record.actor_at(position) if type(event) in (RunDeleted, RunStopping, RunFailed) else None
+    actor = record.actor_at(position) if type(event) in _WITH_ACTOR else None
     cause = _CAUSES.get(record.cause, record.cause)
     events = row.events
     events.append(

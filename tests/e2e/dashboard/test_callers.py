@@ -76,6 +76,7 @@ def test_sign_in_shows_private_job_and_names_actor(page, served):
         expect(page.get_by_label("Token")).to_have_accessible_description(re.compile(message))
     page.get_by_label("Token").fill(f" {TOKEN} ")
     confirm(page, "Sign in")
+    expect(page.get_by_role("button", name="Sign out")).to_be_visible()
     press(page, "Trigger")
     confirm(page, "Trigger")
     row(card(page, "Runs"), "alice").get_by_role("link").click()
@@ -86,6 +87,29 @@ def test_sign_in_shows_private_job_and_names_actor(page, served):
     expect(page.get_by_role("heading", level=1)).to_have_text("Not found")
     page.go_back()
     expect(page.get_by_role("heading", level=1)).to_have_text("Not allowed")
+
+
+@pytest.mark.usefixtures("failing_requests")  # an update may be sent just after the token is gone
+def test_dialog_of_new_caller_stays_open(page, served):
+    visit(page, served.url)
+    sign_in(page)
+    held = []
+
+    def hold_first_external(route):
+        if held or "authorization" in route.request.headers:
+            route.continue_()
+        else:
+            held.append(route)
+
+    page.route("**/events", hold_first_external)
+    press(page, "Sign out")
+    until(lambda: page.title() and held, "the poll is held")  # routes run only during a call to the browser
+    press(page, "Switch to the dark theme")  # draws the page before that poll ends
+    press(page, "Sign in")
+    with page.expect_request("**/events"):  # the next poll
+        held[0].continue_()
+    page.unroute_all(behavior="ignoreErrors")
+    expect(page.get_by_role("dialog")).to_be_visible()
 
 
 def test_lasting_sign_in_covers_all_tabs(context, page, served):

@@ -115,18 +115,19 @@ async function poll() {
     isPolling = false;
     timer = setTimeout(poll, POLL_MS);
   }
-  const current = service.caller && `${service.caller.Internal} ${service.caller.Name}`;
-  if (current !== viewer) {
-    // Nothing that one caller has read may be shown to the next.
-    viewer = current;
-    visits.clear();
-    render(main, note("Loading…"));
-    openUrl();
-  }
   updateSources();
   draw();
 }
 
+// Nothing that one caller has read may be shown to the next.
+signals.addEventListener("identified", () => {
+  const current = `${service.caller.Internal} ${service.caller.Name}`;
+  if (current === viewer) return;
+  viewer = current;
+  visits.clear();
+  render(main, note("Loading…"));
+  openUrl();
+});
 signals.addEventListener("redraw", draw);
 signals.addEventListener("refresh", () => {
   for (const source of sourcesOf(visit.view)) source.invalidate();

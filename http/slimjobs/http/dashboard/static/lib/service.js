@@ -30,7 +30,10 @@ export const isInternal = () => Boolean(service.caller?.Internal);
 export const isUnreachable = (member) =>
   member.Name !== service.cluster.Leader && !(member.LastContactMs >= 0 && member.LastContactMs < UNREACHABLE_MS);
 
-/** Dispatches "redraw" and "refresh" for the router, and "expired" when the service stops accepting the token. */
+/**
+ * Dispatches "redraw" and "refresh" for the router, "identified" as soon as `service.caller` is set, and "expired" when
+ * the service stops accepting the token.
+ */
 export const signals = new EventTarget();
 
 /** Draws the view again from the data that it has. */
@@ -55,6 +58,7 @@ async function updateCaller() {
   }
   service.caller = caller;
   checked = { token: storedToken(), callerAt: performance.now(), clusterAt: -Infinity };
+  signals.dispatchEvent(new Event("identified"));
 }
 
 /** Makes the next poll ask who the viewer is. */

@@ -7,8 +7,10 @@ import threading
 import time
 from contextlib import contextmanager
 
+from slimjobs.client import RequestRefused
 from tests.bench.served import served_node
 from tests.bench.table import Row, print_table, with_result
+from tests.deploy.support.nodes import until
 
 QUEUED = 50_000
 RETRIED = 10_000
@@ -40,7 +42,22 @@ def fill(client, job, count):
     """Queue runs, of which `RETRIED` have the argument 777, and wait until the history has them."""
     for at in range(0, count, BATCH):
         client.request("POST", "/jobs", [{"Name": job, "Args": ["42"] if at >= RETRIED else ["777"]}] * BATCH)
-    client.request("GET", "/runs?limit=1")
+    until_history_is_current(client)
+
+
+def until_history_is_current(client):
+    """After many writes, the history may be further behind than one query waits for."""
+
+    def responds():
+        try:
+            client.request("GET", "/runs?limit=1")
+        except RequestRefused as refused:
+            if not refused.is_temporary:
+                raise
+            return False
+        return True
+
+    until(responds, "the history has caught up", 120)
 
 
 def timed(node, target):
@@ -58,6 +75,7 @@ def main():
         full = node.peak_mib()
         count, seconds, longest_ms = timed(node, "/runs/cancel?job=fibonacci")
         assert count == QUEUED
+        until_history_is_current(node.client)
         cancelled = node.peak_mib()
         while node.client.request("GET", "/runs?job=fibonacci&status=Pending,Running").body:
             time.sleep(0.1)

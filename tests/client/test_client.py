@@ -126,12 +126,12 @@ def test_deleted_run_comes_from_the_history(client):
 def test_wait_times_out_and_ends_at_deletion(client):
     run, seen = client.trigger("sleep"), []
     with pytest.raises(WaitTimeout, match=f"{run} has not ended"):
-        client.wait(run, 0.2, on_status=seen.append)
-    assert seen
+        client.wait(run, 0.2)
     with pytest.raises(Conflict):
         client.retry(run)
     with ThreadPoolExecutor() as pool:
-        waiting = pool.submit(client.wait, run, 30)
+        waiting = pool.submit(client.wait, run, 30, on_status=seen.append)
+        until(lambda: seen, "it waits")
         client.delete(run)
         assert waiting.result().status == "Deleted"
 

@@ -64,16 +64,19 @@ def s3(tmp_path, monkeypatch):
         command += [f"-{part}.port={port}", f"-{part}.port.grpc={grpc}"]
     client = boto3.session.Session().client("s3")
 
-    def has_bucket():
+    def accepts_objects():
+        """Buckets work as soon as the filer does. Objects also need the volume server, which registers by itself."""
         assert server.poll() is None, (tmp_path / "weed.log").read_text()
         try:
-            return bool(client.create_bucket(Bucket="evidence"))
+            if not client.list_buckets()["Buckets"]:
+                client.create_bucket(Bucket="evidence")
+            return bool(client.put_object(Bucket="evidence", Key="probe", Body=b"probe"))
         except (BotoCoreError, ClientError):
             return False
 
     with (tmp_path / "weed.log").open("w") as output, subprocess.Popen(command, cwd=tmp_path, stderr=output) as server:
         try:
-            until(has_bucket, "the S3 server is ready", 90)
+            until(accepts_objects, "the S3 server is ready", 90)
             yield client
         finally:
             server.kill()

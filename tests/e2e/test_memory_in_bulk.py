@@ -1,6 +1,6 @@
 """A node cancels a full queue, and retries runs of it, within the memory of its pod."""
 
-from tests.bench.bulk import QUEUED, fill
+from tests.bench.bulk import QUEUED, fill, until_history_is_current
 from tests.deploy.support.nodes import SLIMJOBS, Node, configuration
 from tests.e2e.support.cgroups import POD_MIB, memory_group
 
@@ -17,6 +17,7 @@ def test_bulk_actions_fit_the_pod(tmp_path, record_property):
             fill(node.client, "waiting", QUEUED)
             record_property("MiB with a full queue", pod.take_peak_mib())
             assert node.client.cancel_runs(job="waiting") == QUEUED
+            until_history_is_current(node.client)
             record_property("MiB while cancelling", pod.take_peak_mib())
             assert node.client.retry_runs(search="777") == 10_000
             record_property("MiB while retrying", pod.take_peak_mib())

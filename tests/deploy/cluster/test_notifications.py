@@ -43,8 +43,11 @@ def test_notifications_survive_the_leader(tmp_path):
             until(lambda: "status 503. Pending notifications: 5" in problems(one.port), "the receiver is listed")
             shown = [problems(other.port)]
             assert ops.requests[0].verify()["data"]["ExitCode"] == 3
+            # Each node reads the file by itself. Only the end of a problem shows that it has the new secret.
+            secret.write_text("no secret")
+            until(lambda: all("SecretFile is invalid" in problems(port) for port in running.ports), "all have read it")
             secret.write_text(OTHER_SECRET)
-            until(lambda: len(ops.requests) >= 3, "more than a second has passed")
+            until(lambda: not any("cannot be used" in problems(port) for port in running.ports), "all have the new one")
 
             leader.kill()
             refused = len(ops.requests)
@@ -80,6 +83,7 @@ def test_hanging_receiver_delays_nothing(tmp_path):
         job = BROKEN | {"Notify": list(webhooks)}
         file.write_text(json.dumps({"Webhooks": webhooks, "Configurations": {"broken": job}}))
         until(lambda: "Webhook 'unset' cannot be used" in problems(served.port), "the webhooks are loaded")
+        until(lambda: '"broken"' in text_of(served.port, "/jobs/status"), "the job is declared")
         runs = {served.trigger("broken") for _ in range(10)}
         until(lambda: len(ops.requests) == 10, "the healthy receiver has them all", 12)
         assert {each.json["data"]["Id"] for each in ops.requests} == runs

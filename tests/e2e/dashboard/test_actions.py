@@ -235,6 +235,7 @@ def test_selection_is_cancelled_retried_and_deleted(page, served):
     expect(page.locator("td .status")).to_have_text(["Queued", "Cancelled", "Cancelled"])
     act("Retry", [first, third], "Retry 1 run")
     assert runs_of(served, "selected")[0]["RetryOf"] == first
+    expect(page.locator("td .status")).to_have_text(["Queued", "Queued", "Cancelled", "Cancelled"])
     act("Delete", [third], "Delete 1 run")
     expect(page.locator("td .status")).to_have_text(["Queued", "Deleted", "Cancelled", "Cancelled"])
     page.get_by_label(f"Select {first}").check()

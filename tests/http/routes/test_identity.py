@@ -42,13 +42,19 @@ def tokens(tmp_path):
 
 
 @pytest.fixture
-async def client(tokens):
+async def node():
     definitions = [
         ("default", Definition(image="a:1")),
         ("open", Definition(image="a:1", visibility=Visibility.PUBLIC)),
     ]
+    async with live_node(definitions) as live:
+        yield live.node
+
+
+@pytest.fixture
+async def client(node, tokens):
     settings = ApiSettings((ip_network(TRUSTED),), access_tokens=tokens, service_account_tokens=True)
-    async with live_node(definitions) as live, running(live.node, settings, authenticator=Accounts()) as client:
+    async with running(node, settings, authenticator=Accounts()) as client:
         yield client
 
 
@@ -106,12 +112,18 @@ async def test_revocation_ends_only_the_streams_of_that_token(client, tokens, tm
         assert (await kept.event())["Actor"]["User"] == "bob"
 
 
-async def test_revocation_ends_a_long_poll_with_403(client, tokens, tmp_path, nursery, monkeypatch):
+async def test_revocation_ends_a_long_poll_with_403(client, node, tokens, tmp_path, nursery, monkeypatch):
     run = (await client.post("/job/secret", headers=bearer(ALICE))).json["Id"]
     while (await client.get(f"/job/secret/{run}?wait=0.05", bearer(ALICE))).json["Status"] != "Running":
         pass
-    (tmp_path / "tokens").write_text("")
-    monkeypatch.setattr(access_tokens, "POLL_SECONDS", 0.1)
+    query = node.query
+
+    async def revoke_during_poll(asked, stale=False):
+        (tmp_path / "tokens").write_text("")
+        return await query(asked, stale)
+
+    monkeypatch.setattr(node, "query", revoke_during_poll)
+    monkeypatch.setattr(access_tokens, "POLL_SECONDS", 0.01)
     nursery.start_soon(tokens.reload_forever, lambda _: None)
     with trio.fail_after(10):
         refused = await client.get(f"/job/secret/{run}?wait=60", bearer(ALICE))

@@ -7,6 +7,8 @@ from ipaddress import ip_network
 
 import pytest
 
+from slimjobs.core.machine.inputs import Now
+from slimjobs.core.node.clock import SystemClock
 from slimjobs.core.orchestrators.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
@@ -28,11 +30,26 @@ def orchestrator():
     return FakeOrchestrator()
 
 
+class StoppableClock(SystemClock):
+    """Its wall time stands still at `stopped_ms` while that is set."""
+
+    stopped_ms = None
+
+    def now(self):
+        real = super().now()
+        return Now(self.stopped_ms or real.wall_ms, real.monotonic_ns)
+
+
 @pytest.fixture
-async def client(tmp_path, orchestrator):
+async def wall():
+    return StoppableClock()
+
+
+@pytest.fixture
+async def client(tmp_path, orchestrator, wall):
     settings = ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),))
     async with (
-        node_with_history(tmp_path / "data", DEFINITIONS.items(), orchestrator) as node,
+        node_with_history(tmp_path / "data", DEFINITIONS.items(), orchestrator, wall) as node,
         running(node, settings) as client,
     ):
         yield client
@@ -75,9 +92,11 @@ def test_not_before_is_read_or_explained(value, expected):
     assert expected in problem.detail
 
 
-async def test_delayed_run_is_explained_and_starts(client):
+async def test_delayed_run_is_explained_and_starts(client, wall):
+    wall.stopped_ms = wall.now().wall_ms  # the instant must not pass before the trigger arrives
     instant = datetime.now(UTC) + timedelta(milliseconds=400)
     run = await trigger(client, body=body(NotBefore=instant.astimezone(timezone(timedelta(hours=-5))).isoformat()))
+    wall.stopped_ms = None
     far = await trigger(client, body=body(NotBefore=int(1000 * time.time()) + 60_000))
     shown = (await client.get(f"/job/slow/{far}")).json
     assert (shown["Status"], [why["Kind"] for why in shown["Why"]]) == ("Queued", ["NotBefore"])

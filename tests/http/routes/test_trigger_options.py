@@ -83,23 +83,19 @@ async def test_wait_ends_when_the_time_is_up(client):
 
 async def test_wait_ends_with_the_present_status_if_its_poll_is_lost(client, node, monkeypatch):
     """A new leader starts a long poll again, and misses the changes before that."""
-    query, polling = node.query, trio.Event()
+    query = node.query
 
     async def lose_polls(asked, stale=False):
         if getattr(asked, "wait_seconds", 0):
-            polling.set()
+            with trio.CancelScope(shield=True):  # the change comes during the poll, however long it takes
+                await client.post("/queues/open/resume")
             await trio.sleep_forever()
         return await query(asked, stale)
 
-    async def resume():
-        await polling.wait()
-        await client.post("/queues/open/resume")
-
     monkeypatch.setattr(node, "query", lose_polls)
+    monkeypatch.setattr(trigger_wait, "GRACE_SECONDS", 10)
     await client.post("/queues/open/pause")
-    async with trio.open_nursery() as nursery:
-        nursery.start_soon(resume)
-        assert (await client.post("/job/open?wait=0.5")).json["Status"] in ("Pending", "Running")
+    assert (await client.post("/job/open?wait=0.5")).json["Status"] in ("Pending", "Running")
 
 
 async def test_wait_above_the_limit_responds_at_once(client):

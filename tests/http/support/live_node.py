@@ -201,12 +201,15 @@ async def node_on_disk(
 
 @asynccontextmanager
 async def node_with_history(
-    directory: Path, definitions: Iterable[tuple[str, Definition]], orchestrator: FakeOrchestrator
+    directory: Path,
+    definitions: Iterable[tuple[str, Definition]],
+    orchestrator: FakeOrchestrator,
+    clock: Clock | None = None,
 ) -> AsyncIterator[Node]:
     """The same with a history store, and with this orchestrator."""
     files = DirectoryOnDisk(directory)
     async with open_machine(files, OPTIONS, SETTINGS) as opened:
-        node = Node(opened.machine, opened.start_disk, orchestrator, SystemClock())
+        node = Node(opened.machine, opened.start_disk, orchestrator, clock or SystemClock())
         node.history = history = LiveHistory(node, opened.machine, opened.log_source(files), Retention())
         async with _running(node, definitions), trio.open_nursery() as nursery:
             await nursery.start(history.run)

@@ -12,6 +12,9 @@ const CALLER_INTERVAL_MS = 30_000;
 const CLUSTER_INTERVAL_MS = 5000;
 const UNREACHABLE_MS = 5000;
 
+/** The highest index that the API takes. For an earlier one, the node would read a page of its log at every poll. */
+const AFTER_ALL_EVENTS = 999_999_999_999_999;
+
 export const service = {
   /** @type {"connecting" | "live" | "leaderless" | "lost"} */
   state: "connecting",
@@ -67,7 +70,8 @@ export function doubtCaller() {
 }
 
 async function logIndex(consistency, timeoutMs) {
-  const response = await request("HEAD", "events", { query: { consistency }, signal: AbortSignal.timeout(timeoutMs) });
+  const query = { from: AFTER_ALL_EVENTS, consistency };
+  const response = await request("HEAD", "events", { query, signal: AbortSignal.timeout(timeoutMs) });
   adjustClock(response.headers.get("Date"));
   return Number(response.headers.get("X-SlimFaas-Index"));
 }

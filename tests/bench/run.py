@@ -17,6 +17,7 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 
 from slimjobs.deploy.server.assembly import SWITCH_INTERVAL_SECONDS
 from tests.bench import (
+    against_release,
     archive,
     bulk,
     callers,
@@ -27,18 +28,19 @@ from tests.bench import (
     hostile,
     memory,
     notifications,
-    on_kubernetes,
     over_http,
     pauses,
     process_start,
     queue_lengths,
     recovery,
+    scaling,
     schedules,
     side_by_side,
     storage,
     transport,
     what_if,
 )
+from tests.bench.on_kubernetes import finished_jobs, latency, sustained
 from tests.bench.table import Row, print_table
 
 PARTS: Final[Mapping[str, tuple[str, Callable[[], list[Row]]]]] = {
@@ -60,7 +62,11 @@ PARTS: Final[Mapping[str, tuple[str, Callable[[], list[Row]]]]] = {
     "what-if": ("A month under another configuration", what_if.main),
     "dashboard": ("The dashboard, with 50,000 queued runs and a million in the history", dashboard.main),
     "catching-up": ("An empty node behind a log of a million records", catch_up.main),
-    "kubernetes": ("Jobs of a real control plane, beside Jobs created directly", on_kubernetes.main),
+    "release": (against_release.TITLE, against_release.main),
+    "scaling": (scaling.TITLE, scaling.main),
+    "kubernetes": (sustained.TITLE, sustained.main),
+    "kubernetes-latency": ("Single runs and schedules on Kubernetes, beside Jobs and CronJobs", latency.main),
+    "kubernetes-memory": ("A node with many finished Jobs", finished_jobs.main),
     "failover": ("The outage after the leader's death, beside etcd", failover.main),
     "nomad": (side_by_side.TITLE, side_by_side.main),
 }

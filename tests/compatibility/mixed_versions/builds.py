@@ -68,9 +68,9 @@ class Build:
 CURRENT = Build("current", REPOSITORY)
 
 
-def extract_release(tree):
-    """Extract the released source from git history into this directory."""
-    command = ["git", "archive", "--format=zip", RELEASE_COMMIT, ":(glob)*/slimjobs/**"]
+def extract_release(tree, *more_paths):
+    """Extract the released source from git history into this directory, and these paths of its repository."""
+    command = ["git", "archive", "--format=zip", RELEASE_COMMIT, ":(glob)*/slimjobs/**", *more_paths]
     archive = subprocess.run(command, cwd=REPOSITORY, capture_output=True, check=False)
     if archive.returncode:
         pytest.fail(

@@ -33,34 +33,37 @@ NODE = "month"
 JOBS = tuple(f"report-{number}" for number in range(10))
 SPAN_MS = 29 * 24 * 3600 * 1000
 FAILING_SHARE = 0.05
+RECORDS_PER_RUN = 5
 
 
-def write_month(directory, runs):
-    """Write the log, and a snapshot at its end. Returns the ids of some runs from all over it."""
+def write_month(directory, runs, *, level=EVENT_LEVEL, with_snapshot=True):
+    """Write the log at this event level, and a snapshot at its end. Returns the ids of some runs from all over it."""
     storage = Storage.open(DirectoryOnDisk(directory), secrets.token_hex(16))
     node, state, sample = node_id(storage.incarnation), State(), []
     storage.write_hard_state(HardState(1, node))
     entries = [Entry(1, 1, EntryKind.CONFIGURATION, encode_membership(Membership((node,))))]
-    for index, record in enumerate(_records(node, runs, sample), 2):
+    for index, record in enumerate(_records(node, runs, sample, level), 2):
         entries.append(Entry(index, 1, EntryKind.RECORD, encode_record(record)))
         apply(state, index, entries[-1].payload, record)
         if len(entries) == 256:
             storage.append(None, entries)
             entries = []
     storage.append(None, entries)
-    snapshot = storage.snapshot_writer(SnapshotHeader(state.index, 1, Membership((node,)), state.chain))
-    for frame in snapshot_frames(state):
-        snapshot.write(frame)
-    assert snapshot.finish() is None
-    storage.publish(state.index)
+    if with_snapshot:
+        snapshot = storage.snapshot_writer(SnapshotHeader(state.index, 1, Membership((node,)), state.chain))
+        for frame in snapshot_frames(state):
+            snapshot.write(frame)
+        assert snapshot.finish() is None
+        storage.publish(state.index)
     storage.close()
     return sample
 
 
-def _records(node, runs, sample):
+def _records(node, runs, sample, level):
     rng, began = Random(runs), time.time_ns() // 1_000_000 - SPAN_MS - 600_000
     yield Record(began, "founding", (ClusterFounded("month"), MemberNamed(NODE, node)))
-    yield Record(began, "membership", (LevelRaised(EVENT_LEVEL),))
+    if level > 1:
+        yield Record(began, "membership", (LevelRaised(level),))
     definition = Definition(command=("/bin/true",), visibility=Visibility.PUBLIC)
     declared = (DefinitionDeclared(number, job, Source.CONFIGURATION, definition) for number, job in enumerate(JOBS, 1))
     yield Record(began, "internal", tuple(declared))
@@ -71,7 +74,7 @@ def _records(node, runs, sample):
             sample.append(run)
         actor = Actor(ActorKind.INTERNAL, f"10.0.0.{number % 50}", f"f68e831b-{number}", f"api-{number % 50}")
         enqueued = RunEnqueued(run, JOBS[job], job + 1, Overrides(args=(f"--customer={number}",)))
-        yield Record(at, "internal", (enqueued, RunAdmitted(run)), ((0, actor),))
+        yield Record(at, "internal", (enqueued, RunAdmitted(run)), ((0, actor),) if level > 1 else ())
         yield Record(at + 10, "orchestrator", (RunBound(run, str(uuid.UUID(bytes=rng.randbytes(16)))),))
         yield Record(at + 20, "orchestrator", (AttemptStarted(run, 1, at + 20),))
         at += rng.randrange(30, min(step, 60_000))

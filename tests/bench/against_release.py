@@ -1,0 +1,120 @@
+"""The working tree beside the release, as whole commands: reading a log, the simulator, and the start of the CLI.
+
+    python -m tests.bench.against_release [RUNS [SEEDS]]      other sizes than those of `make bench`
+
+Both use this interpreter and its libraries, and have their bytecode cached.
+"""
+
+from __future__ import annotations
+
+import json
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from tests.bench.contenders import in_rounds, ratio
+from tests.bench.served import served_node
+from tests.bench.table import Row, at_least, print_table
+from tests.bench.three_nodes import HOST, SLIMJOBS
+from tests.compatibility.mixed_versions.builds import CURRENT, RELEASE_VERSION, Build, extract_release
+from tests.core.history.support.month import RECORDS_PER_RUN, write_month
+
+TITLE: Final = f"Beside release {RELEASE_VERSION}"
+ROUNDS: Final = 3
+RUNS: Final = 50_000
+SEEDS: Final = 30
+STARTS: Final = 7
+READING_AIM: Final = 3
+SIMULATOR_AIM: Final = 2
+
+
+def main(runs: int = RUNS, seeds: int = SEEDS) -> list[Row]:
+    with tempfile.TemporaryDirectory(dir=".") as folder:
+        directory = Path(folder).resolve()
+        builds = [CURRENT, extract_release(directory / "release", "tests")]
+        for build in builds:
+            report = directory / "imports"
+            _run(build, build.command(report, "replay", "--help"))
+            build.check_imports(report)
+        return [*_starts(builds), *_reading(builds, directory / "data", runs), *_simulator(builds, seeds)]
+
+
+def _starts(builds: Sequence[Build]) -> list[Row]:
+    rows = []
+    with served_node() as node:
+        node.client.request("POST", "/job/fibonacci")
+        for first, *others in (["--version"], ["--help"], ["list", "fibonacci", f"--url=http://{HOST}:{node.port}"]):
+            ours, released = _seconds(builds, [first, *others], STARTS)
+            now, before = (1000 * statistics.median(each) for each in (ours, released))
+            shown = f"{now:.0f} ms beside {before:.0f}: {ratio(released, ours):.2f} times as fast"
+            rows.append(Row(f"slimjobs {first}", shown, ""))
+    return rows
+
+
+def _reading(builds: Sequence[Build], data: Path, runs: int) -> list[Row]:
+    """A log of whole runs at event level 1. It has no snapshot, so every record must be folded."""
+    data.mkdir()
+    write_month(data, runs, level=1, with_snapshot=False)
+    records, rows = runs * RECORDS_PER_RUN, []
+    for command in ("replay", "log verify"):
+        ours, released = _seconds(builds, [*command.split(), f"--directory={data}"], 1)
+        now, before = (records / statistics.median(each) for each in (ours, released))
+        faster = ratio(released, ours)
+        shown = f"{now:,.0f} records/s beside {before:,.0f}: {faster:.2f} times"
+        rows.append(Row(f"slimjobs {command}, {records:,} records", shown, at_least(READING_AIM, faster, "as fast")))
+    return rows
+
+
+def _simulator(builds: Sequence[Build], seeds: int) -> list[Row]:
+    """Each build's own simulator with its defaults. A seed draws other faults in each, so the work is shown too."""
+
+    def rates(build: Build) -> tuple[float, ...]:
+        _run(build, [sys.executable, "-m", "tests.simulation.run", "--help"])  # caches the bytecode
+        started = time.perf_counter()
+        summary = json.loads(_run(build, [sys.executable, "-m", "tests.simulation.run", f"--seeds={seeds}", "--json"]))
+        seconds = time.perf_counter() - started
+        return tuple(each / seconds for each in (seeds, summary["simulated_seconds"], summary["world"]["log entries"]))
+
+    [ours], [released] = in_rounds(builds, rates, 1, "simulator").values()
+    shown = [
+        f"{now:,.2f} /s beside {before:,.2f}: {now / before:.2f} times"
+        for now, before in zip(ours, released, strict=True)
+    ]
+    return [
+        Row(f"simulator, {seeds} seeds", shown[0], at_least(SIMULATOR_AIM, ours[0] / released[0], "as fast")),
+        Row("  simulated seconds", shown[1], ""),
+        Row("  log entries", shown[2], ""),
+    ]
+
+
+def _seconds(builds: Sequence[Build], arguments: Sequence[str], repeats: int) -> list[list[float]]:
+    """How long `slimjobs` takes with these arguments, for each build and round: the median of the repeats."""
+
+    def once(build: Build) -> float:
+        started = time.perf_counter()
+        _run(build, [*SLIMJOBS, *arguments])
+        return time.perf_counter() - started
+
+    measured = in_rounds(
+        builds, lambda build: statistics.median(once(build) for _ in range(repeats)), ROUNDS, arguments[0]
+    )
+    return list(measured.values())
+
+
+def _run(build: Build, command: Sequence[str]) -> str:
+    """Run a command with the build's modules first on the path. Returns its output."""
+    process = subprocess.run(
+        command, cwd=build.tree, env=build.environment({}), capture_output=True, text=True, check=False
+    )
+    if process.returncode:
+        raise RuntimeError(f"{build.name}: {command} failed:\n{process.stdout[-2000:]}{process.stderr[-2000:]}")
+    return process.stdout
+
+
+if __name__ == "__main__":
+    print_table(TITLE, main(*map(int, sys.argv[1:])))

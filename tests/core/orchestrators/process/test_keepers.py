@@ -72,7 +72,7 @@ async def test_late_commands_do_not_reach_the_next_attempt(tmp_path):
         keeper = await guard_process.acquire_keeper()
         keeper.channel.send(guard.TERMINATE + guard.NOTIFY_OUTPUT + guard.KILL)
         guard_process.release_keeper(keeper)
-        attempt = attempts.Attempt(1, tmp_path / "output", 4096, ("sleep", "0.05"), {"PATH": os.defpath})
-        assert (await attempt.run(guard_process)).succeeded
+        program = ("sleep", "0.05"), {"PATH": os.defpath}
+        assert (await attempts.Attempt(1).run(guard_process, tmp_path / "output", 4096, *program)).succeeded
     finally:
         await guard_process.close()

@@ -63,6 +63,16 @@ async def test_racing_creates_have_one_winner(tmp_path: Path) -> None:
         assert len({outcome.job.uid for outcome in outcomes if isinstance(outcome, Created | AlreadyExists)}) == 1
 
 
+async def test_racing_releases_start_one_process(tmp_path: Path) -> None:
+    async with open_world(tmp_path / "runner") as world:
+        job = await world.create(script_job(f"echo started >> {tmp_path}/starts"))
+        async with trio.open_nursery() as nursery:
+            for _ in range(20):
+                nursery.start_soon(world.release, job)
+        assert len((await world.ended(job)).attempts) == 1
+    assert (tmp_path / "starts").read_text() == "started\n"
+
+
 async def test_late_and_duplicate_requests_change_nothing(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = await world.run(make_job("true"))

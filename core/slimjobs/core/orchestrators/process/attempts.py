@@ -147,18 +147,17 @@ class Guard:
 class Attempt:
     """One process and all that it starts, from its request to its end: an attempt of a run, or a replica's process."""
 
-    def __init__(
-        self, number: int, output: Path, limit: int, command: tuple[str, ...], environment: Mapping[str, str]
-    ) -> None:
+    def __init__(self, number: int) -> None:
         self.number = number
-        self._request = _request(output, limit, command, environment)
         self._channel: socket.socket | None = None
         self._commands = b""  # held back until the request is sent, or the keeper would read them as part of it
         self._wants_output = False
         self._new_output = trio.Event()
         self.ended = False
 
-    async def run(self, guard_process: Guard) -> Exit:
+    async def run(
+        self, guard_process: Guard, output: Path, limit: int, command: tuple[str, ...], environment: Mapping[str, str]
+    ) -> Exit:
         """Start the process and wait until nothing of it is left. If this is cancelled, the keeper kills all of it."""
         try:
             keeper = await guard_process.acquire_keeper()
@@ -168,7 +167,7 @@ class Attempt:
             return KEEPER_LOST
         exit = KEEPER_LOST
         try:
-            exit = await self._communicate(keeper.channel)
+            exit = await self._communicate(keeper.channel, _request(output, limit, command, environment))
             return exit
         finally:
             self._channel = None
@@ -196,12 +195,12 @@ class Attempt:
             self._send_commands(guard.NOTIFY_OUTPUT)
         await new_output.wait()
 
-    async def _communicate(self, channel: socket.socket) -> Exit:
+    async def _communicate(self, channel: socket.socket, request: bytes) -> Exit:
         stream = trio.socket.from_stdlib_socket(channel)
         received = b""
         # A killed keeper may reset its channel instead of closing it.
         with contextlib.suppress(BrokenPipeError, ConnectionResetError):
-            await _send_all(stream, self._request)
+            await _send_all(stream, request)
             self._channel = channel
             if self._commands:
                 self._send_commands(self._commands)

@@ -46,14 +46,14 @@ def program(job: Job) -> Program:
 
 
 def environment(run: RunObject, node: Mapping[str, str]) -> dict[str, str]:
-    """The next attempt's whole environment: PATH and HOME, the context, the job's own variables, the run's identity.
+    """The last attempt's whole environment: PATH and HOME, the context, the job's own variables, the run's identity.
 
     Later ones win. A run that release 0.1.0 created has no context.
     """
     context = run.program.context
     return {
         **base_environment(node),
-        **dict(context and (*context, (ATTEMPT_VARIABLE, str(run.last_attempt + 1)))),
+        **dict(context and (*context, (ATTEMPT_VARIABLE, str(run.last_attempt)))),
         **dict(run.program.environment),
         "SLIMFAAS_JOB_ID": run_id_text(run.run),
         "SLIMFAAS_JOB_PATH": run.path,

@@ -104,10 +104,10 @@ class Replica:
         """Run one process until nothing of it is left."""
         self._report(lambda state: started(state, self._ordinal))
         variables = {**base_environment(os.environ), SERVICE_OUTPUT: os.fspath(self._output)}
-        attempt = Attempt(self._ordinal, self._output, self._context.outputs.max_bytes, service.command, variables)
+        attempt, limit = Attempt(self._ordinal), self._context.outputs.max_bytes
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._terminate_on_stop, attempt)
-            exit = await attempt.run(self._context.guard)
+            exit = await attempt.run(self._context.guard, self._output, limit, service.command, variables)
             nursery.cancel_scope.cancel()
         if not self._stopping.is_set():
             await self._report_exit(exit)

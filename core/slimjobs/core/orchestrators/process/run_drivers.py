@@ -79,9 +79,9 @@ class RunnerContext:
 
 
 class RunDriver:
-    """Drives one object. See the module."""
+    """Drives one object. `attempt` is the one that runs, or else the next whose process is to be started."""
 
-    def __init__(self, context: RunnerContext, name: str, uid: str) -> None:
+    def __init__(self, context: RunnerContext, name: str, uid: str, next_attempt: int) -> None:
         self._context = context
         self._name = name
         self._uid = uid
@@ -89,7 +89,7 @@ class RunDriver:
         self._overdue = False
         self._due: dict[int, float] = {}
         self._disk_error = ""
-        self.attempt: Attempt | None = None
+        self.attempt = Attempt(next_attempt)
 
     def interrupt(self) -> None:
         """Wake the driver, because the object is to be stopped or removed, or the node closes."""
@@ -101,7 +101,10 @@ class RunDriver:
             run := self._context.store.get(self._name, self._uid)
         ) is not None and not self._context.closing.is_set():
             self._restart_future_waits(run)
-            if run.running:  # started by a former node
+            if run.running and run.last_attempt == self.attempt.number:
+                await self._run_attempt(run)
+                self.attempt = Attempt(run.last_attempt + 1)
+            elif run.running:  # started by a former node
                 await self._kill_orphans(run)
                 await self._record_exit(NODE_LOST)
             elif run.ending:
@@ -115,30 +118,23 @@ class RunDriver:
                     min(run.next_attempt_at_ms, run.deadline_ms or run.next_attempt_at_ms, key=self._due_at)
                 )
             else:
-                async with self._context.output_budget.allowance() as max_output_bytes:
-                    await self._attempt(run, max_output_bytes)
+                await self._persist(lambda run: attempt_started(run, self._context.now_ms()))
 
-    async def _attempt(self, run: RunObject, max_output_bytes: int) -> None:
-        outputs, number = self._context.outputs, run.last_attempt + 1
-        path, variables = outputs.path(run.uid, number), environment(run, os.environ)
-        self.attempt = attempt = Attempt(number, path, max_output_bytes, run.program.command, variables)
-        started = await self._persist(lambda run: attempt_started(run, self._context.now_ms()))
-        if started is not None and started.running:  # else it was stopped or deleted meanwhile
-            if number > KEPT_ATTEMPTS:
-                await self._remove_output(run.uid, number - KEPT_ATTEMPTS)
-            await self._supervise(attempt, started)
-        self.attempt = None
-
-    async def _supervise(self, attempt: Attempt, run: RunObject) -> None:
+    async def _run_attempt(self, run: RunObject) -> None:
+        """Run the process of the attempt that is on the disk as running."""
+        context, attempt = self._context, self.attempt
+        if attempt.number > KEPT_ATTEMPTS:
+            await self._remove_output(run.uid, attempt.number - KEPT_ATTEMPTS)
+        output, variables = context.outputs.path(run.uid, attempt.number), environment(run, os.environ)
         self._overdue = False
-        async with trio.open_nursery() as nursery:
+        async with context.output_budget.allowance() as limit, trio.open_nursery() as nursery:
             nursery.start_soon(self._stop_when_due, attempt, run)
-            exit = await attempt.run(self._context.guard)
+            exit = await attempt.run(context.guard, output, limit, run.program.command, variables)
             nursery.cancel_scope.cancel()
         if exit is KEEPER_LOST:
             await self._kill_orphans(run)
         # While the node closes, only success is recorded. The next node finds any other attempt, and counts it as lost.
-        if exit.succeeded or not self._context.closing.is_set():
+        if exit.succeeded or not context.closing.is_set():
             await self._record_exit(exit)
 
     async def _stop_when_due(self, attempt: Attempt, run: RunObject) -> None:
@@ -176,11 +172,12 @@ class RunDriver:
         except OSError as error:
             _log.warning("an old output could not be removed", name=self._name, attempt=attempt, error=str(error))
 
-    async def _persist(self, step: Step) -> RunObject | None:
+    async def _persist(self, step: Step) -> None:
         """Apply a step, retrying for as long as the write fails: it records what has already happened."""
         while True:
             try:
-                return await self._context.store.change(self._name, self._uid, step)
+                await self._context.store.change(self._name, self._uid, step)
+                return
             except OSError as error:
                 await self._on_disk_error(error)
 

@@ -13,6 +13,7 @@ import time
 import uuid
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -46,7 +47,16 @@ from slimjobs.core.orchestrators.process.outputs import Outputs, OutputStream
 from slimjobs.core.orchestrators.process.programs import problems, program
 from slimjobs.core.orchestrators.process.run_drivers import RunDriver, RunnerContext, RunnerSettings
 from slimjobs.core.orchestrators.process.service_manager import LocalServiceWatch, ServiceManager, prepare
-from slimjobs.core.orchestrators.process.states import ACTIVE, RunObject, deleted, expiring, observed, released, stopped
+from slimjobs.core.orchestrators.process.states import (
+    ACTIVE,
+    RunObject,
+    deleted,
+    expiring,
+    first_attempt_started,
+    observed,
+    released,
+    stopped,
+)
 from slimjobs.core.orchestrators.process.store import Step, open_store
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume
 
@@ -124,7 +134,10 @@ class ProcessRunner:
                 case Create(job=job):
                     return await self._create(job)
                 case Release():
-                    return await self._change(effect, lambda run: released(run, self._context.now_ms()))
+                    # One write for both steps.
+                    now_ms = self._context.now_ms()
+                    release, start = partial(released, now_ms=now_ms), partial(first_attempt_started, now_ms=now_ms)
+                    return await self._change(effect, release, start)
                 case Expire(ttl_seconds=ttl_seconds):
                     return await self._change(effect, lambda run: expiring(run, ttl_seconds))
                 case Delete():
@@ -155,9 +168,9 @@ class ProcessRunner:
                 f"{name} has no attempt {number} (any more, or yet); available: {run.attempts[0].number} to "
                 f"{run.last_attempt}"
             )
+        self._reconcile(run)  # a release may be visible before its caller has continued
         driver = self._drivers.get(uid)
-        current = driver.attempt if driver else None
-        live = current if current and current.number == number else None
+        live = driver.attempt if driver and driver.attempt.number == number else None
         return OutputStream(self._context.outputs.path(uid, number), tail_lines, live, follow)
 
     async def scale(self, effect: Scale) -> Outcome:
@@ -177,6 +190,8 @@ class ProcessRunner:
         self._nursery.start_soon(self._collector.run)
         self._nursery.start_soon(self._context.guard.end_idle_keepers)
         for run in self._context.store:
+            if run.running:  # that attempt is lost
+                self._start_driver(run, run.last_attempt + 1)
             self._reconcile(run)
 
     async def close(self) -> None:
@@ -216,21 +231,25 @@ class ProcessRunner:
             return Accepted()
         return await self._change(effect, deleted)
 
-    async def _change(self, effect: Release | Expire | Delete | GiveUp | Stop, step: Step) -> Outcome:
-        run = await self._context.store.change(effect.name, effect.uid, step)
-        if run is None:
+    async def _change(self, effect: Release | Expire | Delete | GiveUp | Stop, *steps: Step) -> Outcome:
+        if not await self._context.store.change(effect.name, effect.uid, *steps):
             return Missing()
-        self._reconcile(run)
+        if run := self._context.store.get(effect.name, effect.uid):
+            self._reconcile(run)
         return Accepted()
 
     def _reconcile(self, run: RunObject) -> None:
         """Start or interrupt the object's driver, or schedule its collection, as its state requires."""
         if (run.stage in ACTIVE or run.ending) and run.uid not in self._drivers and not self._context.closing.is_set():
-            self._drivers[run.uid] = RunDriver(self._context, run.name, run.uid)
-            self._nursery.start_soon(self._drive, run.name, run.uid)
+            # A running attempt without a driver was written with the release, and has no process yet.
+            self._start_driver(run, run.last_attempt if run.running else run.last_attempt + 1)
         if (run.ending or run.stopping) and run.uid in self._drivers:
             self._drivers[run.uid].interrupt()
         self._collector.schedule(run)
+
+    def _start_driver(self, run: RunObject, next_attempt: int) -> None:
+        self._drivers[run.uid] = RunDriver(self._context, run.name, run.uid, next_attempt)
+        self._nursery.start_soon(self._drive, run.name, run.uid)
 
     async def _drive(self, name: str, uid: str) -> None:
         await self._drivers[uid].run()

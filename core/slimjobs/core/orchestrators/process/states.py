@@ -145,12 +145,17 @@ def released(run: RunObject, now_ms: int) -> RunObject:
 
 
 def attempt_started(run: RunObject, now_ms: int) -> RunObject:
-    """Start another attempt, unless the object is being deleted or was stopped."""
-    if run.ending or run.stopping:
+    """Start another attempt, unless one runs, or the object is being deleted or was stopped."""
+    if run.running or run.ending or run.stopping:
         return run
     attempt = ObservedAttempt(number=run.last_attempt + 1, started_at_ms=now_ms)
     attempts = (*run.attempts, attempt)[-KEPT_ATTEMPTS:]
     return _to(run, Stage.RUNNING, attempts=attempts, next_attempt_at_ms=None, reason="", detail="")
+
+
+def first_attempt_started(run: RunObject, now_ms: int) -> RunObject:
+    """Start the first attempt, if the object is released and has had none."""
+    return attempt_started(run, now_ms) if run.stage is Stage.PENDING else run
 
 
 def attempt_ended(run: RunObject, exit: Exit, now_ms: int, backoff_seconds: float) -> RunObject:

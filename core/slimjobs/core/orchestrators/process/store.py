@@ -6,7 +6,7 @@ together after it (group commit). Their callers and watchers then continue toget
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -21,16 +21,16 @@ _MAX_BATCH: Final = 64
 """Each change of a batch holds a file open."""
 
 Step = Callable[[RunObject], RunObject]
-_Update = Callable[[RunObject | None], RunObject | None]
-"""What becomes of the object with some name. None stands for no object."""
+_Update = Callable[[RunObject | None], Sequence[RunObject | None]]
+"""The states through which the object with some name goes, if it changes. None stands for no object."""
 
 
 class _Batch:
-    """Updates that are written together, at most one for each name. Once `done`, the objects before and after each."""
+    """Updates that are written together, at most one for each name. Once `done`, the objects that they found."""
 
     def __init__(self) -> None:
         self.updates: dict[str, _Update] = {}
-        self.results: dict[str, tuple[RunObject | None, RunObject | None]] = {}
+        self.found: dict[str, RunObject | None] = {}
         self.errors: dict[str, OSError] = {}
         self.done = trio.Event()
 
@@ -60,21 +60,32 @@ class ObjectStore:
 
     async def add(self, run: RunObject) -> RunObject:
         """Add the object if its name is free, and return the one that now has the name. Raises OSError."""
-        before, _ = await self._update(run.name, lambda found: found or run)
-        return before or run
+        return await self._update(run.name, lambda found: [] if found else [run]) or run
 
-    async def change(self, name: str, uid: str, step: Step) -> RunObject | None:
-        """Apply a step to the object and return the result, or None if there is no such object. Raises OSError."""
-        _, after = await self._update(name, lambda run: step(run) if run and run.uid == uid else run)
-        return after if after and after.uid == uid else None
+    async def change(self, name: str, uid: str, *steps: Step) -> bool:
+        """Apply steps to the object, in one write. False if there is no such object. Raises OSError."""
+
+        def update(run: RunObject | None) -> list[RunObject]:
+            states = []
+            for step in steps:
+                if run is not None and run.uid == uid and (changed := step(run)) != run:
+                    states.append(run := changed)
+            return states
+
+        found = await self._update(name, update)
+        return found is not None and found.uid == uid
 
     async def remove(self, name: str, uid: str) -> RunObject | None:
         """Remove the object if it is removable, and return its last state; else None. Raises OSError."""
-        before, after = await self._update(name, lambda run: None if run and run.uid == uid and run.removable else run)
-        return before if after is None else None
 
-    async def _update(self, name: str, update: _Update) -> tuple[RunObject | None, RunObject | None]:
-        """The object before and after an update. The first caller in a batch writes it for all."""
+        def is_removable(run: RunObject | None) -> bool:
+            return run is not None and run.uid == uid and run.removable
+
+        found = await self._update(name, lambda run: [None] if is_removable(run) else [])
+        return found if is_removable(found) else None
+
+    async def _update(self, name: str, update: _Update) -> RunObject | None:
+        """Apply an update, and return the object as it was before. The first caller in a batch writes it for all."""
         await trio.lowlevel.checkpoint_if_cancelled()
         batch = self._open_batch
         if batch is None or name in batch.updates or len(batch.updates) >= _MAX_BATCH:
@@ -91,18 +102,19 @@ class ObjectStore:
                     batch.done.set()
         if name in batch.errors:
             raise batch.errors[name]
-        return batch.results[name]
+        return batch.found[name]
 
     async def _commit(self, batch: _Batch) -> None:
         if self._open_batch is batch:
             self._open_batch = None
-        results = {name: (run := self._objects.get(name), update(run)) for name, update in batch.updates.items()}
-        changed = {name: after for name, (before, after) in results.items() if after != before}
-        if changed:
-            batch.errors = await trio.to_thread.run_sync(self._files.commit, changed, limiter=self._thread)
-        batch.results = results
-        for name, run in changed.items():
-            if name not in batch.errors:
+        found = {name: self._objects.get(name) for name in batch.updates}
+        changes = {name: states for name, update in batch.updates.items() if (states := update(found[name]))}
+        if changes:
+            last = {name: states[-1] for name, states in changes.items()}
+            batch.errors = await trio.to_thread.run_sync(self._files.commit, last, limiter=self._thread)
+        batch.found = found
+        for name, states in changes.items():
+            for run in () if name in batch.errors else states:
                 self._publish(name, run)
 
     def _publish(self, name: str, run: RunObject | None) -> None:

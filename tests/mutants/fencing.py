@@ -179,9 +179,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "removal-is-batched-with-successor",
         "core/node/orchestrator_tasks.py",
-        "if not isinstance(observation, Changed):",
-        'if type(observation).__name__ not in ("Changed", "Vanished"):',
-        ("core/node/test_orchestrator_tasks.py::test_only_changes_share_a_turn",),
+        "vanished.add(observation.job.run)",
+        "pass",
+        ("core/node/test_orchestrator_tasks.py::test_observations_that_share_a_turn",),
     ),
     Mutant(
         "job-is-deleted-while-its-pod-is-being-created",

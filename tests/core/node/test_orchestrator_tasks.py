@@ -8,7 +8,7 @@ import trio
 from trio.testing import wait_all_tasks_blocked
 
 from slimjobs.core.machine.inputs import Input, JobObserved
-from slimjobs.core.node.orchestrator_tasks import OrchestratorTasks
+from slimjobs.core.node.orchestrator_tasks import MAX_DELETIONS_PER_TURN, OrchestratorTasks
 from slimjobs.core.orchestrators.ports import Changed, Listed, Observation, ObservedJob, Phase, Unobserved, Vanished
 from slimjobs.eventlog.events.runs import RunId
 from tests.http.support.live_node import FakeOrchestrator
@@ -26,16 +26,19 @@ class ScriptedOrchestrator(FakeOrchestrator):
             yield observation
 
 
-def job(uid: str, phase: Phase) -> ObservedJob:
-    return ObservedJob("name", uid, "cluster", RunId(bytes(10)), phase)
+def job(uid: str, phase: Phase, run: int = 0) -> ObservedJob:
+    return ObservedJob("name", uid, "cluster", RunId(run.to_bytes(10)), phase)
 
 
-async def test_only_changes_share_a_turn() -> None:
+async def test_observations_that_share_a_turn() -> None:
     turns: list[list[Observation]] = [
         [Unobserved("")],
         [Listed(())],
         [Changed(job("a", Phase.RUNNING)), Changed(job("a", Phase.SUCCEEDED)), Vanished(job("a", Phase.SUCCEEDED))],
-        [Changed(job("b", Phase.SUSPENDED))],
+        [Changed(job("b", Phase.SUSPENDED)), Vanished(job("c", Phase.FAILED, 1)), Unobserved("")],
+        [Listed(())],
+        [Vanished(job("d", Phase.SUCCEEDED, run)) for run in range(MAX_DELETIONS_PER_TURN)],
+        [Changed(job("e", Phase.SUSPENDED, 1000))],
     ]
     inbox, turn_waiters = list[Input](), trio.lowlevel.ParkingLot()
     tasks = OrchestratorTasks(

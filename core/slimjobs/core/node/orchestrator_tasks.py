@@ -6,14 +6,18 @@ They run in the node's nursery, and report to the machine through its inbox.
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Final
 
 import trio
 
-from slimjobs.core.machine.inputs import DiscoveryObserved, EffectEnded, Input, JobObserved, ScalingEnded
+from slimjobs.core.machine.inputs import DiscoveryObserved, EffectEnded, Input, JobObserved, ScalingEnded, Tick
 from slimjobs.core.machine.outputs import StartEffect, StartScaling
 from slimjobs.core.node.output_tail import read_output_tail
-from slimjobs.core.orchestrators.ports import Changed, Discovery, Orchestrator, ServicesListed
+from slimjobs.core.orchestrators.ports import Changed, Discovery, Orchestrator, ServicesListed, Vanished
 from slimjobs.core.supervisor.output_reads import ReadOutput
+from slimjobs.eventlog.events.runs import RunId
+
+MAX_DELETIONS_PER_TURN: Final = 64
 
 
 class OrchestratorTasks:
@@ -58,14 +62,21 @@ class OrchestratorTasks:
                 nursery.start_soon(self._watch_jobs, watch)
                 nursery.start_soon(self._watch_discovery, watch)
 
-    # Consecutive changes are batched into one turn. After any other observation, wait for the turn: a list may begin
-    # only after the machine has handled the `Unobserved`, and an object's deletion must be recorded before another
-    # object of that name appears.
+    # Consecutive changes and deletions share a turn. But a list may begin only after the machine has handled the
+    # `Unobserved`, and an object's deletion must be recorded before another object of that run appears.
     async def _watch_jobs(self, watch: int) -> None:
+        vanished: set[RunId] = set()  # since the last turn that this task has waited for
         async for observation in self._orchestrator.observe():
-            self._post(JobObserved(watch, observation))
-            if not isinstance(observation, Changed):
+            if isinstance(observation, Changed | Vanished) and observation.job.run in vanished:
+                self._post(Tick())  # the deletion may have had its turn already
                 await self._turn_waiters.park()
+                vanished.clear()
+            self._post(JobObserved(watch, observation))
+            if isinstance(observation, Vanished):
+                vanished.add(observation.job.run)
+            if not isinstance(observation, Changed | Vanished) or len(vanished) >= MAX_DELETIONS_PER_TURN:
+                await self._turn_waiters.park()
+                vanished.clear()
 
     async def _watch_discovery(self, watch: int) -> None:
         if self._discovery is None:

@@ -219,6 +219,25 @@ def test_readiness_is_as_recorded():
     assert "'cache' is taken as ready" in log.assumptions
 
 
+@pytest.mark.parametrize("until", [100, 400])
+def test_dependency_is_ready_before_the_log_names_it(serial, until):
+    serial.configure(300, cap(1, DependsOn=["db"]))
+    serial.add(300, DependencyChanged("db", False), cause="surroundings")
+    serial.add(310, serial.enqueued(b"d" * 10))
+    figures = serial.simulated(cap(2, DependsOn=["db"]), until=until)
+    assert (figures.admitted, figures.waiting, waits(figures)) == (3, until > 310, (0, 8, 8))
+    assert "'db' is taken as ready" in serial.assumptions
+
+
+def test_dependency_that_is_no_longer_watched_is_ready():
+    log = Log(cap(1, DependsOn=["db"]))
+    log.add(0, DependencyChanged("db", False), cause="surroundings")
+    log.configure(1, cap(1))
+    log.add(40, log.enqueued(A), RunAdmitted(A))
+    assert log.simulated(cap(1, DependsOn=["db"]), since=30).admitted == 1
+    assert "'db' is taken as ready" in log.assumptions
+
+
 def test_run_with_two_dependencies_keeps_its_place():
     log = Log(cap(1, DependsOn=["web"]))
     log.add(0, DependencyChanged("db", True), cause="surroundings")
@@ -296,6 +315,17 @@ def test_changed_schedule_keeps_the_durations():
     replacing = log.simulated(scheduled(ConcurrencyPolicy="Replace", slots=1))
     assert (replacing.admitted, waits(replacing)) == (3, (0, 0, 0))
     assert log.simulated(cap(2)).admitted == 0
+
+
+def test_replaced_run_is_reported_as_cut_short():
+    log = Log(scheduled(ConcurrencyPolicy="Replace"))
+    first = log.fire(60, 60)
+    log.fire(120, 120, RunDeleted(first))
+    log.add(121, RunGone(first))
+    assert log.simulated(scheduled(ConcurrencyPolicy="Allow")).admitted == 2
+    assert "1 run of 'job' was stopped in the record" in log.assumptions
+    log.compare(scheduled(ConcurrencyPolicy="Replace"))
+    assert "stopped in the record" not in log.assumptions
 
 
 def test_schedule_from_the_api_stays():

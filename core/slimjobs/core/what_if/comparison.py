@@ -87,10 +87,13 @@ def _assumptions(recording: Recording, simulation: WhatIfSimulation, limits: Lim
         basis = "as the job has no median" if median_ms is None else "the job's median"
         seconds = (UNKNOWN_DURATION_MS if median_ms is None else median_ms) / 1000
         yield f"{runs} no recorded duration; assumed is success after {seconds:g} s, {basis}."
+    for job, count in sorted(simulation.cut_short.items()):
+        runs = f"1 run of '{job}' was" if count == 1 else f"{count} runs of '{job}' were"
+        yield f"{runs} stopped in the record, but not in the simulation; the time until then is taken as the duration."
     for job, reason in sorted(simulation.refusals.items()):
         yield f"Refused triggers of '{job}' are not repeated. The first refusal: {reason}"
     for name in simulation.assumed_ready:
-        yield f"The dependency '{name}' is taken as ready, since no recorded definition names it."
+        yield f"The dependency '{name}' is taken as ready until the log says otherwise; nothing named it at the start."
     changes = recording.reconfigured_at.items()
     if times := [at for index, at in changes if simulation.configured_in < index <= recording.last_index]:
         yield (

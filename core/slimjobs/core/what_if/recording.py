@@ -143,8 +143,8 @@ _decode_run = msgspec.msgpack.Decoder(RecordedRun).decode
 class Recording:
     """The period from `state` to `to_ms`. Later records only add durations. `state` is left unchanged.
 
-    `last_index`, `until_ms`: where the period ends. `figures`: what was recorded in it. `dependencies`: the names whose
-    readiness the log tells. `reconfigured_at`, `reset_at`: the indices and times of such changes.
+    `last_index`, `until_ms`: where the period ends. `figures`: what was recorded in it. `watched_from`: the index from
+    which the log tells a dependency's readiness. `reconfigured_at`, `reset_at`: the indices and times of such changes.
     """
 
     def __init__(self, state: State, defined: Iterable[str], to_ms: int) -> None:
@@ -164,7 +164,7 @@ class Recording:
         self.last_index: int = state.index
         self.until_ms = min(state.at, to_ms)
         self.figures: dict[str, JobFigures] = {}
-        self.dependencies = {*state.dependencies, *state.named}
+        self.watched_from = dict.fromkeys((*state.needed, *state.named), 0)
         self.reconfigured_at: dict[int, int] = {}
         self.reset_at: dict[int, int] = {}
         for run, packed in state.queued.items():
@@ -317,7 +317,8 @@ class Recording:
                 is_configured = Source.CONFIGURATION in (source, self._sources.get(name))
                 self._depends_on[number], self._sources[name] = definition.depends_on, source
                 self._meter.defined.add(name)
-                self.dependencies.update(definition.depends_on)
+                for dependency in definition.depends_on:
+                    self.watched_from.setdefault(dependency, index)
             case DefinitionRemoved(name):
                 is_configured = self._sources.pop(name) is Source.CONFIGURATION
             case ScheduleAdded(schedule, _, Source.CONFIGURATION):

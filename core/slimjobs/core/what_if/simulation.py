@@ -134,7 +134,8 @@ class WhatIfSimulation:
     """Changes `state`, which is the one that the recording began with. `listener` gets every decided event.
 
     `estimated`: for each job, the admitted runs without a recorded duration. `refusals`: the first reason for each job.
-    `assumed_ready`: the dependencies of which the log says nothing.
+    `cut_short`: for each job, the runs that ended early only because the recorded ones were stopped.
+    `assumed_ready`: the dependencies that the leader did not watch at the start.
     """
 
     def __init__(
@@ -148,6 +149,7 @@ class WhatIfSimulation:
         self.state = state
         self.meter = PeriodMeter(state, configuration.definitions)
         self.estimated = Counter[str]()
+        self.cut_short = Counter[str]()
         self.refusals: dict[str, str] = {}
         self.assumed_ready: list[str] = []
         self.configured_in = 0
@@ -310,8 +312,11 @@ class WhatIfSimulation:
             end = RunFailed(run, stop.reason)
         elif holder.facts.end in (RecordedEnd.SUCCEEDED, RecordedEnd.UNKNOWN):
             end = RunSucceeded(run)
+        elif holder.facts.end is RecordedEnd.FAILED:
+            end = RunFailed(run, "Failed")
         else:
-            end = RunFailed(run, "Failed" if holder.facts.end is RecordedEnd.FAILED else CANCELLED)
+            end = RunFailed(run, CANCELLED)
+            self.cut_short[self.meter.name_of(state.active[run].job)] += 1
         events = with_consequences(state, (end,), self._observed, self._limits)
         if due_follow_ups(state, (end,)):
             events += decide_follow_ups(state, events, self._observed, self._decide_follow_up)
@@ -402,7 +407,8 @@ class WhatIfSimulation:
             for name, each in given.definitions.items()
         }
         names = {name for each in definitions.values() for name in each.definition.depends_on}
-        self.assumed_ready = sorted(names - self._recording.dependencies)
+        watched_from = self._recording.watched_from
+        self.assumed_ready = sorted(name for name in names if watched_from.get(name, _NEVER) > state.index)
         self._apply([DependencyChanged(name, True) for name in self.assumed_ready])
         command = Configure(definitions, given.schedules)
         self._apply(decide_configuration(state, command, self._observed, self._timetables, state.at).events)

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from slimjobs.eventlog.events.record import Record, decode_record, encode_record
-from slimjobs.eventlog.events.runs import RunEnqueued, RunFailed, RunSucceeded
+from slimjobs.eventlog.events.runs import RunEnqueued, RunFailed, RunSucceeded, parse_run_id
 from slimjobs.eventlog.raft import Entry, EntryKind
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.log_reader import read_log
@@ -94,6 +94,25 @@ def test_proof_and_saved_checkpoint_need_only_the_public_key(made, tmp_path):
     for folder in cut.glob("*/000000"):
         max(folder.iterdir()).unlink()
     assert "end of the archive is missing" in fails(4, "audit", "verify", cut, "--key", made.public, "--since", saved)
+
+
+def test_proof_checks_the_name_of_the_job(made, tmp_path):
+    error = fails(1, "audit", "prove", made.archive, f"other/{made.run}", "-o", tmp_path / "proof.json")
+    assert f"the run {made.run} belongs to the job 'fail', not to 'other'" in error
+    assert not (tmp_path / "proof.json").exists()
+    assert "not a valid job name" in fails(2, "audit", "prove", made.archive, f"f l/{made.run}")
+    assert "is not NAME/ID" in fails(2, "audit", "prove", made.archive, f"a/fail/{made.run}")
+    assert succeeds("audit", "prove", made.archive, f"FAIL/{made.run}") == succeeds(
+        "audit", "prove", made.archive, made.run
+    )
+
+
+def test_proof_says_that_a_gap_hides_the_job(tmp_path):
+    log, run = MemoryLog(), "a" * 16
+    log.records, log.dropped = [Record(1, "internal", (RunSucceeded(parse_run_id(run)),))] * 2, 1
+    archive(tmp_path, log)
+    result = slimjobs("audit", "prove", str(tmp_path), f"fail/{run}")
+    assert (result.returncode, "does not show its job" in result.stderr) == (0, True), result.stderr
 
 
 def test_recovered_cluster_is_refused(made, tmp_path):

@@ -37,6 +37,7 @@ class RunProof(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 class _RunLine(msgspec.Struct):
     run: str | None = None
+    job: str | None = None
 
 
 def prove_run(store: ArchiveStore, run: str, progress: OnPartRead | None = None) -> RunProof:
@@ -58,6 +59,11 @@ def prove_run(store: ArchiveStore, run: str, progress: OnPartRead | None = None)
         for (number, path), line in zip(prover.finish().items(), lines, strict=True)
     ]
     return RunProof(PROOF_FORMAT, run, checkpoint.decode(), proven)
+
+
+def job_of(proof: RunProof) -> str | None:
+    """The job of a proof's run; None if the lines that name it fell into a gap."""
+    return next(filter(None, (msgspec.json.decode(each.line, type=_RunLine).job for each in proof.lines)), None)
 
 
 def verify_proof(content: bytes, keys: Sequence[VerifierKey], name: str) -> tuple[RunProof, TreeHead]:

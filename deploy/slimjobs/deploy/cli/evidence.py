@@ -19,15 +19,16 @@ from slimjobs.core.archive.keys import (
     read_signing_key,
 )
 from slimjobs.core.archive.parts import open_checkpoint
-from slimjobs.core.archive.proofs import prove_run, verify_proof
+from slimjobs.core.archive.proofs import job_of, prove_run, verify_proof
 from slimjobs.core.archive.stores import MAX_FILE_BYTES, open_store
 from slimjobs.core.archive.verification import LogComparison, verify_archive
 from slimjobs.deploy.cli.archive import archive_errors
 from slimjobs.deploy.cli.client import connect
-from slimjobs.deploy.cli.options import FileName, client_options
+from slimjobs.deploy.cli.options import FileName, client_options, split_name_and_id
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable, progress
 from slimjobs.eventlog.events.archives import is_archive_id
+from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
 from slimjobs.eventlog.events.runs import parse_run_id
 
 _FILE = FileName(path_type=Path)
@@ -117,11 +118,18 @@ def prove(archive: str, run: str, output: Path | None) -> None:
 
     Whoever has the public key can check the result with 'slimjobs audit verify'.
     """
-    if parse_run_id(run_id := run.rpartition("/")[2]) is None:
+    name, run_id = split_name_and_id(run, list_command="history") if "/" in run else (None, run)
+    if name is not None and job_name(name) is None:
+        raise CommandError(ExitCode.USAGE, f"'{name}' is not a valid job name: {JOB_NAME_RULE}")
+    if parse_run_id(run_id) is None:
         raise CommandError(ExitCode.USAGE, f"'{run}' is not a run id; 'slimjobs history --archive ARCHIVE' shows them")
     with archive_errors():
         with progress("parts") as report:
             proof = prove_run(open_store(archive), run_id, report)
+        if name is not None and (job := job_of(proof)) != job_name(name):
+            if job is not None:
+                raise CommandError(ExitCode.FAILED, f"the run {run_id} belongs to the job '{job}', not to '{name}'")
+            print_stderr("slimjobs: the archive lacks the start of this run, so the proof does not show its job")
         content = msgspec.json.encode(proof) + b"\n"
         if output is None:
             click.echo(content, nl=False)

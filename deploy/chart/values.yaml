@@ -126,14 +126,17 @@ prometheusRule:
   labels: {}
   job: "" # the label `job` of the nodes' metrics; empty: that of the PodMonitor
 
-# Runs the archiver (docs/audit.md), if there is a destination.
+# Runs the archiver (docs/audit.md), if there is a destination. It shares the nodes' image, security contexts,
+# priorityClassName, nodeSelector and tolerations.
 archive:
   destination: "" # s3://BUCKET/PREFIX, or a directory in /archive
   keySecret: "" # name of a Secret whose key `key` is the private key file
   claim: "" # name of a PersistentVolumeClaim, which is mounted at /archive
   environmentSecret: "" # name of a Secret with variables, such as AWS_ACCESS_KEY_ID
   serviceAccount: "" # for credentials that come with one
-  url: "" # empty: this release's Service
+  podLabels: {}
+  podAnnotations: {}
+  url: "" # empty: this release's Service, as NAME.NAMESPACE.svc; with httpsSecret, the certificate must have that name
   caSecret: "" # with httpsSecret and a private CA: name of a Secret with ca.crt
   args: [] # further flags, such as --interval=10m
   resources:

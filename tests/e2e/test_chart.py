@@ -172,6 +172,9 @@ def test_api_server_accepts_all_values(admin: AdminApi) -> None:
         ({"extraEnv": [{"name": "SlimData__BackupIntervalSeconds"}]}, "is in both extraEnv and settings"),
         ({"archive": {"destination": "s3://evidence"}}, "archive.keySecret must name"),
         ({"archive": {"destination": "/archive", "keySecret": "key"}}, "together with archive.claim"),
+        ({"archive": {**CHOSEN["archive"], "destination": "/archives/jobs"}}, "a directory in /archive"),
+        ({"archive": {**CHOSEN["archive"], "destination": "/archive/../jobs"}}, "a directory in /archive"),
+        ({"archive": {**CHOSEN["archive"], "destination": "s3://evidence"}}, "remove archive.claim"),
         ({"podLabels": {"app": "other"}}, "'/podLabels/app'"),
         ({"ingress": {"enabled": True}}, "ingress.hosts is empty"),
         ({"ingress": {"hosts": ["jobs.example.com"]}}, "'/ingress/hosts/0': got string, want object"),
@@ -228,6 +231,33 @@ def test_only_the_archiver_has_the_key() -> None:
     [container] = archiver["spec"]["template"]["spec"]["containers"]
     assert container["args"] == ["archive", "/archive/jobs", "--key=/key/key", "--follow", "--interval=10m"]
     assert container["env"][0] == {"name": "SLIMJOBS_URL", "value": "http://jobs-slimfaas.ops.svc:5000"}
+
+
+def test_archiver_runs_on_the_machines_of_the_nodes() -> None:
+    placement = {key: CHOSEN[key] for key in ("nodeSelector", "tolerations", "priorityClassName")}
+    own = {"podLabels": {"azure.workload.identity/use": "true"}, "podAnnotations": {"linkerd.io/inject": "disabled"}}
+    objects = release("jobs", "ops", archive=CHOSEN["archive"] | own, podLabels=CHOSEN["podLabels"], **placement)
+    template = one(objects, "Deployment", "jobs-slimfaas-archiver")["spec"]["template"]
+    assert {key: template["spec"].get(key) for key in placement} == placement
+    assert template["metadata"] == {
+        "labels": {"app": "jobs-slimfaas-archiver", **own["podLabels"]},
+        "annotations": own["podAnnotations"],
+    }
+
+
+def test_names_that_look_like_numbers_stay_text() -> None:
+    def named(name: str) -> str:
+        archive = dict.fromkeys(("keySecret", "claim", "environmentSecret", "serviceAccount", "caSecret"), name)
+        values: dict[str, Any] = {
+            **dict.fromkeys(("accessTokensSecret", "httpsSecret", "peersTlsSecret"), name),
+            "archive": {"destination": "/archive", **archive},
+            "image": {"pullSecrets": [name]},
+            "storage": {"className": name},
+            "settings": {name: "value"},
+        }
+        return json.dumps(release("jobs", name, tokens=True, **values))
+
+    assert named("2026") == named("2-words").replace("2-words", "2026")
 
 
 def test_security_contexts_can_be_unset() -> None:

@@ -2,8 +2,12 @@
 {{- $archive := .Values.archive | default dict -}}
 {{- $security := include "slimjobs.securityContexts" . | fromYaml -}}
 {{- if $archive.destination }}
-{{- if not (hasPrefix (empty $archive.claim | ternary "s3://" "/archive") $archive.destination) }}
-{{- fail "archive.destination must be s3://BUCKET/PREFIX, or a directory in /archive together with archive.claim" }}
+{{- if hasPrefix "s3://" $archive.destination }}
+  {{- if $archive.claim }}
+    {{- fail "archive.destination is a bucket, which needs no volume: remove archive.claim" }}
+  {{- end }}
+{{- else if not (and $archive.claim (hasPrefix "/archive/" (printf "%s/" (clean $archive.destination)))) }}
+  {{- fail "archive.destination must be s3://BUCKET/PREFIX, or a directory in /archive together with archive.claim" }}
 {{- end }}
 apiVersion: apps/v1
 kind: Deployment
@@ -22,12 +26,30 @@ spec:
     metadata:
       labels:
         app: {{ $name }}-archiver
+        {{- with $archive.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with $archive.podAnnotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
       {{- with $archive.serviceAccount }}
-      serviceAccountName: {{ . }}
+      serviceAccountName: {{ . | quote }}
       {{- end }}
       automountServiceAccountToken: false
       enableServiceLinks: false
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ . | quote }}
+      {{- end }}
+      {{- with .Values.nodeSelector }}
+      nodeSelector:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .Values.tolerations }}
+      tolerations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
       {{- with $security.pod }}
       securityContext:
         {{- toYaml . | nindent 8 }}
@@ -35,7 +57,7 @@ spec:
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets:
         {{- range . }}
-        - name: {{ . }}
+        - name: {{ . | quote }}
         {{- end }}
       {{- end }}
       containers:
@@ -60,7 +82,7 @@ spec:
           {{- with $archive.environmentSecret }}
           envFrom:
             - secretRef:
-                name: {{ . }}
+                name: {{ . | quote }}
           {{- end }}
           resources:
             {{- toYaml $archive.resources | nindent 12 }}
@@ -84,11 +106,11 @@ spec:
       volumes:
         - name: key
           secret:
-            secretName: {{ required "archive.keySecret must name the Secret with the private key" $archive.keySecret }}
+            secretName: {{ required "archive.keySecret must name the Secret with the private key" $archive.keySecret | quote }}
         {{- with $archive.caSecret }}
         - name: ca
           secret:
-            secretName: {{ . }}
+            secretName: {{ . | quote }}
             items:
               - key: ca.crt
                 path: ca.crt
@@ -96,6 +118,6 @@ spec:
         {{- with $archive.claim }}
         - name: archive
           persistentVolumeClaim:
-            claimName: {{ . }}
+            claimName: {{ . | quote }}
         {{- end }}
 {{- end }}

@@ -57,7 +57,7 @@ spec:
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets:
         {{- range . }}
-        - name: {{ . }}
+        - name: {{ . | quote }}
         {{- end }}
       {{- end }}
       containers:
@@ -97,7 +97,7 @@ spec:
             {{- toYaml (list .) | nindent 12 }}
             {{- end }}
             {{- range $setting, $value := .Values.settings }}
-            - name: {{ $setting }}
+            - name: {{ $setting | quote }}
               value: {{ $value | quote }}
             {{- end }}
           {{- with .Values.extraEnvFrom }}
@@ -180,17 +180,17 @@ spec:
         {{- with $tlsSecret }}
         - name: tls
           secret:
-            secretName: {{ . }}
+            secretName: {{ . | quote }}
         {{- end }}
         {{- with .Values.accessTokensSecret }}
         - name: access
           secret:
-            secretName: {{ . }}
+            secretName: {{ . | quote }}
         {{- end }}
         {{- with .Values.httpsSecret }}
         - name: https
           secret:
-            secretName: {{ . }}
+            secretName: {{ . | quote }}
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
@@ -201,7 +201,7 @@ spec:
       spec:
         accessModes: ["ReadWriteOnce"]
         {{- with .Values.storage.className }}
-        storageClassName: {{ . }}
+        storageClassName: {{ . | quote }}
         {{- end }}
         resources:
           requests:
@@ -211,7 +211,7 @@ spec:
       spec:
         accessModes: ["ReadWriteOnce"]
         {{- with .Values.storage.className }}
-        storageClassName: {{ . }}
+        storageClassName: {{ . | quote }}
         {{- end }}
         resources:
           requests:

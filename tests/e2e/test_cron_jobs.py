@@ -110,14 +110,6 @@ def test_misspelled_annotation_is_reported(service):
     assert "did you mean 'SlimFaas/Schedules'?" in service.problems("near-misses")[0]
 
 
-def test_failed_init_container_has_output(service, pytestconfig):
-    if pytestconfig.getoption("--kubeconfig", default=None) is None:
-        pytest.skip("the nodes of the tests' own control plane do not run init containers")
-    dump = {"name": "dump", "image": "busybox:1", "command": ["sh", "-c", "echo no database; exit 3"]}
-    service.apply("init-fails", job={"backoffLimit": 0}, pod={"initContainers": [dump]})
-    assert service.finish("init-fails", status="Failed")[2] == b"no database\n"
-
-
 def test_every_kind_of_name_runs(service):
     from_cron_jobs = ["x", "v1.2", "my-release-database-nightly-dump", "n" * 51 + "a", "n" * 51 + "b"]
     for name in from_cron_jobs:

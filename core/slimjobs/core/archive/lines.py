@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import cache, lru_cache
 from itertools import groupby
 from operator import itemgetter
-from typing import Any, Final, NamedTuple, cast, get_args, get_origin
+from typing import Any, Final, NamedTuple, TypeVar, cast, get_args, get_origin
 
 import msgspec
 
@@ -39,6 +39,7 @@ _NAMED_VALUES: Final = frozenset({"env", "httpheaders"})
 _NOT_SECRET: Final = frozenset({"name", "valuefrom"})
 
 Json = Any  # Python has no exact type for JSON, nor for the field of any struct
+_Struct = TypeVar("_Struct", bound=msgspec.Struct)
 
 
 class _Codec(NamedTuple):
@@ -125,7 +126,7 @@ def line_fields(kind: type[msgspec.Struct]) -> tuple[LineField, ...]:
     return tuple(result)
 
 
-def _write_fields(struct: msgspec.Struct, key: bytes | None, line: Json) -> list[tuple[str, RunId]]:
+def _write_fields(struct: msgspec.Struct, key: bytes | None, line: dict[str, object]) -> list[tuple[str, RunId]]:
     """Add the fields to the line. Returns the runs that need lines of their own, with the types of those."""
     others: list[tuple[str, RunId]] = []
     for (name, default, codec, other_type, annotation), value in zip(
@@ -141,8 +142,8 @@ def _write_fields(struct: msgspec.Struct, key: bytes | None, line: Json) -> list
     return others
 
 
-def _write_struct(struct: msgspec.Struct, key: bytes | None) -> Json:
-    fields: dict[str, Json] = {}
+def _write_struct(struct: msgspec.Struct, key: bytes | None) -> dict[str, object]:
+    fields: dict[str, object] = {}
     _write_fields(struct, key, fields)
     return fields
 
@@ -154,8 +155,8 @@ def _read_event(first: Json, others: list[Json]) -> Event:
     return cast(Event, _read_struct(_EVENT_KINDS[first["type"]], fields, others))
 
 
-def _read_struct(kind: type[msgspec.Struct], fields: Json, others: Iterable[Json] = ()) -> Json:
-    values: list[Json] = []
+def _read_struct(kind: type[_Struct], fields: Json, others: Iterable[Json] = ()) -> _Struct:
+    values: list[object] = []
     unread = dict(fields)
     for name, default, codec, other_type, annotation in line_fields(kind):
         if other_type:
@@ -174,7 +175,7 @@ def _read_struct(kind: type[msgspec.Struct], fields: Json, others: Iterable[Json
     return kind(*values)
 
 
-def _codec(annotation: Json, kind: str) -> _Codec | None:
+def _codec(annotation: object, kind: str) -> _Codec | None:
     origin: object = get_origin(annotation)
     arguments = get_args(annotation)
     if len(arguments) == 2 and type(None) in arguments:
@@ -209,7 +210,7 @@ def _write_document(document: bytes, key: bytes | None) -> str:
 
 
 # A template enters the log before the API server validates it. So this names what may stay, whatever the shape is.
-def _digest_document(node: Json, key: bytes, parent: str = "") -> Json:
+def _digest_document(node: object, key: bytes, parent: str = "") -> object:
     if isinstance(node, list):
         return [_digest_document(each, key, parent) for each in node]
     if parent not in _NAMED_VALUES and parent != "annotations":
@@ -224,11 +225,11 @@ def _digest_document(node: Json, key: bytes, parent: str = "") -> Json:
     }
 
 
-def _digest_member(value: Json, key: bytes) -> str | None:
+def _digest_member(value: object, key: bytes) -> str | None:
     return None if value is None else _digest((value if isinstance(value, str) else _compact(value)).encode(), key)
 
 
-def _compact(document: Json) -> str:
+def _compact(document: object) -> str:
     return json.dumps(document, ensure_ascii=False, separators=(",", ":"))
 
 

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final, Protocol
 
 from slimjobs.core.archive.errors import ArchiveMismatch, ArchiveUnavailable
+from slimjobs.eventlog.storage.files import sync_directory
 
 MAX_FILE_BYTES: Final = 256 * 1024 * 1024
 """Neither a file nor its decompressed content is read beyond this. A real one is far smaller."""
@@ -91,7 +92,7 @@ class DirectoryStore:
                 temporary.unlink(missing_ok=True)
             # Also if it existed: the archiver that linked it may have died before it synced the name.
             for folder in Path(name).parents:
-                _sync_folder(self._root / folder)
+                sync_directory(self._root / folder)
         return is_new
 
     def _prepare(self, folder: Path) -> None:
@@ -99,7 +100,7 @@ class DirectoryStore:
         if not self._is_prepared:
             folder.mkdir(parents=True, exist_ok=True)
             with suppress(PermissionError):
-                _sync_folder(self._root.absolute().parent)
+                sync_directory(self._root.absolute().parent)
             for path in folder.iterdir():
                 with suppress(FileNotFoundError):
                     if path.stat().st_mtime < time.time() - STALE_SECONDS:
@@ -112,11 +113,3 @@ class DirectoryStore:
             yield
         except OSError as error:
             raise ArchiveUnavailable(f"cannot {action} the archive {self.location}: {error.strerror}") from None
-
-
-def _sync_folder(path: Path) -> None:
-    descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)

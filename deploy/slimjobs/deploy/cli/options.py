@@ -55,7 +55,7 @@ class TimeParameter(click.ParamType[int]):
     """A smaller number is probably Unix seconds, or a date such as 20260301."""
     accepts_durations = True
 
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
+    def convert(self, value: str | int, param: click.Parameter | None, ctx: click.Context | None) -> int:
         if isinstance(value, int):
             return value
         try:
@@ -83,7 +83,7 @@ class DurationParameter(click.ParamType[int]):
 
     name = "duration"
 
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
+    def convert(self, value: str | int, param: click.Parameter | None, ctx: click.Context | None) -> int:
         if (duration := value if isinstance(value, int) else _duration_ms(value)) is None:
             self.fail(f"'{value}' is not a valid duration such as 90s, 1h30m or 7d", param, ctx)
         return duration

@@ -53,7 +53,8 @@ OVERLAPPING_RUNS: Final = 10
 """The default cap of an adopted CronJob with the policy `Allow`. Kubernetes has none; further runs wait for a slot."""
 
 _FIELDS: Final = {field.key: field for field in DEFINITION_FIELDS if field.cron_job}
-_HISTORY_LIMITS: Final = {"successfulJobsHistoryLimit": 3, "failedJobsHistoryLimit": 1}  # the API server's defaults
+_HISTORY_LIMITS: Final = {"spec.successfulJobsHistoryLimit": 3, "spec.failedJobsHistoryLimit": 1}
+"""The API server's defaults."""
 
 
 def cron_jobs_path(namespace: str) -> str:
@@ -187,11 +188,9 @@ def _unsupported(job: _JobSpec) -> Iterator[tuple[str, str]]:
         yield "managedBy", "not supported; remove it, since Kubernetes' own controller creates the pods of a run"
 
 
-def _ignored_fields(manifest: Mapping[str, Any]) -> Iterator[str]:
+def _ignored_fields(manifest: object) -> Iterator[str]:
     """Warnings about the fields that have no effect, with or without adoption."""
-    limits = [
-        f"spec.{key}" for key, default in _HISTORY_LIMITS.items() if manifest["spec"].get(key) not in (None, default)
-    ]
+    limits = [path for path, default in _HISTORY_LIMITS.items() if _at_path(manifest, path) not in (None, default)]
     if limits:
         yield f"{', '.join(limits)}: ignored; ended Jobs stay for {JOB_SPEC}.ttlSecondsAfterFinished{NOTE_SUFFIX}"
     job = _at_path(manifest, JOB_SPEC)
@@ -219,7 +218,7 @@ def _job_metadata(metadata: _Metadata, warnings: list[str]) -> dict[str, dict[st
     return kept
 
 
-def _field_values(annotations: Mapping[str, str], manifest: object) -> dict[str, Any]:
+def _field_values(annotations: Mapping[str, str], manifest: object) -> dict[str, object]:
     """The job's fields by key. Where Kubernetes accepts more than the configuration, they are made equivalent."""
     values: dict[str, Any] = {
         key: _from_annotation(field, annotations) if _is_annotation(field) else _at_path(manifest, field.cron_job)
@@ -240,9 +239,9 @@ def _field_values(annotations: Mapping[str, str], manifest: object) -> dict[str,
 
 
 # Charts often set a variable twice, and the last one wins. One that is still expanded somewhere stays, and is reported.
-def _without_overwritten(variables: list[dict[str, Any]]) -> list[dict[str, Any]]:
+def _without_overwritten(variables: list[dict[str, object]]) -> list[dict[str, object]]:
     """The variables, without those that a later one of the same name replaces before anything refers to them."""
-    kept: list[dict[str, Any]] = []
+    kept: list[dict[str, object]] = []
     replaced: set[object] = set()
     for variable in reversed(variables):
         if variable.get("name") not in replaced:

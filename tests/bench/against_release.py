@@ -13,6 +13,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import timeit
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
@@ -39,6 +40,7 @@ def main(runs: int = RUNS, seeds: int = SEEDS) -> list[Row]:
         builds = [CURRENT, extract_release(directory / "release", "tests")]
         for build in builds:
             report = directory / "imports"
+            _run(build, [sys.executable, "-m", "compileall", "-q", "tests", *map(str, build.tree.glob("*/slimjobs"))])
             _run(build, build.command(report, "replay", "--help"))
             build.check_imports(report)
         return [*_starts(builds), *_reading(builds, directory / "data", runs), *_simulator(builds, seeds)]
@@ -74,17 +76,14 @@ def _simulator(builds: Sequence[Build], seeds: int) -> list[Row]:
     """Each build's own simulator with its defaults. A seed draws other faults in each, so the work is shown too."""
 
     def rates(build: Build) -> tuple[float, ...]:
-        _run(build, [sys.executable, "-m", "tests.simulation.run", "--help"])  # caches the bytecode
         started = time.perf_counter()
         summary = json.loads(_run(build, [sys.executable, "-m", "tests.simulation.run", f"--seeds={seeds}", "--json"]))
         seconds = time.perf_counter() - started
         return tuple(each / seconds for each in (seeds, summary["simulated_seconds"], summary["world"]["log entries"]))
 
     [ours], [released] = in_rounds(builds, rates, 1, "simulator").values()
-    shown = [
-        f"{now:,.2f} /s beside {before:,.2f}: {now / before:.2f} times"
-        for now, before in zip(ours, released, strict=True)
-    ]
+    pairs = zip(ours, released, strict=True)
+    shown = [f"{now:,.2f} /s beside {before:,.2f}: {now / before:.2f} times" for now, before in pairs]
     return [
         Row(f"simulator, {seeds} seeds", shown[0], at_least(SIMULATOR_AIM, ours[0] / released[0], "as fast")),
         Row("  simulated seconds", shown[1], ""),
@@ -95,22 +94,16 @@ def _simulator(builds: Sequence[Build], seeds: int) -> list[Row]:
 def _seconds(builds: Sequence[Build], arguments: Sequence[str], repeats: int) -> list[list[float]]:
     """How long `slimjobs` takes with these arguments, for each build and round: the median of the repeats."""
 
-    def once(build: Build) -> float:
-        started = time.perf_counter()
-        _run(build, [*SLIMJOBS, *arguments])
-        return time.perf_counter() - started
+    def median(build: Build) -> float:
+        return statistics.median(timeit.repeat(lambda: _run(build, [*SLIMJOBS, *arguments]), number=1, repeat=repeats))
 
-    measured = in_rounds(
-        builds, lambda build: statistics.median(once(build) for _ in range(repeats)), ROUNDS, arguments[0]
-    )
-    return list(measured.values())
+    return list(in_rounds(builds, median, ROUNDS, arguments[0]).values())
 
 
 def _run(build: Build, command: Sequence[str]) -> str:
     """Run a command with the build's modules first on the path. Returns its output."""
-    process = subprocess.run(
-        command, cwd=build.tree, env=build.environment({}), capture_output=True, text=True, check=False
-    )
+    environment = build.environment({})
+    process = subprocess.run(command, cwd=build.tree, env=environment, capture_output=True, text=True, check=False)
     if process.returncode:
         raise RuntimeError(f"{build.name}: {command} failed:\n{process.stdout[-2000:]}{process.stderr[-2000:]}")
     return process.stdout

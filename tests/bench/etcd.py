@@ -46,11 +46,11 @@ class Etcd:
             read_run = request("range", key=_base64("page/0"))
             yield LeaderApi(leader.component.pid, request("put", **put), keyed, read_run, read_page)
 
-    def outage_seconds(self, how: Signals) -> float:
+    def outage_seconds(self, how: Signals, callers: int) -> float:
         """The callers use etcd's own client with all three endpoints, and retry 5 ms after a failure."""
         with self._members() as members:
             command = [str(built()), "puts", f"-endpoints={','.join(members.endpoints)}", f"-bytes={PAYLOAD_BYTES}"]
-            command += [f"-clients={outage.CALLERS}", f"-timeout={outage.REQUEST_TIMEOUT_SECONDS}"]
+            command += [f"-clients={callers}", f"-timeout={outage.REQUEST_TIMEOUT_SECONDS}"]
             command += [f"-seconds={outage.MAX_SECONDS}", "-marks"]
             return outage.outage_seconds(command, members.leader.component.pid, how)
 

@@ -12,10 +12,10 @@ from typing import Final
 
 from tests.bench.contenders import ROUNDS, in_rounds
 from tests.bench.etcd import Etcd
-from tests.bench.outage import CALLERS
 from tests.bench.slimjobs_contender import Slimjobs
 from tests.bench.table import Row, with_result
 
+CALLERS: Final = 64
 SIGNALS: Final = (SIGKILL, SIGSTOP)
 
 
@@ -24,7 +24,8 @@ def main() -> list[Row]:
     with tempfile.TemporaryDirectory(dir=".") as folder:
         contenders = [Slimjobs(Path(folder)), Etcd(Path(folder))]
         for how in SIGNALS:
-            rows += outage_rows(how, in_rounds(contenders, methodcaller("outage_seconds", how), ROUNDS, how.name))
+            seconds = in_rounds(contenders, methodcaller("outage_seconds", how, CALLERS), ROUNDS, how.name)
+            rows += outage_rows(how, seconds)
     return rows
 
 

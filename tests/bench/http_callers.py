@@ -1,6 +1,6 @@
 """The callers of an outage: they post triggers to the nodes over HTTP, each on its own keep-alive connection.
 
-    python tests/bench/http_callers.py PORT ...
+    python tests/bench/http_callers.py CALLERS PORT ...
 
 This process is the counterpart of etcd's `puts`. It replies to each mark on stdin with the Unix time, in nanoseconds,
 of the first acknowledgement of a trigger that was begun after it.
@@ -30,7 +30,7 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
 from tests.bench.contenders import PAYLOAD_BYTES
-from tests.bench.outage import CALLERS, MAX_SECONDS, REQUEST_TIMEOUT_SECONDS
+from tests.bench.outage import MAX_SECONDS, REQUEST_TIMEOUT_SECONDS
 from tests.bench.three_nodes import HOST, JOB
 
 PAUSE_NS: Final = 5_000_000
@@ -64,10 +64,10 @@ class HttpCaller:
 class Callers:
     """All callers, spread over these ports. Lines on stdin are marks, and its end ends the run."""
 
-    def __init__(self, ports: Sequence[int]) -> None:
+    def __init__(self, count: int, ports: Sequence[int]) -> None:
         self._ports = ports
         self._timeout_ns = int(REQUEST_TIMEOUT_SECONDS * 1e9)
-        self._callers = [HttpCaller(number) for number in range(CALLERS)]
+        self._callers = [HttpCaller(number) for number in range(count)]
         self._selector = selectors.DefaultSelector()
         self._selector.register(sys.stdin, selectors.EVENT_READ)
         self._mark_ns = 0
@@ -138,4 +138,4 @@ class Callers:
 
 
 if __name__ == "__main__":
-    Callers([int(port) for port in sys.argv[1:]]).run()
+    Callers(int(sys.argv[1]), [int(port) for port in sys.argv[2:]]).run()

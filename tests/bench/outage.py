@@ -13,7 +13,6 @@ from collections.abc import Sequence
 from signal import Signals
 from typing import Final
 
-CALLERS: Final = 64
 # A request that was lost with the leader is given up after this time, so that callers soon begin new ones. An etcd put
 # would time out only after 7 s. With a timeout of a second, every caller would wait for a lost put, and all outages
 # would be whole seconds.
@@ -42,4 +41,6 @@ def _after_a_mark(callers: subprocess.Popen[bytes]) -> int:
     assert callers.stdout is not None
     callers.stdin.write(b"mark\n")
     callers.stdin.flush()
-    return int(callers.stdout.readline())
+    if not (line := callers.stdout.readline()):
+        raise TimeoutError(f"for {MAX_SECONDS:.0f} s, no request was acknowledged within {REQUEST_TIMEOUT_SECONDS} s")
+    return int(line)

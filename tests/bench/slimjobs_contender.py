@@ -51,10 +51,11 @@ class Slimjobs:
         with self._nodes(SlimFaas__JobsConfiguration=json.dumps({"Configurations": {"true": TRUE}})) as nodes:
             yield runs_of_true(nodes.leader.http_port)
 
-    def outage_seconds(self, how: Signals) -> float:
+    def outage_seconds(self, how: Signals, callers: int) -> float:
         """The callers use all three nodes, and give up and retry as those of etcd do."""
         with self._nodes() as nodes:
-            command = [sys.executable, http_callers.__file__, *(str(member.http_port) for member in nodes.all)]
+            ports = (str(member.http_port) for member in nodes.all)
+            command = [sys.executable, http_callers.__file__, str(callers), *ports]
             return outage_seconds(command, nodes.leader.pid, how)
 
     @contextmanager

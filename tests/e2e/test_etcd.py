@@ -10,6 +10,9 @@ import pytest
 from tests.bench.etcd import Etcd
 from tests.bench.slimjobs_contender import Slimjobs
 
+# Callers give a request up after 0.1 s. With many of them, a busy machine would never respond in time.
+CALLERS = 3
+
 
 @pytest.mark.parametrize("contender", [Etcd, Slimjobs])
 def test_measured_requests_succeed(contender: type[Etcd | Slimjobs], tmp_path: Path) -> None:
@@ -27,12 +30,12 @@ def test_runs_of_true_are_counted(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("contender", [Etcd, Slimjobs])
 def test_suspended_leader_is_replaced(contender: type[Etcd | Slimjobs], tmp_path: Path) -> None:
-    assert 0.5 < contender(tmp_path).outage_seconds(SIGSTOP) < 10
+    assert 0.5 < contender(tmp_path).outage_seconds(SIGSTOP, CALLERS) < 10
 
 
 def test_killed_etcd_leader_is_replaced(tmp_path: Path) -> None:
-    assert 0.5 < Etcd(tmp_path).outage_seconds(SIGKILL) < 10
+    assert 0.5 < Etcd(tmp_path).outage_seconds(SIGKILL, CALLERS) < 10
 
 
 def test_slimjobs_callers_find_next_leader(tmp_path: Path) -> None:
-    assert 0 < Slimjobs(tmp_path).outage_seconds(SIGKILL) < 10
+    assert 0 < Slimjobs(tmp_path).outage_seconds(SIGKILL, CALLERS) < 10

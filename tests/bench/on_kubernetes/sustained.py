@@ -2,12 +2,13 @@
 
     python -m tests.bench.on_kubernetes.sustained [ROUNDS [WINDOW_SECONDS]]
 
-Both keep `CAP` Jobs active, and their Jobs have the same short TTL. Counting begins once the first ones are being
+Both keep `CAP` Jobs active, and their Jobs have the same short TTL. Counting begins once the first `CAP` are
 deleted, so that the window includes the cost of expiries and deletions. A turn ends when all its Jobs are gone.
 """
 
 from __future__ import annotations
 
+import math
 import statistics
 import sys
 import time
@@ -27,9 +28,13 @@ TITLE: Final = "Sustained load on Kubernetes, beside Jobs created directly"
 AIM: Final = 0.85
 ROUNDS: Final = 3
 TTL_SECONDS: Final = 10
-WARM_UP_SECONDS: Final = TTL_SECONDS + 5
 WINDOW_SECONDS: Final = 25
-DRAIN_TIMEOUT_SECONDS: Final = 120
+TIMEOUT_SECONDS: Final = 240
+"""For the part of a turn that is outside its window."""
+
+STEADY_SHARE: Final = 0.75
+"""A window in which fewer Jobs are deleted than this share of the completed ones shows no steady state."""
+
 WRITES: Final = ("create", "update", "patch", "delete")
 
 
@@ -63,11 +68,12 @@ async def _measure(rounds: int, window_seconds: int) -> list[Row]:
 
     share = ratio([each.completed_per_second for each in ours], [each.completed_per_second for each in direct])
     median, beside = _median(ours), _median(direct)
+    is_steady = all(each.deleted_per_second >= STEADY_SHARE * each.completed_per_second for each in (median, beside))
     return [
         Row(
             f"Jobs that end at once, cap {CAP}, TTL {TTL_SECONDS} s: completed",
             f"{median.completed_per_second:.1f} /s beside {beside.completed_per_second:.1f}: {share:.2f} times",
-            at_least(AIM, share, "the direct Jobs"),
+            at_least(AIM, share, "the direct Jobs") if is_steady else "not judged: there was no steady state",
         ),
         Row(
             "deleted meanwhile",
@@ -85,8 +91,7 @@ async def _measure(rounds: int, window_seconds: int) -> list[Row]:
 async def _turn(cluster: BenchCluster, start_job: Callable[[], Awaitable[str]], window_seconds: int) -> LoadTurn:
     """Each of `CAP` clients starts its next Job when the previous one has ended."""
     names: list[str] = []
-    start = time.time() + WARM_UP_SECONDS
-    end = start + window_seconds
+    start = end = math.inf
 
     async def client() -> None:
         while time.time() < end:
@@ -94,14 +99,19 @@ async def _turn(cluster: BenchCluster, start_job: Callable[[], Awaitable[str]], 
             await cluster.seen.ended.wait(name)
 
     cluster_before, node_before = _plane_seconds(cluster), processor_seconds(cluster.node.pid)
-    with trio.move_on_after(WARM_UP_SECONDS + window_seconds + DRAIN_TIMEOUT_SECONDS):
+    with trio.move_on_after(window_seconds + TIMEOUT_SECONDS):
         async with trio.open_nursery() as nursery:
             for _ in range(CAP):
                 nursery.start_soon(client)
+            await trio.sleep(TTL_SECONDS)  # no Job is deleted earlier
+            for name in names[:CAP]:
+                await cluster.seen.deleted.wait(name)
+            start = time.time()
+            end = start + window_seconds
         for name in names:
             await cluster.seen.deleted.wait(name)
     if left := [name for name in names if name not in cluster.seen.deleted.times]:
-        raise TimeoutError(f"{len(left)} Jobs are not gone {DRAIN_TIMEOUT_SECONDS} s after the load, such as {left[0]}")
+        raise TimeoutError(f"{len(left)} Jobs are not gone in time, such as {left[0]}")
     return LoadTurn(
         completed_per_second=cluster.seen.complete.count(start, end) / window_seconds,
         deleted_per_second=cluster.seen.deleted.count(start, end) / window_seconds,

@@ -56,7 +56,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "batch-checksum-is-not-checked",
         "eventlog/storage/segments.py",
-        "if not batch.checksum_matches(view, self._key, header.checksum):",
+        "if batch.checksum_of(view, self._key) != header.checksum:",
         "if False:",
         ("eventlog/storage/test_recovery.py::test_torn_tail_is_truncated_and_reported",),
     ),

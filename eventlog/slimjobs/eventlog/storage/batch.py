@@ -104,7 +104,7 @@ def encode(
     length, count = len(buffer) - HEADER_BYTES, len(entries or ())
     _HEADER.pack_into(buffer, 0, NO_CHECKSUM, MAGIC, length, count, first, number, synced, previous)
     with memoryview(buffer) as view:
-        checksum = _checksum(view[CHECKSUM_BYTES:], key)
+        checksum = checksum_of(view, key)
     buffer[:CHECKSUM_BYTES] = checksum
     return checksum
 
@@ -114,19 +114,15 @@ def header_at(block: bytes | memoryview, offset: int) -> BatchHeader:
     return BatchHeader(*_HEADER.unpack_from(block, offset))
 
 
-def checksum_matches(view: memoryview, key: bytes, checksum: bytes) -> bool:
-    """Whether the checksum of these bytes, a whole batch, is right."""
-    return _checksum(view[CHECKSUM_BYTES:], key) == checksum
-
-
 def decode(view: memoryview) -> list[Entry]:
     """The entries of a verified batch."""
     return _decoder.decode(view[HEADER_BYTES:]) if len(view) > HEADER_BYTES else []
 
 
-def _checksum(content: memoryview, key: bytes) -> bytes:
+def checksum_of(view: memoryview, key: bytes) -> bytes:
+    """The checksum that a whole batch must have."""
     hashed = _keyed_hash(key).copy()  # a third faster than a new hash, for a batch of one record
-    hashed.update(content)
+    hashed.update(view[CHECKSUM_BYTES:])
     return hashed.digest()
 
 

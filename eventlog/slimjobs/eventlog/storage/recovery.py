@@ -284,7 +284,7 @@ def _synced_at(files: Files, file: int, key: bytes, offset: int, size: int) -> i
     if length > size - offset:
         return 0
     whole = files.read(file, length, offset)
-    return header.synced if batch.checksum_matches(memoryview(whole), key, header.checksum) else 0
+    return header.synced if batch.checksum_of(memoryview(whole), key) == header.checksum else 0
 
 
 def _written_bytes(files: Files, name: str, offset: int) -> int:

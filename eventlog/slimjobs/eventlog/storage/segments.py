@@ -87,7 +87,7 @@ class SegmentScan:
                 if len(unread) < length:
                     unread = memoryview(self._files.read(file, max(READ_BYTES, length), offset))
                 view, unread = unread[:length], unread[length:]
-                if not batch.checksum_matches(view, self._key, header.checksum):
+                if batch.checksum_of(view, self._key) != header.checksum:
                     self.error = BatchError("bytes that do not match their checksum", f"batch {header.number}")
                     return
                 self.offset = offset + length

@@ -17,7 +17,7 @@ from slimjobs.core.orchestrators.process.files import ObjectFiles
 from slimjobs.core.orchestrators.process.states import RunObject, observed
 from slimjobs.core.orchestrators.process.watch import Watch, Watchers
 
-_MAX_BATCH: Final = 64
+_MAX_BATCH: Final = 16
 """Each change of a batch holds a file open."""
 
 Step = Callable[[RunObject], RunObject]

@@ -121,11 +121,12 @@ class LogReader:
         """
         scanned = self._whole_log()
         low = low or self._first_index(scanned)
-        reported = 0
+        next_report = 0
         for entries in read_batches(self._files, self._identity.key, scanned.segments, low):
             yield from entries
-            if progress is not None and (count := entries[-1].index + 1 - low) >= reported + PROGRESS_ENTRIES:
-                progress(reported := count, scanned.chain.next_index - low)
+            if progress is not None and (count := entries[-1].index + 1 - low) >= next_report:
+                progress(count, scanned.chain.next_index - low)
+                next_report = count + PROGRESS_ENTRIES
         if scanned.damage is not None:
             raise scanned.damage
 

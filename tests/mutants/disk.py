@@ -157,10 +157,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "eventlog/storage/pages.py",
         "        if index < self._first:",
         "        if False:",
-        (
-            f"{PAGES}::test_superseded_entries_are_not_read",
-            f"{DISKS}[1]",
-        ),
+        (f"{PAGES}::test_superseded_entries_are_not_read",),
     ),
     Mutant(
         "truncated-events-are-served",

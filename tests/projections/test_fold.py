@@ -32,7 +32,7 @@ from slimjobs.projections.snapshot import (
     snapshot_frames,
     state_hash,
 )
-from slimjobs.projections.state import State
+from slimjobs.projections.state import Run, RunHead, State
 from tests.core.decide.support.log_builder import CONFIGURATIONS, FIB, JOBS, LogBuilder, WrittenRecord
 from tests.core.decide.test_random_histories import check_indexes
 
@@ -182,6 +182,10 @@ def test_long_run_history_keeps_head_and_tail() -> None:
     assert len(history) == HISTORY_HEAD + HISTORY_TAIL
     assert [type(each.event).__name__ for each in history[:3]] == ["RunEnqueued", "RunAdmitted", "RunBound"]
     assert getattr(history[-1].event, "attempt", None) == 199
+
+
+def test_run_head_is_a_prefix_of_run() -> None:
+    assert Run.__struct_fields__[: len(RunHead.__struct_fields__)] == RunHead.__struct_fields__
 
 
 @pytest.mark.slow

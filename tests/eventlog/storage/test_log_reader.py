@@ -133,6 +133,18 @@ def test_reader_scans_again_only_when_files_change() -> None:
     assert reader.stat().last_index == [*reader.entries()][-1].index == last + 1
 
 
+def test_reused_scan_outlasts_a_truncation() -> None:
+    files = SimulatedFiles()
+    storage, reader = node(files), LogReader(files)
+    storage.preallocate()
+    names, before = files.names(), [*reader.entries()]
+    append(storage, entries(196, 205, term=2), truncate_after=195)
+    assert files.names() == names
+    assert [*reader.entries()] == before
+    assert reader.verify().usable
+    assert [*reader.entries()] == entries(1, 195) + entries(196, 205, term=2)
+
+
 def test_scan_tolerates_shrinking_segment(monkeypatch: pytest.MonkeyPatch) -> None:
     files = SimulatedFiles()
     node(files).close()

@@ -2,7 +2,8 @@
 
 Python releases the GIL for every step of a statement, and a busy event loop keeps it for half a millisecond. So one
 statement writes many rows, and many rows are read as one value. `sqlite3` binds `int`, `str` and `bytearray` at once,
-but looks for an adapter for any other value, which takes five times as long. The rows of runs have only these types.
+but looks for an adapter for any other value, which takes five times as long. So the rows of runs pass '' or -1
+in place of None, and their statement turns that into NULL.
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Mapping
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Final
 
@@ -58,7 +58,8 @@ class ObjectFiles:
     def commit(self, objects: Mapping[str, RunObject | None]) -> dict[str, OSError]:
         """Write or replace the objects of these names, or remove them (None).
 
-        Returns the errors by name. Where the disk refuses a write, the old object stays.
+        Returns the errors by name. Where the disk refuses a write, the old object stays. Raises OSError if no change is
+        known to be durable.
         """
         errors: dict[str, OSError] = {}
         written: dict[str, int] = {}
@@ -77,10 +78,10 @@ class ObjectFiles:
                     os.rename(self._temporary_path(name), self._path(name))
                 except OSError as error:
                     errors[name] = error
-        try:
-            sync_directory(self._directory)
-        except OSError as error:
-            return dict.fromkeys(objects, error)
+        for name in errors:
+            with suppress(OSError):  # `load` deletes it then
+                Path(self._temporary_path(name)).unlink()
+        sync_directory(self._directory)
         return errors
 
     def _write_temporary(self, run: RunObject, open_files: ExitStack) -> int:

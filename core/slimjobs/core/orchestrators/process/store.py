@@ -31,7 +31,7 @@ class _Batch:
     def __init__(self) -> None:
         self.updates: dict[str, _Update] = {}
         self.found: dict[str, RunObject | None] = {}
-        self.errors: dict[str, OSError] = {}
+        self.errors: dict[str, Exception] = {}
         self.done = trio.Event()
 
 
@@ -107,12 +107,20 @@ class ObjectStore:
     async def _commit(self, batch: _Batch) -> None:
         if self._open_batch is batch:
             self._open_batch = None
-        found = {name: self._objects.get(name) for name in batch.updates}
-        changes = {name: states for name, update in batch.updates.items() if (states := update(found[name]))}
-        if changes:
-            last = {name: states[-1] for name, states in changes.items()}
-            batch.errors = await trio.to_thread.run_sync(self._files.commit, last, limiter=self._thread)
-        batch.found = found
+        # Every error is raised to the caller whose update it concerns, not to the one that happens to write the batch.
+        changes = {}
+        for name, update in batch.updates.items():
+            batch.found[name] = found = self._objects.get(name)
+            try:
+                if states := update(found):
+                    changes[name] = states
+            except Exception as error:  # noqa: BLE001
+                batch.errors[name] = error
+        if last := {name: states[-1] for name, states in changes.items()}:
+            try:
+                batch.errors |= await trio.to_thread.run_sync(self._files.commit, last, limiter=self._thread)
+            except Exception as error:  # noqa: BLE001
+                batch.errors |= dict.fromkeys(last, error)
         for name, states in changes.items():
             for run in () if name in batch.errors else states:
                 self._publish(name, run)

@@ -10,7 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from slimjobs.core.orchestrators.ports import OutputMissing, Phase
-from slimjobs.core.orchestrators.process import RunnerSettings
+from slimjobs.core.orchestrators.process import RunnerSettings, outputs
+from slimjobs.core.orchestrators.process.attempts import Attempt
 from slimjobs.core.orchestrators.process.guard import OutputRing
 from slimjobs.core.orchestrators.process.outputs import OutputFile
 from tests.core.orchestrators.process.support.world import make_job, open_world, script_job, until
@@ -104,6 +105,21 @@ async def test_follow_streams_until_the_end(tmp_path: Path) -> None:
             lines.append(chunk)
             (tmp_path / str(len(lines))).touch()
         assert lines == [b"line 1\n", b"line 2\n", b"line 3\n"]
+
+
+async def test_follow_finds_output_of_attempt_that_ends_during_the_open(tmp_path, monkeypatch):
+    path, attempt = tmp_path / "output", Attempt(1)
+
+    def open_too_early(path):
+        monkeypatch.undo()
+        ring = OutputRing(bytes(path), 4096)
+        ring.write(b"quick\n")
+        ring.close()
+        attempt.ended = True
+        raise FileNotFoundError
+
+    monkeypatch.setattr(outputs, "OutputFile", open_too_early)
+    assert [chunk async for chunk in outputs.OutputStream(path, None, attempt, follow=True)] == [b"quick\n"]
 
 
 async def test_followers_are_independent(tmp_path: Path) -> None:

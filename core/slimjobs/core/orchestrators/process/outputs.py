@@ -143,15 +143,15 @@ class OutputStream(AsyncIterator[bytes]):
         while True:
             # Checked before the read, so that nothing written in between is missed.
             ended = self._live is None or self._live.ended
-            chunk = await trio.to_thread.run_sync(self._read)
+            chunk = await trio.to_thread.run_sync(self._read, ended)
             if chunk:
                 return chunk
             if ended or self._live is None or not self._follow:
                 raise StopAsyncIteration
             await self._live.wait_for_output()
 
-    def _read(self) -> bytes:
-        if self._file is None and not self._open():
+    def _read(self, ended: bool) -> bytes:
+        if self._file is None and not self._open(ended):
             return b""
         assert self._file is not None
         if not self._follow and self._position >= self._end:
@@ -159,12 +159,12 @@ class OutputStream(AsyncIterator[bytes]):
         chunk, self._position = self._file.read_chunk(self._position)
         return chunk
 
-    def _open(self) -> bool:
+    def _open(self, ended: bool) -> bool:
         """Open the file for the first read. False if the attempt has only just begun and has written nothing yet."""
         try:
             self._file = OutputFile(self._path)
         except FileNotFoundError:
-            if self._live is not None and not self._live.ended:
+            if not ended:
                 return False
             raise OutputMissing(
                 "the output of this attempt does not exist: the attempt never started, or its output was removed"

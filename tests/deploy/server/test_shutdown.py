@@ -35,8 +35,8 @@ def test_signal_stops_node_and_jobs(tmp_path: Path, number: signal.Signals) -> N
     with node(tmp_path, LONG) as running:
         for _ in range(2):
             running.until_status("long", running.trigger("long"), "Running")
+        until(lambda: len(descendants(running.pid)) >= 5, "the guard, two keepers and their processes run")
         children = descendants(running.pid)
-        assert len(children) >= 3
         assert stopped_in(running, number) < STOP_SECONDS
         assert [pid for pid in children if alive(pid)] == []
         (message,) = running.logged("stopping")

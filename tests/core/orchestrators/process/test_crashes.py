@@ -178,10 +178,12 @@ async def test_orphans_are_killed_before_the_next_attempt(tmp_path: Path) -> Non
         pid, escaped = await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "stray")
         keeper = parent(pid)
         await until(lambda: is_sleeping(keeper))  # it has finished starting the process
-        for victim in (parent(keeper), host.pid, keeper):  # all at once, like a careless `pkill -9 python`
+        os.kill(host.pid, signal.SIGSTOP)  # so that all three die at once, as by a careless `pkill -9 python`
+        for victim in (parent(keeper), keeper, host.pid):
             os.kill(victim, signal.SIGKILL)
         await locked_within(directory, 1)
         await until(lambda: not alive(pid), within_seconds=1)
+        assert alive(escaped)
     async with open_world(directory) as world:
         job = await only_job(world)
         await until(lambda: world.jobs[job.name].attempts[0].reason == "NodeLost")

@@ -6,10 +6,20 @@ import os
 import signal
 
 import pytest
+import trio
 
 from slimjobs.core.orchestrators.ports import Phase
 from slimjobs.core.orchestrators.process import attempts, guard
-from tests.core.orchestrators.process.support.world import alive, make_job, open_world, parent, script_job, until
+from tests.core.orchestrators.process.support.world import (
+    alive,
+    make_job,
+    open_world,
+    parent,
+    pid_in,
+    script_job,
+    until,
+)
+from tests.core.orchestrators.process.test_crashes import is_sleeping
 
 
 @pytest.fixture(autouse=True)
@@ -74,5 +84,27 @@ async def test_late_commands_do_not_reach_the_next_attempt(tmp_path):
         guard_process.release_keeper(keeper)
         program = ("sleep", "0.05"), {"PATH": os.defpath}
         assert (await attempts.Attempt(1).run(guard_process, tmp_path / "output", 4096, *program)).succeeded
+    finally:
+        await guard_process.close()
+
+
+async def test_kernel_kills_the_process_of_a_reused_keeper(tmp_path):
+    guard_process = attempts.Guard(lock_fd=None)
+
+    async def run(script):
+        await attempts.Attempt(1).run(
+            guard_process, tmp_path / "output", 4096, ("sh", "-c", script), {"PATH": os.defpath}
+        )
+
+    try:
+        await run(f"echo $PPID > {tmp_path}/keeper")
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(run, f"echo $$ > {tmp_path}/pid; exec sleep 60")
+            keeper, pid = await pid_in(tmp_path / "keeper"), await pid_in(tmp_path / "pid")
+            assert parent(pid) == keeper
+            await until(lambda: is_sleeping(keeper))
+            for victim in (parent(keeper), keeper):
+                os.kill(victim, signal.SIGKILL)
+        await until(lambda: not alive(pid), within_seconds=20)
     finally:
         await guard_process.close()

@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+import threading
+
+from slimjobs.core.orchestrators.ports import Accepted, Phase, Stop
+from slimjobs.core.orchestrators.process import open_runner
 from slimjobs.core.orchestrators.process.output_budget import MEASUREMENT_SECONDS, MIN_OUTPUT_BYTES, OutputBudget
 from slimjobs.eventlog.storage.files import Volume
+from tests.core.orchestrators.process.support.world import QUICK, TIMEOUT_SECONDS, make_job, watched
 
 MIB = 1024 * 1024
 
@@ -26,3 +31,18 @@ async def test_ample_space_is_measured_again_after_a_while(mock_clock):
     mock_clock.jump(2 * MEASUREMENT_SECONDS)
     async with budget.allowance() as limit:
         assert limit == MIN_OUTPUT_BYTES
+
+
+async def test_stop_during_a_measurement_is_not_lost(tmp_path):
+    stopped = threading.Event()
+
+    def slow_volume():
+        stopped.wait(TIMEOUT_SECONDS)
+        return Volume(1000 * MIB, 1000 * MIB)
+
+    async with open_runner(tmp_path, QUICK, volume=slow_volume) as runner, watched(runner) as world:
+        job = await world.start(make_job("sleep", "600", backoff_limit=5))
+        assert await runner.carry_out(Stop(job.run, job.name, job.uid)) == Accepted()
+        stopped.set()
+        ended = await world.ended(job)
+    assert (ended.phase, ended.reason, len(ended.attempts)) == (Phase.FAILED, "Stopped", 1)

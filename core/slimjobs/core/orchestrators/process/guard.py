@@ -294,7 +294,7 @@ def _start(argv: list[bytes], variables: list[bytes]) -> tuple[int, int]:
     return pid, pipe
 
 
-# `os.posix_spawnp` cannot start a session if Python was built against a glibc before 2.26, as portable builds are.
+# Not `os.posix_spawnp`: in the Python builds that uv installs, its `setsid` raises NotImplementedError.
 def _spawn(argv: list[bytes], variables: list[bytes], output: int) -> int:
     """Execute a program in a new session, with default signal actions and an empty input. Raises OSError."""
     path = next(variable for variable in variables if variable.startswith(b"PATH="))
@@ -329,7 +329,8 @@ def _array(strings: list[bytes]) -> ctypes.Array[ctypes.c_char_p]:
 def _kill_on_close(pipe: tuple[int, int], group: int) -> None:
     """Have the kernel kill a process group when this unused pipe is closed, that is, when this process dies.
 
-    Closing one end of a pipe signals the owner of the other (`O_ASYNC` in fcntl(2)). Either may be closed first.
+    Closing one end of a pipe signals the owner of the other (`O_ASYNC` in fcntl(2)). Either may be closed first. If the
+    keeper is killed between the spawn and this call, the group is left to the guard, or else to `orphans.py`.
     """
     for fd in pipe:
         fcntl.fcntl(fd, fcntl.F_SETSIG, signal.SIGKILL)

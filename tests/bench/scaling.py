@@ -14,7 +14,7 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
-from tests.bench.contenders import PARALLEL_RUNS
+from tests.bench.contenders import PARALLEL_RUNS, LeaderApi
 from tests.bench.cpu_time import children_seconds, processor_seconds
 from tests.bench.slimjobs_contender import Slimjobs
 from tests.bench.table import Row, at_most, print_table
@@ -34,27 +34,39 @@ FLAT: Final = 1.25
 
 def main(triggers: int = TRIGGERS, runs: int = RUNS, records: int = RECORDS) -> list[Row]:
     require_wrk()
-    rows = []
-    for what, cost, size in (
-        ("a trigger, at the leader", _trigger_seconds, triggers),
-        ("a run of `true`, in all processes", _run_seconds, runs),
-        ("a replayed record", _record_seconds, records),
-    ):
-        with tempfile.TemporaryDirectory(dir=".") as folder:
-            small, large = (1e6 * cost(Path(folder), count) for count in (size, 10 * size))
-        shown = f"{small:,.1f} us and {large:,.1f} us: {large / small:.2f} times"
-        rows.append(Row(f"{what}, of {size:,} and {10 * size:,}", shown, at_most(FLAT, large / small, "as much")))
-    return rows
+    with tempfile.TemporaryDirectory(dir=".") as folder:
+        directory = Path(folder)
+        return [
+            _row("a trigger, at the leader", triggers, *_trigger_seconds(directory, triggers)),
+            _row("a run of `true`, in all processes", runs, *(_run_seconds(directory, n) for n in (runs, 10 * runs))),
+            _row("a replayed record", records, *(_record_seconds(directory, n) for n in (records, 10 * records))),
+        ]
 
 
-def _trigger_seconds(directory: Path, triggers: int) -> float:
-    """The queue of three nodes grows to this length, and by up to a second's triggers more."""
-    with Slimjobs(directory).accepting() as leader:
-        accepted, before = 0, processor_seconds(leader.pid)
-        while accepted < triggers:
-            # wrk leaves a request of each client behind, which the leader still works on.
-            accepted += wrk(leader.trigger, CLIENTS, 1).responses + CLIENTS
-        return (processor_seconds(leader.pid) - before) / accepted
+def _row(what: str, size: int, small: float, large: float) -> Row:
+    shown = f"{1e6 * small:,.1f} us and {1e6 * large:,.1f} us: {large / small:.2f} times"
+    return Row(f"{what}, of {size:,} and {10 * size:,}", shown, at_most(FLAT, large / small, "as much"))
+
+
+# The speed of a shared machine changes within the minute that the large size takes, so the sizes take turns.
+def _trigger_seconds(directory: Path, triggers: int) -> tuple[float, float]:
+    """The mean cost in ten clusters that each get this many triggers, and in one that gets ten times as many."""
+    small, large = [], []
+    with Slimjobs(directory).accepting() as growing:
+        for _ in range(10):
+            with Slimjobs(directory).accepting() as new:
+                small.append(_accept(new, triggers))
+            large.append(_accept(growing, triggers))
+    return statistics.mean(small), statistics.mean(large)
+
+
+def _accept(leader: LeaderApi, triggers: int) -> float:
+    """Send this many triggers, and up to a second's more. Returns the leader's processor time for each."""
+    accepted, before = 0, processor_seconds(leader.pid)
+    while accepted < triggers:
+        # wrk leaves a request of each client behind, which the leader still works on.
+        accepted += wrk(leader.trigger, CLIENTS, 1).responses + CLIENTS
+    return (processor_seconds(leader.pid) - before) / accepted
 
 
 def _run_seconds(directory: Path, runs: int) -> float:

@@ -16,6 +16,7 @@ from typing import Any, Final
 import schemathesis
 from hypothesis import strategies as st
 from schemathesis.core.failures import AcceptedNegativeData
+from schemathesis.openapi.checks import RejectedPositiveData
 
 from slimjobs.core.configuration.readers import MAX_INSTANT_MS, MAX_INTEGER, MIN_INSTANT_MS
 from slimjobs.core.history.filters import parse_time
@@ -79,11 +80,13 @@ def before_call(_: schemathesis.HookContext, case: schemathesis.Case[Any], __: M
             _replace_undeclared_name(each, "Name")
         if isinstance(each, dict) and isinstance(each.get("Environments"), list):
             each["Environments"] = _without_repeated_names(each["Environments"])
+        if isinstance(each, dict) and isinstance(each.get("Image"), str):
+            each["Image"] = each["Image"].replace("\x85", "x")  # white space for the node, but not for a pattern's \s
         if isinstance(each, dict) and _is_instant(each.get("NotBefore")):
             each["NotBefore"] = MIN_INSTANT_MS  # a schema cannot say "at most 366 days from now"
         if isinstance(each, dict) and _is_instant(each.get("Until")):
             each["Until"] = int(time.time() + 5) * 1000
-    if isinstance(body, dict) and type(body.get("Limit")) is int and 1 < body["Limit"] <= MAX_INTEGER:
+    if isinstance(body, dict) and _is_whole(body.get("Limit"), 2, MAX_INTEGER):
         body["Limit"] = 1  # nor "below the job's NumberParallelJob"
 
 
@@ -97,12 +100,23 @@ def after_call(_: schemathesis.HookContext, case: schemathesis.Case[Any], respon
 
 
 @schemathesis.hook
-def filter_failure(_: schemathesis.HookContext, failure: object, case: schemathesis.Case[Any], __: object) -> bool:
-    """The schemas have the canonical types only. A node also takes 42 for "42", and the reverse."""
+def filter_failure(
+    _: schemathesis.HookContext, failure: object, case: schemathesis.Case[Any], response: schemathesis.Response
+) -> bool:
+    """Keep a failure, unless it is one of the two differences between the node and the schemas that are intended."""
+    if isinstance(failure, RejectedPositiveData):
+        return not ("for" in case.query and _is_no_past_instant(response))
     return not (isinstance(failure, AcceptedNegativeData) and _has_lenient_form(case.body))
 
 
+def _is_no_past_instant(response: schemathesis.Response) -> bool:
+    """A schema cannot say "a past instant of this schedule"."""
+    details = [each["detail"] for each in response.json().get("errors", ())]
+    return len(details) == 1 and details[0].startswith(("'for' must be in the past", "'for' must be an instant of"))
+
+
 def _has_lenient_form(value: object, key: str = "") -> bool:
+    """The schemas have the canonical types only. A node also takes 42 for "42", and the reverse."""
     if isinstance(value, dict):
         return any(_has_lenient_form(each, name) for name, each in value.items())
     if isinstance(value, list):
@@ -138,7 +152,12 @@ def _is_instant(value: object) -> bool:
     if isinstance(value, str):
         with suppress(ValueError):
             return datetime.fromisoformat(value.upper()).tzinfo is not None
-    return isinstance(value, int | float) and MIN_INSTANT_MS <= value <= MAX_INSTANT_MS and value == int(value)
+    return _is_whole(value, MIN_INSTANT_MS, MAX_INSTANT_MS)
+
+
+def _is_whole(value: object, least: int, most: int) -> bool:
+    """Whether it is an integer within these bounds. In JSON Schema, 2.0 is one too."""
+    return isinstance(value, int | float) and least <= value <= most and value == int(value)
 
 
 def _name_of(variable: object) -> str | None:

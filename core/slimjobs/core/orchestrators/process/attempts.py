@@ -24,7 +24,7 @@ from slimjobs.core.orchestrators.process.states import KEEPER_LOST, Exit
 _log = structlog.get_logger(__name__)
 
 KEEPER_IDLE_SECONDS: Final = 1.0
-"""How long a keeper waits for another attempt before it is told to exit."""
+"""How long an idle keeper is kept for another attempt. Then its channel is closed, and it exits."""
 
 _GUARD_EXIT_SECONDS: Final = 2.0
 # Imported rather than run as a file, so that its bytecode is used if there is any: that saves 1 MiB.

@@ -26,7 +26,7 @@ _Update = Callable[[RunObject | None], Sequence[RunObject | None]]
 
 
 class _Batch:
-    """Updates that are written together, at most one for each name. Once `done`, the objects that they found."""
+    """Updates that are written together, at most one for each name. `found` has the objects as they were before."""
 
     def __init__(self) -> None:
         self.updates: dict[str, _Update] = {}

@@ -6,9 +6,16 @@ import pytest
 
 from slimjobs.core.decide.commands import RunsAccepted
 from slimjobs.core.decide.errors import DiskFull
-from slimjobs.core.machine.requests.queries import ShowStatus
+from slimjobs.core.machine.requests.queries import ShowCluster, ShowStatus
+from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.definitions import Overrides
-from slimjobs.eventlog.storage.snapshots import snapshot_indices
+from slimjobs.eventlog.storage import space
+from slimjobs.eventlog.storage.segments import segment_name
+from slimjobs.eventlog.storage.snapshots import snapshot_indices, snapshot_name
+from slimjobs.eventlog.storage.store import StorageOptions
+from slimjobs.eventlog.storage.writer import SEGMENT_BYTES
+from slimjobs.projections.snapshot import snapshot_frames
+from tests.core.machine.support import stored_disk
 from tests.core.machine.test_cluster_disk_faults import three_nodes
 from tests.core.machine.test_cluster_scenarios import (
     assert_converged,
@@ -126,3 +133,39 @@ def test_blocked_snapshot_requests_space():
     files.replace("history.sqlite", bytes(files.size_of("history.sqlite") - 600_000))
     world.run_until(lambda: not full.machine.lacks_space_for_snapshot)
     assert snapshot_indices(files)
+
+
+def restart_with_space_for_one_snapshot(world, host):
+    """Leaves only the first segment on the host's disk, and starts it with one more record to write."""
+    files = world.disk_of(host.name).files
+    world.stop(host.name)
+    for name in [segment_name(2), *map(snapshot_name, snapshot_indices(files))]:
+        files.remove(name)
+    log_bytes = len(files.contents(segment_name(1)).rstrip(b"\0"))
+    snapshot_bytes = sum(map(len, snapshot_frames(leader_of(world).machine.state)))
+    shrink(world, [host], log_bytes + MIB + snapshot_bytes * 5 // 4)
+    world.request(leader_of(world).name, trigger(next(RUN_NUMBERS)))
+    world.boot(host.name)
+
+
+@pytest.mark.parametrize("checkpoints", [0, 1])
+def test_replaying_follower_keeps_space_to_compact(monkeypatch, checkpoints):
+    """The log is one large segment, as release 0.1.0 wrote it. A snapshot from its middle frees nothing."""
+    monkeypatch.setattr(space, "FIRST_SEGMENT_BYTES", SEGMENT_BYTES)
+    monkeypatch.setattr(stored_disk, "OPTIONS", StorageOptions())
+    world = three_nodes(MachineSettings(snapshot_interval_bytes=4 * MIB if checkpoints else 100 * MIB))
+    run_successively(world, 5)
+    for _ in range(60):
+        world.request(leader_of(world).name, delete(run_successively(world, 1)))
+    assert_converged(world)
+    full = followers(world)[0]
+    files = world.disk_of(full.name).files
+    assert len(snapshot_indices(files)) == checkpoints
+
+    restart_with_space_for_one_snapshot(world, full)
+    assert_converged(world)
+    world.run_for(5)
+    assert segment_name(1) not in files.names()
+    assert not problems(world)
+    members = world.request(leader_of(world).name, ShowCluster()).members
+    assert len({member.checkpoint_hash for member in members}) == 1

@@ -153,7 +153,7 @@ class RaftDriver:
             self._leader.log_failures(applied.record)
         if parts.dispatcher.has_status_waits:
             self.changed_runs.update(dict.fromkeys(runs_of(applied.record)))
-        self._is_saving = parts.checkpoints.on_committed(applied)
+        self._is_saving = parts.checkpoints.on_committed(applied, parts.compaction.is_snapshot_premature)
         if difference := parts.checkpoints.check_divergence(applied):
             self._stop(StopReason.STATE_DIVERGED, difference)
 

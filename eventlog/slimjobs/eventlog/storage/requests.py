@@ -133,6 +133,7 @@ class VolumeUsage(msgspec.Struct, frozen=True):
     - `total`: the size of the volume; `free`: what is free, or is history that storage removes when space gets low
     - `preallocated`: what the current and the next segment have not used yet
     - `stored`: the snapshot and the log after it; `replaceable`: the part of them that a new snapshot would free
+    - `closed_segments`: for each segment in `replaceable`, the index that a snapshot needs to free it, and its size
     - `margin`: two segments of the largest size for this volume
     - `writable_bytes`: as in `FreeSpace`; `headroom`: the part of it that new work must leave for existing runs
     - `reserved`: the size of the `Reserve` that this responds to, if any
@@ -143,10 +144,15 @@ class VolumeUsage(msgspec.Struct, frozen=True):
     preallocated: int
     stored: int
     replaceable: int
+    closed_segments: tuple[tuple[int, int], ...]
     margin: int
     writable_bytes: int
     headroom: int
     reserved: int | None = None
+
+    def replaceable_at(self, index: Index) -> int:
+        """What a snapshot of this index would free. Segments are only removed whole."""
+        return self.replaceable - sum(size for last, size in self.closed_segments if last > index)
 
 
 class Loaded(msgspec.Struct, frozen=True):

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import pairwise
 from typing import Final
 
 import msgspec
@@ -95,6 +96,7 @@ class SpaceManager:
             preallocated=writer.unused_bytes,
             stored=stored,
             replaceable=stored - (needed[-1].size if needed else 0),
+            closed_segments=tuple((following.first - 1, segment.size) for segment, following in pairwise(needed)),
             margin=2 * self._segment_limit(volume, snapshots),
             writable_bytes=writer.writable_bytes,
             headroom=min(MAX_HEADROOM_BYTES, (writer.last_segment_bytes or writer.segment_bytes) // 4),

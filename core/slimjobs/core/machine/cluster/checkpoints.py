@@ -6,12 +6,14 @@ written --- its record is cut from the log ---> none
 
 So all nodes take snapshots at the same indices, and their hashes can be compared. A node that differs from the majority
 stops, and does so again at every start from that snapshot. A node that is short of space also takes snapshots of its
-own between checkpoints; their hashes are not compared.
+own between checkpoints; their hashes are not compared. It skips a snapshot that would waste that space, but still
+computes the checkpoint's hash.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import deque
+from collections.abc import Callable, Iterator
 
 from slimjobs.core.machine.cluster.reports import CheckpointHash
 from slimjobs.core.machine.inputs import Now
@@ -80,7 +82,7 @@ class Checkpoints:
         self._save(LogPosition(index, term), snapshot_frames(journal.state))
         return True
 
-    def on_committed(self, applied: Applied) -> bool:
+    def on_committed(self, applied: Applied, is_premature: Callable[[Index], bool]) -> bool:
         """Handle a committed record. Returns True if the state must be saved before anything else is applied."""
         # A snapshot must contain the state at exactly this index. A leader writes more in this call, and a deposed one
         # may be ahead: neither has that state any more. Nor is a snapshot taken while another is being written.
@@ -88,7 +90,12 @@ class Checkpoints:
             return False
         if self._journal.is_ahead or self.is_busy:
             return False
-        self._save(applied, self._hashed_frames(applied))
+        frames = self._hashed_frames(applied)
+        if is_premature(applied.index):
+            deque(frames, maxlen=0)
+            self._store_digest()
+            return False
+        self._save(applied, frames)
         return True
 
     # The hash of a loaded snapshot is compared, but never reported: it may be a copy of another node's.

@@ -114,7 +114,8 @@ class Compaction:
         elif self._quorum_full_since_ns is None:
             self._quorum_full_since_ns = now.monotonic_ns
         self._measure_state(space, now)
-        if self._raft.role is not Role.LEADER and self._may_snapshot(space, now) and self._checkpoints.save_local():
+        may_save = self._raft.role is not Role.LEADER and self._may_snapshot(space, now)
+        if may_save and not self.is_snapshot_premature(self._journal.state.index) and self._checkpoints.save_local():
             self._count_snapshot(now)
         if self._is_measured or not self._is_tight(space):
             disk.is_out_of_space = disk.slack_after_snapshot < 0 or (disk.slack < 0 and not self._snapshot_fits(space))
@@ -180,6 +181,16 @@ class Compaction:
 
     def _is_snapshot_useful(self, space: VolumeUsage) -> bool:
         return self._is_tight(space) and space.replaceable - self._snapshot_bytes >= space.margin // 4
+
+    def is_snapshot_premature(self, index: Index) -> bool:
+        """Whether a snapshot of the state at this index might take the space of the later one that frees the log.
+
+        This happens while a follower replays a long segment, for example after an upgrade from release 0.1.0.
+        """
+        space = self._disk.space
+        if space is None or index >= self._raft.log.last_index or not self._is_tight(space):
+            return False
+        return space.replaceable_at(index) < self._snapshot_bytes
 
     # A snapshot may fail although it seemed to fit. Each attempt costs a record, so attempts back off while the log is
     # idle.

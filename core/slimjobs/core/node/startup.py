@@ -139,6 +139,8 @@ def _open(
 def _log_recovery(report: RecoveryReport, last_index: Index) -> None:
     for damaged in report.damaged_snapshots:
         _log.warning("ignored a damaged snapshot; the state was rebuilt from an older one and the log", damage=damaged)
+    if report.removed_snapshots:
+        _log.info("removed snapshots to free space; the log has all their data", indices=report.removed_snapshots)
     if report.torn is not None:
         _log.warning(
             "removed an incomplete write at the end of the log; it was never acknowledged", **report.torn._asdict()

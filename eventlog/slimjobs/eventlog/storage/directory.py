@@ -12,6 +12,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
+from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.errors import Damage
 from slimjobs.eventlog.storage.files import LOCK, Files
 from slimjobs.eventlog.storage.identity import IDENTITY, TEMPORARY, Identity, write_identity
@@ -20,7 +21,7 @@ from slimjobs.eventlog.storage.recovery import truncate_torn_tail
 from slimjobs.eventlog.storage.recovery_point import RecoveryPoint
 from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.slots import HARD_STATE, MARKER, HardStateFile, MarkerFile, create_slots
-from slimjobs.eventlog.storage.snapshots import mark_damaged, snapshot_indices
+from slimjobs.eventlog.storage.snapshots import mark_damaged, snapshot_indices, snapshot_name
 
 _DAMAGED_FOLDER: Final = re.compile(r"damaged-(\d+)")
 
@@ -64,6 +65,25 @@ def clean_up(files: Files, start: RecoveryPoint, hard_state: HardStateFile, mark
         if name.endswith(TEMPORARY):
             files.remove(name)
     truncate_torn_tail(files, start.scanned)
+
+
+# Release 0.1.0 wrote segments of 8 MiB on any volume, and took a snapshot at every checkpoint. One in the middle of the
+# first segment frees nothing, and on a small volume it takes the space of the snapshot that would.
+def remove_redundant_snapshots(files: Files, start: RecoveryPoint, segment_bytes: int) -> tuple[Index, ...]:
+    """Removes the snapshots of a full directory of release 0.1.0 if the log replaces them. Returns their indices.
+
+    Call it after `clean_up`. The log was then verified and is durable from index 1 on.
+    """
+    if start.snapshot is None or start.restarts or log_start_names(files):
+        return ()
+    segments, following = start.scanned.segments, start.snapshot.header.index + 1
+    is_mid_segment = not segments.before(following) and start.scanned.chain.next_index > following
+    if segments.first_index != 1 or not is_mid_segment or files.volume().free >= segment_bytes:
+        return ()
+    indices = tuple(snapshot_indices(files))
+    for index in indices:
+        files.remove(snapshot_name(index))
+    return indices
 
 
 def set_aside_folders(files: Files) -> list[str]:

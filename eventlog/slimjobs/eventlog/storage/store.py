@@ -16,7 +16,14 @@ from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.histogram import histogram
 from slimjobs.eventlog.raft.types import Entry, HardState, Index
 from slimjobs.eventlog.storage.batch import footprint_of
-from slimjobs.eventlog.storage.directory import clean_up, create_if_missing, locked, set_aside, set_aside_folders
+from slimjobs.eventlog.storage.directory import (
+    clean_up,
+    create_if_missing,
+    locked,
+    remove_redundant_snapshots,
+    set_aside,
+    set_aside_folders,
+)
 from slimjobs.eventlog.storage.errors import Damage, OutOfSpace
 from slimjobs.eventlog.storage.files import Files, Volume
 from slimjobs.eventlog.storage.identity import read_identity
@@ -79,6 +86,8 @@ class RecoveryReport(msgspec.Struct, frozen=True):
     """The folder of the directory to which damaged files were moved, if there were any."""
     damage: str | None = None
     """The damage that was found in them."""
+    removed_snapshots: tuple[Index, ...] = ()
+    """The snapshots that were removed for space, because the log replaces them."""
 
 
 class _OpenContext(NamedTuple):
@@ -89,6 +98,7 @@ class _OpenContext(NamedTuple):
     created: bool = False
     set_aside: str | None = None
     damage: str | None = None
+    removed_snapshots: tuple[Index, ...] = ()
 
 
 class Storage:
@@ -117,7 +127,9 @@ class Storage:
         self._retained = RetainedLog(files, self._writer, context.options.retention, Index(self.first_index - 1))
         self._space = SpaceManager(files, self._writer, self._retained, context.options.segment_bytes)
         damaged = tuple(str(damage) for _, damage in start.damaged)
-        self.report = RecoveryReport(context.created, start.scanned.torn, damaged, context.set_aside, context.damage)
+        self.report = RecoveryReport(
+            context.created, start.scanned.torn, damaged, context.set_aside, context.damage, context.removed_snapshots
+        )
 
     @classmethod
     def open(cls, files: Files, new_incarnation: str, options: StorageOptions = DEFAULTS) -> Storage:
@@ -156,7 +168,10 @@ class Storage:
             start = find_recovery_point(files, key, lambda low: scan_log(files, key, low, marker.number))
             check_terms(files, key, start.scanned, hard_state.state)
             clean_up(files, start, hard_state, marker)
-            storage = cls(files, key, start, hard_state, marker, context._replace(created=created))
+            if removed := remove_redundant_snapshots(files, start, context.options.segment_bytes):
+                start = start._replace(snapshot=None)
+            context = context._replace(created=created, removed_snapshots=removed)
+            storage = cls(files, key, start, hard_state, marker, context)
             undo.pop_all()
         return storage
 

@@ -92,7 +92,7 @@ class Checkpoints:
             return False
         frames = self._hashed_frames(applied)
         if is_premature(applied.index):
-            deque(frames, maxlen=0)
+            deque(frames, maxlen=0)  # computes the hash
             self._store_digest()
             return False
         self._save(applied, frames)

@@ -1,4 +1,4 @@
-"""The data directory as a whole: creating it, cleaning it up after a crash, and setting it aside when damaged.
+"""The data directory as a whole: creating it, cleaning it up at startup, and setting it aside when damaged.
 
 A node that is one of several can continue without its damaged files, because the others have the data. The files are
 kept for inspection in a folder inside the directory (which may be a mount point), and the directory is created again

@@ -133,7 +133,7 @@ class VolumeUsage(msgspec.Struct, frozen=True):
     - `total`: the size of the volume; `free`: what is free, or is history that storage removes when space gets low
     - `preallocated`: what the current and the next segment have not used yet
     - `stored`: the snapshot and the log after it; `replaceable`: the part of them that a new snapshot would free
-    - `closed_segments`: for each segment in `replaceable`, the index that a snapshot needs to free it, and its size
+    - `closed_segments`: the last index and the size of each segment in `replaceable`
     - `margin`: two segments of the largest size for this volume
     - `writable_bytes`: as in `FreeSpace`; `headroom`: the part of it that new work must leave for existing runs
     - `reserved`: the size of the `Reserve` that this responds to, if any

@@ -6,8 +6,8 @@ written --- its record is cut from the log ---> none
 
 So all nodes take snapshots at the same indices, and their hashes can be compared. A node that differs from the majority
 stops, and does so again at every start from that snapshot. A node that is short of space also takes snapshots of its
-own between checkpoints; their hashes are not compared. It skips a snapshot that would waste that space, but still
-computes the checkpoint's hash.
+own between checkpoints; their hashes are not compared. It may also skip the snapshot of a checkpoint that it replays
+(see `Compaction.is_snapshot_premature`), but still computes the hash.
 """
 
 from __future__ import annotations

@@ -183,9 +183,10 @@ class Compaction:
         return self._is_tight(space) and space.replaceable - self._snapshot_bytes >= space.margin // 4
 
     def is_snapshot_premature(self, index: Index) -> bool:
-        """Whether a snapshot of the state at this index might take the space of the later one that frees the log.
+        """Whether to skip a snapshot at this index: space is low, and it would take more than it frees.
 
-        This happens while a follower replays a long segment, for example after an upgrade from release 0.1.0.
+        Segments are only removed whole. While a follower replays a long one, such as release 0.1.0 wrote, a snapshot
+        frees nothing, and may leave no space for the snapshot at the end of the log.
         """
         space = self._disk.space
         if space is None or index >= self._raft.log.last_index or not self._is_tight(space):

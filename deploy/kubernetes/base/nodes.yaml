@@ -41,7 +41,7 @@ spec:
               app: slimfaas
       containers:
         - name: slimfaas
-          image: slimjobs:0.2.0.dev0
+          image: slimjobs:0.3.0
           imagePullPolicy: IfNotPresent
           env:
             - name: SlimFaas__JobsConfigurationFile

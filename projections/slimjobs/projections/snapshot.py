@@ -25,7 +25,7 @@ import msgspec
 from slimjobs.eventlog.events.archives import ArchiveAdvanced
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
-from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL, added, canonical, may_hold_additions
+from slimjobs.eventlog.events.levels import EVENT_LEVEL, added, canonical, may_hold_additions
 from slimjobs.eventlog.events.runs import KeyUsed, RunId
 from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored
 from slimjobs.eventlog.raft.types import Index, NodeId
@@ -59,11 +59,13 @@ FRAME_BYTES = 64 * 1024
 _BLOCK_ROWS = 64
 _HEAD = struct.Struct("<IB")
 
+_ENVELOPE_LEVEL: Final = 2
 _ENVELOPE: Final = b"\x91\x94\xa0\x93\xc2\xa0\x00"
-"""Above level 1, all blocks but the first are wrapped as `[["", [false, "", 0], table, rows]]`; this is the start.
+"""At level 2, all blocks but the first are wrapped as `[["", [false, "", 0], table, rows]]`; this is the start.
 
 Release 0.1.0 reads a whole snapshot before it checks the level, and reports an unknown table or event as damage. It
 reads the envelope as a dependency with extra fields, drops those, and then reports that a newer version is needed.
+Later releases check the level in the first block, so higher levels need no envelope.
 """
 
 _Row = TypeVar("_Row")
@@ -163,7 +165,7 @@ def snapshot_frames(state: State) -> Iterator[bytes]:
     size = 0
     for table, rows in _blocks(state):
         encoded = _encode(canonical(rows) if may_hold_additions(ROW_TYPES[table]) else rows)
-        if state.level > FIRST_LEVEL and table is not _Table.COUNTERS:
+        if state.level == _ENVELOPE_LEVEL and table is not _Table.COUNTERS:
             table, encoded = _Table.DEPENDENCY, b"%b%c%b" % (_ENVELOPE, table, encoded)
         parts += (_HEAD.pack(len(encoded), table), encoded)
         size += _HEAD.size + len(encoded)

@@ -1,7 +1,8 @@
 """Event levels: the additions to stored and transmitted types, and how nodes of different versions stay compatible.
 
-Level 1 is what release 0.1.0 understands. Every later type, field and enum member is declared with `added`. An older
-decoder fails on an unknown type and silently drops an unknown field, so two rules apply:
+Level 1 is what release 0.1.0 understands, and level 2 what 0.2.0.dev0 does. Every type, field and enum member after
+level 1 is declared with `added`. An older decoder fails on an unknown type and silently drops an unknown field, so two
+rules apply:
 
 - `encode` omits added fields that have their default. A value that uses no addition therefore has the same bytes in
   every version and at every level, and so have state hashes and the ids that are derived from encodings.
@@ -21,7 +22,7 @@ from msgspec.structs import astuple, replace
 
 FIRST_LEVEL: Final = 1
 
-EVENT_LEVEL: Final = 2
+EVENT_LEVEL: Final = 3
 """The highest level that this code supports. The first addition after a release raises it by one."""
 
 T = TypeVar("T")

@@ -1,4 +1,4 @@
-"""The Helm chart: a release equals the base of the manifests, except for its names and what its values choose.
+"""The Helm chart: a release equals the base of the manifests, except for names, labels and what its values choose.
 
 The chart is written by hand, since a generated one would need a build step before installing. This comparison keeps
 the two from drifting apart. The renderer's go.mod should keep the control plane's versions, to share its build cache.
@@ -7,10 +7,12 @@ the two from drifting apart. The renderer's go.mod should keep the control plane
 from __future__ import annotations
 
 import base64
+import io
 import json
 import re
 import shutil
 import subprocess
+import zipfile
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
@@ -30,6 +32,8 @@ from tests.e2e.support.node_pods import as_mounted, container_environment, pod_b
 
 MONITORING: Final = CHART.parent / "monitoring"
 TOKENS: Final = KUSTOMIZATIONS / "components" / "tokens"
+
+RECOMMENDED: Final = "app.kubernetes.io/"
 
 # Where the names of a release are. Nothing else may differ from the base.
 RENAMED: Final = {
@@ -111,19 +115,21 @@ CHOSEN: Final[Mapping[str, Any]] = {
 
 
 def test_default_release_equals_base(tmp_path: Path) -> None:
-    assert release("slimfaas", "jobs") == in_order(overlay(tmp_path, "jobs", KUSTOMIZATIONS / "base"))
+    base = in_order(overlay(tmp_path, "jobs", KUSTOMIZATIONS / "base"))
+    assert without_recommended_labels(release("slimfaas", "jobs")) == base
 
 
 def test_tokens_add_component_with_namespaced_names(tmp_path: Path) -> None:
     without = [identity(each) for each in release("slimfaas", "jobs")]
     added = [each for each in release("slimfaas", "jobs", tokens=True) if identity(each) not in without]
-    changes = [*differences(in_order(overlay(tmp_path, "jobs", TOKENS)), added)]
+    changes = [*differences(in_order(overlay(tmp_path, "jobs", TOKENS)), without_recommended_labels(added))]
     assert {where for where, _, _ in changes} == {"metadata.name", "roleRef.name"}
     assert {(was, now) for _, was, now in changes} == {("slimfaas-tokens", "slimfaas-tokens-jobs")}
 
 
 def test_other_release_differs_only_in_names() -> None:
-    changes = [*differences(release("slimfaas", "jobs", tokens=True), release("reports", "jobs", tokens=True))]
+    first, second = (without_recommended_labels(release(name, "jobs", tokens=True)) for name in ("slimfaas", "reports"))
+    changes = [*differences(first, second)]
     assert {where for where, _, _ in changes} == RENAMED
     assert [now for _, _, now in changes] == [was.replace("slimfaas", "reports-slimfaas", 1) for _, was, _ in changes]
 
@@ -203,7 +209,7 @@ def test_secrets_are_mounted_where_the_settings_point() -> None:
 
 
 def test_values_reach_their_objects() -> None:
-    objects = release("slimfaas", "jobs", **{**CHOSEN, "networkPolicy": True})
+    objects = without_recommended_labels(release("slimfaas", "jobs", **{**CHOSEN, "networkPolicy": True}))
     template = one(objects, "StatefulSet", "slimfaas")["spec"]["template"]
     [container] = template["spec"]["containers"]
     assert template["metadata"]["labels"] == {"app": "slimfaas", "team": "jobs"}
@@ -237,7 +243,7 @@ def test_archiver_runs_on_the_machines_of_the_nodes() -> None:
     placement = {key: CHOSEN[key] for key in ("nodeSelector", "tolerations", "priorityClassName")}
     own = {"podLabels": {"azure.workload.identity/use": "true"}, "podAnnotations": {"linkerd.io/inject": "disabled"}}
     objects = release("jobs", "ops", archive=CHOSEN["archive"] | own, podLabels=CHOSEN["podLabels"], **placement)
-    template = one(objects, "Deployment", "jobs-slimfaas-archiver")["spec"]["template"]
+    template = one(without_recommended_labels(objects), "Deployment", "jobs-slimfaas-archiver")["spec"]["template"]
     assert {key: template["spec"].get(key) for key in placement} == placement
     assert template["metadata"] == {
         "labels": {"app": "jobs-slimfaas-archiver", **own["podLabels"]},
@@ -296,7 +302,8 @@ def test_ingress_routes_to_service_and_trusts_nobody() -> None:
 def test_pod_monitor_equals_manifest() -> None:
     [expected] = read(MONITORING / "pod-monitor.yaml")
     expected["metadata"]["namespace"] = "jobs"
-    assert one(release("slimfaas", "jobs", podMonitor={"enabled": True}), "PodMonitor", "slimfaas") == expected
+    objects = without_recommended_labels(release("slimfaas", "jobs", podMonitor={"enabled": True}))
+    assert one(objects, "PodMonitor", "slimfaas") == expected
     secured = release("slimfaas", "jobs", podMonitor=CHOSEN["podMonitor"], httpsSecret="certificate")
     [endpoint] = one(secured, "PodMonitor", "slimfaas")["spec"]["podMetricsEndpoints"]
     assert (endpoint["scheme"], endpoint["tlsConfig"]) == ("https", CHOSEN["podMonitor"]["tlsConfig"])
@@ -326,8 +333,49 @@ def test_kube_version_allows_tested_releases_of_any_vendor(tmp_path: Path) -> No
     assert json.loads(result.stdout)["slimjobs/templates/NOTES.txt"].split() == allowed
 
 
-def test_global_values_are_allowed() -> None:
-    assert release("jobs", "jobs", **{"global": {"team": "jobs"}}) == release("jobs", "jobs")
+def test_chart_can_be_a_conditional_subchart(tmp_path: Path) -> None:
+    shutil.copytree(CHART, tmp_path / "charts" / "slimjobs")
+    dependency = {"name": "slimjobs", "version": "*", "condition": "slimjobs.enabled"}
+    parent = {"apiVersion": "v2", "name": "shop", "version": "1.0.0", "dependencies": [dependency]}
+    (tmp_path / "Chart.yaml").write_text(yaml.safe_dump(parent))
+    values: dict[str, Any] = {"global": {"team": "jobs"}, "slimjobs": {"enabled": True, "replicas": 5}}
+    assert release("jobs", "jobs", chart=tmp_path, **values) == release("jobs", "jobs", replicas=5)
+
+
+def test_objects_and_pods_have_the_recommended_labels(plane: ControlPlane) -> None:
+    values = {**CHOSEN, "peersTls": "enabled", "peersTlsSecret": "", "networkPolicy": True}
+    expected = {"name": "slimjobs", "instance": "2026", "version": "1", "managed-by": "Helm"}
+    for each in release("2026", "jobs", connected(plane, "install"), **values):
+        for metadata in all_metadata(each):
+            labels = {key.removeprefix(RECOMMENDED): text for key, text in metadata["labels"].items()}
+            assert expected.items() <= labels.items(), identity(each)
+            assert labels["component"] == "node" or each["metadata"]["name"].endswith(f"-{labels['component']}")
+
+
+@pytest.mark.parametrize(("tag", "version"), [("1.2@sha256:" + "a" * 64, "1.2"), ("v" * 62 + "-long", "v" * 62)])
+def test_version_label_is_valid_for_any_tag(tag: str, version: str) -> None:
+    nodes = one(release("jobs", "jobs", image={"tag": tag}), "StatefulSet", "jobs-slimfaas")
+    assert nodes["metadata"]["labels"][f"{RECOMMENDED}version"] == version
+
+
+def test_own_labels_replace_recommended_ones() -> None:
+    texts = rendered("jobs", "jobs", {"podLabels": {f"{RECOMMENDED}name": "billing"}})
+    assert re.findall(rf"{RECOMMENDED}name: (\w+)", texts["slimjobs/templates/nodes.yaml"]) == ["slimjobs", "billing"]
+
+
+@pytest.mark.parametrize(("commit", "values"), [("32f4a49", {}), ("9c22740", {"archive": CHOSEN["archive"]})])
+def test_released_installation_can_be_upgraded(
+    admin: AdminApi, tmp_path: Path, commit: str, values: Mapping[str, Any]
+) -> None:
+    archive = subprocess.check_output(["git", "archive", "--format=zip", commit, "deploy/chart"], cwd=CHART.parents[1])
+    zipfile.ZipFile(io.BytesIO(archive)).extractall(tmp_path)
+    namespace = f"from-{commit}"
+    new_namespace(admin, namespace)
+    apply(admin, release("jobs", namespace, chart=tmp_path / "deploy" / "chart", replicas=0, **values))
+    for each in release("jobs", namespace, replicas=0, **values):
+        result = admin.request("PATCH", f"{path_of(each)}/{each['metadata']['name']}", each)
+        assert result.status == 200, (identity(each), result)
+    remove_namespace(admin, namespace)
 
 
 def test_long_release_name_is_rejected() -> None:
@@ -409,6 +457,21 @@ def overlay(directory: Path, namespace: str, *resources: Path) -> list[Manifest]
     written = {"namespace": namespace, "resources": [str(each) for each in resources]}
     (directory / "kustomization.yaml").write_text(yaml.safe_dump(written))
     return kustomized(directory)
+
+
+def all_metadata(manifest: Manifest) -> Iterator[dict[str, Any]]:
+    """The metadata of an object, and of the templates of its Jobs and pods."""
+    yield manifest["metadata"]
+    for key in manifest.get("spec", {}).keys() & {"jobTemplate", "template"}:
+        yield from all_metadata(manifest["spec"][key])
+
+
+def without_recommended_labels(objects: list[Manifest]) -> list[Manifest]:
+    """Remove the labels that only the chart sets."""
+    for metadata in (metadata for each in objects for metadata in all_metadata(each)):
+        if others := {key: text for key, text in metadata.pop("labels").items() if not key.startswith(RECOMMENDED)}:
+            metadata["labels"] = others
+    return objects
 
 
 def differences(one: Any, other: Any, where: tuple[str, ...] = ()) -> Iterator[tuple[str, Any, Any]]:

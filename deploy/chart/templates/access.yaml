@@ -3,6 +3,8 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
+  labels:
+    {{- include "slimjobs.labels" (dict "root" . "component" "node") | nindent 4 }}
   {{- with (.Values.serviceAccount | default dict).annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
@@ -12,6 +14,8 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}
+  labels:
+    {{- include "slimjobs.labels" (dict "root" . "component" "node") | nindent 4 }}
 rules:
   - apiGroups: ["batch"]
     resources: ["jobs"]
@@ -42,6 +46,8 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}
+  labels:
+    {{- include "slimjobs.labels" (dict "root" . "component" "node") | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -57,6 +63,8 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ $name }}-tokens-{{ .Release.Namespace }}
+  labels:
+    {{- include "slimjobs.labels" (dict "root" . "component" "node") | nindent 4 }}
 rules:
   - apiGroups: ["authentication.k8s.io"]
     resources: ["tokenreviews"]
@@ -66,6 +74,8 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: {{ $name }}-tokens-{{ .Release.Namespace }}
+  labels:
+    {{- include "slimjobs.labels" (dict "root" . "component" "node") | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole

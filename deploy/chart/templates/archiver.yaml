@@ -15,6 +15,7 @@ metadata:
   name: {{ $name }}-archiver
   labels:
     app: {{ $name }}-archiver
+    {{- include "slimjobs.labels" (dict "root" . "component" "archiver") | nindent 4 }}
 spec:
   replicas: 1
   strategy:
@@ -26,9 +27,7 @@ spec:
     metadata:
       labels:
         app: {{ $name }}-archiver
-        {{- with $archive.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- include "slimjobs.labels" (dict "root" . "component" "archiver" "labels" $archive.podLabels) | nindent 8 }}
       {{- with $archive.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}

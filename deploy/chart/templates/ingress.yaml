@@ -7,6 +7,7 @@ metadata:
   name: {{ $name }}
   labels:
     app: {{ $name }}
+    {{- include "slimjobs.labels" (dict "root" . "component" "node") | nindent 4 }}
   {{- with $ingress.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}

@@ -7,6 +7,7 @@ metadata:
   name: {{ $name }}
   labels:
     app: {{ $name }}
+    {{- include "slimjobs.labels" (dict "root" . "component" "node") | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
   podManagementPolicy: Parallel
@@ -18,9 +19,7 @@ spec:
     metadata:
       labels:
         app: {{ $name }}
-        {{- with .Values.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- include "slimjobs.labels" (dict "root" . "component" "node" "labels" .Values.podLabels) | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}

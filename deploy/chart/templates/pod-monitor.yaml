@@ -5,10 +5,8 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ $name }}
-  {{- with $monitor.labels }}
   labels:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
+    {{- include "slimjobs.labels" (dict "root" . "component" "node" "labels" $monitor.labels) | nindent 4 }}
 spec:
   selector:
     matchLabels:

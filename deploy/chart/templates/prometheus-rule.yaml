@@ -21,10 +21,8 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ $name }}
-  {{- with $rule.labels }}
   labels:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
+    {{- include "slimjobs.labels" (dict "root" . "component" "node" "labels" $rule.labels) | nindent 4 }}
 spec:
   {{- toYaml $alerts | nindent 2 }}
 {{- end }}

@@ -3,6 +3,8 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
+  labels:
+    {{- include "slimjobs.labels" (dict "root" . "component" "node") | nindent 4 }}
 spec:
   maxUnavailable: 1
   selector:
@@ -14,6 +16,8 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ $name }}
+  labels:
+    {{- include "slimjobs.labels" (dict "root" . "component" "node") | nindent 4 }}
 spec:
   podSelector:
     matchLabels:

@@ -5,6 +5,7 @@ metadata:
   name: {{ $name }}
   labels:
     app: {{ $name }}
+    {{- include "slimjobs.labels" (dict "root" . "component" "node") | nindent 4 }}
   {{- with .Values.service.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
@@ -29,6 +30,7 @@ metadata:
   name: {{ $name }}-nodes
   labels:
     app: {{ $name }}
+    {{- include "slimjobs.labels" (dict "root" . "component" "node") | nindent 4 }}
   {{- with (.Values.headlessService | default dict).annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}

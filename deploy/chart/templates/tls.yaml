@@ -5,6 +5,8 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $secret }}
+  labels:
+    {{- include "slimjobs.labels" (dict "root" . "component" "node") | nindent 4 }}
 type: kubernetes.io/tls
 data:
   {{- with lookup "v1" "Secret" .Release.Namespace $secret }}

@@ -25,16 +25,20 @@ def helm(
     return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, check=False)
 
 
-def rendered(name: str, namespace: str, values: Mapping[str, Any], cluster: Sequence[str] = ()) -> Mapping[str, str]:
-    result = helm(name, namespace, values, cluster)
+def rendered(
+    name: str, namespace: str, values: Mapping[str, Any], cluster: Sequence[str] = (), chart: Path = CHART
+) -> Mapping[str, str]:
+    result = helm(name, namespace, values, cluster, chart)
     assert result.returncode == 0, result.stderr
     texts: Mapping[str, str] = json.loads(result.stdout)
     return texts
 
 
-def release(name: str, namespace: str, cluster: Sequence[str] = (), **values: Any) -> list[Manifest]:
+def release(
+    name: str, namespace: str, cluster: Sequence[str] = (), chart: Path = CHART, **values: Any
+) -> list[Manifest]:
     """The objects of a release, each in the namespace where Helm creates it."""
-    texts = [text for file, text in rendered(name, namespace, values, cluster).items() if file.endswith(".yaml")]
+    texts = [text for file, text in rendered(name, namespace, values, cluster, chart).items() if file.endswith(".yaml")]
     objects: list[Manifest] = [*chain.from_iterable(map(yaml.safe_load_all, texts))]
     for each in objects:
         if not KINDS[each["kind"]].is_global:

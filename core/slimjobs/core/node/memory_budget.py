@@ -2,7 +2,7 @@
 
     limit - 9 MiB   further connections, requests and long bodies get 503; connections that can be dropped are closed
     limit - 7 MiB   new runs, keys and schedules get 429 (`MemoryGauge`)
-    limit           the kernel kills the process
+    limit           the kernel kills the process (`memory.max`), or stalls it until it shrinks (`memory.high`)
 
 The last 7 MiB are for what is never refused: consensus, snapshots, backups, the lists of a new leader, and a minimum of
 each kind of request. That minimum also keeps a node in service if CPython cannot return memory that it has freed.
@@ -15,6 +15,7 @@ import os
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cache
+from itertools import product
 from pathlib import Path
 from typing import Final, NamedTuple, NoReturn
 
@@ -56,11 +57,11 @@ def cgroup_limit(root: Path = Path("/sys/fs/cgroup"), own: Path = Path("/proc/se
         return None
     paths = {controller: path for _, controllers, path in lines for controller in controllers.split(",")}
     if "memory" in paths:
-        root, name, group = root / "memory", "memory.limit_in_bytes", Path(paths["memory"].lstrip("/"))
+        root, names, group = root / "memory", ["memory.limit_in_bytes"], Path(paths["memory"].lstrip("/"))
     else:
-        name, group = "memory.max", Path(paths.get("", "").lstrip("/"))
+        names, group = ["memory.max", "memory.high"], Path(paths.get("", "").lstrip("/"))
     limits = []
-    for each in (group, *group.parents):  # a container often has its own group mounted as the root
+    for each, name in product((group, *group.parents), names):  # a container often has its own group as the root
         with suppress(OSError, ValueError):  # not mounted, or "max"
             limits.append(CgroupLimit(int((root / each / name).read_text()), root / each))
     return min((limit for limit in limits if limit.size < _NO_LIMIT_FROM), default=None)

@@ -34,6 +34,7 @@ from slimjobs.client.results import (
     LogEvent,
     QueueRestriction,
     QueueState,
+    RetryCount,
     RunRef,
     WaitCause,
 )
@@ -60,6 +61,7 @@ __all__ = [
     "RequestInvalid",
     "RequestRefused",
     "ResponseLost",
+    "RetryCount",
     "RunFilters",
     "RunLike",
     "RunRef",

@@ -24,7 +24,7 @@ from slimjobs.client.arguments import (
 from slimjobs.client.connector import Connector
 from slimjobs.client.errors import ClientError, InvalidArgument, LimitReached, NotFound, RequestRefused, ServerTooOld
 from slimjobs.client.events import read_events
-from slimjobs.client.results import DryRunResult, JobRun, LogEvent, QueueState, RunRef
+from slimjobs.client.results import DryRunResult, JobRun, LogEvent, QueueState, RetryCount, RunRef
 from slimjobs.client.transport import KEY_HEADER, ClientResponse, HttpTransport, OnHeaders, quote_segment, with_query
 from slimjobs.client.watch import RunWatch, read_run, run_path
 
@@ -215,17 +215,30 @@ class Client:
         rows = self.transport.pages(with_query(f"/job/{quote_segment(job)}", {"status": status}))
         return (JobRun({**row, "Job": job.lower()}) for row in rows)
 
-    def retry_runs(self, *, dry_run: bool = False, key: str | None = None, **filters: Unpack[RunFilters]) -> int:
-        """Retry the matching runs that have ended, all or none. Returns their number; with `dry_run` only that."""
-        return self._bulk("retry", filters, dry_run, key)
+    def retry_runs(
+        self,
+        *,
+        dry_run: bool = False,
+        include_retried: bool = False,
+        key: str | None = None,
+        **filters: Unpack[RunFilters],
+    ) -> RetryCount:
+        """Retry the matching runs that have ended, all or none. Returns their number; with `dry_run` only that.
+
+        Unsuccessful runs that already have a retry are left out, unless `include_retried` is set. So are cancelled
+        runs, unless `reason` is `Cancelled`. Runs that `ids` names are always taken.
+        """
+        query = {**run_query(filters), "includeRetried": "true" if include_retried else None}
+        counts = self._bulk("retry", query, dry_run, key)
+        return RetryCount(counts["Count"], counts.get("SkippedRetried", 0), counts.get("SkippedCancelled", 0))
 
     def cancel_runs(self, *, dry_run: bool = False, **filters: Unpack[RunFilters]) -> int:
         """Cancel the matching runs that have not ended. Returns their number; with `dry_run` only that."""
-        return self._bulk("cancel", filters, dry_run)
+        return self._bulk("cancel", run_query(filters), dry_run)["Count"]
 
     def delete_runs(self, *, dry_run: bool = False, **filters: Unpack[RunFilters]) -> int:
         """Delete the matching runs that have not expired. Returns their number; with `dry_run` only that."""
-        return self._bulk("delete", filters, dry_run)
+        return self._bulk("delete", run_query(filters), dry_run)["Count"]
 
     # Queues -----------------------------------------------------------------------------------------------------------
 
@@ -313,15 +326,18 @@ class Client:
                     raise
         return self.transport.request("POST", path, body, None if key is None else {KEY_HEADER: key}, timeout=timeout)
 
-    def _bulk(self, action: str, filters: RunFilters, dry_run: bool, key: str | None = None) -> int:
-        path = with_query(f"/runs/{action}", {**run_query(filters), "dryRun": "true" if dry_run else None})
+    def _bulk(
+        self, action: str, query: Mapping[str, object], dry_run: bool, key: str | None = None
+    ) -> Mapping[str, int]:
+        """The counts in the response to a bulk action."""
+        path = with_query(f"/runs/{action}", {**query, "dryRun": "true" if dry_run else None})
         timeout = max(self.transport.timeout, BULK_TIMEOUT_SECONDS)
         with self._route(f"{action} runs by filters"):
             if action == "retry" and not dry_run:
                 response = self._create(path, None, key, timeout)
             else:
                 response = self.transport.request("POST", path, timeout=timeout, is_write=not dry_run)
-        return int(response.body["Count"])
+        return dict(response.body)
 
     def _change_queue(self, method: str, job: str, route: str, body: Mapping[str, object] | None = None) -> QueueState:
         path = f"/queues/{quote_segment(job)}/{route}"

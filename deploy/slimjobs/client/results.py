@@ -28,6 +28,24 @@ class RunRef(NamedTuple):
         return f"{self.job}/{self.id}"
 
 
+class RetryCount(int):
+    """The number of runs that a bulk retry took. Its attributes count the matching runs that it left out.
+
+    They are 0 when a key has returned the result of an earlier call.
+    """
+
+    skipped_retried: int
+    """Unsuccessful runs that already have a retry."""
+
+    skipped_cancelled: int
+    """Runs that were cancelled."""
+
+    def __new__(cls, count: int, skipped_retried: int = 0, skipped_cancelled: int = 0) -> Self:
+        self = super().__new__(cls, count)
+        self.skipped_retried, self.skipped_cancelled = skipped_retried, skipped_cancelled
+        return self
+
+
 class _Field(Generic[_T]):
     """A read-only attribute that converts the value of one key, or None if the key is absent."""
 
@@ -143,6 +161,11 @@ class JobRun(JsonView):
     @property
     def succeeded(self) -> bool:
         return self.status == "Succeeded"
+
+    @property
+    def retried(self) -> bool:
+        """Whether another run was triggered as a retry of this one."""
+        return bool(self.raw.get("Retried") or self.raw.get("Retries"))
 
     @property
     def failure(self) -> str | None:

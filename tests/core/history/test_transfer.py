@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from slimjobs.core.history import transfer
-from slimjobs.projections.history.views import HistoryStart, RunFilter
+from slimjobs.projections.history.views import HistoryStart, RetrySkips, RunFilter
 from tests.core.decide.support.log_builder import CONFIGURATIONS, LogBuilder
 from tests.core.history.support.logs import Follower, LoggedDirectory
 from tests.core.history.support.oracle import all_pages, assert_equals_fold
@@ -99,4 +99,5 @@ def test_copy_tells_who_wrote_the_overrides_of_a_run_from_a_snapshot(tmp_path):
         with peer_from(log, 1) as peer:
             copy(log, peer)
         with log.history() as reader:
-            assert [each.trusted for each in reader.retry_sources(RunFilter(), 1, 0).value] == [True]
+            selection = reader.retry_sources(RunFilter(), RetrySkips(), 1, 0).value
+            assert [each.trusted for each in selection.sources] == [True]

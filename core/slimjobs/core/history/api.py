@@ -16,7 +16,9 @@ from slimjobs.projections.history.views import (
     HistoryRunDetail,
     JobLoad,
     RecentOutcome,
-    RetrySource,
+    RetryCounts,
+    RetrySelection,
+    RetrySkips,
     RunFilter,
     StatsFilter,
     StepStats,
@@ -66,11 +68,16 @@ class HistoryQueries(Protocol):
     def run(self, run: RunId) -> HistoryResult[HistoryRunDetail | None]:
         """One run."""
 
-    def run_ids(self, where: RunFilter, limit: int, *, listed: bool) -> HistoryResult[bytearray]:
-        """The concatenated ids of the runs, or only of `listed` ones, oldest first. Raises `HistoryTooLarge`."""
+    def listed_ids(self, where: RunFilter, limit: int) -> HistoryResult[bytearray]:
+        """The concatenated ids of the runs that have not expired, oldest first. Raises `HistoryTooLarge`."""
 
-    def retry_sources(self, where: RunFilter, limit: int, max_bytes: int) -> HistoryResult[list[RetrySource]]:
-        """The runs, oldest first. Raises `HistoryTooLarge`, also if several have `max_bytes` of overrides and paths."""
+    def retry_counts(self, where: RunFilter, skips: RetrySkips) -> HistoryResult[RetryCounts]:
+        """The counts that `retry_sources` would return, without reading the runs."""
+
+    def retry_sources(
+        self, where: RunFilter, skips: RetrySkips, limit: int, max_bytes: int
+    ) -> HistoryResult[RetrySelection]:
+        """The runs to retry. Raises `HistoryTooLarge`, also if several have `max_bytes` of overrides and paths."""
 
     def output(self, run: RunId, attempt: int | None = None) -> HistoryResult[HistoryOutput | None]:
         """The kept output of a failed attempt, by default of the last one that has any."""

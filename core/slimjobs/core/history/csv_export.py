@@ -24,7 +24,7 @@ _CALLER_COLUMNS: Final = (
 )
 RUN_COLUMNS: Final = (
     *("Id", "Name", "Job", "Status", "Reason", "ExitCode", "Attempts", "InQueueTimestamp", "StartTimestamp"),
-    *("FinishTimestamp", "Image", "Args", "Schedule", *_CALLER_COLUMNS, "Partial", "RetryOf"),
+    *("FinishTimestamp", "Image", "Args", "Schedule", *_CALLER_COLUMNS, "Partial", "RetryOf", "Retried"),
 )
 CHANGE_COLUMNS: Final = (
     "Index",
@@ -55,6 +55,7 @@ def run_csv(runs: Iterable[HistoryRunJson], header: bool) -> bytes:
             *(run.id, run.name, run.job, run.status, run.reason, run.exit_code, run.attempts),
             *map(iso_time, (run.in_queue_timestamp, run.start_timestamp, run.finish_timestamp)),
             *(run.image, _value(run.args), run.schedule, *_caller(run.caller), _value(run.partial), run.retry_of),
+            _value(run.retried),
         )
         for run in runs
     )

@@ -39,6 +39,9 @@ from slimjobs.projections.history.views import (
     HistoryWait,
     JobLoad,
     RecentOutcome,
+    RetryCounts,
+    RetrySelection,
+    RetrySkips,
     RetrySource,
     RunFilter,
     StatsFilter,
@@ -69,6 +72,7 @@ MAX_INDEXED_CALLERS: Final = 32
 
 TOO_SLOW: Final = "The query took too long and was cancelled. Narrow it by job or by time."
 
+_HAS_RETRY: Final = "EXISTS (SELECT 1 FROM runs AS retry INDEXED BY runs_by_original WHERE retry.retry_of = runs.id)"
 _LAST_MS: Final = 10**17
 _CHECK_STEPS: Final = 200_000
 """SQLite runs this many instructions, a few ms, between two checks for cancellation."""
@@ -160,9 +164,9 @@ class HistoryReader:
             where.add(f"NOT ({is_private}) AND +job {among} {EACH}", json_array(self._public.names))
         return where
 
-    # As in the lists under /job: a run that a private definition accepted is shown only while it is in them.
+    # A run that a private definition accepted stays hidden when its job becomes public.
     def _visible_runs(self) -> _Conditions:
-        return self._visible("private AND NOT listed")
+        return self._visible("private")
 
     def _add_caller(self, where: _Conditions, name: str) -> None:
         if self._public is None:
@@ -191,10 +195,10 @@ class HistoryReader:
         return self._result(self._views(rows, seqs), seqs[-1] if has_more else None)
 
     @_query
-    def run_ids(self, where: RunFilter, limit: int, *, listed: bool) -> HistoryResult[bytearray]:
+    def listed_ids(self, where: RunFilter, limit: int) -> HistoryResult[bytearray]:
         """See `HistoryQueries`."""
         ids = bytearray()
-        for seqs in self._matches(where, "listed" if listed else "1", limit, 2000):
+        for seqs in self._matches(where, "listed", limit, 2000):
             rows = self.tables.tuples(
                 tuple[int, str], "seq, hex(id)", f"SELECT * FROM runs WHERE seq IN {EACH}", (json_array(seqs),)
             )
@@ -202,11 +206,25 @@ class HistoryReader:
         return self._result(ids)
 
     @_query
-    def retry_sources(self, where: RunFilter, limit: int, max_bytes: int) -> HistoryResult[list[RetrySource]]:
+    def retry_counts(self, where: RunFilter, skips: RetrySkips) -> HistoryResult[RetryCounts]:
+        """See `HistoryQueries`."""
+        return self._result(self._retry_counts(where, skips))
+
+    def _retry_counts(self, selected: RunFilter, skips: RetrySkips) -> RetryCounts:
+        where = self._run_conditions(selected, None)
+        select = f"SELECT {_skip_reason(skips)} AS skip FROM runs {self._index_for(selected)} WHERE {where.sql}"
+        sums = "total(skip IS NULL), total(skip = 'retried'), total(skip = 'cancelled')"
+        counts = self.tables.connection.execute(f"SELECT {sums} FROM ({select})", where.parameters).fetchone()
+        return RetryCounts(*map(int, counts))
+
+    @_query
+    def retry_sources(
+        self, where: RunFilter, skips: RetrySkips, limit: int, max_bytes: int
+    ) -> HistoryResult[RetrySelection]:
         """See `HistoryQueries`."""
         sources: list[RetrySource] = []
         size = 0
-        for seqs in self._matches(where, "1", limit, 100):
+        for seqs in self._matches(where, f"{_skip_reason(skips)} IS NULL", limit, 100):
             size += self.tables.number(
                 f"SELECT sum(length(body)) FROM triggers WHERE seq IN {EACH}", (json_array(seqs),)
             )
@@ -222,7 +240,7 @@ class HistoryReader:
                 sources.append(
                     RetrySource(row.id, row.job, row.status, row.reason, trigger.overrides, trigger.path, *origin)
                 )
-        return self._result(sources)
+        return self._result(RetrySelection(sources, self._retry_counts(where, skips)))
 
     def _matches(self, selected: RunFilter, condition: str, limit: int, page_rows: int) -> Iterator[list[int]]:
         """The `seq` of all matching runs in pages, oldest first. Raises `HistoryTooLarge` before the first page."""
@@ -316,6 +334,8 @@ class HistoryReader:
     def _views(self, rows: list[StoredRun], with_trigger: Iterable[int]) -> list[HistoryRun]:
         triggers = {each.seq: each for each in self.tables.at(StoredTrigger, "triggers", with_trigger)}
         internal, shown = self._public is None, []
+        select = f"SELECT seq FROM runs WHERE seq IN {EACH} AND {_HAS_RETRY}"
+        retried = set(self.tables.tuples(tuple[int], "seq", select, (json_array(row.seq for row in rows),)))
         for row in rows:
             trigger, defined = triggers.get(row.seq, _NO_TRIGGER), self._definition(row.definition) or _NO_DEFINITION
             args = trigger.overrides.args
@@ -344,6 +364,7 @@ class HistoryReader:
                     row.listed,
                     row.partial,
                     retry_of=row.retry_of,
+                    retried=(row.seq,) in retried,
                 )
             )
         return shown
@@ -455,7 +476,7 @@ class HistoryReader:
         """See `HistoryQueries`."""
         rows = self.tables.runs(self.progress.last_ended.values())
         if (public := self._public) is not None:
-            rows = [row for row in rows if public.includes(row.job) and row.listed >= row.private]
+            rows = [row for row in rows if public.includes(row.job) and not row.private]
         return self._result(
             {row.queue or row.job: shown for row, shown in zip(rows, self._views(rows, ()), strict=True)}
         )
@@ -584,6 +605,12 @@ class HistoryReader:
             for row in sorted(self.tables.at(StoredChange, "changes", seqs), key=lambda row: -row.seq)
         ]
         return self._result(changes, seqs[-1] if has_more else None)
+
+
+def _skip_reason(skips: RetrySkips) -> str:
+    """SQL for why a retry leaves out a row of `runs`: 'cancelled', 'retried', or NULL if it takes it."""
+    return f"""CASE WHEN {skips.cancelled:d} AND reason = '{CANCELLED}' THEN 'cancelled'
+        WHEN {skips.retried:d} AND {NOT_SUCCEEDED} AND {_HAS_RETRY} THEN 'retried' END"""
 
 
 def _sums_by_step(rows: Iterable[tuple[int, int, str, int, int, int, int]], step: int) -> Iterable[Sums]:

@@ -81,7 +81,8 @@ class CallerJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=Tru
 class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A live or expired run. `Schedule` is empty if none triggered it. `Partial`: some of its details are unknown.
 
-    `RetryOf` is the run that this one repeats, or empty. `ScheduledTimestamp` is the instant that it is for, if any.
+    `RetryOf` is the run that this one repeats, or empty. `Retried`: another run repeats this one.
+    `ScheduledTimestamp` is the instant that it is for, if any.
     """
 
     id: str
@@ -101,6 +102,7 @@ class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     caller: CallerJson | None
     partial: bool
     retry_of: str
+    retried: bool = False
     priority: int | msgspec.UnsetType = msgspec.UNSET
     not_before_timestamp: int | msgspec.UnsetType = msgspec.UNSET
     scheduled_timestamp: int | msgspec.UnsetType = msgspec.UNSET
@@ -214,6 +216,7 @@ def history_run_json(run: HistoryRun, position_in_queue: int = -1) -> HistoryRun
         caller=_caller_json(run.actor, run.cause),
         partial=run.partial,
         retry_of="" if run.retry_of is None else run_id_text(run.retry_of),
+        retried=run.retried,
         priority=or_unset(run.overrides.priority),
         not_before_timestamp=or_unset(run.overrides.not_before),
         scheduled_timestamp=run.instant if run.instant >= 0 else msgspec.UNSET,

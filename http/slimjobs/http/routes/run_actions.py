@@ -51,7 +51,7 @@ from slimjobs.http.routes.idempotency import idempotency_key, key_problems, repl
 from slimjobs.http.routes.parameters import KEY, RUN, RouteArguments, bad_request, switch
 from slimjobs.http.routes.triggers import QUEUE_TIMEOUT_SECONDS, REPLAYABLE, created, not_created
 from slimjobs.http.schemas.requests import MAX_BATCH, problems_of_unexpected_body
-from slimjobs.projections.history.views import HistoryStatus, RetrySource, RunFilter
+from slimjobs.projections.history.views import HistoryStatus, RetrySkips, RetrySource, RunFilter
 
 MAX_SELECTED: Final = 200_000
 """The most runs that one request cancels or deletes. Selecting one takes about 25 bytes."""
@@ -215,9 +215,7 @@ async def _end_runs(
     async with acquire_slot(api.bulk_lock, QUEUE_TIMEOUT_SECONDS) as acquired:
         if not acquired:
             return refusal_response(NoLeader("other requests for many runs are ahead of it"), context.path)
-        found = await api.service.history.read(
-            lambda history: history.run_ids(where, MAX_SELECTED, listed=True), internal=True
-        )
+        found = await api.service.history.read(lambda history: history.listed_ids(where, MAX_SELECTED), internal=True)
         if arguments[DRY_RUN]:
             return json_response(200, CountJson(len(found.value) // RUN_ID_BYTES), found.index)
         count, index, holders, rest = 0, found.index, bytearray(), tuple[RunId, ...]()
@@ -281,9 +279,10 @@ def _narrowed(where: RunFilter, allowed: Collection[HistoryStatus]) -> RunFilter
 async def _find(api: ApiContext, context: RequestContext, run: RunId) -> RetrySource | HttpResponse:
     """A run of the history, or the 404."""
     found = await api.service.history.read(
-        lambda history: history.retry_sources(RunFilter(ids=(run,)), 1, 0), internal=context.caller.internal
+        lambda history: history.retry_sources(RunFilter(ids=(run,)), RetrySkips(), 1, 0),
+        internal=context.caller.internal,
     )
-    return found.value[0] if found.value else no_such_run(run, found.start, found.index, context)
+    return found.value.sources[0] if found.value.sources else no_such_run(run, found.start, found.index, context)
 
 
 async def _retry_sources(api: ApiContext, requested: RunFilter) -> list[RetrySource]:
@@ -291,11 +290,12 @@ async def _retry_sources(api: ApiContext, requested: RunFilter) -> list[RetrySou
     if (where := _narrowed(requested, ENDED)) is None:
         return []
     read = api.service.history.read
-    ids = await read(lambda history: history.run_ids(where, MAX_BATCH, listed=False), internal=True)
-    if not api.metrics.memory.allows(len(ids.value) // RUN_ID_BYTES * RETRY_BYTES):
+    taken = (await read(lambda history: history.retry_counts(where, RetrySkips()), internal=True)).value.taken
+    if taken <= MAX_BATCH and not api.metrics.memory.allows(taken * RETRY_BYTES):
         raise HistoryUnavailable("This node is short of memory for so many runs; nothing was done. Narrow the filter.")
     max_bytes = api.settings.max_batch_bytes
-    return (await read(lambda history: history.retry_sources(where, MAX_BATCH, max_bytes), internal=True)).value
+    found = await read(lambda history: history.retry_sources(where, RetrySkips(), MAX_BATCH, max_bytes), internal=True)
+    return found.value.sources
 
 
 def _retry_request(source: RetrySource, new: RunId, pointer: str) -> RunRequest:

@@ -86,7 +86,7 @@ class HistoryRun(msgspec.Struct, frozen=True):
     `index` is that of the record that enqueued it. `listed`: the routes under /job still have it. `partial`: it was
     enqueued before the history begins, or its definition is unknown, so its actor or arguments may be missing; or
     it had too many events to keep all. `cause` is that of the record. For external callers, `actor` is None and
-    `cause` is empty, and `args` is empty if the arguments may come from a pod template.
+    `cause` is empty, and `args` is empty if the arguments may come from a pod template. `retried`: it has a retry.
     """
 
     id: RunId
@@ -110,6 +110,7 @@ class HistoryRun(msgspec.Struct, frozen=True):
     listed: bool
     partial: bool
     retry_of: RunId | None = None
+    retried: bool = False
 
 
 class RetrySource(msgspec.Struct, frozen=True, gc=False):
@@ -128,6 +129,28 @@ class RetrySource(msgspec.Struct, frozen=True, gc=False):
     external: bool
     trusted: bool
     declared: bool = False
+
+
+class RetrySkips(msgspec.Struct, frozen=True):
+    """Which matching runs a retry leaves out: unsuccessful ones that were `retried` before, and `cancelled` ones."""
+
+    retried: bool = False
+    cancelled: bool = False
+
+
+class RetryCounts(msgspec.Struct, frozen=True):
+    """How many matching runs a retry takes, and how many it leaves out for each reason. Each run counts once."""
+
+    taken: int = 0
+    retried: int = 0
+    cancelled: int = 0
+
+
+class RetrySelection(msgspec.Struct, frozen=True):
+    """The runs that a retry takes, oldest first."""
+
+    sources: list[RetrySource]
+    counts: RetryCounts
 
 
 class HistoryRunEvent(msgspec.Struct, frozen=True):

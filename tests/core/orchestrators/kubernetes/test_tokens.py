@@ -157,6 +157,16 @@ async def test_forbidden_review_rejects_and_is_cached(tmp_path: Path) -> None:
         assert len(server.requests) == 1
 
 
+@pytest.mark.parametrize("status", [429, 500, 503])
+async def test_temporary_error_rejects_and_is_not_cached(tmp_path: Path, status: int) -> None:
+    review_api = ReviewApi()
+    review_api.status = status
+    async with reviewer_for(review_api, tmp_path) as (_, reviewer):
+        assert not await reviewer.accept(token(), CALLER_ADDRESS)
+        review_api.status = 201
+        assert await reviewer.accept(token(), CALLER_ADDRESS)
+
+
 async def test_timed_out_review_rejects_and_is_not_cached(tmp_path: Path, clock: trio.testing.MockClock) -> None:
     review_api = ReviewApi()
     review_api.gate = trio.Event()

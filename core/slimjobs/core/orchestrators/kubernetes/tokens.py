@@ -36,6 +36,8 @@ MAX_CONCURRENT_REVIEWS: Final = 2
 """A small part of `api.MAX_CONCURRENT_CALLS`, since runs need the others."""
 
 _CREATED: Final = 201
+_TEMPORARY_STATUSES: Final = frozenset({401, 408, 429, *range(500, 600)})
+"""401 is about the node's own token, which the kubelet renews."""
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kubernetes")
 
@@ -161,14 +163,16 @@ class TokenReviewer:
                 return
             del self._cache[digest]
 
-    # Every response is cached, even an error: a node without the right to review would get one for every request. Only
-    # `NoResponse` is not cached.
+    # A permanent error is cached: a node without the right to review would get one for every request. A temporary one
+    # is not, since the next review may accept the token. The rate limits protect an overloaded API server.
     async def _review(self, token: str, digest: bytes, review: _Review) -> None:
         try:
             review.accepted = is_accepted(await self._request_review(token), self._namespace)
             self._log_error("")
         except ApiError as rejected:
             self._log_error(str(rejected))
+            if rejected.status in _TEMPORARY_STATUSES:
+                self._cache.pop(digest, None)
         except NoResponse as error:
             self._log_error(str(error))
             self._cache.pop(digest, None)

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 
+from slimjobs.client import ClientError
 from tests.deploy.support.nodes import slimjobs, until
 from tests.e2e.support.fault_world import SECONDS, world
 from tests.e2e.support.proxy import Hold
@@ -41,3 +43,33 @@ def test_next_leader_repeats_unfinished_read(plane, tmp_path):
         until(lambda: service.is_cleaned_up(run), "its Job is gone", SECONDS)
         held.release()
         assert_logs_show_why(service, run)
+
+
+def test_ignored_eviction_keeps_numbers_and_outputs(plane, tmp_path):
+    def output(path, attempt):
+        with suppress(ClientError):
+            return b"".join(service.node.client.stream(f"{path}/{run}/logs?attempt={attempt}"))
+        return b""
+
+    with world(plane, tmp_path, ["node-0"]) as service:
+        run = service.trigger("preemptible", str(tmp_path / "fail"))
+        until(lambda: output("/job/preemptible", 1), "the first attempt writes", SECONDS)
+        first, name = output("/job/preemptible", 1), service.pods(run)[0]["metadata"]["name"]
+        eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
+        path = f"/api/v1/namespaces/{service.namespace}/pods/{name}"
+        assert service.admin.post(f"{path}/eviction", eviction).status == 201
+        until(lambda: service.admin.get(path).status == 404, "the evicted pod is gone", SECONDS)
+        service.kill("node-0")
+        service.start("node-0")
+
+        until(lambda: output("/job/preemptible", 2), "the second attempt writes", SECONDS)
+        second = output("/job/preemptible", 2)
+        assert second != first
+        assert "failed" not in service.job(run)["status"], "Kubernetes has not counted the first pod"
+        assert output("/job/preemptible", 1) == b""
+        until(lambda: service.row(run)["Attempts"] == 2, "the log has the second attempt", SECONDS)
+
+        (tmp_path / "fail").touch()
+        until(lambda: service.is_cleaned_up(run), "its Job is gone", SECONDS)
+        assert output("/runs", 2) == second
+        assert output("/runs", 1) in (first, b"")  # the pod may have been gone before it was read

@@ -47,6 +47,13 @@ DEFINITIONS: Final[Mapping[str, Mapping[str, Any]]] = {
         "BackoffLimit": 0,
         "TtlSecondsAfterFinished": 0,
     },
+    "preemptible": {
+        **COMMON,
+        "Command": ["sh", "-c", 'echo "process $$"; until [ -e "$0" ]; do sleep 0.125; done; exit 3'],
+        "BackoffLimit": 0,
+        "TtlSecondsAfterFinished": 0,
+        "PodFailurePolicy": {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]},
+    },
     "fleeting": {**COMMON, "NumberParallelJob": CAP, "Command": ["sleep", "1"], "TtlSecondsAfterFinished": 1},
 }
 TEMPLATE: Final = {"spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": IMAGE}]}}
@@ -122,8 +129,8 @@ class FaultWorld:
 
     # Its callers ------------------------------------------------------------------------------------------------------
 
-    def trigger(self, job: str) -> str:
-        run = self.node.trigger(job, *(["10"] if job == "quick" else []))
+    def trigger(self, job: str, *arguments: str) -> str:
+        run = self.node.trigger(job, *(["10"] if job == "quick" else arguments))
         self.runs[run] = job
         return run
 

@@ -31,6 +31,7 @@ from slimjobs.core.machine.raft_driver import RaftDriver
 from slimjobs.core.machine.routing import InputRouter
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
+from slimjobs.eventlog.events.runs import AttemptStarted, RunId
 from slimjobs.eventlog.raft import Index, NodeId, Role, Start
 from slimjobs.eventlog.raft.messages import Append, AppendResponse, CommitNotice
 from slimjobs.eventlog.storage.requests import (
@@ -166,6 +167,16 @@ class Machine:
     def state(self) -> State:
         """The state, including records that are not committed yet."""
         return self._journal.state
+
+    def attempt_starts(self, run: RunId) -> dict[int, int]:
+        """When the attempts of a run started (Unix ms), by their numbers in the log. Of many, the middle is missing."""
+        if (known := self.state.left_queue(run)) is not None:
+            events = (each.event for each in known.history)
+            return {event.attempt: event.started_at_ms for event in events if type(event) is AttemptStarted}
+        job = self._parts.supervisor.cache.get(
+            run
+        ).job  # the run has expired, but its last output may still have to be kept
+        return {} if job is None else {each.number: each.started_at_ms for each in job.attempts}
 
     @property
     def settled(self) -> Index:

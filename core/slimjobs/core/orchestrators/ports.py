@@ -141,10 +141,10 @@ class ObservedAttempt(msgspec.Struct, frozen=True, gc=False):
 class ObservedJob(msgspec.Struct, frozen=True, gc=False):
     """An object as the orchestrator has it now. `ending`: its deletion was accepted, but it still exists.
 
-    `attempts` are the latest ones, oldest first. Their numbers count from 1 and never repeat, so gaps are visible. Only
-    if another client suspended and resumed the object may a later observer count from 1 again. `ttl_seconds` is that of
-    the last `Expire`, if there was one; a change of it alone must be reported only for an object with an
-    `installation`, the label that outlasts a lost log. Only such an object has `ended_at_ms`, if its end is known.
+    `attempts` are the latest ones, oldest first. Their numbers count from 1 and never repeat, so gaps are visible.
+    `ttl_seconds` is that of the last `Expire`, if there was one; a change of it alone must be reported only for an
+    object with an `installation`, the label that outlasts a lost log. Only such an object has `ended_at_ms`, if its end
+    is known.
     """
 
     name: str

@@ -304,6 +304,8 @@ async def test_output_is_the_pod_log(api: FakeApi, jobs: KubernetesJobs) -> None
         (refused(404, "NotFound", 'pods "pod-1" not found'), OutputMissing, 'pods "pod-1" not found'),
         (refused(400, "BadRequest", "is waiting to start"), OutputMissing, "is waiting to start"),
         (refused(403, "Forbidden", "pods/log is forbidden"), OutputUnavailable, "pods/log is forbidden"),
+        (CannedResponse(200, b"unable to retrieve container logs for containerd://5f"), OutputMissing, "no longer has"),
+        (CannedResponse(200, b'failed to try resolving symlinks in path "/0.log": lstat'), OutputMissing, "no longer"),
         (CannedResponse(502, b"bad gateway"), OutputUnavailable, "the API server responded with status 502"),
     ],
 )
@@ -316,6 +318,23 @@ async def test_unavailable_log_has_a_reason(
     with pytest.raises(OutputMissing, match=reason) as raised:
         await output(jobs)
     assert type(raised.value) is kind
+
+
+@pytest.mark.parametrize(
+    "written",
+    [
+        b"",
+        b"unable",
+        b"unable to connect",
+        b"unable to retrieve container logs for containerd://5f\n",
+        b"kubectl says:\nunable to retrieve container logs for containerd://5f",
+    ],
+)
+async def test_output_that_resembles_a_kubelet_error_is_passed_on(api, jobs, written):
+    api.responses["GET", f"{JOBS}/{NAME}"] = CannedResponse(200, job_json(failed=1))
+    api.responses["GET", PODS] = listing(pod_json("Failed", container(ended(1))))
+    api.responses["GET", f"{PODS}/pod-1/log"] = CannedResponse(200, written)
+    assert await output(jobs) == written
 
 
 async def test_output_readers_do_not_block_effects(api: FakeApi, jobs: KubernetesJobs) -> None:

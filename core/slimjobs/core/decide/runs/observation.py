@@ -79,8 +79,8 @@ def _progress_events(run: Run, job: ObservedJob) -> tuple[Event, ...]:
         events.append(ImageWaitEnded(run.run))
     for attempt in job.attempts:
         is_new = attempt.number > run.attempt
-        # A Job does not count pods that end because it is suspended. A new leader, which has not seen them, gives their
-        # numbers to the pods that are created when the Job is resumed. So an ended attempt may be running again.
+        # A new leader recognises an attempt by its start time, in whole seconds. So it may take the next pod for an
+        # attempt that has ended, which is then running again.
         if is_new or (attempt is job.attempts[-1] and run.attempt_ended and attempt.ended_at_ms is None):
             events.append(AttemptStarted(run.run, attempt.number, attempt.started_at_ms))
         if attempt.ended_at_ms is not None and (is_new or (attempt.number == run.attempt and not run.attempt_ended)):

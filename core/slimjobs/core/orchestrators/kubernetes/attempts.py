@@ -1,4 +1,4 @@
-"""The attempts of a run, as its pods report them. Pure; `phases.py` uses it.
+"""The attempts of a run, as its pods report them. Pure; `numbering.py` gives them their numbers in the run.
 
 A pod is an attempt, and with `OnFailure` so is every restart of its main container and every failure of an init
 container. Kubernetes reports only the latest two states of a container. Older ones leave a gap in the numbers, as do
@@ -8,7 +8,7 @@ pods that were never observed.
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from datetime import datetime
 from typing import Final
 
@@ -23,9 +23,6 @@ from slimjobs.core.orchestrators.kubernetes.objects import (
     PodObject,
 )
 from slimjobs.core.orchestrators.ports import ObservedAttempt
-
-KEPT_ATTEMPTS: Final = 10
-"""How many attempts of a run are reported: the latest ones."""
 
 TERMINAL_PHASES: Final = frozenset({"Succeeded", "Failed"})
 """The phases of a pod of which nothing runs, or ever will."""
@@ -63,18 +60,11 @@ def ms(instant: datetime | None) -> int | None:
     return None if instant is None else round(instant.timestamp() * 1000)
 
 
-def number_attempts(pods: Iterable[PodAttempts], lost: int) -> tuple[ObservedAttempt, ...]:
-    """The latest attempts of a run, oldest first. Their numbers follow those of `lost` pods."""
-    attempts: list[ObservedAttempt] = []
-    before = lost + 1
-    for pod in sorted(pods, key=lambda pod: pod.created_at_ms):
-        attempts += (msgspec.structs.replace(each, number=before + each.number) for each in pod.attempts)
-        before += pod.count
-    return tuple(attempts[-KEPT_ATTEMPTS:])
-
-
 class PodCounts(msgspec.Struct, frozen=True, gc=False):
-    """How many pods a Job has had by its own counters, and how many of them have ended. Includes deleted pods."""
+    """How many pods a Job has had by its own counters, and how many of them have ended.
+
+    They include deleted pods, but not those that the Job's `podFailurePolicy` ignores.
+    """
 
     ever: int
     ended: int

@@ -18,6 +18,7 @@ from slimjobs.core.orchestrators.kubernetes.api import MERGE_PATCH, Api, ApiResp
 from slimjobs.core.orchestrators.kubernetes.attempts import TERMINAL_PHASES
 from slimjobs.core.orchestrators.kubernetes.fencing import JobFencer
 from slimjobs.core.orchestrators.kubernetes.manifest import TemplateUnusable, manifest
+from slimjobs.core.orchestrators.kubernetes.numbering import NO_STARTS, AttemptLookup, without_log
 from slimjobs.core.orchestrators.kubernetes.objects import (
     MAX_TTL_SECONDS,
     OWNER_UID,
@@ -54,6 +55,7 @@ from slimjobs.core.orchestrators.ports import (
     StopSidecars,
     Unavailable,
 )
+from slimjobs.eventlog.events.runs import parse_run_id
 
 GIVE_UP_PATCH: Final = {"activeDeadlineSeconds": 1}
 """A deadline of 1 s, which ends a Job that started earlier: it removes its pods and fails with `DeadlineExceeded`."""
@@ -67,7 +69,15 @@ then takes 1 ms less of its processor time.
 class KubernetesJobs:
     """The port `Orchestrator` for the Jobs of a namespace. Made by `open_jobs`."""
 
-    def __init__(self, api: Api, namespace: str, nursery: trio.Nursery, ownership: Callable[[], Ownership]) -> None:
+    def __init__(
+        self,
+        api: Api,
+        namespace: str,
+        nursery: trio.Nursery,
+        ownership: Callable[[], Ownership],
+        attempt_starts: AttemptLookup,
+    ) -> None:
+        self._attempt_starts = attempt_starts
         self._ownership = ownership
         self._api = api
         self._namespace = namespace
@@ -98,13 +108,15 @@ class KubernetesJobs:
 
     def observe(self) -> AsyncIterator[Observation]:
         """See the port. Ends with its last reference."""
-        return Observations(self._api, self._namespace, self._nursery, self._ownership())
+        return Observations(self._api, self._namespace, self._nursery, self._ownership(), self._attempt_starts)
 
     def output(
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
     ) -> AsyncIterator[bytes]:
         """The output as the kubelet keeps it. Errors are raised while reading. See the port."""
-        request = OutputRequest(name, uid, attempt, tail_lines, follow)
+        run = parse_run_id(name.rpartition("-")[2])
+        starts = NO_STARTS if run is None else self._attempt_starts(run)
+        request = OutputRequest(name, uid, attempt, tail_lines, follow, starts)
         return PodOutput(self._api, self._namespace, self._nursery, self._output_readers, request)
 
     async def _create(self, job: Job) -> Outcome:
@@ -197,12 +209,16 @@ def _with_retry_after(outcome: Outcome, response: ApiResponse) -> Outcome:
 
 @asynccontextmanager
 async def open_jobs(
-    api: Api, namespace: str, ownership: Callable[[], Ownership] = Ownership
+    api: Api,
+    namespace: str,
+    ownership: Callable[[], Ownership] = Ownership,
+    attempt_starts: AttemptLookup = without_log,
 ) -> AsyncIterator[KubernetesJobs]:
     """Open the Jobs of this namespace. The API server need not be reachable yet.
 
     `ownership` is called when a watch begins or a Job is created, since the cluster may not be founded before.
+    `attempt_starts` looks up the attempts of a run in the log, so that its pods keep their numbers.
     """
     async with trio.open_nursery() as nursery:
-        yield KubernetesJobs(api, namespace, nursery, ownership)
+        yield KubernetesJobs(api, namespace, nursery, ownership, attempt_starts)
         nursery.cancel_scope.cancel()

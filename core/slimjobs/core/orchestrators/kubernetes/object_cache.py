@@ -13,6 +13,7 @@ from collections.abc import Iterable
 
 import msgspec
 
+from slimjobs.core.orchestrators.kubernetes.numbering import AttemptLookup, AttemptStarts, without_log
 from slimjobs.core.orchestrators.kubernetes.phases import FINAL, PENDING, JobSummary, PodSummary, observed, removed
 from slimjobs.core.orchestrators.ports import Changed, Listed, ObservedJob, Unobserved, Vanished
 
@@ -25,14 +26,16 @@ of its pods was not reported yet.
 class _LiveObject(msgspec.Struct):
     """An object whose end is not certain yet, or of which something runs.
 
-    `lost` is how many pods it had before the first of `pods`, known once all pods were listed. `blocked_reason` is why
-    no pod is created, or why the latest does not start, if that was reported since a pod last changed.
+    `lost` is how many pods it had before the first of `pods`, known once all pods were listed. `starts` are the
+    attempts that the log had then. `blocked_reason` is why no pod is created, or why the latest does not start, if that
+    was reported since a pod last changed.
     """
 
     job: JobSummary | None = None
     is_gone: bool = False
     pods: dict[str, PodSummary] = {}
     lost: int | None = None
+    starts: AttemptStarts = {}
     blocked_reason: str = ""
     reported: ObservedJob | None = None
 
@@ -60,7 +63,8 @@ class _LiveObject(msgspec.Struct):
 class ObjectCache:
     """The objects by uid. It survives a lost watch, so that attempts keep their numbers."""
 
-    def __init__(self) -> None:
+    def __init__(self, attempt_starts: AttemptLookup = without_log) -> None:
+        self._attempt_starts = attempt_starts
         self._live: dict[str, _LiveObject] = {}
         self._ended: dict[str, ObservedJob] = {}
         self._is_listed = False
@@ -120,7 +124,8 @@ class ObjectCache:
                 del self._live[uid]
                 continue
             if live.lost is None:
-                live.lost = live.lost_before
+                owner = (live.job or next(iter(live.pods.values()))).owner
+                live.lost, live.starts = live.lost_before, self._attempt_starts(owner.run)
             self._report(uid, live)
         reported = (live.reported for live in self._live.values())
         return Listed((*self._ended.values(), *(job for job in reported if job is not None)))
@@ -205,7 +210,7 @@ class ObjectCache:
         before = live.reported
         if not self._is_listed or (live.job is None and not live.is_gone):
             return None
-        state = observed(live.job, list(live.pods.values()), live.lost or 0, live.blocked_reason)
+        state = observed(live.job, list(live.pods.values()), live.lost or 0, live.blocked_reason, live.starts)
         if before is not None and before.phase in FINAL:
             state = msgspec.structs.replace(state, phase=before.phase, reason=before.reason, detail=before.detail)
         live.reported = state

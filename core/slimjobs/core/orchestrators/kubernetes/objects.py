@@ -175,6 +175,10 @@ clusters give a shorter TTL to Jobs without one.
 JOB_CONTROLLER: Final = "kubernetes.io/job-controller"
 
 
+class FailurePolicy(msgspec.Struct, frozen=True):
+    """A Job's `podFailurePolicy`. Only its presence matters."""
+
+
 class JobSpec(msgspec.Struct, frozen=True, rename="camel"):
     """The desired state of a Job."""
 
@@ -185,6 +189,7 @@ class JobSpec(msgspec.Struct, frozen=True, rename="camel"):
     managed_by: str = JOB_CONTROLLER
     ttl_seconds_after_finished: int = MAX_TTL_SECONDS
     template: PodTemplate = PodTemplate()
+    pod_failure_policy: FailurePolicy | None = None
 
 
 class JobObject(msgspec.Struct, frozen=True):

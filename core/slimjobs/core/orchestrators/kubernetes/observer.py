@@ -22,6 +22,7 @@ import trio
 
 from slimjobs.core.orchestrators.kubernetes.api import Api
 from slimjobs.core.orchestrators.kubernetes.attempts import ms
+from slimjobs.core.orchestrators.kubernetes.numbering import AttemptLookup
 from slimjobs.core.orchestrators.kubernetes.object_cache import ObjectCache, Update
 from slimjobs.core.orchestrators.kubernetes.objects import (
     CLUSTER,
@@ -80,12 +81,14 @@ class Observations(AsyncIterator[Observation]):
     It needs no closing: it ends with its last reference. Its watches run in `nursery`.
     """
 
-    def __init__(self, api: Api, namespace: str, nursery: trio.Nursery, ownership: Ownership) -> None:
+    def __init__(
+        self, api: Api, namespace: str, nursery: trio.Nursery, ownership: Ownership, attempt_starts: AttemptLookup
+    ) -> None:
         self._ownership = ownership
         self._api = api
         self._namespace = namespace
         self._nursery = nursery
-        self._cache = ObjectCache()
+        self._cache = ObjectCache(attempt_starts)
         self._watches: Pump[Observation | _WatchLost] | None = None
         self._error: str | None = ""
         self._is_reported = False

@@ -21,6 +21,7 @@ from slimjobs.core.orchestrators.kubernetes.attempts import (
     main_container_name,
     pod_counts,
 )
+from slimjobs.core.orchestrators.kubernetes.numbering import NO_STARTS, AttemptStarts, first_numbers
 from slimjobs.core.orchestrators.kubernetes.objects import (
     OWNER_UID,
     JobObject,
@@ -44,17 +45,29 @@ TIMEOUT_SECONDS: Final = 5.0
 _MISSING_STATUSES: Final = frozenset({400, 404})
 """The API server knows that there is no such output: the container has not started, or the pod is gone."""
 
+_KUBELET_ERRORS: Final = (
+    b"unable to retrieve container logs for ",
+    b'failed to try resolving symlinks in path "',
+    b'failed to open log file "',
+)
+"""How the kubelet says that a container or its log file was removed. It has sent the status 200 by then, so the message
+is the whole body, without a line end.
+"""
+
+_MAX_KUBELET_ERROR_BYTES: Final = 2048
+
 T = TypeVar("T")
 
 
 class OutputRequest(NamedTuple):
-    """The requested output. See the port."""
+    """The requested output; see the port. `starts` are the attempts of its run in the log."""
 
     name: str
     uid: str
     attempt: int | None
     tail_lines: int | None
     follow: bool
+    starts: AttemptStarts = NO_STARTS
 
 
 class ContainerRef(NamedTuple):
@@ -110,8 +123,7 @@ class _Source:
             path = log_path(self._namespace, await self._find_container(), self._request)
             idle_seconds = None if self._request.follow else IDLE_SECONDS
             async with self._api.stream(path, idle_seconds=idle_seconds) as chunks:
-                async for chunk in chunks:
-                    await send(chunk)
+                await pass_on_output(chunks, send)
         except OutputMissing as missing:
             await send(missing)
         except ApiError as rejected:
@@ -120,7 +132,7 @@ class _Source:
             await send(OutputUnavailable(str(error)))
 
     async def _find_container(self) -> ContainerRef:
-        name, uid, attempt, _, _ = self._request
+        name, uid, attempt, _, _, starts = self._request
         response = await self._get(jobs_path(self._namespace, name))
         job = None if response.status == 404 else _decode(response, JobObject)
         if job is None or job.metadata.uid != uid:
@@ -128,10 +140,29 @@ class _Source:
         query = urlencode({"labelSelector": f"{OWNER_UID}={uid}"})
         pods = _decode(await self._get(f"{pods_path(self._namespace)}?{query}"), PodList).items
         lost = pod_counts(job).lost(len(pods), sum(pod.status.phase in TERMINAL_PHASES for pod in pods))
-        return find_container(name, pods, lost, attempt)
+        return find_container(name, pods, lost, attempt, starts)
 
     async def _get(self, path: str) -> ApiResponse:
         return await self._api.get(path, timeout_seconds=TIMEOUT_SECONDS)
+
+
+async def pass_on_output(chunks: AsyncIterator[bytes], send: Send[bytes]) -> None:
+    """Send the body of a pod's log. Raises `OutputMissing` if it is an error message of the kubelet."""
+    held, is_output = b"", False
+    async for chunk in chunks:
+        held += chunk
+        if is_output := is_output or not _may_be_kubelet_error(held):
+            await send(held)
+            held = b""
+    if held.startswith(_KUBELET_ERRORS):
+        raise OutputMissing(f"the kubelet no longer has this output: {held.decode(errors='replace')}")
+    if held:
+        await send(held)
+
+
+def _may_be_kubelet_error(head: bytes) -> bool:
+    is_short_line = len(head) <= _MAX_KUBELET_ERROR_BYTES and b"\n" not in head
+    return is_short_line and any(error.startswith(head[: len(error)]) for error in _KUBELET_ERRORS)
 
 
 def log_path(namespace: str, ref: ContainerRef, request: OutputRequest) -> str:
@@ -146,24 +177,26 @@ def log_path(namespace: str, ref: ContainerRef, request: OutputRequest) -> str:
     return f"{pods_path(namespace, ref.pod)}/log?{urlencode(query)}"
 
 
-def find_container(name: str, pods: Sequence[PodObject], lost: int, attempt: int | None) -> ContainerRef:
+def find_container(
+    name: str, pods: Sequence[PodObject], lost: int, attempt: int | None, starts: AttemptStarts = NO_STARTS
+) -> ContainerRef:
     """Where the output of this attempt is (None: the latest), numbered as everywhere. Raises `OutputMissing`.
 
     An attempt that failed in an init container has that container's output.
     """
     refs: dict[int, ContainerRef] = {}
-    before = lost + 1
-    for pod in sorted(pods, key=lambda pod: pod.metadata.creation_timestamp):
-        attempts, container = attempts_of(pod), failed_init_container(pod)[0] or main_container_name(pod)
-        restarts = attempts.count - 1
+    ordered = sorted(pods, key=lambda pod: pod.metadata.creation_timestamp)
+    reported = [attempts_of(pod) for pod in ordered]
+    for pod, attempts, first in zip(ordered, reported, first_numbers(reported, lost, starts), strict=True):
+        container, restarts = failed_init_container(pod)[0] or main_container_name(pod), attempts.count - 1
         for each in attempts.attempts:
-            refs[before + each.number] = ContainerRef(pod.metadata.name, container, each.number < restarts)
+            refs[first + each.number] = ContainerRef(pod.metadata.name, container, each.number < restarts)
         for failure in init_failures(pod)[1]:
-            refs[before + failure.attempt.number] = ContainerRef(pod.metadata.name, failure.container, failure.previous)
-        before += attempts.count
-    if not refs and lost == 0:
+            refs[first + failure.attempt.number] = ContainerRef(pod.metadata.name, failure.container, failure.previous)
+    latest = max((*refs, *starts), default=lost)
+    if not latest:
         raise OutputMissing(f"no attempt of {name} has started yet")
-    number = max(refs, default=before - 1) if attempt is None else attempt
+    number = latest if attempt is None else attempt
     if number not in refs:
         available = ", ".join(map(str, sorted(refs))) or "none"
         raise OutputMissing(

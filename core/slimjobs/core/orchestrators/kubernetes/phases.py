@@ -26,10 +26,10 @@ from slimjobs.core.orchestrators.kubernetes.attempts import (
     main_container,
     main_container_name,
     ms,
-    number_attempts,
     own_result,
     pod_counts,
 )
+from slimjobs.core.orchestrators.kubernetes.numbering import NO_STARTS, AttemptStarts, number_attempts
 from slimjobs.core.orchestrators.kubernetes.objects import (
     MAX_TTL_SECONDS,
     ContainerStatus,
@@ -91,6 +91,7 @@ class JobSummary(msgspec.Struct, frozen=True):
     """The parts of a Job that matter. `end` is the result in its conditions, `blocked_reason` why it may not create a
     pod, `retries` how many failed pods are followed by another. `ttl_seconds` is None until it is set.
     `has_succeeded`: its main container has, and no other pod follows, although it will say `Failed` (`sidecars.py`).
+    `has_failure_policy`: some failed pods may not count against `retries`.
     """
 
     owner: Owner
@@ -103,6 +104,7 @@ class JobSummary(msgspec.Struct, frozen=True):
     ttl_seconds: int | None = None
     ended_at_ms: int | None = None
     has_succeeded: bool = False
+    has_failure_policy: bool = False
 
 
 class PodSummary(msgspec.Struct, frozen=True):
@@ -138,7 +140,17 @@ def summarize_job(job: JobObject) -> JobSummary | None:
     ttl_if_set = ttl if ttl < MAX_TTL_SECONDS else None
     ended_at_ms = ms(final.last_transition_time) if final is not None and owner.installation else None
     return JobSummary(
-        owner, ending, suspended, end, pods, retries, blocked, ttl_if_set, ended_at_ms, bool(meta.annotations.succeeded)
+        owner=owner,
+        ending=ending,
+        suspended=suspended,
+        end=end,
+        pods=pods,
+        retries=retries,
+        blocked_reason=blocked,
+        ttl_seconds=ttl_if_set,
+        ended_at_ms=ended_at_ms,
+        has_succeeded=bool(meta.annotations.succeeded),
+        has_failure_policy=job.spec.pod_failure_policy is not None,
     )
 
 
@@ -159,20 +171,26 @@ def removed(pod: PodSummary, at_ms: int) -> PodSummary:
     )
 
 
-def observed(job: JobSummary | None, pods: Sequence[PodSummary], lost: int, blocked_reason: str = "") -> ObservedJob:
+def observed(
+    job: JobSummary | None,
+    pods: Sequence[PodSummary],
+    lost: int,
+    blocked_reason: str = "",
+    starts: AttemptStarts = NO_STARTS,
+) -> ObservedJob:
     """The object as the port shows it. Needs the Job or a pod: if the Job is gone, its pods are enough.
 
     `lost` is the number of its pods before the first of these, `blocked_reason` the reason why the next one is not
-    created.
+    created. `starts` are its attempts in the log.
     """
     owner = job.owner if job is not None else pods[0].owner
-    status, attempts = _combined_status(job, pods), number_attempts((pod.attempts for pod in pods), lost)
+    status, attempts = _combined_status(job, pods), number_attempts((pod.attempts for pod in pods), lost, starts)
     if status is PENDING and job is not None and job.blocked_reason is not None:
         status = job.blocked_reason
     elif status is PENDING and blocked_reason:
         status = PhaseStatus(Phase.PENDING, "FailedCreate", blocked_reason)
     elif status is PENDING and job is not None and attempts and all(pod.terminated for pod in pods):
-        status = _backoff_status(attempts[-1], lost + len(pods), job.retries)
+        status = _backoff_status(attempts[-1], lost + len(pods), job)
     elif status.reason == BACKOFF_LIMIT_EXCEEDED and attempts:
         last, cause = attempts[-1], max(pods, key=lambda pod: pod.attempts.created_at_ms).attempts.cause
         detail = describe_exhausted(last.number, last.reason, last.exit_code)
@@ -227,8 +245,9 @@ def _blocked_status(job: JobObject) -> PhaseStatus | None:
     return None
 
 
-def _backoff_status(last: ObservedAttempt, failures: int, retries: int) -> PhaseStatus:
-    if failures > retries or last.exit_code == 0:
+def _backoff_status(last: ObservedAttempt, failures: int, job: JobSummary) -> PhaseStatus:
+    counted = job.pods.ended if job.has_failure_policy else failures  # the Job's counters lag behind its pods
+    if counted > job.retries or last.exit_code == 0:
         return PENDING  # the Job is about to report its end
     return PhaseStatus(Phase.PENDING, "BackOff", describe_backoff(last, backoff(failures, FIRST_BACKOFF_SECONDS)))
 

@@ -1,0 +1,66 @@
+"""Numbers the attempts of a run across its pods. Pure; `phases.py` and `outputs.py` use it.
+
+Pods do not know their place in the run, and earlier ones may be gone. The Job's counters only give a lower bound for
+those: they leave out pods that a `podFailurePolicy` ignores, and pods that were ended by suspending the Job.
+
+So the log decides. It has the number and the start time of each attempt that a leader has seen. A pod that ran at such
+a time keeps that number, and a pod that was created later gets a higher one.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from types import MappingProxyType
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.orchestrators.kubernetes.attempts import PodAttempts
+from slimjobs.core.orchestrators.ports import ObservedAttempt
+from slimjobs.eventlog.events.runs import RunId
+
+KEPT_ATTEMPTS: Final = 10
+"""How many attempts of a run are reported: the latest ones."""
+
+AttemptStarts = Mapping[int, int]
+"""When the attempts of a run started (Unix ms), by their numbers in the log."""
+
+AttemptLookup = Callable[[RunId], AttemptStarts]
+
+NO_STARTS: Final[AttemptStarts] = MappingProxyType({})
+
+
+def without_log(_: RunId) -> AttemptStarts:
+    """The `AttemptLookup` of a caller that has no log."""
+    return NO_STARTS
+
+
+def number_attempts(pods: Iterable[PodAttempts], lost: int, starts: AttemptStarts) -> tuple[ObservedAttempt, ...]:
+    """The latest attempts of a run, oldest first. By the Job's counters, `lost` other pods are gone."""
+    attempts: list[ObservedAttempt] = []
+    ordered = sorted(pods, key=lambda pod: pod.created_at_ms)
+    for pod, first in zip(ordered, first_numbers(ordered, lost, starts), strict=True):
+        attempts += (msgspec.structs.replace(each, number=first + each.number) for each in pod.attempts)
+    return tuple(attempts[-KEPT_ATTEMPTS:])
+
+
+# Times have whole seconds, so more than one attempt of the log may fit a pod. The nearest to the count is taken.
+def first_numbers(pods: Iterable[PodAttempts], lost: int, starts: AttemptStarts) -> Iterator[int]:
+    """The number of each pod's first attempt. The pods must be in the order of their creation."""
+    free, counted = 1, lost + 1
+    for pod in pods:
+        earlier = max((number for number, start in starts.items() if start < pod.created_at_ms), default=0)
+        expected = max(free, counted, earlier + 1)
+        fitting = [(abs(number - expected), number) for number in _logged_first_numbers(pod, starts) if number >= free]
+        first = min(fitting)[1] if fitting else expected
+        yield first
+        free, counted = first + pod.count, counted + pod.count
+
+
+# A pod whose container was lost reports its own start instead of the container's, which is earlier.
+def _logged_first_numbers(pod: PodAttempts, starts: AttemptStarts) -> Iterator[int]:
+    """The pod's first number, according to each attempt of the log that started while one of the pod's ran."""
+    for attempt in pod.attempts:
+        end = math.inf if attempt.ended_at_ms is None else attempt.ended_at_ms
+        yield from (number - attempt.number for number, at in starts.items() if attempt.started_at_ms <= at <= end)

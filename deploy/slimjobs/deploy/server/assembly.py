@@ -6,7 +6,7 @@ directory (lock) -> log and snapshot -> state -> machine -> disk thread -> runne
 from __future__ import annotations
 
 import sys
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -22,6 +22,7 @@ from slimjobs.core.decide.decision import Limits
 from slimjobs.core.history.backfill import Backfill
 from slimjobs.core.history.live import LiveHistory
 from slimjobs.core.job_context import Variables
+from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.backup_task import back_up_forever, restorable_backup
 from slimjobs.core.node.clock import SystemClock
@@ -238,7 +239,7 @@ class Backend(NamedTuple):
 
 @asynccontextmanager
 async def open_kubernetes(
-    access: Access, namespace: str, installation: str, cluster: Callable[[], str]
+    access: Access, namespace: str, installation: str, machine: Machine
 ) -> AsyncIterator[Backend]:
     """The backend for one namespace of a Kubernetes cluster."""
     # Imported only here: it takes 0.7 MiB, which a node that runs processes saves.
@@ -250,7 +251,9 @@ async def open_kubernetes(
 
     async with (
         open_api(access) as api,
-        open_jobs(api, namespace, lambda: Ownership(cluster(), installation)) as jobs,
+        open_jobs(
+            api, namespace, lambda: Ownership(machine.state.cluster, installation), machine.attempt_starts
+        ) as jobs,
         open_discovery(api, namespace) as discovery,
         open_authenticator(api, namespace) as authenticator,
     ):
@@ -266,9 +269,7 @@ async def open_backend(
     The node's own runner locks its folder in the node's directory, so that no `slimjobs runner` can use that.
     """
     if access is not None:
-        async with open_kubernetes(
-            access, settings.namespace, settings.installation or "", lambda: opened.machine.state.cluster
-        ) as backend:
+        async with open_kubernetes(access, settings.namespace, settings.installation or "", opened.machine) as backend:
             yield backend
         return
 

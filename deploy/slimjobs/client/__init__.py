@@ -5,7 +5,7 @@
     print(run.status, client.logs(run))
 
 The names exported here are public; the modules are not. Read `client`, then `transport` (failover and retries), `watch`
-and `events` (streams that resume), `results` and `errors`.
+and `events` (streams that resume), `arguments` and `values` (what callers pass), `results` and `errors`.
 """
 
 from slimjobs.client.arguments import Instant, RunFilters, RunLike, TriggerOptions

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import operator
 import time
-from collections.abc import Iterable, Mapping, Sequence
-from datetime import datetime, timedelta
-from typing import Final, TypedDict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from datetime import date, datetime, timedelta
+from typing import Final, SupportsIndex, TypedDict
 
+from slimjobs.client import values
 from slimjobs.client.errors import InvalidArgument
 from slimjobs.client.results import EPOCH, JobRun, RunRef
+from slimjobs.client.values import Text
 
 Instant = datetime | timedelta | int
 """A time: an aware `datetime`, Unix milliseconds, or a `timedelta` from now."""
@@ -22,11 +25,11 @@ _MILLISECOND: Final = timedelta(milliseconds=1)
 class TriggerOptions(TypedDict, total=False):
     """What a trigger may set besides its arguments. `overrides` takes any other key of the REST body."""
 
-    env: Mapping[str, str] | None
+    env: Mapping[str, Text] | None
     image: str | None
     priority: int | None
     not_before: Instant | None
-    path: str | None
+    path: Text | None
     overrides: Mapping[str, object] | None
 
 
@@ -41,60 +44,93 @@ class RunFilters(TypedDict, total=False):
     active_at: Instant | None
     schedule: str | None
     caller: str | None
-    search: str | None
+    search: Text | None
     ids: RunLike | Iterable[RunLike] | None
 
 
-def trigger_body(args: Sequence[str] | None, options: TriggerOptions) -> dict[str, object]:
+def trigger_body(args: Sequence[Text] | None, options: TriggerOptions) -> dict[str, object]:
     """The JSON of a trigger."""
     _reject_unknown(options, TriggerOptions.__annotations__)
-    if isinstance(args, str | bytes):
-        example = f"such as [{args!r}]" if len(args.split()) == 1 else "one for each argument"
-        raise InvalidArgument("args", f"must be a list of strings, {example}")
     env = options.get("env")
     fields = {
-        "Args": None if args is None else list(args),
-        "Environments": None if env is None else [{"name": name, "value": value} for name, value in env.items()],
-        "Image": options.get("image"),
-        "Priority": options.get("priority"),
-        "NotBefore": unix_ms("not_before", options.get("not_before")),
+        "Args": None if args is None else _argument_list(args),
+        "Environments": None if env is None else _variables(env),
+        "Image": values.to_json("image", options.get("image")),
+        "Priority": values.to_json("priority", options.get("priority")),
+        "NotBefore": future_time("not_before", options.get("not_before")),
     }
-    return {**(options.get("overrides") or {}), **without_none(fields)}
+    return {**values.to_json_object("overrides", options.get("overrides")), **without_none(fields)}
+
+
+def _argument_list(args: object) -> object:
+    if isinstance(args, str | bytes | bytearray):
+        example = f"such as [{args!r}]" if len(args.split()) == 1 else "one for each argument"
+        raise InvalidArgument("args", f"must be a list of strings, {example}")
+    if isinstance(args, Mapping) and args:  # a list of it would have only its keys
+        raise InvalidArgument("args", "must be a list of strings, not a mapping; give [json.dumps(args)], or use env")
+    return values.to_json("args", values.to_list("args", args, "a list of strings"))
+
+
+def _variables(env: object) -> list[dict[str, object]]:
+    return [{"name": name, "value": value} for name, value in values.to_json_object("env", env).items()]
+
+
+def restriction_body(until: Instant | None, reason: str | None) -> dict[str, object]:
+    """The JSON that a pause and a limit of a queue have in common."""
+    return without_none({"Until": future_time("until", until), "Reason": values.to_json("reason", reason)})
 
 
 def run_query(filters: RunFilters) -> dict[str, object]:
     """The query parameters of these filters."""
     _reject_unknown(filters, RunFilters.__annotations__)
     ids = filters.get("ids")
-    runs = [ids] if isinstance(ids, RunRef | JobRun | str) else ids
     return {
-        "job": filters.get("job"),
-        "status": comma_separated(filters.get("status")),
-        "reason": filters.get("reason"),
-        "from": unix_ms("since", filters.get("since"), ago=True),
-        "to": unix_ms("until", filters.get("until"), ago=True),
-        "activeAt": unix_ms("active_at", filters.get("active_at"), ago=True),
-        "schedule": filters.get("schedule"),
-        "caller": filters.get("caller"),
-        "q": filters.get("search"),
-        "id": None if runs is None else comma_separated(split_run(each)[1] for each in runs),
+        "job": one_value("job", filters.get("job")),
+        "status": comma_separated("status", filters.get("status")),
+        "reason": one_value("reason", filters.get("reason")),
+        "from": past_time("since", filters.get("since")),
+        "to": past_time("until", filters.get("until")),
+        "activeAt": past_time("active_at", filters.get("active_at")),
+        "schedule": one_value("schedule", filters.get("schedule")),
+        "caller": one_value("caller", filters.get("caller")),
+        "q": one_value("search", filters.get("search")),
+        "id": None if ids is None else _run_ids(ids),
     }
 
 
-def split_run(run: RunLike) -> tuple[str | None, str]:
+def _run_ids(ids: object) -> str:
+    runs = [ids] if isinstance(ids, RunRef | JobRun | str) else values.to_list("ids", ids, "a run or a list of runs")
+    return ",".join(split_run(each)[1] for each in runs)
+
+
+def split_run(run: object) -> tuple[str | None, str]:
     """The job of a run, if it is given, and its id."""
     if isinstance(run, RunRef | JobRun):
         return run.job, run.id
+    if not isinstance(run, str):
+        raise values.wrong_type("run", "a RunRef, a JobRun, 'NAME/ID' or an id", run)
     job, slash, run_id = run.rpartition("/")
     if not run_id or (slash and not job) or "/" in job:
         raise InvalidArgument("", f"'{run}' is neither NAME/ID nor the id of a run")
     return job or None, run_id
 
 
-def unix_ms(name: str, instant: Instant | None, *, ago: bool = False) -> int | None:
-    """The argument with this name in Unix ms. A `timedelta` lies in the future, or with `ago` in the past."""
+def future_time(name: str, instant: object) -> object:
+    """A time for a request's body. A `timedelta` lies in the future."""
+    if isinstance(instant, date) and not isinstance(instant, datetime):
+        raise InvalidArgument(name, "needs a time of day and a time zone: give a datetime, not a date")
+    return values.to_json(name, _unix_ms(name, instant))
+
+
+def past_time(name: str, instant: object) -> object:
+    """A time for a filter. A `timedelta` lies in the past. The service reads a `date` as its start in UTC."""
+    return _unix_ms(name, -instant if isinstance(instant, timedelta) else instant)
+
+
+def _unix_ms(name: str, instant: object) -> object:
+    """A `datetime`, or a `timedelta` from now, in Unix ms. Other values stay as they are."""
     if isinstance(instant, timedelta):
-        return time.time_ns() // 1_000_000 + (-instant if ago else instant) // _MILLISECOND
+        return time.time_ns() // 1_000_000 + instant // _MILLISECOND
     if isinstance(instant, datetime):
         if instant.utcoffset() is None:
             raise InvalidArgument(name, "needs a time zone: .astimezone() for local time, or tzinfo=UTC for UTC")
@@ -102,9 +138,29 @@ def unix_ms(name: str, instant: Instant | None, *, ago: bool = False) -> int | N
     return instant
 
 
-def comma_separated(values: str | Iterable[str] | None) -> str | None:
+def one_value(name: str, value: object) -> object:
+    """A filter that takes one value. A list would be sent as its `repr`, and match nothing."""
+    if isinstance(value, Collection) and not isinstance(value, str | bytes):
+        raise values.wrong_type(name, "one value", value)
+    return value
+
+
+def comma_separated(name: str, words: str | Iterable[str] | None) -> str | None:
     """An empty list stays an empty parameter, which the service refuses. Omitted, it would select everything."""
-    return values if values is None or isinstance(values, str) else ",".join(values)
+    if words is None or isinstance(words, str):
+        return words
+    return ",".join(values.to_text(name, each) for each in values.to_list(name, words, "a string or a list of strings"))
+
+
+def checked_limit(limit: object) -> int | None:
+    """The largest number of results, or None for all."""
+    if limit is None:
+        return None
+    if not isinstance(limit, SupportsIndex):
+        raise values.wrong_type("limit", "a whole number", limit)
+    if (count := operator.index(limit)) < 0:
+        raise InvalidArgument("limit", f"must be 0 or more, not {count}")
+    return count
 
 
 def without_none(fields: Mapping[str, object]) -> dict[str, object]:

@@ -9,23 +9,22 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Se
 from contextlib import contextmanager
 from typing import Final, Unpack
 
-from slimjobs.client.arguments import (
-    Instant,
-    RunFilters,
-    RunLike,
-    TriggerOptions,
-    comma_separated,
-    run_query,
-    split_run,
-    trigger_body,
-    unix_ms,
-    without_none,
-)
+from slimjobs.client import arguments, values
+from slimjobs.client.arguments import Instant, RunFilters, RunLike, TriggerOptions
 from slimjobs.client.connector import Connector
 from slimjobs.client.errors import ClientError, InvalidArgument, LimitReached, NotFound, RequestRefused, ServerTooOld
 from slimjobs.client.events import read_events
 from slimjobs.client.results import DryRunResult, JobRun, LogEvent, QueueState, RetryCount, RunRef
-from slimjobs.client.transport import KEY_HEADER, ClientResponse, HttpTransport, OnHeaders, quote_segment, with_query
+from slimjobs.client.transport import (
+    KEY_HEADER,
+    ClientResponse,
+    HttpTransport,
+    OnHeaders,
+    checked_path,
+    quote_segment,
+    with_query,
+)
+from slimjobs.client.values import Seconds, Text
 from slimjobs.client.watch import RunWatch, read_run, run_path
 
 DEFAULT_URL: Final = "http://127.0.0.1:5000"
@@ -61,7 +60,7 @@ class Client:
         on_warning: Called with each of the `Warnings` in the response to a trigger. By default it is logged there too.
         connector: Replaces `token` and `ca_file`, for other ways to set up TLS or to identify the caller.
 
-    Every method raises `ClientError`.
+    Seconds may be given as a `timedelta`. Every method raises `ClientError`.
     """
 
     def __init__(
@@ -70,25 +69,23 @@ class Client:
         *,
         token: str | Callable[[], str] | None = None,
         ca_file: str | os.PathLike[str] | None = None,
-        timeout: float = 30.0,
-        connect_timeout: float = 5.0,
-        retry_seconds: float = 30.0,
+        timeout: Seconds = 30.0,
+        connect_timeout: Seconds = 5.0,
+        retry_seconds: Seconds = 30.0,
         generate_keys: bool = True,
         on_retry: Callable[[ClientError], None] | None = None,
         on_warning: Callable[[str], None] | None = None,
         connector: Connector | None = None,
     ) -> None:
-        for name, seconds in {"timeout": timeout, "connect_timeout": connect_timeout}.items():
-            if not 0 < seconds < 1e9:
-                raise InvalidArgument(name, f"must be a positive number of seconds, not {seconds}")
-        if not retry_seconds >= 0:
+        retry_seconds = values.to_seconds("retry_seconds", retry_seconds)
+        if retry_seconds < 0:
             raise InvalidArgument("retry_seconds", f"must be 0 or more, not {retry_seconds}")
         token = os.environ.get(TOKEN_VARIABLE) if token is None else token
         self.transport = HttpTransport(
             (os.environ.get(URL_VARIABLE) or DEFAULT_URL) if url is None else url,
             connector or Connector(token, ca_file or os.environ.get(CA_FILE_VARIABLE)),
-            timeout=timeout,
-            connect_timeout=connect_timeout,
+            timeout=_timeout("timeout", timeout),
+            connect_timeout=_timeout("connect_timeout", connect_timeout),
             retry_seconds=retry_seconds,
             on_retry=on_retry or (lambda error: _log_warning(f"{error}; retrying")),
         )
@@ -106,23 +103,33 @@ class Client:
     # One run ----------------------------------------------------------------------------------------------------------
 
     def trigger(
-        self, job: str, args: Sequence[str] | None = None, *, key: str | None = None, **options: Unpack[TriggerOptions]
+        self,
+        job: str,
+        args: Sequence[Text] | None = None,
+        *,
+        key: Text | None = None,
+        **options: Unpack[TriggerOptions],
     ) -> RunRef:
         """Enqueue a run. It is durable when this returns.
 
         `args` replace the job's default arguments. A repeated call with the same `key` returns the first run.
         """
-        body = trigger_body(args, options)
+        body = arguments.trigger_body(args, options)
         created = self._create(f"/job/{_job_path(job, options)}", body, key).body
         for warning in created.get("Warnings", ()):
             self._on_warning(warning)
-        return RunRef(job, created["Id"])
+        return RunRef(values.to_text("job", job), created["Id"])
 
     def dry_run(
-        self, job: str, args: Sequence[str] | None = None, *, key: str | None = None, **options: Unpack[TriggerOptions]
+        self,
+        job: str,
+        args: Sequence[Text] | None = None,
+        *,
+        key: Text | None = None,
+        **options: Unpack[TriggerOptions],
     ) -> DryRunResult:
         """What `trigger` would run. Raises what it would raise, and changes nothing."""
-        body, headers = trigger_body(args, options), None if key is None else {KEY_HEADER: key}
+        body, headers = arguments.trigger_body(args, options), _key_header(key)
         with self._route("make a dry run"):
             path = f"/dry-run/{_job_path(job, options)}"
             return DryRunResult(self.transport.request("POST", path, body, headers, is_write=False).body)
@@ -132,14 +139,15 @@ class Client:
         return read_run(self.transport, self._ref(run))
 
     def wait(
-        self, run: RunLike, timeout: float | None = None, *, on_status: Callable[[JobRun], None] | None = None
+        self, run: RunLike, timeout: Seconds | None = None, *, on_status: Callable[[JobRun], None] | None = None
     ) -> JobRun:
         """Wait until a run has succeeded, failed or was deleted, through any outage of the service.
 
         Raises `WaitTimeout` after `timeout` seconds. Until the end, `on_status` gets the run at each change of its
         status, and every 20 s.
         """
-        return RunWatch(self.transport, self._ref(run), on_status, timeout).until(lambda _: False)
+        seconds = None if timeout is None else values.to_seconds("timeout", timeout)
+        return RunWatch(self.transport, self._ref(run), on_status, seconds).until(lambda _: False)
 
     def logs(self, run: RunLike, *, tail: int | None = None, attempt: int | None = None) -> str:
         """The output so far of the latest attempt. Of an expired run, only the end of a failed attempt is kept."""
@@ -169,8 +177,9 @@ class Client:
     ) -> Iterator[bytes]:
         """The output of all attempts as it is written, until the run ends. Resumes after any outage.
 
-        If an attempt's output is unavailable, `on_gap` gets its number and the error; if only a part was skipped, its
-        number and None. By default that is logged.
+        Of an expired run, it yields the kept end of each failed attempt. If an attempt's output is unavailable,
+        `on_gap` gets its number and the error; if only a part is missing, its number and None. By default that is
+        logged.
         """
 
         def log_gap(attempt: int, error: ClientError | None) -> None:
@@ -179,7 +188,7 @@ class Client:
         ref = self._ref(run)
         return RunWatch(self.transport, ref, on_status).output(on_gap or log_gap)
 
-    def retry(self, run: RunLike, *, key: str | None = None) -> RunRef:
+    def retry(self, run: RunLike, *, key: Text | None = None) -> RunRef:
         """Run an ended run again, with the same overrides. Returns the new run."""
         with self._route("retry runs"):
             response = self._create(f"/runs/{self._checked_id(run)}/retry", None, key)
@@ -202,7 +211,8 @@ class Client:
 
     def runs(self, *, limit: int | None = None, **filters: Unpack[RunFilters]) -> Iterator[JobRun]:
         """The matching runs, last triggered first, including expired and deleted ones. Reads a page at a time."""
-        path = with_query("/runs", {**run_query(filters), "limit": min(limit or PAGE_ROWS, PAGE_ROWS)})
+        limit = arguments.checked_limit(limit)
+        path = with_query("/runs", {**arguments.run_query(filters), "limit": min(limit or PAGE_ROWS, PAGE_ROWS)})
 
         def read() -> Iterator[JobRun]:
             with self._route("have a history"):
@@ -212,6 +222,7 @@ class Client:
 
     def current_runs(self, job: str, *, status: str | None = None) -> Iterator[JobRun]:
         """The queue of a job in order, then its other runs that have not expired, newest first."""
+        job = values.to_text("job", job)
         rows = self.transport.pages(with_query(f"/job/{quote_segment(job)}", {"status": status}))
         return (JobRun({**row, "Job": job.lower()}) for row in rows)
 
@@ -220,7 +231,7 @@ class Client:
         *,
         dry_run: bool = False,
         include_retried: bool = False,
-        key: str | None = None,
+        key: Text | None = None,
         **filters: Unpack[RunFilters],
     ) -> RetryCount:
         """Retry the matching runs that have ended, all or none. Returns their number; with `dry_run` only that.
@@ -228,23 +239,23 @@ class Client:
         Unsuccessful runs that already have a retry are left out, unless `include_retried` is set. So are cancelled
         runs, unless `reason` is `Cancelled`. Runs that `ids` names are always taken.
         """
-        query = {**run_query(filters), "includeRetried": "true" if include_retried else None}
+        query = {**arguments.run_query(filters), "includeRetried": "true" if include_retried else None}
         counts = self._bulk("retry", query, dry_run, key)
         return RetryCount(counts["Count"], counts.get("SkippedRetried", 0), counts.get("SkippedCancelled", 0))
 
     def cancel_runs(self, *, dry_run: bool = False, **filters: Unpack[RunFilters]) -> int:
         """Cancel the matching runs that have not ended. Returns their number; with `dry_run` only that."""
-        return self._bulk("cancel", run_query(filters), dry_run)["Count"]
+        return self._bulk("cancel", arguments.run_query(filters), dry_run)["Count"]
 
     def delete_runs(self, *, dry_run: bool = False, **filters: Unpack[RunFilters]) -> int:
         """Delete the matching runs that have not expired. Returns their number; with `dry_run` only that."""
-        return self._bulk("delete", run_query(filters), dry_run)["Count"]
+        return self._bulk("delete", arguments.run_query(filters), dry_run)["Count"]
 
     # Queues -----------------------------------------------------------------------------------------------------------
 
     def pause_queue(self, job: str, *, until: Instant | None = None, reason: str | None = None) -> QueueState:
         """Start no more runs of a job. Triggers are still accepted, and running jobs go on."""
-        return self._change_queue("POST", job, "pause", {"Until": unix_ms("until", until), "Reason": reason})
+        return self._change_queue("POST", job, "pause", arguments.restriction_body(until, reason))
 
     def resume_queue(self, job: str) -> QueueState:
         """End the pause of a queue, if it has one."""
@@ -254,7 +265,7 @@ class Client:
         self, job: str, slots: int, *, until: Instant | None = None, reason: str | None = None
     ) -> QueueState:
         """Let fewer runs of a job run at once than its `NumberParallelJob`."""
-        body = {"Limit": slots, "Until": unix_ms("until", until), "Reason": reason}
+        body = {"Limit": values.to_json("slots", slots), **arguments.restriction_body(until, reason)}
         return self._change_queue("PUT", job, "limit", body)
 
     def remove_queue_limit(self, job: str) -> QueueState:
@@ -284,34 +295,37 @@ class Client:
         """
         query = {
             "from": start,
-            "job": job,
-            "type": comma_separated(types),
-            "run": None if run is None else split_run(run)[1],
-            "since": unix_ms("since", since, ago=True),
-            "until": unix_ms("until", until, ago=True),
+            "job": arguments.one_value("job", job),
+            "type": arguments.comma_separated("types", types),
+            "run": None if run is None else arguments.split_run(run)[1],
+            "since": arguments.past_time("since", since),
+            "until": arguments.past_time("until", until),
         }
+        after = None if after is None else values.to_text("after", after)
         on_gap = on_gap or (lambda index: _log_warning(f"events before index {index} are missing"))
         return read_events(self.transport, with_query("/events", query), after, follow=follow, on_gap=on_gap)
 
     # Any other route --------------------------------------------------------------------------------------------------
 
     def request(
-        self, method: str, path: str, body: object = None, headers: Mapping[str, str] | None = None
+        self, method: str, path: str, body: object = None, headers: Mapping[str, Text] | None = None
     ) -> ClientResponse:
         """Send any request that has a JSON response, with failover and safe retries. `path` must be escaped."""
-        return self.transport.request(method, path, body, headers)
+        content = body if isinstance(body, bytes) else values.to_json("body", body)
+        return self.transport.request(method, checked_path(path), content, headers)
 
     def stream(
         self,
         path: str,
-        headers: Mapping[str, str] | None = None,
-        timeout: float | None = None,
+        headers: Mapping[str, Text] | None = None,
+        timeout: Seconds | None = None,
         on_headers: OnHeaders | None = None,
     ) -> Generator[bytes, None, None]:
         """The body of any GET response, as it arrives. `timeout` is the idle timeout in seconds; None for no limit."""
-        return self.transport.stream(path, headers, timeout, on_headers)
+        seconds = None if timeout is None else _timeout("timeout", timeout)
+        return self.transport.stream(checked_path(path), headers, seconds, on_headers)
 
-    def _create(self, path: str, body: object, key: str | None, timeout: float | None = None) -> ClientResponse:
+    def _create(self, path: str, body: object, key: Text | None, timeout: float | None = None) -> ClientResponse:
         """A POST that creates runs, with the caller's key or a generated one."""
         if key is None and self._generates_keys:
             headers = {KEY_HEADER: SHORT_LIVED_KEY_PREFIX + os.urandom(16).hex()}
@@ -324,10 +338,10 @@ class Client:
                 # effect: after an uncertain one, the transport raises that one's error.
                 if refused.kind != "too-many-keys":
                     raise
-        return self.transport.request("POST", path, body, None if key is None else {KEY_HEADER: key}, timeout=timeout)
+        return self.transport.request("POST", path, body, _key_header(key), timeout=timeout)
 
     def _bulk(
-        self, action: str, query: Mapping[str, object], dry_run: bool, key: str | None = None
+        self, action: str, query: Mapping[str, object], dry_run: bool, key: Text | None = None
     ) -> Mapping[str, int]:
         """The counts in the response to a bulk action."""
         path = with_query(f"/runs/{action}", {**query, "dryRun": "true" if dry_run else None})
@@ -340,12 +354,12 @@ class Client:
         return dict(response.body)
 
     def _change_queue(self, method: str, job: str, route: str, body: Mapping[str, object] | None = None) -> QueueState:
-        path = f"/queues/{quote_segment(job)}/{route}"
+        path = f"/queues/{_job_segment(job)}/{route}"
         with self._route("pause or limit queues"):
-            return QueueState(self.request(method, path, None if body is None else without_none(body)).body)
+            return QueueState(self.request(method, path, body).body)
 
     def _ref(self, run: RunLike) -> RunRef:
-        job, run_id = split_run(run)
+        job, run_id = arguments.split_run(run)
         if job is not None:
             return RunRef(job, run_id)
         with self._route("find a run by its id alone"):
@@ -355,7 +369,7 @@ class Client:
         """The id for a route that does not take the job. Raises `NotFound` if `NAME/ID` names another job's run."""
         if isinstance(run, str) and "/" in run:
             self.get(run)
-        return quote_segment(split_run(run)[1])
+        return quote_segment(arguments.split_run(run)[1])
 
     @contextmanager
     def _route(self, feature: str) -> Iterator[None]:
@@ -368,9 +382,25 @@ class Client:
             raise
 
 
+def _timeout(name: str, value: Seconds) -> float:
+    seconds = values.to_seconds(name, value)
+    if not 0 < seconds < 1e9:
+        raise InvalidArgument(name, f"must be a positive number of seconds, not {value}")
+    return seconds
+
+
+def _key_header(key: Text | None) -> Mapping[str, str]:
+    return {} if key is None else {KEY_HEADER: values.to_text("key", key)}
+
+
+def _job_segment(job: str) -> str:
+    return quote_segment(values.to_text("job", job))
+
+
 def _job_path(job: str, options: TriggerOptions) -> str:
-    path = options.get("path")
-    return quote_segment(job) + (f"/{urllib.parse.quote(path)}" if path else "")
+    given = options.get("path")
+    path = "" if given is None or given is False else values.to_text("path", given)
+    return _job_segment(job) + (f"/{urllib.parse.quote(path, errors='surrogateescape')}" if path else "")
 
 
 def _log_warning(message: str) -> None:

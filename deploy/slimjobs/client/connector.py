@@ -9,6 +9,7 @@ from functools import cached_property
 from os import PathLike
 
 from slimjobs.client.errors import InvalidArgument
+from slimjobs.client.values import wrong_type
 
 
 class Connector:
@@ -22,8 +23,10 @@ class Connector:
         self, token: str | Callable[[], str] | None = None, ca_file: str | PathLike[str] | None = None
     ) -> None:
         self._token, self._ca_file = token, ca_file
-        if isinstance(token, str):
+        if token and not callable(token):
             _authorization(token)
+        if ca_file and not isinstance(ca_file, str | bytes | PathLike):
+            raise wrong_type("ca_file", "a path", ca_file)
 
     def start_tls(self, connection: socket.socket, host: str) -> ssl.SSLSocket:
         """Complete the handshake. Raises `OSError`, or `InvalidArgument` if the CA file is unusable."""
@@ -46,7 +49,9 @@ def certificate_error_text(error: OSError | ValueError) -> str:
     return "no certificate in PEM format" if isinstance(error, ssl.SSLError | ValueError) else str(error.strerror)
 
 
-def _authorization(token: str) -> Mapping[str, str]:
+def _authorization(token: object) -> Mapping[str, str]:
+    if not isinstance(token, str):
+        raise wrong_type("token", "a string or a function that returns one", token)
     token = token.strip()
     if not (token.isascii() and token.isprintable()):
         raise InvalidArgument("token", "is not a valid token: it must be one line of ASCII")

@@ -34,6 +34,7 @@ from slimjobs.client.errors import (
     refusal,
 )
 from slimjobs.client.json_reader import JsonReader, MalformedJson
+from slimjobs.client.values import Text, to_list, to_text
 
 INDEX_HEADER: Final = "X-SlimFaas-Index"
 KEY_HEADER: Final = "Idempotency-Key"
@@ -124,8 +125,8 @@ class HttpTransport:
         retry_seconds: float,
         on_retry: Callable[[ClientError], None],
     ) -> None:
-        urls = url.split(",") if isinstance(url, str) else url or [""]
-        self._nodes = tuple(_parse_url(each.strip()) for each in urls)
+        urls = url.split(",") if isinstance(url, str) else to_list("url", url, "a string or a list of strings")
+        self._nodes = tuple(_parse_url(to_text("url", each).strip()) for each in urls or [""])
         self.url = ",".join(node.url for node in self._nodes)
         self._connector, self._connect_timeout = connector, connect_timeout
         self.timeout, self.retry_seconds, self.on_retry = timeout, retry_seconds, on_retry
@@ -135,7 +136,7 @@ class HttpTransport:
         method: str,
         path: str,
         body: object = None,
-        headers: Mapping[str, str] | None = None,
+        headers: Mapping[str, Text] | None = None,
         *,
         timeout: float | None = None,
         retry_seconds: float | None = None,
@@ -181,7 +182,7 @@ class HttpTransport:
     def stream(
         self,
         path: str,
-        headers: Mapping[str, str] | None = None,
+        headers: Mapping[str, Text] | None = None,
         timeout: float | None = None,
         on_headers: OnHeaders | None = None,
         retry_seconds: float | None = None,
@@ -309,11 +310,12 @@ def _parse_json(url: str, status: int, data: bytes, is_write: bool) -> Any:
         raise UnexpectedServer(url, status, is_write) from None
 
 
-def _checked(headers: Mapping[str, str] | None) -> Mapping[str, str]:
-    for name, value in (headers or {}).items():
+def _checked(headers: Mapping[str, Text] | None) -> Mapping[str, str]:
+    texts = {name: to_text(f"the header {name}", value) for name, value in (headers or {}).items()}
+    for name, value in texts.items():
         if not (value.isascii() and value.isprintable()):
             raise InvalidArgument(f"an {name}", f"must be one line of ASCII, not '{value}'")
-    return headers or {}
+    return texts
 
 
 def _parse_url(url: str) -> _Node:
@@ -334,6 +336,14 @@ def quote_segment(part: str) -> str:
     if not part or "/" in part:
         raise InvalidArgument("", f"expected a name alone, not '{part}'")
     return urllib.parse.quote(part, safe="", errors="surrogateescape")
+
+
+def checked_path(path: str) -> str:
+    """A path with its query that a caller has written."""
+    text = to_text("path", path)
+    if not (text.isascii() and text.isprintable()) or " " in text:
+        raise InvalidArgument("path", f"must be escaped, as by urllib.parse.quote: {text!r}")
+    return text
 
 
 def with_query(path: str, parameters: Mapping[str, object]) -> str:

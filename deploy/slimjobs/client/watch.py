@@ -8,17 +8,22 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Iterator
+from email.message import Message
 from typing import Final
 
 from slimjobs.client.errors import ClientError, NotFound, RequestRefused, WaitTimeout
 from slimjobs.client.results import JobRun, RunRef
 from slimjobs.client.transport import Backoff, HttpTransport, quote_segment
 
+TRUNCATED_HEADER: Final = "X-SlimFaas-Truncated"
+
 POLL_SECONDS: Final = 20.0
 FIRST_DELAY_SECONDS: Final = 1.0
 
 LAST_REQUEST_SECONDS: Final = 1.0
 """How long a node may take to respond when the caller's timeout is nearly up."""
+
+OnGap = Callable[[int, ClientError | None], None]
 
 
 def run_path(run: RunRef) -> str:
@@ -70,7 +75,7 @@ class RunWatch:
             state = self._read(POLL_SECONDS)
         return state
 
-    def output(self, on_gap: Callable[[int, ClientError | None], None]) -> Iterator[bytes]:
+    def output(self, on_gap: OnGap) -> Iterator[bytes]:
         """The output of every attempt. Each has its own, so there is none before the first attempt."""
         attempt = 1
         while self._until_attempt(attempt).attempts >= attempt:
@@ -80,7 +85,7 @@ class RunWatch:
     def _until_attempt(self, attempt: int) -> JobRun:
         return self.until(lambda state: state.attempts >= attempt)
 
-    def _attempt_output(self, attempt: int, on_gap: Callable[[int, ClientError | None], None]) -> Iterator[bytes]:
+    def _attempt_output(self, attempt: int, on_gap: OnGap) -> Iterator[bytes]:
         """Each byte once, even if the output has to be requested again from its beginning."""
         path = f"{run_path(self._run)}/logs?follow=true&attempt={attempt}"
         delivered, has_ended = 0, False
@@ -96,7 +101,10 @@ class RunWatch:
             except RequestRefused as refused:
                 # The service is there, but the output is not. Once the attempt has ended, try only once more.
                 if has_ended or not backoff.pause(refused):
-                    on_gap(attempt, refused)
+                    if delivered:  # the kept end would repeat a part of it
+                        on_gap(attempt, refused)
+                    else:
+                        yield from self._kept_output(attempt, refused, on_gap)
                     return
                 state = self._read(0)
                 has_ended = state.has_ended or state.attempts > attempt
@@ -106,6 +114,27 @@ class RunWatch:
             else:
                 if position < delivered:
                     on_gap(attempt, None)
+                return
+
+    def _kept_output(self, attempt: int, live_error: RequestRefused, on_gap: OnGap) -> Iterator[bytes]:
+        """What the history has of an attempt whose live output is unavailable."""
+        path = f"/runs/{quote_segment(self._run.id)}/logs?attempt={attempt}"
+        backoff = Backoff(math.inf, self._transport.on_retry, FIRST_DELAY_SECONDS)
+        while True:
+            heads: list[Message] = []
+            try:
+                kept = b"".join(self._transport.stream(path, None, self._transport.timeout, heads.append, 0))
+            except RequestRefused as refused:
+                on_gap(attempt, refused if "History" in live_error.problem else live_error)
+                return
+            except ClientError as error:
+                if not backoff.pause(error):
+                    raise
+            else:
+                if TRUNCATED_HEADER in heads[0]:
+                    on_gap(attempt, None)
+                if kept:
+                    yield kept
                 return
 
     def _read(self, wait: float) -> JobRun:

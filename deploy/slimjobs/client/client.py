@@ -7,6 +7,8 @@ import os
 import urllib.parse
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from datetime import datetime
+from email.message import Message
 from typing import Final, Unpack
 
 from slimjobs.client import arguments, values
@@ -14,6 +16,7 @@ from slimjobs.client.arguments import Instant, RunFilters, RunLike, TriggerOptio
 from slimjobs.client.connector import Connector
 from slimjobs.client.errors import ClientError, InvalidArgument, LimitReached, NotFound, RequestRefused, ServerTooOld
 from slimjobs.client.events import read_events
+from slimjobs.client.gaps import describe_gap, gaps_in_period
 from slimjobs.client.results import DryRunResult, JobRun, LogEvent, QueueState, RetryCount, RunRef
 from slimjobs.client.transport import (
     KEY_HEADER,
@@ -57,7 +60,8 @@ class Client:
         generate_keys: Give triggers and retries without a `key` a random one, so that they can be sent again after a
             lost response.
         on_retry: Called with the error before each pause. By default it is logged to `slimjobs.client`.
-        on_warning: Called with each of the `Warnings` in the response to a trigger. By default it is logged there too.
+        on_warning: Called with each of the `Warnings` in the response to a trigger, and for gaps in the history.
+            By default it is logged there too.
         connector: Replaces `token` and `ca_file`, for other ways to set up TLS or to identify the caller.
 
     Seconds may be given as a `timedelta`. Every method raises `ClientError`.
@@ -209,14 +213,30 @@ class Client:
 
     # Many runs --------------------------------------------------------------------------------------------------------
 
-    def runs(self, *, limit: int | None = None, **filters: Unpack[RunFilters]) -> Iterator[JobRun]:
-        """The matching runs, last triggered first, including expired and deleted ones. Reads a page at a time."""
-        limit = arguments.checked_limit(limit)
-        path = with_query("/runs", {**arguments.run_query(filters), "limit": min(limit or PAGE_ROWS, PAGE_ROWS)})
+    def runs(
+        self,
+        *,
+        limit: int | None = None,
+        on_gap: Callable[[datetime, datetime], None] | None = None,
+        **filters: Unpack[RunFilters],
+    ) -> Iterator[JobRun]:
+        """The matching runs, last triggered first, including expired and deleted ones. Reads a page at a time.
+
+        If the filters reach into a period that the history lacks, `on_gap` gets its start and end. By default that is
+        a warning.
+        """
+        limit, query = arguments.checked_limit(limit), arguments.run_query(filters)
+        path = with_query("/runs", {**query, "limit": min(limit or PAGE_ROWS, PAGE_ROWS)})
+        reported: set[tuple[datetime, datetime]] = set()
+
+        def on_headers(headers: Message) -> None:
+            for gap in sorted(set(gaps_in_period(headers.items(), query)) - reported):
+                reported.add(gap)
+                (on_gap or self._warn_of_gap)(*gap)
 
         def read() -> Iterator[JobRun]:
             with self._route("have a history"):
-                yield from map(JobRun, self.transport.pages(path))
+                yield from map(JobRun, self.transport.pages(path, on_headers))
 
         return itertools.islice(read(), limit)
 
@@ -240,16 +260,18 @@ class Client:
         runs, unless `reason` is `Cancelled`. Runs that `ids` names are always taken.
         """
         query = {**arguments.run_query(filters), "includeRetried": "true" if include_retried else None}
-        counts = self._bulk("retry", query, dry_run, key)
+        _, headers, counts = self._bulk("retry", query, dry_run, key)
+        for gap in gaps_in_period(headers.items(), query):
+            self._warn_of_gap(*gap)
         return RetryCount(counts["Count"], counts.get("SkippedRetried", 0), counts.get("SkippedCancelled", 0))
 
     def cancel_runs(self, *, dry_run: bool = False, **filters: Unpack[RunFilters]) -> int:
         """Cancel the matching runs that have not ended. Returns their number; with `dry_run` only that."""
-        return self._bulk("cancel", arguments.run_query(filters), dry_run)["Count"]
+        return int(self._bulk("cancel", arguments.run_query(filters), dry_run).body["Count"])
 
     def delete_runs(self, *, dry_run: bool = False, **filters: Unpack[RunFilters]) -> int:
         """Delete the matching runs that have not expired. Returns their number; with `dry_run` only that."""
-        return self._bulk("delete", arguments.run_query(filters), dry_run)["Count"]
+        return int(self._bulk("delete", arguments.run_query(filters), dry_run).body["Count"])
 
     # Queues -----------------------------------------------------------------------------------------------------------
 
@@ -340,18 +362,16 @@ class Client:
                     raise
         return self.transport.request("POST", path, body, _key_header(key), timeout=timeout)
 
-    def _bulk(
-        self, action: str, query: Mapping[str, object], dry_run: bool, key: Text | None = None
-    ) -> Mapping[str, int]:
-        """The counts in the response to a bulk action."""
+    def _bulk(self, action: str, query: Mapping[str, object], dry_run: bool, key: Text | None = None) -> ClientResponse:
         path = with_query(f"/runs/{action}", {**query, "dryRun": "true" if dry_run else None})
         timeout = max(self.transport.timeout, BULK_TIMEOUT_SECONDS)
         with self._route(f"{action} runs by filters"):
             if action == "retry" and not dry_run:
-                response = self._create(path, None, key, timeout)
-            else:
-                response = self.transport.request("POST", path, timeout=timeout, is_write=not dry_run)
-        return dict(response.body)
+                return self._create(path, None, key, timeout)
+            return self.transport.request("POST", path, timeout=timeout, is_write=not dry_run)
+
+    def _warn_of_gap(self, start: datetime, end: datetime) -> None:
+        self._on_warning(describe_gap(start, end))
 
     def _change_queue(self, method: str, job: str, route: str, body: Mapping[str, object] | None = None) -> QueueState:
         path = f"/queues/{_job_segment(job)}/{route}"

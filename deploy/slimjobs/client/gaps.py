@@ -1,0 +1,35 @@
+"""The periods that the history lacks, as the headers of its responses name them."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Iterator, Mapping
+from datetime import datetime, timedelta
+from typing import Final
+
+from slimjobs.client.results import EPOCH
+
+HISTORY_FROM: Final = "x-slimfaas-history-from"
+HISTORY_GAPS: Final = "x-slimfaas-history-gaps"
+
+
+def gaps_in_period(
+    headers: Iterable[tuple[str, str]], query: Mapping[str, object]
+) -> Iterator[tuple[datetime, datetime]]:
+    """The start and end of each missing period that a query of `GET /runs` reaches into.
+
+    Every history begins at some time. The period before that counts only if the query has a start.
+    """
+    fields = {name.lower(): value for name, value in headers}
+    since = max((each for each in (query["from"], query["activeAt"]) if isinstance(each, int)), default=None)
+    until = to if isinstance(to := query["to"], int) else math.inf
+    for period in fields.get(HISTORY_GAPS, f"0-{fields.get(HISTORY_FROM, 0)}").split(","):
+        start, end = map(int, period.split("-"))
+        if start < until and (start > 0 if since is None else max(since, start) < end):
+            yield EPOCH + timedelta(milliseconds=start), EPOCH + timedelta(milliseconds=end)
+
+
+def describe_gap(start: datetime, end: datetime) -> str:
+    """The warning for a missing period."""
+    period = "before" if start == EPOCH else f"between {start.isoformat(timespec='seconds')} and"
+    return f"the history lacks the runs that ended {period} {end.isoformat(timespec='seconds')}"

@@ -221,6 +221,7 @@ EVENTS: tuple[Event, ...] = (
     ScheduleAdded(SCHEDULE, "fib", Source.ANNOTATION, Plan("@daily", "UTC", catches_up=True), AT),
     DefinitionDeclared(1, "a_b", Source.ANNOTATION, Definition(job_metadata=b"{}", pod_failure_policy=b"{}")),
     ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("0 0 L * *", "UTC", calendar_day="L"), AT),
+    ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("0 0 * * 6-0", "UTC", range_to_sunday=True), AT),
     DefinitionDeclared(13, "fib", Source.CONFIGURATION, Definition(start_deadline_seconds=60, stop_sidecars=True)),
     OutputKept(RUN, "fib", 1, b"no database\n\xff", truncated=True),
     OutputKept(RUN, "fib", 2, b"", error="the pod is gone"),

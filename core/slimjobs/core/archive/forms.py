@@ -110,5 +110,7 @@ NESTED_FORMS: Final[Mapping[type[msgspec.Struct], str]] = {
     definitions.Subscription: "webhook on",
     foreign_jobs.ForeignCluster: "cluster predecessor jobs running",
     foreign_jobs.HeldSlots: "job slots",
-    schedules.Plan: "expression time_zone overrides concurrency starting_deadline_seconds calendar_day catches_up",
+    schedules.Plan: (
+        "expression time_zone overrides concurrency starting_deadline_seconds calendar_day catches_up range_to_sunday"
+    ),
 }

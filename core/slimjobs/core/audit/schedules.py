@@ -2,6 +2,9 @@
 
 The expected instants come from the calendar alone, and the actual ones from events. Of what was computed at run time,
 only the start and end of each schedule are used.
+
+Event level 3 added instants: those of hours such as `0-23` in the hour that clocks repeat. They are not expected of
+records that were written below that level.
 """
 
 from __future__ import annotations
@@ -15,9 +18,11 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.cron import Timetable
-from slimjobs.eventlog.events.cluster import ClockReset
+from slimjobs.core.configuration.cron import Timetable, parse_cron
+from slimjobs.core.configuration.cron.instants import FULL_HOUR_RANGE_LEVEL
+from slimjobs.eventlog.events.cluster import ClockReset, LevelRaised
 from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunEnqueued, RunId
 from slimjobs.eventlog.events.schedules import (
@@ -71,6 +76,7 @@ _SPAN_WEIGHT: Final = 8
 """A span of skipped instants takes as much memory as this many fires."""
 
 _NO_OVERRIDES: Final = Overrides()
+_FOREVER: Final = 2**63 - 1
 
 
 class InstantOutcome(enum.StrEnum):
@@ -138,15 +144,21 @@ class _Lifetime(msgspec.Struct):
 
 
 class ScheduleAudit:
-    """Reads records in order, then gives the result. `initial`: the schedules in force where the log begins.
+    """Reads records in order, then gives the result. `initial` and `level` are in force where the log begins.
 
     The result is ordered by schedule and the log by time, so a long log must be read several times to keep memory
     bounded. The first audit then has only `parts`, and an audit of the same records with each `part` has its lines.
     """
 
     def __init__(
-        self, initial: Schedules, part: Collection[int] | None = None, limit: int = MAX_FIRES_PER_PASS
+        self,
+        initial: Schedules,
+        part: Collection[int] | None = None,
+        limit: int = MAX_FIRES_PER_PASS,
+        *,
+        level: int = EVENT_LEVEL,
     ) -> None:
+        self._old_rule_until = NEVER if level >= FULL_HOUR_RANGE_LEVEL else _FOREVER
         self.at = max(initial.snapshot_at, 0)
         self._part, self._limit, self._weight = part, limit, 0
         self._current: dict[ScheduleId, _Lifetime] = {}
@@ -210,7 +222,11 @@ class ScheduleAudit:
                     if (lifetime := self._count(schedule, 1)).fired is not None:
                         lifetime.made_up = lifetime.made_up or FireTable()
                         lifetime.made_up.add(instant, record.at, run)
+                case LevelRaised(level) if level >= FULL_HOUR_RANGE_LEVEL:
+                    self._old_rule_until = min(self._old_rule_until, record.at)
                 case ClockReset(to_ms=at):
+                    if self._old_rule_until != _FOREVER:
+                        self._old_rule_until = min(self._old_rule_until, at)
                     for lifetime in (*self._ended, *self._current.values()):
                         lifetime.rebase(at)
 
@@ -231,7 +247,7 @@ class ScheduleAudit:
         for lifetime in (*self._ended, *self._current.values()):
             if lifetime.fired is not None:
                 first, last = max(from_ms, lifetime.begin + 1), min(to_ms, self.at)
-                yield from _lines(lifetime, lifetime.fired, first, last, calendar(lifetime.plan))
+                yield from _lines(lifetime, lifetime.fired, last, self._expected(lifetime, first, last, calendar))
                 if lifetime.made_up is not None:
                     yield from _made_up_lines(lifetime, lifetime.fired, lifetime.made_up, from_ms, to_ms)
 
@@ -246,10 +262,23 @@ class ScheduleAudit:
             for lifetime in self._current.values()
             if lifetime.paused_since == NEVER and job in (None, lifetime.job)
         )
-        firsts = (
-            next(iter(calendar(lifetime.plan).upto(max(from_ms - 1, self.at), to_ms)), None) for lifetime in lifetimes
-        )
+        firsts = (next(self._expected(each, max(from_ms, self.at + 1), to_ms, calendar), None) for each in lifetimes)
         return min((first for first in firsts if first is not None), default=None)
+
+    def _expected(
+        self, lifetime: _Lifetime, from_ms: int, to_ms: int, calendar: Callable[[Plan], Timetable]
+    ) -> Iterator[int]:
+        """The instants of a schedule in this period that need an outcome, in order."""
+        last = to_ms if lifetime.end == NEVER else min(to_ms, lifetime.end)
+        instants = calendar(lifetime.plan).upto(from_ms - 1, last)
+        expression = parse_cron(lifetime.plan.expression)
+        if lifetime.begin > self._old_rule_until or expression.hours.wildcard or len(expression.hours.values) < 24:
+            return instants
+        old = Timetable(expression, lifetime.plan.time_zone, FIRST_LEVEL)
+        # When the level rose, the schedule's next instant had already been computed by the old rule.
+        until = _FOREVER if self._old_rule_until == _FOREVER else old.next_after(self._old_rule_until) or _FOREVER
+        fired = lifetime.fired or FireTable()
+        return (each for each in instants if each >= until or old.next_after(each - 1) == each or fired.of(each))
 
 
 def partial_lines(record: Record) -> Iterator[AuditLine]:
@@ -280,16 +309,14 @@ def partial_lines(record: Record) -> Iterator[AuditLine]:
             )
 
 
-def _lines(
-    lifetime: _Lifetime, fired: FireTable, from_ms: int, to_ms: int, timetable: Timetable
-) -> Iterator[AuditLine]:
+def _lines(lifetime: _Lifetime, fired: FireTable, to_ms: int, expected: Iterator[int]) -> Iterator[AuditLine]:
     # The record that ends a schedule takes a moment to be written. An instant in that moment may or may not be
     # accounted for.
     last_required = to_ms if lifetime.end == NEVER else min(to_ms, lifetime.end - LATE_MS)
     spans = iter(lifetime.skipped)
     span = next(spans, None)
     skipped: AuditLine | None = None
-    for instant in timetable.upto(from_ms - 1, to_ms if lifetime.end == NEVER else min(to_ms, lifetime.end)):
+    for instant in expected:
         fires = fired.of(instant)
         if skipped is not None and span is not None and (fires or span.last < instant):
             yield skipped

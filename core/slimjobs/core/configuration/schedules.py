@@ -42,10 +42,16 @@ class DeclaredSchedule(msgspec.Struct, frozen=True):
 
     def plan(self, time_zone: str) -> Plan:
         """The schedule as events contain it. `time_zone` is for one that names none."""
-        zone, policy = self.time_zone or time_zone, self.concurrency_policy
-        day = "" if self.expression.calendar_day is None else self.expression.calendar_day.text
+        calendar_day = self.expression.calendar_day
         return Plan(
-            self.expression.text, zone, self.overrides, policy, self.starting_deadline_seconds, day, self.catches_up
+            expression=self.expression.text,
+            time_zone=self.time_zone or time_zone,
+            overrides=self.overrides,
+            concurrency=self.concurrency_policy,
+            starting_deadline_seconds=self.starting_deadline_seconds,
+            calendar_day="" if calendar_day is None else calendar_day.text,
+            catches_up=self.catches_up,
+            range_to_sunday=self.expression.range_to_sunday,
         )
 
 

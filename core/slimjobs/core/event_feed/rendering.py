@@ -155,6 +155,7 @@ _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "retry_of": _id,
     "declared": _if_true,
     "catches_up": _if_true,
+    "range_to_sunday": _if_true,
     "pod_template": _document,
     "job_metadata": _document,
     "pod_failure_policy": _document,

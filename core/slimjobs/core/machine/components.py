@@ -54,7 +54,7 @@ class Components:
         self.gate = gate = LevelGate(raft, journal, members, settings)
         self.memory = memory = MemoryGauge(journal, reports, members, settings.limits, settings.name)
         self.transfer = transfer = LeadershipTransfer(raft, journal, members, reports, outbox, settings)
-        timetables = TimetableCache()
+        timetables = TimetableCache(lambda: journal.state.level)
         self.dispatcher = dispatcher = RequestDispatcher(
             journal, supervisor, members, transfer, gate, memory, timetables, outbox, settings
         )

@@ -74,6 +74,7 @@ from slimjobs.eventlog.storage.requests import DiskRequest, DiskResponse, Persis
 from slimjobs.eventlog.transport.hello import Hello, PeerConnected, PeerDisconnected
 from slimjobs.projections.runs.estimates import estimated_start
 from slimjobs.projections.runs.listing import queued_row
+from slimjobs.projections.state import Version
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.node")
 
@@ -202,6 +203,15 @@ class Node:
     def estimated_start(self, run: RunId) -> int | None:
         """See `NodeService`."""
         return estimated_start(self._machine.state, run, self._clock.now().wall_ms)
+
+    def definition_for(self, job: str) -> Version | None:
+        """See `NodeService`."""
+        return self._machine.state.definition_for(job)
+
+    @property
+    def event_level(self) -> int:
+        """See `NodeService`."""
+        return self._machine.state.level
 
     @property
     def settled(self) -> Index:

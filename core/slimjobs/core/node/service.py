@@ -17,6 +17,7 @@ from slimjobs.core.machine.requests.queries import Query, View
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
+from slimjobs.projections.state import Version
 
 
 class Reply(msgspec.Struct, frozen=True):
@@ -57,6 +58,13 @@ class NodeService(Protocol):
 
     def estimated_start(self, run: RunId) -> int | None:
         """When a queued run will start, by this node's state (Unix ms); None if that is unknown."""
+
+    def definition_for(self, job: str) -> Version | None:
+        """The definition that applies to this name, by this node's state; None before the first configuration."""
+
+    @property
+    def event_level(self) -> int:
+        """The cluster's event level, by this node's state."""
 
     @property
     def history(self) -> HistoryService:

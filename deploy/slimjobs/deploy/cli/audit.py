@@ -89,7 +89,7 @@ def _first_pass(
 ) -> tuple[Replayer | ArchiveReplayer, ScheduleAudit, tuple[Index, Index]]:
     """The replayed log, the audit of this pass, and the first and last index of the pass."""
     log = _open(directory, to_ms)
-    result, begin = ScheduleAudit(log.state.schedules, limit=MAX_FIRES_PER_PASS), log.state.index
+    result, begin = ScheduleAudit(log.state.schedules, limit=MAX_FIRES_PER_PASS, level=log.state.level), log.state.index
     for record in log:
         result.read(record)
     return log, result, (begin, log.state.index)
@@ -99,7 +99,7 @@ def _read_part(directory: LogLocation, to_ms: int, part: set[int], indices: tupl
     log = _open(directory, to_ms)
     if log.state.index != indices[0]:
         raise LogCompacted
-    result = ScheduleAudit(log.state.schedules, part)
+    result = ScheduleAudit(log.state.schedules, part, level=log.state.level)
     for record in log:
         if log.state.index > indices[1]:
             break

@@ -56,12 +56,14 @@ class Author(enum.StrEnum):
 
 @added(2, "calendar_day", name="L and # in a schedule")
 @added(2, "catches_up", name="SlimFaas/UseCronJobSchedule with the policy Forbid")
+@added(3, "range_to_sunday", name="a range of weekdays that ends with SUN or 0 instead of 7")
 class Plan(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """When a schedule is due and what its runs override. `expression` is as written, `time_zone` is never empty.
 
     `calendar_day` repeats the expression's field with `L` or `#`, if it has one: release 0.1.0 cannot parse that.
     `catches_up`: when a run ends, the latest instant is made up for if it was skipped because of that run and its
     starting deadline has not passed. That is what `Forbid` means in a CronJob.
+    `range_to_sunday`: the expression has a range such as `SAT-SUN`, which release 0.2.0.dev0 cannot parse.
     """
 
     expression: str
@@ -71,6 +73,7 @@ class Plan(msgspec.Struct, frozen=True, array_like=True, gc=False):
     starting_deadline_seconds: int = 200
     calendar_day: str = ""
     catches_up: bool = False
+    range_to_sunday: bool = False
 
 
 @added(2, "author", optional=True)

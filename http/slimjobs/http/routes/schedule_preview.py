@@ -65,7 +65,7 @@ class PreviewJson(msgspec.Struct, frozen=True, rename="pascal"):
 async def preview(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     zone, after = arguments[TIME_ZONE], arguments[AFTER]
     zone = api.settings.default_time_zone if zone is None else zone
-    timetable = Timetable(_read_expression(arguments[EXPRESSION], zone), zone)
+    timetable = Timetable(_read_expression(arguments[EXPRESSION], zone), zone, api.service.event_level)
     instants: list[int] = []
     at: int | None = time.time_ns() // 1_000_000 if after is None else min(after, LAST_SECOND * 1000)
     # One preview at a time, and one instant per turn of the event loop, so that many callers cannot stall the node.

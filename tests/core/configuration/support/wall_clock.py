@@ -34,9 +34,9 @@ def brute_force_instants(
 ) -> Iterator[int]:
     """Every instant in Unix ms, from checking the clock at each step.
 
-    Times that clocks skip count at the next check. Times that they repeat count only for `*` and stepped hours.
+    Times that clocks skip count at the next check. Times that they repeat count only for every hour and for steps.
     """
-    repeats = expression.hours.wildcard or expression.hours.stepped
+    repeats = len(expression.hours.values) == 24 or expression.hours.stepped
     before = (begin - every).astimezone(ZoneInfo(zone)).replace(tzinfo=None)
     while begin < end:
         local = begin.astimezone(ZoneInfo(zone))

@@ -2,18 +2,18 @@
 
 The grammar is that of Kubernetes' CronJobs (their documentation, and robfig/cron v3, which parses them): `*` and `?`,
 numbers, ranges, steps, lists, names of months and weekdays, and macros such as `@daily`. Differences: there is no
-`@every`, 7 also means Sunday, and there are Quartz's calendar days: `L`, `5L` and `1#2`. Everything else is refused,
-with its column, rather than guessed at: `W`, a calendar day together with other days, reversed ranges, a sixth field,
-and an expression that is never due.
+`@every`, 7 also means Sunday, a range may end on Sunday (`SAT-SUN`), and there are Quartz's calendar days: `L`, `5L`
+and `1#2`. Everything else is refused, with its column, rather than guessed at: `W`, a calendar day together with other
+days, reversed ranges, a sixth field, and an expression that is never due.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from types import MappingProxyType
-from typing import Final
+from typing import Final, NamedTuple
 
 from slimjobs.core.configuration.characters import visible
 from slimjobs.core.configuration.nearest import is_typo
@@ -83,6 +83,27 @@ class CronExpression:
         """The day field with `L` or `#`, if there is one. The other one is then a wildcard."""
         return next((field for field in (self.days, self.weekdays) if isinstance(field, CalendarDay)), None)
 
+    @property
+    def range_to_sunday(self) -> bool:
+        """Whether a range of weekdays ends on Sunday as `SUN` or 0, which needs event level 3."""
+        return any(item.ends_on_sunday for _, item in self.items())
+
+    def items(self) -> Iterator[tuple[_Bounds, CronItem]]:
+        """The items of all fields as they are written, each with its field. Macros and calendar days have none."""
+        words = [] if self.text in MACROS else zip(self.text.split(), FIELDS, strict=True)
+        for word, bounds in words:
+            if _calendar_day(word, 0, bounds) is None:
+                yield from ((bounds, _item(item, 0, bounds)) for item in word.split(","))
+
+
+class CronItem(NamedTuple):
+    """One item of a field's list. `starred`: it begins with `*` or `?`. `ends_on_sunday`: its end, 0, was read as 7."""
+
+    text: str
+    numbers: range
+    starred: bool
+    ends_on_sunday: bool
+
 
 @dataclass(frozen=True, slots=True)
 class _Bounds:
@@ -149,7 +170,8 @@ def parse_cron(text: str) -> CronExpression:
         raise CronError(words[0][1], "set the time zone as TimeZone beside the schedule, not in the expression")
     if len(words) != len(FIELDS):
         column = words[len(FIELDS)][1] if len(words) > len(FIELDS) else len(text) + 1
-        raise CronError(column, f"expected five fields (minute hour day month weekday), found {len(words)}")
+        hint = _extra_fields_hint([word for word, _ in words])
+        raise CronError(column, f"expected five fields (minute hour day month weekday), found {len(words)}{hint}")
     fields = [_field(word, column, bounds) for (word, column), bounds in zip(words, FIELDS, strict=True)]
     expression = CronExpression(text.strip(), *fields)
     if (calendar_day := expression.calendar_day) is not None and expression.either_day:
@@ -158,6 +180,36 @@ def parse_cron(text: str) -> CronExpression:
     if not _ever_due(expression):
         raise NeverDue(words[2][1], "none of these months has such a day, so it is never due")
     return expression
+
+
+def _extra_fields_hint(words: list[str]) -> str:
+    """What to write for an expression with seconds (Quartz, Spring), a year (Quartz, AWS) or a command (crontab)."""
+    if len(words) <= len(FIELDS):
+        return ""
+    first_five, after_seconds = " ".join(words[:5]), " ".join(words[1:6])
+    # Quartz and AWS need `?` in one of the day fields, so its position shows where these fields are.
+    has_year = len(words) == 6 and ("?" in (words[2], words[4]) or re.match("[0-9]{4}", words[5]))
+    if not has_year and len(words) <= 7 and _ITEM.match(words[0]) and _is_valid(after_seconds):
+        shorter, extra = after_seconds, "seconds" if len(words) == 6 else "seconds and years"
+        if words[0].strip("0"):
+            return f"; there is no field for {extra}, and a schedule is due at most once a minute"
+    elif not _is_valid(first_five):
+        return ""
+    elif has_year:
+        shorter, extra = first_five, "years"
+    else:
+        return f"; write only '{first_five}', since a command belongs to the job"
+    may_count_from_1 = "?" in words and shorter.split()[-1][0].isdecimal()
+    weekdays = " (1 is Monday here, but Sunday in Quartz and AWS)" if may_count_from_1 else ""
+    return f"; there is no field for {extra}, so write '{shorter}'{weekdays}"
+
+
+def _is_valid(text: str) -> bool:
+    try:
+        parse_cron(text)
+    except CronError:
+        return False
+    return True
 
 
 def _macro(text: str, words: list[tuple[str, int]]) -> CronExpression:
@@ -200,12 +252,12 @@ def _field(word: str, column: int, bounds: _Bounds) -> CronField:
             if item != word:
                 raise CronError(column, f"{bounds.name}: '{item}' cannot be part of a list{_NO_MIXTURES}")
             return calendar_day
-        numbers, step, starred = _item(item, column, bounds)
+        _, numbers, starred, _ = _item(item, column, bounds)
         column += len(item) + 1
         # 7 is Sunday, as 0 is.
         values.update(0 if bounds.highest > bounds.last and number == bounds.highest else number for number in numbers)
-        wildcard = wildcard or (starred and step == 1)
-        stepped = stepped or step > 1
+        wildcard = wildcard or (starred and numbers.step == 1)
+        stepped = stepped or numbers.step > 1
     return CronField(tuple(sorted(values)), wildcard, stepped)
 
 
@@ -230,8 +282,7 @@ def _calendar_day(item: str, column: int, bounds: _Bounds) -> CalendarDay | None
 _ITEM: Final = re.compile(r"(?P<low>\*|\?|[0-9]+|[A-Za-z]+)(?:-(?P<high>[0-9]+|[A-Za-z]+))?(?:/(?P<step>[0-9]+))?")
 
 
-def _item(item: str, column: int, bounds: _Bounds) -> tuple[range, int, bool]:
-    """The numbers of one item of a list, its step, and whether it is `*` or `?`."""
+def _item(item: str, column: int, bounds: _Bounds) -> CronItem:
     match = _ITEM.match(item)
     if match is None or match.end() < len(item):
         raise _unexpected(item, column + (match.end() if match else 0), bounds)
@@ -246,9 +297,12 @@ def _item(item: str, column: int, bounds: _Bounds) -> tuple[range, int, bool]:
         high = _number(match["high"], column + match.start("high"), bounds)
     else:  # `*` and `N/step` run to the field's last number
         high = max(low, bounds.last) if starred or match["step"] is not None else low
+    if ends_on_sunday := bounds is _DAY_OF_WEEK and low > high == 0:
+        high = bounds.highest
     if low > high:
-        raise CronError(column, f"the range {match['low']}-{match['high']} is reversed")
-    return range(low, high + 1, step), step, starred
+        hint = f"; to wrap around, write {low}-{bounds.highest},{bounds.first}-{high}" if step == 1 else ""
+        raise CronError(column, f"the range {match['low']}-{match['high']} is reversed{hint}")
+    return CronItem(item, range(low, high + 1, step), starred, ends_on_sunday)
 
 
 def _number(word: str, column: int, bounds: _Bounds) -> int:

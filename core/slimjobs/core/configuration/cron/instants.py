@@ -5,7 +5,7 @@ An expression matches local times (wall-clock times). The instants of a match:
     local time                      instants
     occurs once                     that one
     skipped: clocks go forward      the moment of the change, which all skipped matches share
-    occurs twice: clocks go back    the first; both if the hour field has a wildcard or a step
+    occurs twice: clocks go back    the first; both if the hour field has every hour or a step
 
 croniter finds the matching local times, as if there were no clock changes. It gets the numbers that our grammar found.
 """
@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Final
 from zoneinfo import ZoneInfo
 
 from slimjobs.core.configuration.cron.grammar import LAST, CalendarDay, CronExpression, CronField
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 
 if TYPE_CHECKING:
     from croniter import croniter
@@ -28,19 +29,26 @@ LAST_SECOND: Final = int(datetime(9000, 1, 1, tzinfo=UTC).timestamp())
 
 DAY_SECONDS: Final = 86_400
 
+FULL_HOUR_RANGE_LEVEL: Final = 3
+"""From this event level on, hours such as `0-23` are due twice when clocks go back, as `*` is."""
+
 # No zone changes its clocks twice within this time.
 _STEP_SECONDS: Final = 5 * DAY_SECONDS
 
 
 class Timetable:
-    """When an expression is due in a time zone. Instants are Unix ms, and whole minutes of local time."""
+    """When an expression is due in a time zone. Instants are Unix ms, and whole minutes of local time.
 
-    def __init__(self, expression: CronExpression, zone: str) -> None:
+    `level` is the cluster's event level: all its nodes must find the same instants, whichever release they run.
+    """
+
+    def __init__(self, expression: CronExpression, zone: str, level: int = EVENT_LEVEL) -> None:
         self._expression = expression
         self._zone = ZoneInfo(zone)
         self._croniter = _new_croniter(expression)
         self._last_found = 0, 0
-        self._repeats = expression.hours.wildcard or expression.hours.stepped
+        hours = expression.hours
+        self._repeats = hours.wildcard or hours.stepped or (len(hours.values) == 24 and level >= FULL_HOUR_RANGE_LEVEL)
 
     def next_after(self, instant_ms: int) -> int | None:
         """The first instant after this one; None if there is none before the year 9000."""

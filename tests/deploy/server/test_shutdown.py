@@ -32,12 +32,13 @@ def stopped_in(running: Node, number: signal.Signals) -> float:
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_signal_stops_node_and_jobs(tmp_path: Path, number: signal.Signals) -> None:
-    with node(tmp_path, LONG) as running:
+    with node(tmp_path, LONG, SlimFaas__GraceSeconds="3600") as running:
         for _ in range(2):
             running.until_status("long", running.trigger("long"), "Running")
         until(lambda: len(descendants(running.pid)) >= 5, "the guard, two keepers and their processes run")
         children = descendants(running.pid)
-        assert stopped_in(running, number) < STOP_SECONDS
+        running.signal(number)
+        assert running.exit_code() == 0, running.messages
         assert [pid for pid in children if alive(pid)] == []
         (message,) = running.logged("stopping")
         assert message["signal"] == number.name
@@ -45,7 +46,7 @@ def test_signal_stops_node_and_jobs(tmp_path: Path, number: signal.Signals) -> N
 
 @pytest.mark.slow
 def test_stubborn_jobs_and_clients_do_not_block_exit(tmp_path: Path) -> None:
-    with node(tmp_path, STUBBORN) as running:
+    with node(tmp_path, STUBBORN, SlimFaas__GraceSeconds="1") as running:
         run_id = running.trigger("stubborn")
         output = running.client.stream(f"/job/stubborn/{run_id}/logs?follow=true")
         running.until_status("stubborn", run_id, "Running")
@@ -53,7 +54,7 @@ def test_stubborn_jobs_and_clients_do_not_block_exit(tmp_path: Path) -> None:
         children = descendants(running.pid)
         with socket.create_connection(("127.0.0.1", running.port)) as half_a_request:
             half_a_request.sendall(b"POST /job/stubborn HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{")
-            assert stopped_in(running, signal.SIGTERM) < STOP_SECONDS
+            assert 1 <= stopped_in(running, signal.SIGTERM) < 1 + STOP_SECONDS
         assert [pid for pid in children if alive(pid)] == []
 
 
@@ -140,7 +141,7 @@ def test_no_process_outlives_a_killed_node(tmp_path: Path) -> None:
             running.until_status(job, running.trigger(job), "Running")
         children = descendants(running.pid)
         running.kill()
-        until(lambda: not any(alive(pid) for pid in children), "its children are gone", STOP_SECONDS)
+        until(lambda: not any(alive(pid) for pid in children), "its children are gone")
 
 
 @pytest.mark.slow

@@ -61,7 +61,7 @@ async def _run(settings: Settings, address: RunnerAddress) -> None:
         with listening(address) as listener:
             async with (
                 lock_directory(settings.directory) as lock_fd,
-                open_runner(settings.directory, runner_settings(settings), lock_fd=lock_fd) as runner,
+                open_runner(settings.directory, runner_settings(settings), lock_fd=lock_fd, closing=stop) as runner,
                 trio.open_nursery() as serving,
             ):
                 started.set()

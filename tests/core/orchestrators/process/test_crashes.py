@@ -8,7 +8,6 @@ import secrets
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -20,11 +19,20 @@ from slimjobs.core.configuration.services import Service
 from slimjobs.core.orchestrators.ports import ObservedJob, Phase
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from tests.core.orchestrators.process.support.service_world import free_port, serving
-from tests.core.orchestrators.process.support.world import World, alive, open_world, parent, pid_in, script_job, until
+from tests.core.orchestrators.process.support.world import (
+    TIMEOUT_SECONDS,
+    World,
+    alive,
+    open_world,
+    parent,
+    pid_in,
+    script_job,
+    until,
+)
 
 HOST = Path(__file__).parent / "support" / "host.py"
-ESCAPE = "(setsid env -i sh -c 'echo $$ > {path}/new; mv {path}/new {path}/escaped; exec sleep 60' < /dev/null &);"
-STAY = "echo $$ > {path}/pid; exec sleep 60"
+ESCAPE = "(setsid env -i sh -c 'echo $$ > {path}/new; mv {path}/new {path}/escaped; exec sleep 600' < /dev/null &);"
+STAY = "echo $$ > {path}/pid; exec sleep 600"
 
 
 @contextmanager
@@ -41,15 +49,13 @@ def start_host(directory: Path, script: str, port: int | None = None) -> Iterato
             host.kill()
 
 
-async def locked_within(directory: Path, seconds: float) -> float:
-    """Wait until the directory's lock is free, `seconds` at most. Returns the time that it took."""
-    began = time.monotonic()
+async def unlocked(directory: Path) -> None:
+    """Wait until the directory's lock is free."""
     fd = os.open(directory, os.O_RDONLY)
     try:
-        await until(lambda: _is_free(fd), within_seconds=seconds)
+        await until(lambda: _is_free(fd))
     finally:
         os.close(fd)
-    return time.monotonic() - began
 
 
 def _is_free(fd: int) -> bool:
@@ -77,7 +83,7 @@ async def test_killed_node_kills_children_and_loses_attempts(
     with start_host(directory, script) as host:
         pids = [await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "escaped")]
         host.kill()
-        assert await locked_within(directory, 1) < 1
+        await unlocked(directory)
         assert not any(alive(pid) for pid in pids)
     async with open_world(directory) as world:
         ended = await world.ended(await only_job(world))
@@ -94,7 +100,7 @@ async def test_lost_attempt_counts_against_backoff_limit(tmp_path: Path) -> None
     with start_host(directory, script) as host:
         await pid_in(tmp_path / "pid")
         host.kill()
-        await locked_within(directory, 1)
+        await unlocked(directory)
     async with open_world(directory) as world:
         ended = await world.ended(await only_job(world))
         assert (ended.phase, ended.reason) == (Phase.FAILED, "BackoffLimitExceeded")
@@ -107,34 +113,25 @@ async def test_sigterm_stops_children_and_exits_cleanly(tmp_path: Path) -> None:
     with start_host(directory, script) as host:
         pid = await pid_in(tmp_path / "pid")
         host.terminate()
-        assert await trio.to_thread.run_sync(host.wait, 5) == 0
+        assert await trio.to_thread.run_sync(host.wait, TIMEOUT_SECONDS) == 0
         assert not alive(pid)
         assert (tmp_path / "bye").exists()
-        assert await locked_within(directory, 0.5) < 0.5
+        await unlocked(directory)
     async with open_world(directory) as world:
         job = await only_job(world)
         await until(lambda: world.jobs[job.name].attempts[0].reason == "NodeLost")
 
 
 @pytest.mark.slow
-async def test_sigterm_kills_children_that_ignore_it(tmp_path: Path) -> None:
+async def test_sigterm_kills_children_that_ignore_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("GRACE_SECONDS", "0.2")
     with start_host(
         tmp_path / "runner", f'trap "" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'
     ) as host:
         pid = await pid_in(tmp_path / "pid")
         host.terminate()
-        assert await trio.to_thread.run_sync(host.wait, 5) == 0
+        assert await trio.to_thread.run_sync(host.wait, TIMEOUT_SECONDS) == 0
         assert not alive(pid)
-
-
-async def test_success_during_shutdown_is_not_rerun(tmp_path: Path) -> None:
-    script = f'trap "exit 0" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'
-    async with open_world(tmp_path / "runner") as world:
-        job = await world.start(script_job(script, backoff_limit=1))
-        await pid_in(tmp_path / "pid")
-    async with open_world(tmp_path / "runner") as world:
-        assert (await only_job(world)).phase is Phase.SUCCEEDED
-        assert len(world.jobs[job.name].attempts) == 1
 
 
 async def test_attempt_survives_its_guard(tmp_path: Path) -> None:
@@ -156,7 +153,7 @@ async def test_killed_node_without_guard_kills_children(tmp_path: Path) -> None:
         guard = parent(parent(pids[0]))
         os.kill(guard, signal.SIGKILL)
         host.kill()
-        assert await locked_within(directory, 1) < 1
+        await unlocked(directory)
         assert not any(alive(pid) for pid in pids)
 
 
@@ -168,12 +165,12 @@ async def test_killed_keeper_loses_the_attempt(tmp_path: Path) -> None:
         ended = await world.ended(job)
         assert (ended.reason, ended.attempts[0].reason) == ("BackoffLimitExceeded", "KeeperLost")
         assert not alive(pids[0])
-        await until(lambda: not alive(pids[1]), within_seconds=1)
+        await until(lambda: not alive(pids[1]))
 
 
 async def test_orphans_are_killed_before_the_next_attempt(tmp_path: Path) -> None:
     directory = tmp_path / "runner"
-    stray = f"(setsid sh -c 'echo $$ > {tmp_path}/new; mv {tmp_path}/new {tmp_path}/stray; exec sleep 60' &);"
+    stray = f"(setsid sh -c 'echo $$ > {tmp_path}/new; mv {tmp_path}/new {tmp_path}/stray; exec sleep 600' &);"
     with start_host(directory, stray + STAY.format(path=tmp_path)) as host:
         pid, escaped = await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "stray")
         keeper = parent(pid)
@@ -181,8 +178,8 @@ async def test_orphans_are_killed_before_the_next_attempt(tmp_path: Path) -> Non
         os.kill(host.pid, signal.SIGSTOP)  # so that all three die at once, as by a careless `pkill -9 python`
         for victim in (parent(keeper), keeper, host.pid):
             os.kill(victim, signal.SIGKILL)
-        await locked_within(directory, 1)
-        await until(lambda: not alive(pid), within_seconds=1)
+        await unlocked(directory)
+        await until(lambda: not alive(pid))
         assert alive(escaped)
     async with open_world(directory) as world:
         job = await only_job(world)
@@ -192,7 +189,7 @@ async def test_orphans_are_killed_before_the_next_attempt(tmp_path: Path) -> Non
 
 async def test_kernel_kills_the_group_of_a_killed_keeper(tmp_path: Path) -> None:
     with start_host(
-        tmp_path / "runner", f"sleep 60 & echo $! > {tmp_path}/child; " + STAY.format(path=tmp_path)
+        tmp_path / "runner", f"sleep 600 & echo $! > {tmp_path}/child; " + STAY.format(path=tmp_path)
     ) as host:
         pids = [await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "child")]
         keeper = parent(pids[0])
@@ -200,7 +197,7 @@ async def test_kernel_kills_the_group_of_a_killed_keeper(tmp_path: Path) -> None
         os.kill(host.pid, signal.SIGSTOP)  # so that neither it nor its guard can clean up
         os.kill(parent(keeper), signal.SIGKILL)
         os.kill(keeper, signal.SIGKILL)
-        await until(lambda: not any(alive(pid) for pid in pids), within_seconds=20)
+        await until(lambda: not any(alive(pid) for pid in pids))
 
 
 async def test_killed_node_kills_its_services(tmp_path: Path) -> None:
@@ -208,7 +205,7 @@ async def test_killed_node_kills_its_services(tmp_path: Path) -> None:
     with start_host(directory, ESCAPE.format(path=tmp_path) + STAY.format(path=tmp_path), port) as host:
         pids = [await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "escaped")]
         host.kill()
-        assert await locked_within(directory, 1) < 1
+        await unlocked(directory)
         assert not any(alive(pid) for pid in pids)
     async with serving(directory, {"web": Service(("true",), port)}) as world:
         await world.asleep()
@@ -216,14 +213,14 @@ async def test_killed_node_kills_its_services(tmp_path: Path) -> None:
 
 async def test_next_node_kills_service_orphans(tmp_path: Path) -> None:
     directory = tmp_path / "runner"
-    stray = f"(setsid sh -c 'echo $$ > {tmp_path}/new; mv {tmp_path}/new {tmp_path}/stray; exec sleep 60' &);"
+    stray = f"(setsid sh -c 'echo $$ > {tmp_path}/new; mv {tmp_path}/new {tmp_path}/stray; exec sleep 600' &);"
     with start_host(directory, stray + STAY.format(path=tmp_path), free_port()) as host:
         pid, escaped = await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "stray")
         keeper = parent(pid)
         os.kill(host.pid, signal.SIGSTOP)  # or it would clean up after its keeper, or its keeper after it
         for victim in (parent(keeper), keeper, host.pid):
             os.kill(victim, signal.SIGKILL)
-        await locked_within(directory, 1)
+        await unlocked(directory)
         assert alive(escaped)
     async with serving(directory, {}):
         assert not alive(escaped)

@@ -309,9 +309,10 @@ async def test_shutdown_allows_the_grace_period(tmp_path: Path) -> None:
 
 async def test_shutdown_kills_services_that_ignore_sigterm(tmp_path: Path) -> None:
     script = f'trap "" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'
-    async with serving(tmp_path / "runner", {"web": Service(("sh", "-c", script), free_port())}) as world:
+    services = {"web": Service(("sh", "-c", script), free_port())}
+    async with serving(tmp_path / "runner", services, RunnerSettings(grace_seconds=0.1)) as world:
         await world.scale("web", 1)
         pid = await pid_in(tmp_path / "pid")
         began = trio.current_time()
-    assert trio.current_time() - began < 5
-    assert not alive(pid)
+    assert trio.current_time() - began >= 0.1
+    await until(lambda: not alive(pid))

@@ -145,7 +145,10 @@ class Guard:
 
 
 class Attempt:
-    """One process and all that it starts, from its request to its end: an attempt of a run, or a replica's process."""
+    """One process and all that it starts, from its request to its end: an attempt of a run, or a replica's process.
+
+    `interrupted`: the process was signalled before it exited, so its exit code does not tell whether its work is done.
+    """
 
     def __init__(self, number: int) -> None:
         self.number = number
@@ -154,6 +157,7 @@ class Attempt:
         self._wants_output = False
         self._new_output = trio.Event()
         self.ended = False
+        self.interrupted = False
 
     async def run(
         self, guard_process: Guard, output: Path, limit: int, command: tuple[str, ...], environment: Mapping[str, str]
@@ -178,7 +182,7 @@ class Attempt:
             self._end()
 
     def terminate(self) -> None:
-        """Send SIGTERM to the process group, if it runs."""
+        """Send SIGTERM to the process group, if it runs. The attempt then lasts until all its processes have ended."""
         self._send_commands(guard.TERMINATE)
 
     def kill(self) -> None:
@@ -219,7 +223,8 @@ class Attempt:
                 self._new_output = trio.Event()
             case ["unstarted", code]:
                 return Exit(int(code), "StartError")
-            case ["ended", code]:
+            case ["ended" | "interrupted" as how, code]:
+                self.interrupted = how == "interrupted"
                 return Exit(int(code), "Error" if int(code) else "Completed")
         return None
 

@@ -40,8 +40,8 @@ START = b"S"
 TERMINATE = b"T"
 KILL = b"K"
 NOTIFY_OUTPUT = b"?"
-"""Commands to a keeper: a request follows; SIGTERM to the process group; SIGKILL to everything; report once when there
-is new output.
+"""Commands to a keeper: a request follows; SIGTERM, and wait for all processes; SIGKILL to everything; report once when
+there is new output.
 """
 
 NOT_FOUND = 127
@@ -150,6 +150,7 @@ def run_keeper(channel: int) -> None:
     os.setsid()  # a signal to the guard's group must not take the keepers with it
     _libc.prctl(_PR_SET_CHILD_SUBREAPER, 1)
     sigchld = _sigchld_pipe()
+    signal.signal(signal.SIGTERM, lambda signum, frame: None)  # its number appears in the same pipe
     death_pipe = os.pipe()
     while (request := _receive_request(channel)) is not None:
         path, limit, argv, variables = request
@@ -175,16 +176,24 @@ def _run_attempt(
         output.write(b"slimjobs: cannot start %s: %s\n" % (argv[0], os.fsencode(error.strerror or repr(error))))
         return _not_started(error)
     _kill_on_close(death_pipe, pid)
-    status = Keeper(channel, pid, pipe, output).supervise(sigchld)
+    keeper = Keeper(channel, pid, pipe, output)
+    status = keeper.supervise(sigchld)
     os.close(pipe)
     if status is None:
         return None
     code = os.waitstatus_to_exitcode(status)
-    return b"ended %d" % (code if code >= 0 else 128 - code)
+    return b"%s %d" % (b"interrupted" if keeper.interrupted else b"ended", code if code >= 0 else 128 - code)
 
 
 class Keeper:
-    """Supervises one process: handles commands, stores the output, and waits for all its descendants."""
+    """Supervises one process: handles commands, stores the output, and waits for all its descendants.
+
+    When the process exits by itself, its descendants are killed, as in a container. After `TERMINATE` they may go on
+    until `KILL`, because a shell dies at once while the program that it started is still cleaning up.
+
+    `interrupted`: the process got SIGTERM before it exited. An init system that signals all processes of the node also
+    signals the keeper, so a SIGTERM to the keeper counts too.
+    """
 
     def __init__(self, channel: int, pid: int, pipe: int, output: OutputRing) -> None:
         self._channel = channel
@@ -192,6 +201,10 @@ class Keeper:
         self._pipe = pipe
         self._output = output
         self._wants_output = False
+        self._status: int | None = None
+        self._in_grace_period = False
+        self._terminated_groups: set[int] = set()
+        self.interrupted = False
 
     def supervise(self, sigchld: int) -> int | None:
         """The process's wait status once nothing of it is left, or None if the node is gone (and nothing is left)."""
@@ -202,19 +215,38 @@ class Keeper:
             ready = {fd for fd, _ in poll.poll()}
             if self._pipe in ready and not self._copy_output():
                 poll.unregister(self._pipe)
+            if sigchld in ready and signal.SIGTERM in os.read(sigchld, 4096):
+                self.interrupted = True
+            # Before the commands, so that a process which has already exited does not count as interrupted.
+            if sigchld in ready or self._channel in ready:
+                self._reap()
             if self._channel in ready and not self._handle_commands():
                 _kill_descendants()
                 return None
             if self._wants_output and self._output.has_new_output:
                 self._wants_output = self._output.has_new_output = False
                 _report(self._channel, b"output")
-            if sigchld in ready:
-                os.read(sigchld, 4096)
-                status = dict(_reaped()).get(self._pid)
-                if status is not None:
-                    _kill_descendants()
-                    self._drain()
-                    return status
+            if self._status is not None and not (self._in_grace_period and _has_children()):
+                _kill_descendants()
+                self._drain()
+                return self._status
+
+    def _reap(self) -> None:
+        """Reap the children that have ended. In the grace period, terminate the process groups that they left behind.
+
+        A process in another group, such as one below `timeout`, is left to its parent for as long as that lives.
+        """
+        reaped = dict(_reaped())
+        if self._status is None:
+            self._status = reaped.get(self._pid)
+        if reaped and self._status is not None and self._in_grace_period and _has_children():
+            for child in _children_of(os.getpid()):
+                self._terminate_group(os.getpgid(child))
+
+    def _terminate_group(self, group: int) -> None:
+        if group not in self._terminated_groups:
+            self._terminated_groups.add(group)
+            _kill_group(group, signal.SIGTERM)
 
     def _handle_commands(self) -> bool:
         """Carry out the node's commands. False if the channel has ended, which is the order to kill everything."""
@@ -223,10 +255,14 @@ class Keeper:
         except ConnectionResetError:
             commands = b""
         if not commands or KILL in commands:
-            _kill_group(self._pid, signal.SIGKILL)
+            self._in_grace_period = False
+            if self._status is None:  # otherwise its id may belong to another process by now
+                self.interrupted = True
+                _kill_group(self._pid, signal.SIGKILL)
             _kill(_descendants())
-        elif TERMINATE in commands:
-            _kill_group(self._pid, signal.SIGTERM)
+        elif TERMINATE in commands and self._status is None:
+            self.interrupted = self._in_grace_period = True
+            self._terminate_group(self._pid)
         self._wants_output = self._wants_output or NOTIFY_OUTPUT in commands
         return bool(commands)
 

@@ -37,8 +37,6 @@ from slimjobs.core.orchestrators.process.store import ObjectStore, Step
 _log = structlog.get_logger(__name__)
 
 _DISK_RETRY_SECONDS: Final = 1.0
-# A node ends within 5 s of its SIGTERM. This much of it is for jobs to end by themselves.
-_CLOSING_GRACE_SECONDS: Final = 1.5
 
 
 class RunnerSettings(msgspec.Struct, frozen=True):
@@ -69,12 +67,9 @@ class RunnerContext:
         return run is not None
 
     async def terminate(self, attempt: Attempt) -> None:
-        """Send SIGTERM, then SIGKILL after the grace period, which is short once the node closes."""
+        """Send SIGTERM, then SIGKILL after the grace period. Cancel this when the attempt has ended."""
         attempt.terminate()
-        grace_seconds = self.settings.grace_seconds
-        with trio.move_on_after(grace_seconds):
-            await self.closing.wait()
-            await trio.sleep(min(grace_seconds, _CLOSING_GRACE_SECONDS))
+        await trio.sleep(self.settings.grace_seconds)
         attempt.kill()
 
 
@@ -133,8 +128,10 @@ class RunDriver:
             nursery.cancel_scope.cancel()
         if exit is KEEPER_LOST:
             await self._kill_orphans(run)
-        # While the node closes, only success is recorded. The next node finds any other attempt, and counts it as lost.
-        if exit.succeeded or not context.closing.is_set():
+        # An attempt that the shutdown interrupted stays on the disk as running, whatever its exit code. The next node
+        # counts it as lost, just as after a crash.
+        lost = context.closing.is_set() and (attempt.interrupted or exit is KEEPER_LOST)
+        if self._overdue or not lost:
             await self._record_exit(exit)
 
     async def _stop_when_due(self, attempt: Attempt, run: RunObject) -> None:

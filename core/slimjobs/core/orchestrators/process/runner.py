@@ -17,6 +17,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+import structlog
 import trio
 
 from slimjobs.core.orchestrators.ports import (
@@ -60,9 +61,10 @@ from slimjobs.core.orchestrators.process.states import (
 from slimjobs.core.orchestrators.process.store import Step, open_store
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume
 
-# Jobs get 1.5 s of this to end by themselves (run_drivers.py), the rest is for killing them. The guard gets the other 2
-# s of the 5 in which a node ends.
-_CLOSING_SECONDS: Final = 3.0
+_log = structlog.get_logger("slimjobs.runner")
+
+_KILL_SECONDS: Final = 1.5
+"""How long a closing runner waits for processes that it has killed after their grace period."""
 
 
 def wall_clock_ms() -> int:
@@ -78,15 +80,18 @@ async def open_runner(
     lock_fd: int | None = None,
     volume: Callable[[], Volume] | None = None,
     now_ms: Callable[[], int] = wall_clock_ms,
+    closing: trio.Event | None = None,
 ) -> AsyncIterator[ProcessRunner]:
     """Open the runner of this directory. It takes over a former runner's objects, but not its services.
 
     `lock_fd` is a descriptor whose `flock` marks the directory as taken. The guard holds it until the last process of a
     job is gone, even if this process is killed. `volume` measures the space for outputs, by default that of the
-    directory's file system.
+    directory's file system. `closing` is set at the end of the block. A caller that was asked to stop may set it
+    earlier, and the runner then starts nothing more.
 
-    At the end of the block all processes get SIGTERM, then SIGKILL, within 5 s. Attempts of jobs that this ends count
-    as `NodeLost` at the next start. Raises `DamagedObject`, OSError.
+    At the end of the block all processes get SIGTERM, and SIGKILL after the grace period. If the block is cancelled,
+    they are killed at once. Attempts of jobs that this ends count as `NodeLost` at the next start, whatever their exit
+    code. Raises `DamagedObject`, OSError.
     """
     outputs = Outputs(directory / "outputs", settings.max_output_bytes)
     budget = OutputBudget(settings.max_output_bytes, volume or DirectoryOnDisk(directory).volume)
@@ -94,18 +99,18 @@ async def open_runner(
     await trio.to_thread.run_sync(outputs.prepare, {run.uid for run in store})
     services = (directory / "services").resolve()
     await trio.to_thread.run_sync(prepare, services)
+    closing = trio.Event() if closing is None else closing
     guard = Guard(lock_fd)
     await guard.start()
     try:
         async with trio.open_nursery() as nursery:
-            context = RunnerContext(store, outputs, budget, guard, settings, now_ms, closing=trio.Event())
+            context = RunnerContext(store, outputs, budget, guard, settings, now_ms, closing)
             runner = ProcessRunner(context, ServiceManager(context, services, nursery), nursery)
             runner.resume()
             try:
                 yield runner
             finally:
-                with trio.CancelScope(shield=True):
-                    await runner.close()
+                await runner.close()
                 nursery.cancel_scope.cancel()
     finally:
         with trio.CancelScope(shield=True):
@@ -195,9 +200,12 @@ class ProcessRunner:
             self._reconcile(run)
 
     async def close(self) -> None:
-        """Accept nothing more, and stop all processes within 3 s. The guard then kills what is left."""
+        """Accept nothing more, and stop all processes. Returns when they are gone, or soon after the grace period."""
         self._context.closing.set()
-        with trio.move_on_after(_CLOSING_SECONDS):
+        grace_seconds = self._context.settings.grace_seconds
+        if jobs := sum(run.running for run in self._context.store):
+            _log.info("waiting for jobs to end; a second signal kills them", jobs=jobs, grace_seconds=grace_seconds)
+        with trio.move_on_after(grace_seconds + _KILL_SECONDS):
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._services.close)
                 nursery.start_soon(self._close_drivers)

@@ -20,12 +20,14 @@ from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import job_object_name, parse_run_id
 
+SETTINGS = RunnerSettings(backoff_seconds=0.05, grace_seconds=float(os.environ.get("GRACE_SECONDS", "60")))
+
 
 async def main(directory: Path, what: str, script: str) -> None:
     lock_fd = os.open(directory, os.O_RDONLY)
     fcntl.flock(lock_fd, fcntl.LOCK_EX)
     with trio.open_signal_receiver(signal.SIGTERM) as signals:
-        async with open_runner(directory, RunnerSettings(backoff_seconds=0.05), lock_fd=lock_fd) as runner:
+        async with open_runner(directory, SETTINGS, lock_fd=lock_fd) as runner:
             if what.isdecimal():
                 await wake(runner, Service(("sh", "-c", script), int(what)))
             else:

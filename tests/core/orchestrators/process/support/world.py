@@ -31,9 +31,9 @@ from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
 from slimjobs.eventlog.events.runs import RunId, job_object_name
 
 TIMEOUT_SECONDS = 60
-"""After this time a test counts as hanging. What has to be fast has its own limit."""
+"""After this time a test counts as hanging."""
 
-QUICK = RunnerSettings(backoff_seconds=0.05, grace_seconds=5)
+QUICK = RunnerSettings(backoff_seconds=0.05, grace_seconds=TIMEOUT_SECONDS / 2)
 
 
 def make_job(

@@ -90,7 +90,8 @@ async def run_node(
 ) -> None:
     """Run a node until `stop` is set. Then accept nothing more, finish what is in flight, and end within 5 s.
 
-    A node that is scaled away may take 8 s. The node serves HTTP as soon as it has read its log.
+    A node that is scaled away may take 8 s, and one with its own runner also gives its jobs their grace period. The
+    node serves HTTP as soon as it has read its log.
 
     `access` has the Kubernetes credentials if jobs run there; the API server may be unreachable at times. `pod` is the
     node's own pod if it belongs to a StatefulSet, which may be scaled. `in_pod` holds for any pod.
@@ -119,7 +120,7 @@ async def run_node(
             one_of_several=has_peers(settings),
             backup=restorable_backup(folder),
         ) as opened,
-        open_backend(settings, opened, declaration, access) as backend,
+        open_backend(settings, opened, declaration, access, stop) as backend,
         trio.open_nursery() as nursery,
     ):
         memory = memory_budget(settings.max_memory_bytes)
@@ -262,7 +263,7 @@ async def open_kubernetes(
 
 @asynccontextmanager
 async def open_backend(
-    settings: Settings, opened: OpenedNode, declaration: Declaration, access: Access | None
+    settings: Settings, opened: OpenedNode, declaration: Declaration, access: Access | None, stop: trio.Event
 ) -> AsyncIterator[Backend]:
     """Open Kubernetes if `access` is given, else the shared runner, else the node's own.
 
@@ -287,7 +288,7 @@ async def open_backend(
         async with (
             lock_directory(runner_directory),
             open_runner(
-                runner_directory, runner_settings(settings), lock_fd=opened.lock_fd, volume=opened.volume
+                runner_directory, runner_settings(settings), lock_fd=opened.lock_fd, volume=opened.volume, closing=stop
             ) as runner,
         ):
             yield Backend(runner, DeclaredServices(runner, declaration), NullAuthenticator())

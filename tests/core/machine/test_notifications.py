@@ -162,9 +162,12 @@ def test_dead_receiver_backs_off_and_recovers():
         while not world.deliveries:
             world.wake()
         [started] = world.deliveries
-        times.append(world.now.monotonic_ns // SECOND)
+        times.append(world.now.monotonic_ns / SECOND)
         respond(world, started, "refused")
-    assert [later - earlier for earlier, later in pairwise(times)] == [1, 2, 4, 8, 16, 32, 60, 60]
+    pauses = [later - earlier for earlier, later in pairwise(times)]
+    shares = {pause / full for pause, full in zip(pauses, [1, 2, 4, 8, 16, 32, 60, 60], strict=True)}
+    assert all(0.75 <= share <= 1 for share in shares)
+    assert len(shares) == len(pauses), "each has its own jitter"
     [problem] = problems(world)
     assert "'ops' has been failing since 20" in problem
     assert problem.endswith("refused. Pending notifications: 20")
@@ -182,6 +185,22 @@ def test_retry_after_is_honoured_up_to_five_minutes():
         assert not world.deliveries
         wait(world, 1)
         assert world.deliveries
+
+
+def test_rate_limited_webhook_gets_one_request_a_second():
+    world = notifying("chat", "ops")
+    world.turn(WebhooksLoaded(frozenset({"chat", "ops"}), rate_limited=frozenset({"chat"})))
+    end_runs(world, 6)
+    assert len(deliver(world, "ops")) == 6
+    times = []
+    for error in ("", "", "500", "", "", "", ""):
+        while not world.deliveries:
+            world.wake()
+        [started] = world.deliveries
+        times.append(world.now.monotonic_ns)
+        respond(world, started, error)
+    assert [later - earlier for earlier, later in pairwise(times)] == [SECOND] * 6
+    assert len(logged(world, NotificationDelivered)) == 12
 
 
 def test_rejected_notification_holds_back_no_other():

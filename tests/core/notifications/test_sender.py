@@ -14,6 +14,7 @@ from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.notifications import connection
 from slimjobs.core.notifications import sender as sender_module
+from slimjobs.core.notifications.retry_after import retry_after_seconds
 from slimjobs.core.notifications.sender import WebhookSender
 from slimjobs.eventlog.events.definitions import NotifyOutcome
 from slimjobs.projections.notifications.tables import Notification, RunEnding, SkippedInstants
@@ -141,6 +142,35 @@ async def test_retry_after_is_read(sender, server, text, seconds):
     await sender.configure(Url=server.url)
     ended = await sender.send(StartDelivery("ops", bytes(10), FAILED))
     assert (ended.error, ended.retry_after_seconds) == ("it responded with status 429", seconds)
+
+
+@pytest.mark.parametrize(
+    ("header", "seconds"),
+    [
+        (b"Tue, 14 Nov 2023 22:15:20 GMT", 120),
+        (b"Tuesday, 14-Nov-23 22:15:20 GMT", 120),
+        (b"Tue Nov 14 22:15:20 2023", 120),
+        (b"Tue, 14 Nov 2023 22:00:00 GMT", 0),
+        (b"Tue, 99 Nov 2023 22:15:20 GMT", 0),
+        (b"Tue, 14 Nov 99999999999999999999 22:15:20 GMT", 0),
+        (b"\xff", 0),
+        (b"-5", 0),
+        (b"", 0),
+    ],
+)
+def test_retry_after_may_be_a_date(header, seconds):
+    assert retry_after_seconds(header, AT / 1000) == seconds
+
+
+async def test_gone_receiver_gets_no_request_until_the_url_changes(sender, server):
+    accepted, server.response = server.response, status(410)
+    for _ in range(3):
+        await sender.configure(Url=server.url)
+        assert "410 (Gone), so nothing is sent until its URL changes" in await sender.error()
+    assert len(server.requests) == 1
+    server.response = accepted
+    await sender.configure(Url=f"{server.url}?new")
+    assert await sender.error() == ""
 
 
 INVALID = "its response is not valid HTTP, or has too many headers"

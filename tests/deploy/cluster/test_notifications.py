@@ -99,3 +99,16 @@ def test_check_warns_of_unusable_and_unsigned_webhooks(tmp_path):
         "the webhook ops cannot be used here: its UrlFile cannot be read: No such file or directory",
         "the webhook ops has no secret, so its requests are not signed",
     ]
+
+
+@pytest.mark.slow
+def test_slack_gets_one_post_a_second(tmp_path):
+    with receiver() as chat:
+        webhooks = {"chat": {"Url": chat.url, "Format": "Slack"}}
+        text = json.dumps({"Webhooks": webhooks, "Configurations": {"broken": BROKEN | {"Notify": ["chat"]}}})
+        with node(tmp_path, SlimFaas__JobsConfiguration=text) as served:
+            for _ in range(3):
+                served.ready().trigger("broken")
+            until(lambda: len(chat.requests) == 3, "all are posted")
+    seconds = [int(each.headers["webhook-timestamp"]) for each in chat.requests]
+    assert seconds[0] < seconds[1] < seconds[2]

@@ -92,10 +92,14 @@ class DeliveryEnded(msgspec.Struct, frozen=True):
 
 
 class WebhooksLoaded(msgspec.Struct, frozen=True):
-    """The names of the webhooks in this node's configuration, and why some of them cannot be used."""
+    """The names of the webhooks in this node's configuration, and why some of them cannot be used.
+
+    `rate_limited` are those whose receiver takes one request a second, as Slack does.
+    """
 
     names: frozenset[str]
     problems: tuple[str, ...] = ()
+    rate_limited: frozenset[str] = frozenset()
 
 
 class ConfigurationRefused(msgspec.Struct, frozen=True):

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from slimjobs.core.configuration.source import ConfigurationSource
-from slimjobs.core.configuration.webhooks import Webhook
+from slimjobs.core.configuration.webhooks import Webhook, WebhookFormat
 from slimjobs.core.machine.inputs import DeliveryEnded, WebhooksLoaded
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.program import Node
@@ -63,6 +63,7 @@ class WebhookTask:
                 self._sender = WebhookSender()
             problems = () if self._sender is None else await self._sender.reload(webhooks)
             self._loaded = webhooks
-            if (loaded := WebhooksLoaded(frozenset(webhooks), problems)) != self._reported:
+            slack = frozenset(name for name, each in webhooks.items() if each.format is WebhookFormat.SLACK)
+            if (loaded := WebhooksLoaded(frozenset(webhooks), problems, slack)) != self._reported:
                 self._reported = loaded
                 self._node.report_webhooks(loaded)

@@ -17,24 +17,34 @@ from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.notifications.connection import CONNECTION_ERRORS, ReceiverConnection, connect, describe_failure
 from slimjobs.core.notifications.endpoints import Endpoint, WebhookError, load_endpoint
 from slimjobs.core.notifications.messages import message_body, message_headers
+from slimjobs.core.notifications.retry_after import retry_after_seconds
 
 TIMEOUT_SECONDS: Final = 15.0
 """For a whole request, from resolving the host's name to the head of the response."""
 
 MAX_IDLE_CONNECTIONS: Final = 16
 
+_GONE_STATUS: Final = 410
+_GONE: Final = "it responded with status 410 (Gone), so nothing is sent until its URL changes or the leader restarts"
+
 
 class WebhookSender:
-    """Call `reload` first, and then every second or so."""
+    """Call `reload` first, and then every second or so.
+
+    An endpoint that has responded with 410 gets no further request, as Standard Webhooks asks. Its notifications stay
+    pending, so that they reach the next URL of their webhook.
+    """
 
     def __init__(self) -> None:
         self._endpoints: dict[str, Endpoint | str] = {}
+        self._gone: set[Endpoint] = set()
         self._idle: list[tuple[Endpoint, ReceiverConnection]] = []
         self._threads: dict[str, trio.CapacityLimiter] = defaultdict(lambda: trio.CapacityLimiter(1))
 
     async def reload(self, webhooks: Mapping[str, Webhook]) -> tuple[str, ...]:
         """Read the URLs and secrets again, and close idle connections. Returns why some webhooks cannot be used."""
         self._endpoints = await trio.to_thread.run_sync(_load_endpoints, webhooks, abandon_on_cancel=True)
+        self._gone.intersection_update(self._endpoints.values())
         for name in self._threads.keys() - webhooks.keys():
             del self._threads[name]
         self.close_idle()
@@ -51,6 +61,8 @@ class WebhookSender:
         endpoint = self._endpoints[started.webhook]
         if isinstance(endpoint, str):
             return DeliveryEnded(started.webhook, started.id, endpoint)
+        if endpoint in self._gone:
+            return DeliveryEnded(started.webhook, started.id, _GONE)
         try:
             response = await self._post(endpoint, started)
         except trio.TooSlowError:
@@ -59,9 +71,11 @@ class WebhookSender:
             return DeliveryEnded(started.webhook, started.id, describe_failure(error))
         if 200 <= response.status_code < 300:
             return DeliveryEnded(started.webhook, started.id)
+        if response.status_code == _GONE_STATUS:
+            self._gone.add(endpoint)
+            return DeliveryEnded(started.webhook, started.id, _GONE)
         hint = ", and redirects are not followed" if 300 <= response.status_code < 400 else ""
-        text = dict(response.headers).get(b"retry-after", b"")
-        retry_after = int(text) if text.isdigit() and len(text) < 10 else 0
+        retry_after = retry_after_seconds(dict(response.headers).get(b"retry-after", b""), time.time())
         error_text = f"it responded with status {response.status_code}{hint}"
         return DeliveryEnded(started.webhook, started.id, error_text, retry_after)
 

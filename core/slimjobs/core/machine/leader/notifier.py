@@ -7,6 +7,8 @@ Webhooks are independent. Each may always have one request in flight. While its 
 a pool that all share. After a failure it gets one request at a time, with a back-off, so a dead receiver costs one
 connection however many notifications wait for it. A notification that failed has a back-off of its own, and comes after
 those that were not tried yet, so one that the receiver always rejects holds back no others.
+
+A rate-limited webhook always gets one request at a time, and the next a second after the response.
 """
 
 from __future__ import annotations
@@ -30,6 +32,7 @@ from slimjobs.eventlog.events.notifications import (
     WebhookFailing,
 )
 from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.raft.splitmix import SplitMix64
 from slimjobs.projections.notifications.folds import webhooks_in_use
 from slimjobs.projections.notifications.tables import SKIP_WINDOW_MS, WebhookQueue, unpack_notification
 
@@ -40,6 +43,8 @@ SHARED_REQUESTS: Final = 12
 MAX_WEBHOOK_BACKOFF_SECONDS: Final = 60
 MAX_NOTIFICATION_BACKOFF_SECONDS: Final = 300
 """Also the longest `Retry-After` that is honoured."""
+
+RATE_LIMIT_SECONDS: Final = 1
 
 FAILURES_TO_RECORD: Final = 2
 """After this many failures in a row, a webhook is recorded as failing."""
@@ -64,6 +69,16 @@ class _Receiver:
         self.paused_until_ns = 0
         self.error = ""
 
+    def back_off(self, failed: DeliveryEnded, now_ns: int) -> None:
+        """Delay the notification that has failed, and the webhook."""
+        key = failed.notification
+        failures = self.retries.get(key, (0, 0))[0] + 1
+        self.retries[key] = failures, now_ns + _backoff_ns(key, failures, MAX_NOTIFICATION_BACKOFF_SECONDS)
+        if now_ns >= self.paused_until_ns:  # requests that fail together count once
+            self.failures = (self.failures or 0) + 1
+            self.paused_until_ns = now_ns + _backoff_ns(key, self.failures, MAX_WEBHOOK_BACKOFF_SECONDS)
+            self.error = failed.error if self.failures >= FAILURES_TO_RECORD else ""
+
 
 class Notifier:
     """`problems` knows which webhooks this node has."""
@@ -83,16 +98,15 @@ class Notifier:
         if not ended.error:
             receiver.delivered[ended.notification] = None
             receiver.failures, receiver.error = 0, ""
-            return
-        failures = receiver.retries.get(ended.notification, (0, 0))[0] + 1
-        retry_ns = now.monotonic_ns + _backoff_ns(failures, MAX_NOTIFICATION_BACKOFF_SECONDS)
-        receiver.retries[ended.notification] = failures, retry_ns
-        if now.monotonic_ns >= receiver.paused_until_ns:  # requests that fail together count once
-            receiver.failures = (receiver.failures or 0) + 1
-            receiver.paused_until_ns = now.monotonic_ns + _backoff_ns(receiver.failures, MAX_WEBHOOK_BACKOFF_SECONDS)
-            receiver.error = ended.error if receiver.failures >= FAILURES_TO_RECORD else ""
-        requested_ns = min(ended.retry_after_seconds, MAX_NOTIFICATION_BACKOFF_SECONDS) * _SECOND_NS
-        receiver.paused_until_ns = max(receiver.paused_until_ns, now.monotonic_ns + requested_ns)
+        else:
+            receiver.back_off(ended, now.monotonic_ns)
+        requested_seconds = min(ended.retry_after_seconds, MAX_NOTIFICATION_BACKOFF_SECONDS)
+        pause_seconds = max(requested_seconds, RATE_LIMIT_SECONDS if self._is_rate_limited(ended.webhook) else 0)
+        receiver.paused_until_ns = max(receiver.paused_until_ns, now.monotonic_ns + pause_seconds * _SECOND_NS)
+
+    def _is_rate_limited(self, webhook: str) -> bool:
+        loaded = self._problems.webhooks
+        return loaded is not None and webhook in loaded.rate_limited
 
     def run(self, now: Now) -> None:
         """Record what has ended, and start the requests that are due. Nothing is sent while records find no space."""
@@ -164,7 +178,8 @@ class Notifier:
         if now.monotonic_ns < receiver.paused_until_ns:
             return
         shared = sum(len(each.in_flight) - 1 for each in self._receivers.values() if each.in_flight)
-        free = (not receiver.in_flight) + (SHARED_REQUESTS - shared if receiver.failures == 0 else 0)
+        is_concurrent = receiver.failures == 0 and not self._is_rate_limited(queue.name)
+        free = (not receiver.in_flight) + (SHARED_REQUESTS - shared if is_concurrent else 0)
         free = min(free, REQUESTS_PER_WEBHOOK - len(receiver.in_flight))
         untried = (key for key in queue.pending if key not in receiver.retries)
         due = (key for key, (_, at_ns) in receiver.retries.items() if at_ns <= now.monotonic_ns)
@@ -204,8 +219,11 @@ class Notifier:
         return min(due, default=None)
 
 
-def _backoff_ns(failures: int, max_seconds: int) -> int:
-    return min(1 << min(failures - 1, 16), max_seconds) * _SECOND_NS
+# Jitter spreads the retries of requests that failed together. It is derived from the notification's id, a hash.
+def _backoff_ns(key: NotificationId, failures: int, max_seconds: int) -> int:
+    """Exponential back-off from 1 s to `max_seconds`, shortened by up to a quarter."""
+    full_ns = min(1 << min(failures - 1, 16), max_seconds) * _SECOND_NS
+    return full_ns - SplitMix64(int.from_bytes(key) + failures).below(full_ns // 4)
 
 
 def _given_up(queue: WebhookQueue, key: NotificationId, reason: GiveUpReason) -> NotificationGivenUp:

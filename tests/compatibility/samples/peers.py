@@ -258,6 +258,7 @@ REQUESTS = {
         {"a_b": DeclaredDefinition(Definition(job_metadata=b"{}", pod_failure_policy=b"{}"), Source.CONFIGURATION)},
         {"a_b": (Plan("@daily", "UTC", catches_up=True),)},
     ),
+    "Configure/range-to-sunday": Configure({}, {"fib": (Plan("0 0 * * 6-0", "UTC", range_to_sunday=True),)}),
     "Trigger/scheduled": Trigger((RunRequest(RUN, "fib", scheduled_at=AT),), internal=True),
     "Configure/start-deadline": Configure(
         {"fib": DeclaredDefinition(Definition(start_deadline_seconds=60, stop_sidecars=True), Source.CONFIGURATION)},

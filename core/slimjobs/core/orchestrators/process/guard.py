@@ -26,6 +26,7 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import errno
 import fcntl
 import gc
 import os
@@ -47,6 +48,10 @@ there is new output.
 NOT_FOUND = 127
 NOT_STARTED = 126
 """Exit codes of programs that could not be started, as in a shell."""
+
+_USAGE_ERROR = 2
+_CRLF_CAUSE = b"the script has Windows line ends (CRLF); convert them to LF"
+_BYTE_ORDER_MARKS = (b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff")
 
 OUTPUT_HEADER_BYTES = 32
 """An output file has four numbers of 8 bytes (head size, ring size, reserved, written), then the head and the ring.
@@ -173,7 +178,8 @@ def _run_attempt(
     try:
         pid, pipe = _start(argv, variables)
     except OSError as error:
-        output.write(b"slimjobs: cannot start %s: %s\n" % (argv[0], os.fsencode(error.strerror or repr(error))))
+        cause = _start_error_cause(argv[0], error) or os.fsencode(error.strerror or repr(error))
+        output.write(b"slimjobs: cannot start %s: %s\n" % (argv[0], cause))
         return _not_started(error)
     _kill_on_close(death_pipe, pid)
     keeper = Keeper(channel, pid, pipe, output)
@@ -182,6 +188,9 @@ def _run_attempt(
     if status is None:
         return None
     code = os.waitstatus_to_exitcode(status)
+    # In `#!/usr/bin/env python3` or `#!/bin/sh -e` the interpreter starts, and then refuses the CR after its argument.
+    if code in (NOT_FOUND, _USAGE_ERROR) and _has_crlf(_first_line(_find_program(argv[0]))):
+        output.write(b"slimjobs: %s: %s\n" % (argv[0], _CRLF_CAUSE))
     return b"%s %d" % (b"interrupted" if keeper.interrupted else b"ended", code if code >= 0 else 128 - code)
 
 
@@ -334,7 +343,7 @@ def _start(argv: list[bytes], variables: list[bytes]) -> tuple[int, int]:
 def _spawn(argv: list[bytes], variables: list[bytes], output: int) -> int:
     """Execute a program in a new session, with default signal actions and an empty input. Raises OSError."""
     path = next(variable for variable in variables if variable.startswith(b"PATH="))
-    os.putenv(b"PATH", path.removeprefix(b"PATH="))  # posix_spawnp searches the caller's PATH
+    os.environb[b"PATH"] = path.removeprefix(b"PATH=")  # posix_spawnp searches the caller's PATH
     pid, actions, attributes = ctypes.c_int(), _OpaqueStruct(), _OpaqueStruct()
     try:
         _check(_libc.posix_spawn_file_actions_init(actions))
@@ -396,6 +405,8 @@ class OutputRing:
         # If the disk is full, the job goes on without its output.
         self._fd = -1
         try:
+            if not os.path.isdir(folder := os.path.dirname(path)):  # it was deleted
+                os.makedirs(folder, 0o700, exist_ok=True)
             self._fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
             self._write_header(0, self._head_bytes, self._ring_bytes, 0, 0)
         except OSError:
@@ -438,6 +449,63 @@ class OutputRing:
                 offset, space = self._head_bytes + ring_offset, self._ring_bytes - ring_offset
             count = os.pwrite(self._fd, rest[:space], OUTPUT_HEADER_BYTES + offset)
             position, rest = position + count, rest[count:]
+
+
+# Why a program cannot be started --------------------------------------------------------------------------------------
+
+
+def _start_error_cause(name: bytes, error: OSError) -> bytes | None:
+    """What is wrong with a program, or None if the error says it all.
+
+    The kernel reports a missing interpreter as if the program itself were missing. No cause contains ": ", since
+    `services.py` takes the text after the last one.
+    """
+    if error.errno not in (errno.ENOENT, errno.ENOTDIR, errno.EACCES, errno.ENOEXEC):
+        return None
+    path = _find_program(name)
+    if not path:
+        hint = b"it is not in PATH; write ./ before the name of a file in the working directory"
+        return hint if os.path.isfile(name) else None
+    if os.path.isdir(path):
+        return b"it is a directory"
+    if not os.access(path, os.X_OK):
+        return b"the file is not executable; it needs chmod +x, and a volume without noexec"
+    return _content_cause(_first_line(path), error)
+
+
+def _content_cause(first_line: bytes, error: OSError) -> bytes | None:
+    if _has_crlf(first_line):
+        return _CRLF_CAUSE
+    if first_line.startswith(_BYTE_ORDER_MARKS):
+        return b"the file starts with a byte order mark; save it as plain UTF-8"
+    if first_line.startswith(b"#!") and (words := first_line[2:].split()):
+        fault = b"is not executable" if os.path.exists(words[0]) else b"does not exist"
+        return b"its interpreter %s %s" % (words[0], fault)
+    if error.errno == errno.ENOEXEC:
+        return b"the file is neither a program for this machine nor a script whose first line is like #!/bin/sh"
+    if error.errno == errno.ENOENT and first_line.startswith(b"\x7fELF"):
+        return b"its dynamic loader does not exist; it was built for another system"
+    return None
+
+
+def _find_program(name: bytes) -> bytes:
+    """The path that a command's first word stands for, by the PATH of the last spawn. Empty if there is none."""
+    if b"/" in name:
+        return name if os.path.exists(name) else b""
+    paths = (os.path.join(folder, name) for folder in os.environb.get(b"PATH", b"").split(b":"))
+    return next(filter(os.path.isfile, paths), b"")
+
+
+def _first_line(path: bytes) -> bytes:
+    """As much of a file's first line as the kernel reads. Empty if it cannot be read."""
+    if os.path.isfile(path):  # opening a FIFO would block
+        with contextlib.suppress(OSError), open(path, "rb") as file:
+            return file.readline(256)
+    return b""
+
+
+def _has_crlf(first_line: bytes) -> bool:
+    return first_line.startswith(b"#!") and first_line.endswith(b"\r\n")
 
 
 # Processes ------------------------------------------------------------------------------------------------------------

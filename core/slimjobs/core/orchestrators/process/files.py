@@ -47,6 +47,13 @@ class ObjectFiles:
         make_directory(directory, PRIVATE_DIRECTORY_MODE)
         self._directory = directory
 
+    def recreate_directory(self) -> bool:
+        """Create the directory again if it was deleted, and return whether it was. Raises OSError."""
+        if self._directory.exists():
+            return False
+        make_directory(self._directory, PRIVATE_DIRECTORY_MODE)
+        return True
+
     def load(self) -> Iterator[RunObject]:
         """Load every object. Deletes half-written files, which were never acknowledged. Raises `DamagedObject`."""
         for path in sorted(self._directory.iterdir()):

@@ -2,6 +2,10 @@
 
 The runner starts and interrupts drivers. An attempt is on the disk before its
 process starts, so that the next node finds it if this one dies.
+
+Stopping or deleting an object must work on a full disk, which its own process may have filled. So the process is
+signalled even if the request cannot be written. If the end of the attempt cannot be written either, the object is
+removed, which needs no space. Until then the request counts as failed, and the node repeats it, also after a crash.
 """
 
 from __future__ import annotations
@@ -36,7 +40,7 @@ from slimjobs.core.orchestrators.process.store import ObjectStore, Step
 
 _log = structlog.get_logger(__name__)
 
-_DISK_RETRY_SECONDS: Final = 1.0
+DISK_RETRY_SECONDS: Final = 1.0
 
 
 class RunnerSettings(msgspec.Struct, frozen=True):
@@ -59,9 +63,9 @@ class RunnerContext:
     now_ms: Callable[[], int]
     closing: trio.Event
 
-    async def remove(self, name: str, uid: str) -> bool:
-        """Remove an object and its outputs if it exists and is removable. Raises OSError if the disk refuses."""
-        run = await self.store.remove(name, uid)
+    async def remove(self, name: str, uid: str, *steps: Step) -> bool:
+        """Remove an object and its outputs if it exists and is removable after these steps. Raises OSError."""
+        run = await self.store.remove(name, uid, *steps)
         if run is not None and run.attempts:
             await trio.to_thread.run_sync(self.outputs.remove, uid, [attempt.number for attempt in run.attempts])
         return run is not None
@@ -81,6 +85,7 @@ class RunDriver:
         self._name = name
         self._uid = uid
         self._interrupted = trio.Event()
+        self._unwritten_stop: Step | None = None
         self._overdue = False
         self._due: dict[int, float] = {}
         self._disk_error = ""
@@ -89,6 +94,11 @@ class RunDriver:
     def interrupt(self) -> None:
         """Wake the driver, because the object is to be stopped or removed, or the node closes."""
         self._interrupted.set()
+
+    def stop_without_disk(self, step: Step) -> None:
+        """Carry out a step that stops or deletes the object, although the disk has refused to write it."""
+        self._unwritten_stop = step
+        self.interrupt()
 
     async def run(self) -> None:
         """Drive the object until it has ended or is removed, or the node closes."""
@@ -106,6 +116,8 @@ class RunDriver:
                 await self._remove()
             elif run.stage not in ACTIVE:
                 return
+            elif self._unwritten_stop is not None:
+                await self._persist(self._unwritten_stop)
             elif self._passed(run.deadline_ms):
                 await self._persist(lambda run: deadline_exceeded(run, self._context.now_ms()))
             elif run.next_attempt_at_ms is not None and not self._passed(run.next_attempt_at_ms):
@@ -170,19 +182,32 @@ class RunDriver:
             _log.warning("an old output could not be removed", name=self._name, attempt=attempt, error=str(error))
 
     async def _persist(self, step: Step) -> None:
-        """Apply a step, retrying for as long as the write fails: it records what has already happened."""
+        """Apply a step, retrying until it is written or the node closes: it records what has already happened."""
         while True:
             try:
-                await self._context.store.change(self._name, self._uid, step)
-                return
+                return await self._write_or_remove(step)
             except OSError as error:
                 await self._on_disk_error(error)
+            if self._context.closing.is_set():
+                return None
+
+    async def _write_or_remove(self, step: Step) -> None:
+        """Write a step. If that fails for an object that is being stopped or deleted, remove it. Raises OSError."""
+        store, stop = self._context.store, self._unwritten_stop
+        steps = (step,) if stop is None else (stop, step)
+        try:
+            await store.change(self._name, self._uid, *steps)
+        except OSError:
+            run = store.get(self._name, self._uid)
+            is_stopping = stop is not None or (run is not None and (run.stopping or run.ending))
+            if not (is_stopping and await self._context.remove(self._name, self._uid, *steps)):
+                raise
 
     async def _on_disk_error(self, error: OSError) -> None:
         if str(error) != self._disk_error:  # a full disk is tried every second, but logged once
             self._disk_error = str(error)
             _log.error("cannot write to the runner's disk", name=self._name, error=self._disk_error)
-        await trio.sleep(_DISK_RETRY_SECONDS)
+        await trio.sleep(DISK_RETRY_SECONDS)
 
     async def _wait(self, until_ms: int | None) -> None:
         """Wait until this instant or an interruption. None: wait for an interruption only."""

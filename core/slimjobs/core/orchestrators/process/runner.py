@@ -148,7 +148,7 @@ class ProcessRunner:
                 case Delete():
                     return await self._delete(effect)
                 case GiveUp() | Stop():
-                    return await self._change(effect, lambda run: stopped(run, self._context.now_ms()))
+                    return await self._stop(effect, lambda run: stopped(run, self._context.now_ms()))
                 case StopSidecars():
                     return Rejected("a process has no sidecars")
         except OSError as error:
@@ -237,7 +237,20 @@ class ProcessRunner:
         # An idle object is removed at once, even from a full disk. Any other is marked, and removed after its end.
         if await self._context.remove(effect.name, effect.uid):
             return Accepted()
-        return await self._change(effect, deleted)
+        return await self._stop(effect, deleted)
+
+    async def _stop(self, effect: Delete | GiveUp | Stop, step: Step) -> Outcome:
+        """Apply a step that stops the object. If it cannot be written, stop the object anyway (`run_drivers.py`)."""
+        try:
+            return await self._change(effect, step)
+        except OSError:
+            if run := self._context.store.get(effect.name, effect.uid):
+                self._reconcile(run)  # a release may be visible before its caller has continued
+            if driver := self._drivers.get(effect.uid):
+                driver.stop_without_disk(step)
+            if await self._context.remove(effect.name, effect.uid, step):
+                return Accepted()
+            raise
 
     async def _change(self, effect: Release | Expire | Delete | GiveUp | Stop, *steps: Step) -> Outcome:
         if not await self._context.store.change(effect.name, effect.uid, *steps):

@@ -6,16 +6,19 @@ together after it (group commit). Their callers and watchers then continue toget
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
+import structlog
 import trio
 
 from slimjobs.core.orchestrators.ports import Changed, Listed, Observation, Unobserved, Vanished
 from slimjobs.core.orchestrators.process.files import ObjectFiles
 from slimjobs.core.orchestrators.process.states import RunObject, observed
 from slimjobs.core.orchestrators.process.watch import Watch, Watchers
+
+_log = structlog.get_logger(__name__)
 
 _MAX_BATCH: Final = 16
 """Each change of a batch holds a file open."""
@@ -75,14 +78,26 @@ class ObjectStore:
         found = await self._update(name, update)
         return found is not None and found.uid == uid
 
-    async def remove(self, name: str, uid: str) -> RunObject | None:
-        """Remove the object if it is removable, and return its last state; else None. Raises OSError."""
+    async def remove(self, name: str, uid: str, *steps: Step) -> RunObject | None:
+        """Remove the object if it is removable after these steps, and return its last state; else None.
 
-        def is_removable(run: RunObject | None) -> bool:
-            return run is not None and run.uid == uid and run.removable
+        The steps are never written, so this needs no disk space. Raises OSError.
+        """
+        last: RunObject | None = None
 
-        found = await self._update(name, lambda run: [None] if is_removable(run) else [])
-        return found if is_removable(found) else None
+        def update(run: RunObject | None) -> list[RunObject | None]:
+            nonlocal last
+            if run is None or run.uid != uid:
+                return []
+            for step in steps:
+                run = step(run)
+            if not run.removable:
+                return []
+            last = run
+            return [run, None]
+
+        await self._update(name, update)
+        return last
 
     async def _update(self, name: str, update: _Update) -> RunObject | None:
         """Apply an update, and return the object as it was before. The first caller in a batch writes it for all."""
@@ -118,12 +133,21 @@ class ObjectStore:
                 batch.errors[name] = error
         if last := {name: states[-1] for name, states in changes.items()}:
             try:
-                batch.errors |= await trio.to_thread.run_sync(self._files.commit, last, limiter=self._thread)
+                batch.errors |= await trio.to_thread.run_sync(self._write, last, limiter=self._thread)
             except Exception as error:  # noqa: BLE001
                 batch.errors |= dict.fromkeys(last, error)
         for name, states in changes.items():
             for run in () if name in batch.errors else states:
                 self._publish(name, run)
+
+    def _write(self, changes: Mapping[str, RunObject | None]) -> dict[str, OSError]:
+        """Write changes, in the thread. If the directory was deleted, first write all objects again."""
+        if self._files.recreate_directory():
+            _log.warning("the runner's objects were deleted; writing them again", objects=len(self._objects))
+            objects = list(self._objects.items())
+            for start in range(0, len(objects), _MAX_BATCH):
+                self._files.commit(dict(objects[start : start + _MAX_BATCH]))
+        return self._files.commit(changes)
 
     def _publish(self, name: str, run: RunObject | None) -> None:
         if run is None:

@@ -1,0 +1,165 @@
+"""A runner stops jobs on a disk that refuses writes, and goes on when its folders are deleted."""
+
+from __future__ import annotations
+
+import errno
+import os
+import shutil
+
+import pytest
+import trio
+
+from slimjobs.core.configuration.services import Service
+from slimjobs.core.orchestrators.ports import Accepted, Delete, Missing, Phase, Stop, Unavailable
+from slimjobs.core.orchestrators.process import RunnerSettings, run_drivers
+from tests.core.orchestrators.process.support.service_world import free_port, serving
+from tests.core.orchestrators.process.support.world import (
+    TIMEOUT_SECONDS,
+    alive,
+    make_job,
+    open_world,
+    pid_in,
+    script_job,
+    until,
+)
+
+FULL = Unavailable("the runner's disk: No space left on device")
+LONG_BACKOFF = RunnerSettings(backoff_seconds=3600)
+both_effects = pytest.mark.parametrize("effect", [Stop, Delete])
+
+
+@pytest.fixture
+def full(tmp_path, monkeypatch):
+    """While this file exists, no object can be written. Its size counts the refused writes."""
+    marker, fdatasync = tmp_path / "full", os.fdatasync
+
+    def refuse_if_full(fd):
+        if not marker.exists():
+            return fdatasync(fd)
+        os.truncate(marker, marker.stat().st_size + 1)
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+    monkeypatch.setattr(os, "fdatasync", refuse_if_full)
+    monkeypatch.setattr(run_drivers, "DISK_RETRY_SECONDS", 0.01)
+    return marker
+
+
+def waiting_job(directory, at_sigterm="exit 1", **options):
+    script = f"trap '{at_sigterm}' TERM; echo $$ > pid; until [ -e go ]; do sleep 0.01; done"
+    return script_job(f"cd {directory}; {script}", backoff_limit=5, **options)
+
+
+def request(world, effect, job):
+    return world.runner.carry_out(effect(job.run, job.name, job.uid))
+
+
+async def objects_after_restart(directory):
+    async with open_world(directory) as world:
+        await world.listed()
+        return world.jobs
+
+
+@both_effects
+async def test_running_job_is_stopped_on_a_full_disk(tmp_path, full, effect):
+    async with open_world(tmp_path / "runner") as world:
+        job = await world.start(waiting_job(tmp_path))
+        pid = await pid_in(tmp_path / "pid")
+        full.touch()
+        assert await request(world, effect, job) == FULL  # a crash now would forget it, so the node must repeat it
+        last = await world.gone(job)
+        assert [attempt.exit_code for attempt in last.attempts] == [1]
+        assert not alive(pid)
+        assert await request(world, effect, job) == Missing()
+    assert await objects_after_restart(tmp_path / "runner") == {}
+
+
+@both_effects
+async def test_stop_is_completed_if_the_disk_fills_in_the_grace_period(tmp_path, full, effect):
+    async with open_world(tmp_path / "runner") as world:
+        job = await world.start(waiting_job(tmp_path, at_sigterm=":"))
+        await pid_in(tmp_path / "pid")
+        assert await request(world, effect, job) == Accepted()
+        full.touch()
+        (tmp_path / "go").touch()
+        await world.gone(job)
+
+
+async def test_stopped_job_that_frees_the_disk_stays_and_is_not_retried(tmp_path, full):
+    async with open_world(tmp_path / "runner") as world:
+        job = await world.start(waiting_job(tmp_path, at_sigterm="rm full; exit 1"))
+        await pid_in(tmp_path / "pid")
+        full.touch()
+        assert await request(world, Stop, job) == FULL
+        ended = await world.ended(job)
+        assert (ended.reason, len(ended.attempts)) == ("Stopped", 1)
+    assert await objects_after_restart(tmp_path / "runner") == {job.name: ended}
+
+
+@both_effects
+async def test_job_whose_end_cannot_be_written_is_stopped(tmp_path, full, effect):
+    async with open_world(tmp_path / "runner") as world:
+        job = await world.start(waiting_job(tmp_path))
+        await pid_in(tmp_path / "pid")
+        full.touch()
+        (tmp_path / "go").touch()
+        await until(lambda: full.stat().st_size > 0)
+        await request(world, effect, job)
+        await world.gone(job)
+
+
+@both_effects
+async def test_job_between_attempts_is_stopped_on_a_full_disk(tmp_path, full, effect):
+    async with open_world(tmp_path / "runner", LONG_BACKOFF) as world:
+        job = await world.start(make_job("false", backoff_limit=5))
+        await world.wait_for(lambda: job.name in world.jobs and world.jobs[job.name].reason == "BackOff")
+        full.touch()
+        assert await request(world, effect, job) == Accepted()
+    assert await objects_after_restart(tmp_path / "runner") == {}
+
+
+async def test_deadline_stops_a_job_on_a_full_disk(tmp_path, full, mock_clock):
+    mock_clock.rate = 1
+    async with open_world(tmp_path / "runner") as world:
+        job = await world.start(waiting_job(tmp_path, deadline_seconds=1000))
+        pid = await pid_in(tmp_path / "pid")
+        full.touch()
+        mock_clock.jump(1000)
+        await until(lambda: not alive(pid))
+        full.rename(tmp_path / "freed")
+        assert (await world.ended(job)).reason == "DeadlineExceeded"
+
+
+async def test_full_disk_does_not_delay_a_shutdown(tmp_path, full):
+    async with open_world(tmp_path / "runner", RunnerSettings(grace_seconds=3600)) as world:
+        await world.start(waiting_job(tmp_path))
+        await pid_in(tmp_path / "pid")
+        full.touch()
+        (tmp_path / "go").touch()
+        await until(lambda: full.stat().st_size > 0)
+        with trio.fail_after(TIMEOUT_SECONDS):
+            await world.runner.close()
+
+
+@pytest.mark.parametrize("folder", ["objects", "outputs", "."])
+async def test_runner_goes_on_after_a_folder_was_deleted(tmp_path, folder):
+    directory = tmp_path / "runner"
+    async with open_world(directory) as world:
+        suspended = [await world.create(make_job("true")) for _ in range(20)]
+        running = await world.start(waiting_job(tmp_path))
+        await pid_in(tmp_path / "pid")
+        shutil.rmtree((directory / folder).resolve())
+        later = await world.run(make_job("echo", "hello"))
+        assert await world.output(later) == b"hello\n"
+        (tmp_path / "go").touch()
+        assert (await world.ended(running)).phase is Phase.SUCCEEDED
+        assert {path.stat().st_mode & 0o777 for path in (directory / "objects", directory / "outputs")} == {0o700}
+    assert (await objects_after_restart(directory)).keys() == {job.name for job in (*suspended, running, later)}
+
+
+async def test_service_has_output_after_its_folder_was_deleted(tmp_path):
+    services = {"web": Service(("sh", "-c", "echo hello; exec sleep 600"), free_port())}
+    async with serving(tmp_path, services) as world:
+        shutil.rmtree(tmp_path / "services")
+        await world.scale("web", 1)
+        output = tmp_path / "services" / "web.0.output"
+        await until(lambda: output.exists() and output.read_bytes().endswith(b"hello\n"))

@@ -31,6 +31,7 @@ def test_reset_clock_keeps_the_log_readable(tmp_path):
     try:
         early = wrong.trigger("asleep")
         wrong.client.request("POST", "/job-schedules/asleep", {"Schedule": "0 * * * *"})
+        wrong.client.request("POST", "/job-schedules/asleep", {"Schedule": "0 * * * *", "Paused": True})
     finally:
         wrong.kill()
 
@@ -41,8 +42,9 @@ def test_reset_clock_keeps_the_log_readable(tmp_path):
         again = json.loads(output("cluster", "reset-clock", "--url", running.url, "--json"))
         assert again == {"Reset": False, "From": again["To"], "To": again["To"]}
         assert running.client.request("GET", "/jobs/status").body["Problems"] == []
-        [schedule] = running.client.request("GET", "/job-schedules/asleep").body
+        schedule, paused = running.client.request("GET", "/job-schedules/asleep").body
         assert schedule["NextExecutionTimestamp"] <= time.time() * 1000 + 3_600_000
+        assert paused["NextExecutionTimestamp"] == -1
         running.client.request("DELETE", f"/job/asleep/{early}")
         late = running.trigger("asleep")
         assert running.stop() == 0

@@ -18,13 +18,14 @@ def schedules_of(state: State, job: str) -> ScheduleList:
     return ScheduleList(tuple(map(schedule_row, state.schedules.of(job))))
 
 
+# After a clock reset, a paused schedule gets no next instant until it is resumed. Its `next_due` is only a lower bound.
 def schedule_row(schedule: Schedule) -> ScheduleRow:
     return ScheduleRow(
         schedule_id_text(schedule.schedule),
         schedule.job,
         schedule.source,
         schedule.plan,
-        schedule.next_due,
+        NEVER if schedule.needs_retiming and schedule.is_paused else schedule.next_due,
         schedule.last_fired,
         schedule.is_paused,
     )

@@ -21,15 +21,13 @@ from slimjobs.projections.runs.tables import expiry_of, keep_finished, set_due
 from slimjobs.projections.schedules.tables import SCHEDULE_FOLDS
 from slimjobs.projections.state import (
     ClockState,
-    Departure,
     Run,
     State,
     queued_numbers,
+    unpack_departure,
     unpack_finished,
     unpack_queued,
 )
-
-_decode_departure = msgspec.msgpack.Decoder(Departure).decode
 
 
 def apply_clock_reset(state: State, event: ClockReset) -> None:
@@ -74,7 +72,7 @@ def _rebase_runs(state: State, at: int) -> None:
             keep_finished(state, run)
         heapq.heappush(state.expiries, (expiry_of(state, run), run.run))
     for run_id, packed in state.departures.items():
-        if (departure := _decode_departure(packed)).at > at:
+        if (departure := unpack_departure(packed)).at > at:
             state.departures[run_id] = encode(msgspec.structs.replace(departure, at=at))
 
 

@@ -17,7 +17,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.eventlog.events.archives import ArchiveAdvanced
-from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
+from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added, encode
 from slimjobs.eventlog.events.record import CHAIN_START, Event
@@ -45,6 +45,10 @@ class Version(msgspec.Struct):
     source: Source
     definition: Definition
     runs: int = 0
+
+    @property
+    def is_private(self) -> bool:
+        return self.definition.visibility is Visibility.PRIVATE
 
 
 @added(2, "retry_of", "due")
@@ -249,6 +253,9 @@ class Departure(msgspec.Struct, frozen=True, array_like=True):
     deleted: bool
     index: int
     private: bool
+
+
+unpack_departure = msgspec.msgpack.Decoder(Departure).decode
 
 
 class Dependency(msgspec.Struct, frozen=True, array_like=True):

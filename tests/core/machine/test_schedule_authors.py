@@ -10,6 +10,7 @@ from slimjobs.core.decide.commands import (
     AddSchedule,
     Configure,
     DeclaredDefinition,
+    PauseSchedule,
     RemoveSchedule,
     RestoreBackup,
     RunsAccepted,
@@ -18,10 +19,10 @@ from slimjobs.core.decide.commands import (
 )
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.errors import Forbidden
-from slimjobs.core.machine.requests.queries import ShowBackup, ShowStatus
+from slimjobs.core.machine.requests.queries import ListFires, ShowBackup, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Source, Visibility
-from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import (
     Author,
     Plan,
@@ -156,3 +157,21 @@ def test_unsafe_authorless_run_now_is_internal_only():
     restore_without_author(world, (ID, "fib", UNSAFE))
     assert isinstance(world.request(RunSchedule("fib", ID, RunId(b"external-1"), internal=False)), Forbidden)
     assert isinstance(world.request(RunSchedule("fib", ID, RunId(b"internal-1"), internal=True)), RunsAccepted)
+
+
+def test_allowed_overrides_protect_schedule_without_author():
+    world = new_world(allowed_overrides=("Args",))
+    restore_without_author(world, (ID, "fib", Plan("* * * * *", "UTC")))
+    for command in (PauseSchedule("fib", ID, True, internal=False), RemoveSchedule("fib", ID, internal=False)):
+        assert isinstance(world.request(command), Forbidden)
+
+
+def test_fires_name_no_private_run():
+    world = new_world(visibility=Visibility.PRIVATE)
+    world.request(AddSchedule(ID, "fib", PLAN, internal=True))
+    private = run_id_text(next_instant(world).run)
+    redefine(world)
+    public = run_id_text(next_instant(world).run)
+    for internal, expected in ((True, [public, private]), (False, [public, ""])):
+        fires = world.request(ListFires("fib", ID, internal, 0, world.now.wall_ms, 10)).fires
+        assert [each.id for each in fires] == expected

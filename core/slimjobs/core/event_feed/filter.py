@@ -29,11 +29,12 @@ from slimjobs.eventlog.events.type_names import type_name
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.runs.listing import departure_of, oldest_departure
 from slimjobs.projections.runs.packed_table import PackedTable
+from slimjobs.projections.runs.visibility import is_private_run
 from slimjobs.projections.state import State
 
 
 class RunOwner(NamedTuple):
-    """The job of a run. `private`: the run has left the lists, and external callers could not see it before."""
+    """The job of a run. `private`: external callers may not see the run, even if its job is public now."""
 
     job: str
     private: bool = False
@@ -130,7 +131,7 @@ class StateResolver:
     def _find_owner(self, run: RunId) -> RunOwner | None:
         state = self._state
         if (job := state.job_of(run)) is not None:
-            return RunOwner(job)
+            return RunOwner(job, is_private_run(state, run))
         if (departure := departure_of(state, run)) is not None:
             return RunOwner(departure.job, departure.private)
         deleted = state.deleted.get(run)

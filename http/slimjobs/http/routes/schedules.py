@@ -65,6 +65,11 @@ TO: Final = integer("to", 0, MAX_MS, MAX_MS, MAX_MS, "End of the period (Unix ms
 LIMIT: Final = integer("limit", 1, MAX_FIRES, MAX_FIRES, 10, "Maximum number, latest first.")
 FOR: Final = instant("for", "A past instant of the schedule that did not fire, to make up for. Internal callers only.")
 
+_WHO_MAY: Final = (
+    "External callers may not change a declared schedule. If the job has `AllowedOverrides`, they may change only "
+    "schedules that were added externally."
+)
+
 group: Final = RouteGroup("schedules")
 
 
@@ -170,6 +175,7 @@ async def list_fires(api: ApiContext, context: RequestContext, arguments: RouteA
     ResponseSpec(204, "The schedule was removed."),
     refusals=(*WRITE, UnknownSchedule, DeclaredElsewhere),
     parameters=(JOB, SCHEDULE),
+    description=_WHO_MAY,
 )
 async def remove(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
@@ -188,6 +194,7 @@ async def remove(api: ApiContext, context: RequestContext, arguments: RouteArgum
     json_spec(200, "The schedule is paused and skips its runs.", PausedJson(examples.ID, True)),
     refusals=(*WRITE, UnknownSchedule),
     parameters=(JOB, SCHEDULE),
+    description=_WHO_MAY,
 )
 async def pause(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     return await _set_paused(api, context, arguments, paused=True)
@@ -200,6 +207,7 @@ async def pause(api: ApiContext, context: RequestContext, arguments: RouteArgume
     json_spec(200, "The schedule fires again.", PausedJson(examples.ID, False)),
     refusals=(*WRITE, UnknownSchedule),
     parameters=(JOB, SCHEDULE),
+    description=_WHO_MAY,
 )
 async def resume(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     return await _set_paused(api, context, arguments, paused=False)

@@ -2,6 +2,7 @@
 
 A list has the queued runs in queue order, then the others, most recently admitted first. A cursor names the last row
 shown, so the next page continues there even if runs have moved or left meanwhile. No run is shown twice.
+Unless a list is for an `internal` caller, it has no private runs (see `visibility`).
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.runs.estimates import StartEstimates
 from slimjobs.projections.runs.follow_ups import follow_ups_of, parent_of
 from slimjobs.projections.runs.order import DEFAULT_BAND, ORDINAL_BITS, place_of
+from slimjobs.projections.runs.visibility import count_runs, is_private_run, places_outside, private_places
 from slimjobs.projections.runs.waits import wait_starts
 from slimjobs.projections.runs.why import why_queued, why_stopping
 from slimjobs.projections.schedules.listing import schedule_row
@@ -48,6 +50,7 @@ from slimjobs.projections.state import (
     Version,
     queued_history,
     queued_numbers,
+    unpack_departure,
     unpack_finished,
     unpack_queued,
 )
@@ -97,13 +100,20 @@ def parse_cursor(text: str) -> ListCursor:
 
 
 def page_of_runs(
-    state: State, job: str, status: RunStatus | None, limit: int, after: ListCursor, now_ms: int = 0
+    state: State,
+    job: str,
+    status: RunStatus | None,
+    limit: int,
+    after: ListCursor,
+    now_ms: int = 0,
+    *,
+    internal: bool = True,
 ) -> RunPage:
     """At most `limit` rows of the runs under this name, only those with `status` if it is given."""
     index = state.jobs.get(job)
     if index is None:
         return RunPage(())
-    found = list(islice(_rows(state, index, status, after, now_ms), limit + 1))
+    found = list(islice(_rows(state, index, status, after, now_ms, internal), limit + 1))
     rows = tuple(row for _, row in found[:limit])
     if len(found) <= limit:
         return RunPage(rows)
@@ -114,34 +124,39 @@ def page_of_runs(
 
 
 def _rows(
-    state: State, index: JobIndex, status: RunStatus | None, after: ListCursor, now_ms: int
+    state: State, index: JobIndex, status: RunStatus | None, after: ListCursor, now_ms: int, internal: bool
 ) -> Iterator[tuple[ListCursor, RunRow]]:
     if status is None and after.admission is None:
-        yield from _newly_admitted_rows(state, index, after)
+        yield from _newly_admitted_rows(state, index, after, internal)
     if status in (None, RunStatus.QUEUED) and after.admission is None:
-        yield from _queued_rows(state, index, after, now_ms)
+        yield from _queued_rows(state, index, after, now_ms, internal)
     if status is not RunStatus.QUEUED:
-        yield from _admitted_rows(state, index, status, after)
+        yield from _admitted_rows(state, index, status, after, internal)
 
 
-def _newly_admitted_rows(state: State, index: JobIndex, after: ListCursor) -> Iterator[tuple[ListCursor, RunRow]]:
+def _newly_admitted_rows(
+    state: State, index: JobIndex, after: ListCursor, internal: bool
+) -> Iterator[tuple[ListCursor, RunRow]]:
     """Runs admitted since the previous page whose queue position no page had reached."""
     since = takewhile(lambda admission: admission >= after.new_admissions, reversed(index.admitted))
     for admission in reversed(list(since)):
         run = state.left_queue(index.admitted[admission])
-        if run is None:
+        if run is None or not _is_shown(state, run, internal):
             continue
         if (state.versions[run.definition].name, place_of(run.ordinal, run.overrides)) <= (after.queue, after.place):
             continue
         yield msgspec.structs.replace(after, new_admissions=admission + 1), admitted_row(run)
 
 
-def _queued_rows(state: State, index: JobIndex, after: ListCursor, now_ms: int) -> Iterator[tuple[ListCursor, RunRow]]:
+def _queued_rows(
+    state: State, index: JobIndex, after: ListCursor, now_ms: int, internal: bool
+) -> Iterator[tuple[ListCursor, RunRow]]:
     for name in sorted(index.queued):
         if name < after.queue:
             continue
         order, estimates = state.queues[name].order, StartEstimates(state, state.queues[name], now_ms)
-        for place in index.queued[name].after(after.place if name == after.queue else -1):
+        hidden = () if internal else private_places(state, state.queues[name])
+        for place in places_outside(index.queued[name], after.place if name == after.queue else -1, hidden):
             yield (
                 ListCursor(after.first_admission, state.next_admission, name, place),
                 queued_row(state, order.run_at(place), estimates),
@@ -149,13 +164,17 @@ def _queued_rows(state: State, index: JobIndex, after: ListCursor, now_ms: int) 
 
 
 def _admitted_rows(
-    state: State, index: JobIndex, status: RunStatus | None, after: ListCursor
+    state: State, index: JobIndex, status: RunStatus | None, after: ListCursor, internal: bool
 ) -> Iterator[tuple[ListCursor, RunRow]]:
     above = after.first_admission if after.admission is None else after.admission
     for admission in dropwhile(lambda each: each >= above, reversed(index.admitted)):
         run = state.left_queue(index.admitted[admission])
-        if run is not None and status in (None, run.status):
+        if run is not None and status in (None, run.status) and _is_shown(state, run, internal):
             yield msgspec.structs.replace(after, admission=admission), admitted_row(run)
+
+
+def _is_shown(state: State, run: Run, internal: bool) -> bool:
+    return internal or not state.versions[run.definition].is_private
 
 
 def queued_row(state: State, run: RunId, estimates: StartEstimates | None = None) -> RunRow:
@@ -273,7 +292,7 @@ def event_detail(event: Event) -> str:
 def departure_of(state: State, run: RunId) -> Departure | None:
     """When and why a run left the lists; None if that is forgotten or unknown."""
     packed = state.departures.get(run)
-    return None if packed is None else msgspec.msgpack.decode(packed, type=Departure)
+    return None if packed is None else unpack_departure(packed)
 
 
 def oldest_departure(state: State) -> Departure | None:
@@ -284,7 +303,12 @@ def oldest_departure(state: State) -> Departure | None:
 
 
 def status_of_definitions(
-    state: State, is_visible: Callable[[str], bool], now_ms: int = 0, rows: int = MAX_STATUS_ROWS
+    state: State,
+    is_visible: Callable[[str], bool],
+    now_ms: int = 0,
+    rows: int = MAX_STATUS_ROWS,
+    *,
+    internal: bool = True,
 ) -> tuple[DefinitionStatus, ...]:
     """All definitions with their queues, active runs and schedules, without what the reader may not see.
 
@@ -295,7 +319,7 @@ def status_of_definitions(
     shown = (
         name for name in sorted(latest) if (name in state.current or _is_draining(state, name)) and is_visible(name)
     )
-    return tuple(_status_of_definition(state, latest[name], is_visible, now_ms, rows) for name in shown)
+    return tuple(_status_of_definition(state, latest[name], is_visible, now_ms, rows, internal) for name in shown)
 
 
 def _is_draining(state: State, name: str) -> bool:
@@ -304,27 +328,30 @@ def _is_draining(state: State, name: str) -> bool:
 
 
 def _status_of_definition(
-    state: State, version: Version, is_visible: Callable[[str], bool], now_ms: int, rows: int
+    state: State, version: Version, is_visible: Callable[[str], bool], now_ms: int, rows: int, internal: bool
 ) -> DefinitionStatus:
     queue = state.queues[version.name]
     estimates = StartEstimates(state, queue, now_ms)
-    waiting = (queue.order.run_at(place) for place in islice(queue.order.after(-1), rows))
-    active = (state.active[run] for run in queue.holders if run in state.active)
+    hidden = () if internal else private_places(state, queue)
+    holders = [run for run in queue.holders if internal or not is_private_run(state, run)]
+    waiting = (queue.order.run_at(place) for place in islice(places_outside(queue.order, -1, hidden), rows))
+    active = (state.active[run] for run in holders if run in state.active)
     schedules = (schedule for schedule in _schedules_under(state, version.name) if is_visible(schedule.job))
-    ended = next((unpack_finished(state.finished[run]) for run in reversed(queue.finished)), None)
+    finished = (unpack_finished(state.finished[run]) for run in reversed(queue.finished))
+    ended = next((run for run in finished if _is_shown(state, run, internal)), None)
     return DefinitionStatus(
         version.name,
         version.source,
         version.definition,
-        queue.order.length,
-        len(queue.holders),
+        queue.order.length - count_runs(queue, hidden),
+        len(holders),
         tuple(queued_row(state, run, estimates) for run in waiting if is_visible(unpack_queued(state.queued[run]).job)),
         tuple(admitted_row(run) for run in islice(active, rows) if is_visible(run.job)),
         tuple(map(schedule_row, islice(schedules, MAX_STATUS_ROWS))),
         is_removed=version.name not in state.current,
         pause=state.restrictions.pauses.get(version.name),
         limit=state.restrictions.limits.get(version.name),
-        first_queued_at=min(wait_starts(state, queue), default=-1),
+        first_queued_at=min(wait_starts(state, queue, hidden), default=-1),
         last_ended=admitted_row(ended) if ended is not None and is_visible(ended.job) else None,
     )
 

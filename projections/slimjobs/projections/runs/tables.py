@@ -12,7 +12,6 @@ import heapq
 from collections.abc import Iterable
 from typing import TypeVar
 
-from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.runs.order import Lane, place_of
@@ -222,8 +221,7 @@ def depart(state: State, run: RunId, job: str, definition: int, *, deleted: bool
     if not state.jobs[job]:
         del state.jobs[job]
     version = state.versions[definition]
-    private = version.definition.visibility is Visibility.PRIVATE
-    state.departures.append(run, encode(Departure(job, state.at, deleted, state.index, private)))
+    state.departures.append(run, encode(Departure(job, state.at, deleted, state.index, version.is_private)))
     if len(state.departures) > DEPARTURES_KEPT:
         state.departures.drop_oldest()
     version.runs -= 1

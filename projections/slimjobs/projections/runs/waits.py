@@ -2,21 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from heapq import merge
 from itertools import islice
 from typing import Final
 
 from slimjobs.projections.runs.order import ORDINAL_BITS
+from slimjobs.projections.runs.visibility import places_outside
 from slimjobs.projections.state import Queue, State, queued_numbers, unpack_queued, waiting_since
 
 MAX_INSPECTED: Final = 100
 
 
-def wait_starts(state: State, queue: Queue) -> Iterator[int]:
-    """Since when the first due runs of each priority wait."""
+def wait_starts(state: State, queue: Queue, hidden: Sequence[range] = ()) -> Iterator[int]:
+    """Since when the first due runs of each priority wait, except those in the `hidden` places."""
     for band in queue.order.bands:
-        places = merge(*(lane.after((band << ORDINAL_BITS) - 1) for lane in queue.lanes.values()))
+        places = merge(*(places_outside(lane, (band << ORDINAL_BITS) - 1, hidden) for lane in queue.lanes.values()))
         for place in islice(places, MAX_INSPECTED):
             if place >> ORDINAL_BITS != band:
                 break

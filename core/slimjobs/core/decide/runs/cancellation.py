@@ -20,6 +20,7 @@ from slimjobs.core.decide.runs.trigger import is_public
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunFailed, RunId, RunsExpired, RunStopping
 from slimjobs.projections.runs.listing import departure_of
+from slimjobs.projections.runs.visibility import is_private_run
 from slimjobs.projections.state import State, queued_numbers
 
 CANCEL_RULE: Final = "only a run that has not ended can be cancelled"
@@ -34,8 +35,8 @@ def decide_cancellation(
 ) -> Decision | Refusal:
     """Cancel a run. `promised` is false while the orchestrator has yet to stop its object."""
     run, job = command.run, state.job_of(command.run)
-    if job is None or not (command.internal or is_public(state, job)):
-        return UnknownRun("", run)  # for an external caller, a run of a private job does not exist
+    if job is None or not (command.internal or (is_public(state, job) and not is_private_run(state, run))):
+        return UnknownRun("", run)  # for an external caller, a private run does not exist
     known = state.left_queue(run)
     if known is not None and run not in state.active:
         if command.repeated and known.reason == CANCELLED:

@@ -13,6 +13,7 @@ from slimjobs.core.decide.runs.trigger import forbid_if_private
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunDeleted, RunId
 from slimjobs.projections.runs.listing import departure_of
+from slimjobs.projections.runs.visibility import is_private_run
 from slimjobs.projections.state import State
 
 
@@ -20,6 +21,8 @@ def decide_deletion(state: State, command: DeleteRun, observed: Collection[str])
     """Delete a run. `promised` is false while its bound object has yet to be deleted by the orchestrator."""
     if (forbidden := forbid_if_private(state, command.job, command.internal)) is not None:
         return forbidden
+    if not command.internal and is_private_run(state, command.run):
+        return UnknownRun(command.job, command.run)
     if state.job_of(command.run) != command.job:
         # An earlier delivery of this command may have deleted the run, and its response was lost.
         departure = departure_of(state, command.run) if command.repeated else None

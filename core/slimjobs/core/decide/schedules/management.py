@@ -23,6 +23,7 @@ from slimjobs.core.decide.commands import (
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import (
     DeclaredElsewhere,
+    Forbidden,
     KeyReused,
     NoLeader,
     OutcomeUnknown,
@@ -140,7 +141,7 @@ def decide_remove_schedule(
     state: State, command: RemoveSchedule, calendar: Calendar, wall_ms: int
 ) -> Decision | Refusal:
     """Remove a schedule. A declared one can only be removed where it is declared."""
-    found = _find_schedule(state, command.job, command.schedule, command.internal)
+    found = _find_to_change(state, command)
     if not isinstance(found, Schedule):
         return Decision(ScheduleUpdated()) if command.repeated and isinstance(found, UnknownSchedule) else found
     if found.source is not Source.API:
@@ -150,7 +151,7 @@ def decide_remove_schedule(
 
 def decide_pause(state: State, command: PauseSchedule, calendar: Calendar, wall_ms: int) -> Decision | Refusal:
     """Pause or resume a schedule. Instants that were due meanwhile are skipped, as one event."""
-    found = _find_schedule(state, command.job, command.schedule, command.internal)
+    found = _find_to_change(state, command)
     if not isinstance(found, Schedule):
         return found
     if command.paused == found.is_paused:
@@ -201,6 +202,22 @@ def trigger_of(state: State, command: RunSchedule, wall_ms: int) -> Trigger | De
     if isinstance(found, Schedule):
         return trigger
     return previous_outcome(state, trigger, max(state.at, wall_ms)) or found
+
+
+def _find_to_change(state: State, command: RemoveSchedule | PauseSchedule) -> Schedule | Refusal:
+    """The command's schedule, if its caller may pause, resume and remove it."""
+    found = _find_schedule(state, command.job, command.schedule, command.internal)
+    if command.internal or not isinstance(found, Schedule):
+        return found
+    if found.source is not Source.API:
+        return Forbidden("This schedule is declared by the operator: only internal callers may change it.")
+    version = state.definition_for(found.job)
+    if found.author is not Author.EXTERNAL and version is not None and version.definition.allowed_overrides is not None:
+        return Forbidden(
+            f"Job '{found.job}' has AllowedOverrides: external callers may change only schedules that were added "
+            "externally."
+        )
+    return found
 
 
 def _find_schedule(state: State, job: str, schedule: ScheduleId, internal: bool) -> Schedule | Refusal:

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 
-from slimjobs.core.decide.errors import FieldError, Invalid, Refusal, UnknownSchedule
+import msgspec
+
+from slimjobs.core.decide.errors import FieldError, Invalid, Refusal, UnknownRun, UnknownSchedule
 from slimjobs.core.decide.runs.deletion import unknown_run
 from slimjobs.core.decide.runs.trigger import forbid_if_private, is_public, undefined_name
 from slimjobs.core.machine.requests.queries import (
@@ -20,6 +22,7 @@ from slimjobs.core.machine.requests.queries import (
 )
 from slimjobs.core.orchestrators.ports import NOTE_SUFFIX
 from slimjobs.eventlog.events.names import is_basic_name
+from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.projections.metrics.gauges import gauges_of
 from slimjobs.projections.runs.listing import (
     BadCursor,
@@ -29,10 +32,11 @@ from slimjobs.projections.runs.listing import (
     parse_cursor,
     status_of_definitions,
 )
+from slimjobs.projections.runs.visibility import is_private_run
 from slimjobs.projections.schedules.backups import backup_view
 from slimjobs.projections.schedules.listing import fires_of, schedules_of
 from slimjobs.projections.state import State
-from slimjobs.projections.views import Status
+from slimjobs.projections.views import FireList, RunDetail, Status
 
 Problems = Callable[[State], Sequence[str]]
 """Describes the known problems. Called only for queries that show them, as it looks at every schedule."""
@@ -47,7 +51,7 @@ def read(
     if isinstance(query, ShowStatus):
         is_visible = (lambda _: True) if query.internal else partial(is_public, state)
         return Status(
-            status_of_definitions(state, is_visible, now_ms, query.rows),
+            status_of_definitions(state, is_visible, now_ms, query.rows, internal=query.internal),
             tuple(problems(state)) if query.internal else (),
         )
     if isinstance(query, ShowBackup):
@@ -66,19 +70,39 @@ def read(
             except BadCursor:
                 text = "'continue' must be taken unchanged from the Link header of the previous page."
                 return Invalid((FieldError("", text),))
-            return page_of_runs(state, query.job, query.status, query.limit, after, now_ms)
+            return page_of_runs(state, query.job, query.status, query.limit, after, now_ms, internal=query.internal)
+        case ShowRun() if not query.internal and is_private_run(state, query.run):
+            return UnknownRun(query.job, query.run)
         case ShowRun():
             detail = detail_of_run(state, query.run, observed, now_ms)
             if detail is None or detail.job != query.job:
                 return unknown_run(state, query.job, query.run)
-            return detail
+            return detail if query.internal else _detail_without_private_ids(state, detail)
         case ListSchedules(job):
             return schedules_of(state, job)
         case ListFires():
             schedule = state.schedules.by_id.get(query.schedule)
             if schedule is None or schedule.job != query.job:
                 return UnknownSchedule(query.job, query.schedule)
-            return fires_of(schedule, query.from_ms, query.to_ms, query.limit)
+            fires = fires_of(schedule, query.from_ms, query.to_ms, query.limit)
+            return fires if query.internal else _fires_without_private_ids(state, fires)
+
+
+def _detail_without_private_ids(state: State, detail: RunDetail) -> RunDetail:
+    reasons = (
+        msgspec.structs.replace(why, ids=tuple(each for each in why.ids if not _is_private_id(state, each)))
+        for why in detail.why
+    )
+    return msgspec.structs.replace(detail, why=tuple(reasons))
+
+
+def _fires_without_private_ids(state: State, found: FireList) -> FireList:
+    fires = (msgspec.structs.replace(each, id="") if _is_private_id(state, each.id) else each for each in found.fires)
+    return FireList(tuple(fires), found.kept_from)
+
+
+def _is_private_id(state: State, text: str) -> bool:
+    return (run := parse_run_id(text)) is not None and is_private_run(state, run)
 
 
 # The history lists the empty name to get a read index.

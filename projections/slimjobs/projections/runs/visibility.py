@@ -1,0 +1,69 @@
+"""Finds the private runs: those that a private definition accepted.
+
+They stay hidden from external callers when their job becomes public. Whether the job is public now is decided in
+`core.decide.runs.trigger`.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from itertools import takewhile
+
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.projections.runs.order import ORDINAL_BITS, Lane, QueueOrder
+from slimjobs.projections.state import Queue, State, queued_numbers, unpack_departure
+
+
+def is_private_run(state: State, run: RunId) -> bool:
+    """Whether a run is private. False if the state does not know it."""
+    if (packed := state.queued.get(run)) is not None:
+        return state.versions[queued_numbers(packed).definition].is_private
+    if (admitted := state.left_queue(run)) is not None:
+        return state.versions[admitted.definition].is_private
+    departure = state.departures.get(run)
+    return run in state.deleted if departure is None else unpack_departure(departure).private
+
+
+# A queue may have tens of thousands of private runs, and a request of an external caller must not visit them all.
+# Within a band, the versions only increase. So a binary search finds the last run of each.
+def private_places(state: State, queue: Queue) -> list[range]:
+    """The places of a queue's private runs, as sorted ranges. Each begins and ends with the place of a run."""
+    ranges, after = [], -1
+    while (first := next(queue.order.after(after), None)) is not None:
+        version, band = state.versions[_version_at(state, queue, first)], first >> ORDINAL_BITS
+        places = range(first, band << ORDINAL_BITS | queue.order.bands[band].next_ordinal)
+        if version.is_private or state.current.get(queue.name) != version.number:
+            places = _of_first_version(state, queue, places)
+        if version.is_private:
+            ranges.append(places)
+        after = places[-1]
+    return ranges
+
+
+def _version_at(state: State, queue: Queue, place: int) -> int:
+    return queued_numbers(state.queued[queue.order.run_at(place)]).definition
+
+
+def _of_first_version(state: State, queue: Queue, places: range) -> range:
+    """These places of one band, up to the last run that has the same version as the first."""
+    version = _version_at(state, queue, places.start)
+
+    def is_past(place: int) -> bool:
+        following = next(queue.order.after(place - 1), places.stop)
+        return following >= places.stop or _version_at(state, queue, following) != version
+
+    return places[: bisect_left(places, True, key=is_past)]
+
+
+def count_runs(queue: Queue, ranges: Sequence[range]) -> int:
+    """The number of runs in the result of `private_places`."""
+    return sum(queue.order.position(each[-1]) - queue.order.position(each[0]) + 1 for each in ranges)
+
+
+def places_outside(places: Lane | QueueOrder, after: int, hidden: Sequence[range]) -> Iterator[int]:
+    """The higher places in order, without those in the result of `private_places`."""
+    for each in hidden:
+        yield from takewhile(each.start.__gt__, places.after(after))
+        after = max(after, each[-1])
+    yield from places.after(after)

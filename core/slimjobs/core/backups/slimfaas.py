@@ -93,7 +93,7 @@ def convert(content: bytes, now_ms: int) -> ConvertedBackup:
                     unnamed += 1
     if unnamed:
         errors.append(f"{unnamed} more entries")
-    return ConvertedBackup(1, SLIMFAAS, 0, now_ms, checksum(schedules), schedules, tuple(errors))
+    return ConvertedBackup(1, SLIMFAAS, 0, now_ms, checksum(schedules), schedules, errors=tuple(errors))
 
 
 def _convert_entry(key: str, guid: str, entry: msgspec.Raw, now_ms: int) -> msgspec.Raw:

@@ -114,8 +114,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "empty-log-overwrites-backup",
         "core/backups/policy.py",
-        "BackupAction.SET_ASIDE if own.schedules else BackupAction.REFUSE",
-        "BackupAction.SET_ASIDE if own.schedules else BackupAction.WRITE",
+        "BackupAction.SET_ASIDE if own.count else BackupAction.REFUSE",
+        "BackupAction.SET_ASIDE if own.count else BackupAction.WRITE",
         (f"{FOLDER}::test_unreadable_file_is_never_overwritten",),
     ),
     Mutant(
@@ -128,8 +128,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "damaged-backup-is-restored",
         "core/backups/document.py",
-        "    if checksum(head.schedules) != head.sha256 and not edited and not _is_only_reformatted(head):",
-        "    if False:",
+        "and not edited and not _is_only_reformatted(head):",
+        "and False:",
         ("core/backups/test_document.py::test_edited_backup_needs_the_edited_flag",),
     ),
     Mutant(

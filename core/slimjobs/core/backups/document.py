@@ -1,7 +1,7 @@
 """The document of a backup: readable JSON with one schedule per line, and the keys of the configuration.
 
-Its checksum covers the schedules as written. The header identifies the cluster and shows whether the backup is
-intact. The schedules are parsed and validated like those of the configuration.
+Its checksum covers the queues and schedules as written. The header identifies the cluster and shows whether the backup
+is intact. The schedules are parsed and validated like those of the configuration.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ import hashlib
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
+from itertools import chain
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -24,6 +25,7 @@ from slimjobs.core.configuration.readers import (
     checked_string,
     known_keys,
     one_of,
+    read_instant,
     read_string,
 )
 from slimjobs.core.configuration.relaxed_json import RelaxedDocument
@@ -31,12 +33,13 @@ from slimjobs.core.configuration.rendering import render_overrides
 from slimjobs.core.configuration.schedules import KEYS, read_schedule
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, blocking
 from slimjobs.eventlog.events.names import is_basic_name
+from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS, QueueLimitChanged, QueuePaused
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
-from slimjobs.projections.schedules.backups import Backup, BackupSchedule
+from slimjobs.projections.schedules.backups import RESTRICTIONS_LEVEL, Backup, BackupSchedule, QueueRestriction
 
-FORMAT: Final = 2
-"""The newest format, with the additions of event level 2. The oldest format that can hold a backup is written."""
+FORMAT: Final = 3
+"""The newest format. Each has the additions of that event level. The oldest one that can hold a backup is written."""
 
 SLIMFAAS: Final = "SlimFaas"
 """The cluster of a backup that was converted from SlimFaas' format."""
@@ -55,6 +58,7 @@ MAX_COMMENTED_BYTES: Final = 1 << 20
 """Removing comments takes a few copies, which a node cannot afford for a large file that is merely damaged."""
 
 _KEYS: Final = known_keys(*KEYS.values(), "Id", "Job", *_TIME_KEYS, "Author")
+_QUEUE_KEYS: Final = known_keys("Job", "Limit", "Until", "Reason")
 
 
 class UnusableBackup(Exception):
@@ -62,7 +66,10 @@ class UnusableBackup(Exception):
 
 
 class BackupHead(msgspec.Struct, frozen=True, rename="pascal", forbid_unknown_fields=True):
-    """A backup: its cluster, the log index at which it was made, and the time of that record (Unix ms)."""
+    """A backup: its cluster, the log index at which it was made, and the time of that record (Unix ms).
+
+    `Queues` has the pauses and limits of queues. An entry without `Limit` is a pause.
+    """
 
     format: int
     cluster: str
@@ -70,12 +77,18 @@ class BackupHead(msgspec.Struct, frozen=True, rename="pascal", forbid_unknown_fi
     time: int
     sha256: str
     schedules: Sequence[msgspec.Raw]
+    queues: Sequence[msgspec.Raw] = ()
+
+    @property
+    def count(self) -> int:
+        """The number of its schedules, pauses and limits."""
+        return len(self.queues) + len(self.schedules)
 
 
 class ConvertedBackup(BackupHead, frozen=True):
     """A backup of SlimFaas. `errors` names the entries that are left out, each with the reason."""
 
-    errors: tuple[str, ...]
+    errors: tuple[str, ...] = ()
 
 
 class _Versioned(msgspec.Struct, frozen=True, rename="pascal"):
@@ -102,13 +115,15 @@ class _Encoded(Sequence[msgspec.Raw]):
 def head_of(backup: Backup) -> BackupHead:
     """A backup in the form of its document. Times that are -1 and absent overrides are left out."""
     schedules = _Encoded(backup.schedules)
-    has_additions = any(
-        each.author is not None or blocking(each.plan, FIRST_LEVEL) or not is_basic_name(each.job)
-        for each in backup.schedules
-    )
-    return BackupHead(
-        2 if has_additions else 1, backup.cluster, backup.index, backup.at, checksum(schedules), schedules
-    )
+    queues = tuple(msgspec.Raw(msgspec.json.encode(_render_restriction(each))) for each in backup.restrictions)
+    format_ = RESTRICTIONS_LEVEL if queues else max(map(_format_of, backup.schedules), default=1)
+    sha256 = checksum(chain(queues, schedules))
+    return BackupHead(format_, backup.cluster, backup.index, backup.at, sha256, schedules, queues)
+
+
+def _format_of(schedule: BackupSchedule) -> int:
+    least = 1 if schedule.author is None and is_basic_name(schedule.job) else 2
+    return max([least, *(each.level for each in blocking(schedule.plan, FIRST_LEVEL))])
 
 
 def document(head: BackupHead) -> bytes:
@@ -120,15 +135,16 @@ def document_parts(head: BackupHead) -> Iterator[bytes]:
     """The document in parts of one schedule at most."""
     header = {"Format": head.format, "Cluster": head.cluster, "Index": head.index, "Time": head.time}
     first = b",\n".join(b'"%s": %s' % (key.encode(), msgspec.json.encode(value)) for key, value in header.items())
-    yield b'{%s,\n"Sha256": "%s",\n"Schedules": [\n' % (first, head.sha256.encode())
+    queues = b'"Queues": [%s],\n' % b", ".join(map(bytes, head.queues)) if head.queues else b""
+    yield b'{%s,\n"Sha256": "%s",\n%s"Schedules": [\n' % (first, head.sha256.encode(), queues)
     yield from _separated(head.schedules, b",\n")
     yield b"\n]}\n"
 
 
-def checksum(schedules: Iterable[msgspec.Raw]) -> str:
-    """The checksum of schedules as written."""
+def checksum(entries: Iterable[msgspec.Raw]) -> str:
+    """The checksum of a backup's queues, followed by its schedules, as written."""
     digest = hashlib.sha256()
-    for part in _separated(schedules, b"\n"):
+    for part in _separated(entries, b"\n"):
         digest.update(part)
     return digest.hexdigest()
 
@@ -149,14 +165,15 @@ def read_head(content: bytes, *, edited: bool = False) -> BackupHead:
         head = msgspec.json.decode(content, type=BackupHead, strict=False)
     except (msgspec.MsgspecError, EncodingError, UnicodeDecodeError, RecursionError) as error:
         raise UnusableBackup(f"it is not a backup of schedules: {error}") from None
-    if checksum(head.schedules) != head.sha256 and not edited and not _is_only_reformatted(head):
+    if checksum(chain(head.queues, head.schedules)) != head.sha256 and not edited and not _is_only_reformatted(head):
         raise UnusableBackup("its schedules do not match its Sha256: it is damaged or was edited")
     return head
 
 
 def _is_only_reformatted(head: BackupHead) -> bool:
     """Whether the checksum fits the schedules without the indentation and escapes that a tool such as jq added."""
-    compact = (msgspec.Raw(msgspec.json.encode(msgspec.json.decode(each))) for each in head.schedules)
+    entries = chain(head.queues, head.schedules)
+    compact = (msgspec.Raw(msgspec.json.encode(msgspec.json.decode(each))) for each in entries)
     try:
         return checksum(compact) == head.sha256
     except (msgspec.MsgspecError, UnicodeError, RecursionError):
@@ -191,33 +208,70 @@ def errors_of(head: BackupHead) -> tuple[str, ...]:
 
 
 def split(head: BackupHead) -> Iterator[BackupHead]:
-    """The backup in parts of about `PART_BYTES`, each a valid backup. There is at least one."""
+    """The backup in parts of about `PART_BYTES`, each a valid backup. There is at least one.
+
+    The first part has the queues, so that no schedule starts a run before its queue is paused.
+    """
+
+    def with_entries(queues: Sequence[msgspec.Raw], schedules: Sequence[msgspec.Raw]) -> BackupHead:
+        sha256 = checksum(chain(queues, schedules))
+        return msgspec.structs.replace(head, queues=queues, schedules=schedules, sha256=sha256)
+
     part: list[msgspec.Raw] = []
-    size = 0
+    queues, size = head.queues, 0
     for schedule in head.schedules:
         if part and size + len(bytes(schedule)) > PART_BYTES:
-            yield msgspec.structs.replace(head, schedules=part, sha256=checksum(part))
-            part, size = [], 0
+            yield with_entries(queues, part)
+            queues, part, size = (), [], 0
         part.append(schedule)
         size += len(bytes(schedule))
-    yield msgspec.structs.replace(head, schedules=part, sha256=checksum(part))
+    yield with_entries(queues, part)
 
 
 def read(head: BackupHead, *, check_only: bool = False) -> Backup:
     """The backup with its schedules; with `check_only`, without. Raises `UnusableBackup`, which lists their errors."""
     problems: list[str] = []
     schedules: dict[ScheduleId, BackupSchedule | None] = {}
+    restrictions: list[QueueRestriction | None] = []
+    for number, raw in enumerate(head.queues):
+        parsed = RelaxedDocument(bytes(raw))
+        restrictions.append(_read_restriction(parsed.root))
+        problems += _problems_of(parsed, f"$.Queues[{number}]")
     for number, raw in enumerate(head.schedules):
         parsed = RelaxedDocument(bytes(raw))
         found = _read_schedule(parsed.root)
-        problems += [f"$.Schedules[{number}]{each.path.removeprefix('$')}: {each.text}" for each in parsed.problems]
+        problems += _problems_of(parsed, f"$.Schedules[{number}]")
         if found is not None and found.schedule in schedules:
             problems.append(f"$.Schedules[{number}]: the id {schedule_id_text(found.schedule)} is given twice")
         elif found is not None:
             schedules[found.schedule] = None if check_only else found
     if problems:
         raise UnusableBackup("; ".join(problems[:10]) + (f"; and {len(problems) - 10} more" if problems[10:] else ""))
-    return Backup(head.cluster, head.index, head.time, tuple(filter(None, schedules.values())))
+    valid = tuple(filter(None, schedules.values()))
+    return Backup(head.cluster, head.index, head.time, valid, tuple(filter(None, restrictions)))
+
+
+def _problems_of(entry: RelaxedDocument, path: str) -> list[str]:
+    return [f"{path}{each.path.removeprefix('$')}: {each.text}" for each in entry.problems]
+
+
+def _render_restriction(event: QueueRestriction) -> dict[str, object]:
+    limit = event.limit if isinstance(event, QueueLimitChanged) else None
+    fields = {"Job": event.job, "Limit": limit, "Until": event.until_ms, "Reason": event.note or None}
+    return {key: value for key, value in fields.items() if value is not None}
+
+
+def _read_restriction(location: JsonLocation) -> QueueRestriction | None:
+    fields = JsonObject(location, _QUEUE_KEYS)
+    job, limit = fields.require("Job", checked_string(job_name_error)), fields.get("Limit", IntegerReader(1))
+    until, note = fields.get("Until", read_instant), fields.get_or("Reason", checked_string(_note_error), "")
+    if job is None:
+        return None
+    return QueuePaused(job, until, note) if limit is None else QueueLimitChanged(job, limit, until, note)
+
+
+def _note_error(note: str) -> str | None:
+    return f"has more than {MAX_NOTE_CHARACTERS} characters" if len(note) > MAX_NOTE_CHARACTERS else None
 
 
 def _render_schedule(saved: BackupSchedule) -> dict[str, object]:

@@ -9,7 +9,8 @@
     SlimFaas', if it is empty                    set aside, then write         leave
     SlimFaas', and one was restored              set aside, then write         set aside, then write
 
-While the log still waits for the backup with which it was founded, nothing is written.
+Pauses and limits of queues count as schedules here. While the log still waits for the backup with which it was founded,
+nothing is written.
 """
 
 from __future__ import annotations
@@ -35,15 +36,15 @@ def next_action(
 ) -> BackupAction:
     """The action for the log's `own` schedules. `found` is the backup in the folder; None if it cannot be read."""
     if not exists:
-        return BackupAction.WRITE if own.schedules else BackupAction.LEAVE
+        return BackupAction.WRITE if own.count else BackupAction.LEAVE
     if found is not None and found.cluster == SLIMFAAS:  # it has more than was restored: ids, and invalid entries
-        if own.schedules or (restored is not None and restored.cluster == SLIMFAAS):
+        if own.count or (restored is not None and restored.cluster == SLIMFAAS):
             return BackupAction.SET_ASIDE
         is_empty = isinstance(found, BackupSummary) and not (found.count or found.errors)
         return BackupAction.LEAVE if is_empty else BackupAction.REFUSE
     was_restored = found and restored and found.cluster == restored.cluster and found.index <= restored.index
     if found is None or not (found.cluster == own.cluster or was_restored):
-        return BackupAction.SET_ASIDE if own.schedules else BackupAction.REFUSE
+        return BackupAction.SET_ASIDE if own.count else BackupAction.REFUSE
     is_current = found.sha256 == own.sha256 and found.time <= own.time  # a later time is from before a clock reset
     if found.cluster == own.cluster and (found.index > own.index or is_current):
         return BackupAction.LEAVE

@@ -11,11 +11,12 @@ import msgspec
 from slimjobs.core.backups.document import BackupHead, UnusableBackup, errors_of, read_any, read_head
 
 _HEAD_LINES: Final = 6
+_QUEUES: Final = b'"Queues"'
 _END: Final = b"]}\n"
 
 
 class BackupSummary(msgspec.Struct, frozen=True):
-    """The fields of a `BackupHead`, with only the number of its schedules. For `errors` see `ConvertedBackup`."""
+    """The fields of a `BackupHead`, with only the number of its entries. For `errors` see `ConvertedBackup`."""
 
     cluster: str
     index: int
@@ -31,16 +32,19 @@ def read_summary(file: BinaryIO) -> BackupSummary:
         return summary
     file.seek(0)
     head = read_any(file.read(), now_ms=0)
-    return _summary(head, len(head.schedules))
+    return _summary(head, head.count)
 
 
 def _from_lines(file: BinaryIO) -> BackupSummary | None:
+    lines = list(islice(file, _HEAD_LINES))
+    if lines and lines[-1].startswith(_QUEUES):
+        lines.append(file.readline())
     try:
-        head = read_head(b"".join(islice(file, _HEAD_LINES)) + _END, edited=True)
+        head = read_head(b"".join(lines) + _END, edited=True)
     except UnusableBackup:
         return None
-    digest = hashlib.sha256()
-    for count, line in enumerate(file, 1):
+    digest = hashlib.sha256(b"".join(bytes(each) + b"\n" for each in head.queues))
+    for count, line in enumerate(file, len(head.queues) + 1):
         if line.endswith(b"},\n"):
             digest.update(line[:-2] + b"\n")
             continue

@@ -28,9 +28,10 @@ from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.log import LOG_ERRORS, open_replayer, retry_if_compacted
 from slimjobs.deploy.cli.options import FileName, client_options, directory_options
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.deploy.streams import print_stderr
+from slimjobs.deploy.streams import print_stderr, printable
 from slimjobs.eventlog.events.schedules import BackupRestored, schedule_id_text
 from slimjobs.eventlog.storage.files import write_atomically
+from slimjobs.projections.runs.restrictions import describe_restriction, restriction_of
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule, backup_of
 from slimjobs.projections.state import State
 
@@ -42,8 +43,9 @@ from slimjobs.projections.state import State
 def back_up(directory: Path, file: Path | None, *, dry_run: bool, as_json: bool) -> None:
     """Back up schedules to FILE or stdout.
 
-    Covers the schedules that were added at runtime, not those in the configuration. Reads the event log of a data
-    directory; its node may be running. Nodes back up by themselves if SlimData__BackupDirectory is set.
+    Covers the schedules that were added at runtime, not those in the configuration, and the pauses and limits of
+    queues. Reads the event log of a data directory; its node may be running. Nodes back up by themselves if
+    SlimData__BackupDirectory is set. 'slimjobs cluster backup' also covers runs and the history.
     """
     state = _read_state(directory)
     head = head_of(backup_of(state))
@@ -120,8 +122,8 @@ def _check_replaceable(file: Path, head: BackupHead, restored: BackupRestored | 
 def restore_backup(url: str, file: Path, *, dry_run: bool, edited: bool, as_json: bool) -> None:
     """Restore schedules from a backup.
 
-    Adds the schedules in FILE ('-' is stdin) that the running service does not have. Missed runs are not started.
-    Existing schedules are not changed, so it is safe to repeat.
+    Adds the schedules, pauses and limits in FILE ('-' is stdin) that the running service does not have. Missed runs
+    are not started. Existing ones are not changed, so it is safe to repeat.
 
     FILE may be SlimFaas' schedule-jobs-backup.json. Its invalid entries are listed, and make the exit code 1.
     """
@@ -136,6 +138,9 @@ def restore_backup(url: str, file: Path, *, dry_run: bool, edited: bool, as_json
         _print_dry_run(client, backup, as_json)
     else:
         _restore(client, head, as_json)
+    for each in backup.restrictions:
+        if (restriction := restriction_of(each, backup.at)) is not None:
+            print_stderr(printable(f"slimjobs: in the backup: {describe_restriction(each.job, restriction)}"))
     if errors := errors_of(head):
         raise CommandError(ExitCode.FAILED, *(f"cannot be restored: {error}" for error in errors))
 

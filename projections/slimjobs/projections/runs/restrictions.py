@@ -27,7 +27,7 @@ def restriction_of(event: QueueEvent, since: int) -> Restriction | None:
     return Restriction(event.limit, since, event.until_ms, event.note)
 
 
-def event_of(job: str, restriction: Restriction) -> QueueEvent:
+def event_of(job: str, restriction: Restriction) -> QueuePaused | QueueLimitChanged:
     """The event that sets a restriction."""
     if restriction.slots:
         return QueueLimitChanged(job, restriction.slots, restriction.until, restriction.note)

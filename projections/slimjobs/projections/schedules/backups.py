@@ -1,17 +1,26 @@
-"""The contents of a backup: the schedules that callers created, with their progress, at one index of one log.
+"""The contents of a backup: the schedules that callers created, and the pauses and limits of queues, at one index.
 
 Schedules from the configuration or a CronJob are not included, since their sources declare them again.
 """
 
 from __future__ import annotations
 
+from typing import Final
+
 import msgspec
 
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.levels import added
+from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused
 from slimjobs.eventlog.events.schedules import Author, BackupExpected, BackupRestored, Plan, ScheduleId
+from slimjobs.projections.runs.restrictions import event_of
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
+
+RESTRICTIONS_LEVEL: Final = 3
+"""Below this event level, nodes can be rolled back to a release that refuses a backup with pauses or limits."""
+
+QueueRestriction = QueuePaused | QueueLimitChanged
 
 
 @added(2, "author", optional=True)
@@ -27,13 +36,15 @@ class BackupSchedule(msgspec.Struct, frozen=True, array_like=True, gc=False):
     author: Author | None = None
 
 
+@added(RESTRICTIONS_LEVEL, "restrictions", name="pauses and limits in a backup")
 class Backup(msgspec.Struct, frozen=True, array_like=True):
-    """The schedules of a cluster at an index of its log, and the time of that record (Unix ms)."""
+    """What a cluster has at an index of its log, and the time of that record (Unix ms)."""
 
     cluster: str
     index: int
     at: int
     schedules: tuple[BackupSchedule, ...]
+    restrictions: tuple[QueueRestriction, ...] = ()
 
 
 class BackupView(msgspec.Struct, frozen=True, tag="BackupView"):
@@ -47,7 +58,9 @@ class BackupView(msgspec.Struct, frozen=True, tag="BackupView"):
 def backup_of(state: State) -> Backup:
     """The backup of this state."""
     schedules = tuple(_backup_schedule(each) for each in state.schedules.by_id.values() if each.source is Source.API)
-    return Backup(state.cluster, state.index, state.at, schedules)
+    tables = (state.restrictions.pauses, state.restrictions.limits) if state.level >= RESTRICTIONS_LEVEL else ()
+    restrictions = tuple(event_of(job, table[job]) for table in tables for job in sorted(table))
+    return Backup(state.cluster, state.index, state.at, schedules, restrictions)
 
 
 # Only an external author restricts a schedule. Leaving out the others keeps most backups readable by release 0.1.0.

@@ -19,10 +19,14 @@ from slimjobs.core.decide.runs.trigger import REPEATED_WITHIN_MS
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueueResumed
 from slimjobs.eventlog.events.record import Event
 from slimjobs.projections.runs.restrictions import event_of, restriction_of
+from slimjobs.projections.schedules.backups import RESTRICTIONS_LEVEL
 from slimjobs.projections.state import Queue, State
 from slimjobs.projections.views import Restriction
 
 MAX_UNTIL_DAYS: Final = 366
+
+DEFINITION_WAIT_MS: Final = 600_000
+"""How long a restriction from a backup waits for its definition. A new cluster may not have seen its CronJob yet."""
 
 
 def decide_restriction(
@@ -55,10 +59,10 @@ def end_due_restrictions(state: State, observed: Collection[str], wall_ms: int) 
     for name in sorted({*state.restrictions.pauses, *state.restrictions.limits}):
         queue, current = _restrictable(state, name), _restrictions_of(state, name)
         pause, limit = current.pause, current.limit
-        if pause is not None and (queue is None or _is_over(pause, wall_ms)):
+        if pause is not None and _is_over(state, name, pause, wall_ms):
             events.append(QueueResumed(name))
             pause = None
-        if limit is not None and (queue is None or _is_over(limit, wall_ms)):
+        if limit is not None and _is_over(state, name, limit, wall_ms):
             events.append(QueueLimitChanged(name))
             limit = None
         if queue is not None and (left := QueueRestricted(pause, limit)) != current:
@@ -68,8 +72,8 @@ def end_due_restrictions(state: State, observed: Collection[str], wall_ms: int) 
 
 def next_restriction_end(state: State) -> int | None:
     """When the next restriction ends by itself, in Unix ms; None if none does."""
-    restrictions = (*state.restrictions.pauses.values(), *state.restrictions.limits.values())
-    return min((each.until for each in restrictions if each.until is not None), default=None)
+    restrictions = (*state.restrictions.pauses.items(), *state.restrictions.limits.items())
+    return min((end for name, each in restrictions if (end := _end_of(state, name, each)) is not None), default=None)
 
 
 # Not `definition_for`: a misspelt name must not pause Default.
@@ -83,8 +87,21 @@ def _restrictions_of(state: State, name: str) -> QueueRestricted:
     return QueueRestricted(state.restrictions.pauses.get(name), state.restrictions.limits.get(name))
 
 
-def _is_over(restriction: Restriction, wall_ms: int) -> bool:
-    return restriction.until is not None and restriction.until <= wall_ms
+def _end_of(state: State, name: str, restriction: Restriction) -> int | None:
+    """When a restriction ends by itself: at the operator's time, or when it has waited for its definition in vain."""
+    return restriction.since + DEFINITION_WAIT_MS if _awaits_definition(state, name) else restriction.until
+
+
+def _is_over(state: State, name: str, restriction: Restriction, wall_ms: int) -> bool:
+    if _restrictable(state, name) is None and not _awaits_definition(state, name):
+        return True
+    return (end := _end_of(state, name, restriction)) is not None and end <= wall_ms
+
+
+def _awaits_definition(state: State, name: str) -> bool:
+    """Whether there is no such queue, and its restrictions may have come from a backup."""
+    has_backup = state.schedules.restored is not None or state.schedules.expected is not None
+    return has_backup and state.level >= RESTRICTIONS_LEVEL and name not in state.queues
 
 
 def _problems(queue: Queue, restriction: Restriction, wall_ms: int, *, is_limit: bool) -> tuple[FieldError, ...]:

@@ -1,4 +1,4 @@
-"""Restores the schedules of a backup: automatically in a new cluster, or manually in any cluster.
+"""Restores the schedules, pauses and limits of a backup: automatically in a new cluster, or manually in any cluster.
 
 Fires after the backup was written are recorded only in the lost log. So all instants before the restore are skipped,
 as one event, and the first instant after the restore fires.
@@ -15,13 +15,15 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.configuration.cron import Timetable
 from slimjobs.core.decide.commands import RestoreBackup, Restored
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.schedules.management import Calendar, next_instant
 from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.queues import QueuePaused
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.schedules import BackupRestored, ScheduleAdded, ScheduleSkipped, SkipReason
-from slimjobs.projections.schedules.backups import BackupSchedule
+from slimjobs.eventlog.events.schedules import BackupRestored, ScheduleAdded, ScheduleId, ScheduleSkipped, SkipReason
+from slimjobs.projections.schedules.backups import BackupSchedule, QueueRestriction
 from slimjobs.projections.schedules.tables import NEVER
 from slimjobs.projections.state import State
 
@@ -32,22 +34,27 @@ SKIP_DETAIL: Final = "restored from a backup; it may have fired after the backup
 
 
 def decide_restore(state: State, command: RestoreBackup, calendar: Calendar, wall_ms: int) -> Decision:
-    """Add the schedules of the backup that are not in force, and record the restore, all in one record."""
+    """Add what the backup has and the state lacks, and record the restore, all in one record."""
     backup, at = command.backup, max(state.at, wall_ms)
     new = [each for each in backup.schedules if each.schedule not in state.schedules.by_id]
     known = len(backup.schedules) - len(new)
+    events: list[Event] = [each for each in backup.restrictions if _is_missing(state, each, at)]
     awaited = command.expected is not None and command.expected == state.schedules.expected
-    if not awaited and (command.expected is not None or not new):
+    if not awaited and (command.expected is not None or not (new or events)):
         return Decision(Restored(0, known))
     if command.expected is None and backup.at > at + LOG_AHEAD_MS:
         rebased = partial(msgspec.structs.replace, next_due=at + 1, last_fired=NEVER)
         new = [rebased(each, paused_since=min(each.paused_since, at)) for each in new]
-    events: list[Event] = []
     for each in new:
         events += _restored(each, calendar, at)
     if not command.has_more:
         events.append(BackupRestored(backup.cluster, backup.index, command.restored_before + len(new)))
     return Decision(Restored(len(new), known), tuple(events))
+
+
+def _is_missing(state: State, restriction: QueueRestriction, at: int) -> bool:
+    table = state.restrictions.pauses if isinstance(restriction, QueuePaused) else state.restrictions.limits
+    return restriction.job not in table and (restriction.until_ms is None or restriction.until_ms > at)
 
 
 def _restored(saved: BackupSchedule, calendar: Calendar, at: int) -> Iterator[Event]:
@@ -56,6 +63,11 @@ def _restored(saved: BackupSchedule, calendar: Calendar, at: int) -> Iterator[Ev
     progress = saved.last_fired, saved.paused_since
     yield ScheduleAdded(saved.schedule, saved.job, Source.API, saved.plan, due, *progress, author=saved.author)
     if due != NEVER and due <= at and saved.paused_since == NEVER:
-        last = timetable.latest(at, due)
-        count, next_due = timetable.count(due, last), next_instant(timetable, at)
-        yield ScheduleSkipped(saved.schedule, due, last, count, SkipReason.NO_LEADER, next_due, SKIP_DETAIL, saved.job)
+        yield skip_until_restore(saved.schedule, saved.job, timetable, due, at)
+
+
+def skip_until_restore(schedule: ScheduleId, job: str, timetable: Timetable, due: int, at: int) -> ScheduleSkipped:
+    """The event that skips the instants from `due` up to a restore at the time `at`."""
+    last = timetable.latest(at, due)
+    count, next_due = timetable.count(due, last), next_instant(timetable, at)
+    return ScheduleSkipped(schedule, due, last, count, SkipReason.NO_LEADER, next_due, SKIP_DETAIL, job)

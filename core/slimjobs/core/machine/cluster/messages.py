@@ -38,7 +38,7 @@ from slimjobs.eventlog.events.archives import is_archive_id
 from slimjobs.eventlog.events.definitions import Overrides, Resources
 from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.names import is_job_name
-from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS
+from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS, QueueEvent
 from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 from slimjobs.eventlog.events.schedules import Plan
@@ -207,14 +207,13 @@ def validate_request(request: Command | Query) -> str:
             return f"a query that waits for {seconds} s"
         case CheckTrigger(trigger=trigger):
             return _validate_trigger(trigger) if len(trigger.runs) == 1 else "a dry run of other than one run"
-        case RestrictQueue() if not is_job_name(request.change.job):
-            return "a request with an invalid job name"
         case RestrictQueue():
-            return _validate_text(getattr(request.change, "note", ""), "reason", MAX_NOTE_CHARACTERS)
+            return _validate_restriction(request.change)
         case UpdateArchive() if not is_archive_id(request.change.archive):
             return "a request with an invalid archive id"
         case RestoreBackup(backup=backup):
-            return next(filter(None, map(_validate_backup_schedule, backup.schedules)), "")
+            errors = *map(_validate_backup_schedule, backup.schedules), *map(_validate_restriction, backup.restrictions)
+            return next(filter(None, errors), "")
     return _validate_schedule_request(request) if isinstance(request, ScheduleCommand | ListFires) else ""
 
 
@@ -231,6 +230,12 @@ def _validate_schedule_request(request: ScheduleCommand | ListFires) -> str:
             error or _validate_plan(request.plan) or _validate_overrides(request.plan.overrides, bool(request.problems))
         )
     return error
+
+
+def _validate_restriction(change: QueueEvent) -> str:
+    if not is_job_name(change.job):
+        return "a request with an invalid job name"
+    return _validate_text(getattr(change, "note", ""), "reason", MAX_NOTE_CHARACTERS)
 
 
 def _validate_backup_schedule(schedule: BackupSchedule) -> str:

@@ -243,6 +243,9 @@ REQUESTS = {
     "RestoreBackup/authors": RestoreBackup(
         Backup("c1", 50, AT, tuple(BackupSchedule(SCHEDULE, "fib", DAILY, AT, author=author) for author in Author))
     ),
+    "RestoreBackup/restrictions": RestoreBackup(
+        Backup("c1", 50, AT, (), (QueuePaused("fib", AT, "why"), QueueLimitChanged("fib", 2, AT, "why")))
+    ),
     "Configure/allowed-overrides": Configure({"fib": DeclaredDefinition(RESTRICTED, Source.CONFIGURATION)}),
     "Configure/kept-output": Configure({"fib": DeclaredDefinition(WITHOUT_KEPT_OUTPUT, Source.CONFIGURATION)}),
     "Configure/notify": Configure({"fib": DeclaredDefinition(NOTIFYING, Source.CONFIGURATION)}),

@@ -53,9 +53,11 @@ def test_invalid_change_keeps_the_configuration(tmp_path: Path) -> None:
         file.write_text(job(2).replace("NumberParallelJob", "NumberParalelJob"))
         until(lambda: bool(status(running)["Problems"]), "the problem is shown", RELOAD_SECONDS)
         (problem,) = status(running)["Problems"]
+        assert problem.startswith(f"The changed configuration in {file} is invalid, so the previous one stays active: ")
         assert "unknown key 'NumberParalelJob'; did you mean 'NumberParallelJob'?" in problem
         assert definition(running)["NumberParallelJob"] == 1
         until(lambda: bool(running.logged("the changed configuration is invalid")), "it is in the messages")
+        assert running.logged("the changed configuration is invalid")[0]["file"] == str(file)
         running.trigger("long")
         file.write_text(job(2))
         until(lambda: bool(definition(running)["NumberParallelJob"] == 2), "the correction is active", RELOAD_SECONDS)

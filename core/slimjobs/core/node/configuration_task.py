@@ -61,7 +61,11 @@ async def propose_forever(
         if source.file is not None and await trio.to_thread.run_sync(source.reload):
             _report_problems(node, source, last_refusal)
             for problem in map(str, source.problems):
-                _log.error("the changed configuration is invalid; the previous one stays active", problem=problem)
+                _log.error(
+                    "the changed configuration is invalid; the previous one stays active",
+                    file=source.name,
+                    problem=problem,
+                )
 
 
 async def _propose(node: Node, configuration: Configuration, command: Configure, actor: Actor) -> Refusal | None:
@@ -80,4 +84,5 @@ async def _propose(node: Node, configuration: Configuration, command: Configure,
 # Other refusals, such as a missing leader, pass by themselves. A wait for the event level needs an operator.
 def _report_problems(node: Node, source: ConfigurationSource, refusal: Refusal | None) -> None:
     waiting = [f"The configuration is not active yet. {refusal.detail}"] if isinstance(refusal, NotPossible) else []
-    node.configuration_refused((*map(str, source.problems), *waiting))
+    invalid = f"The changed configuration in {source.name} is invalid, so the previous one stays active"
+    node.configuration_refused((*(f"{invalid}: {problem}" for problem in source.problems), *waiting))

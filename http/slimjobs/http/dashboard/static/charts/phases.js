@@ -2,7 +2,7 @@
 
 import { h, svg } from "../lib/dom.js";
 import { duration, elapsed, now } from "../lib/format.js";
-import { hasEnded, joined, runLink, time } from "../parts/widgets.js";
+import { hasEnded, joined, runLink, time, withLocalTimes } from "../parts/widgets.js";
 import { span } from "./axes.js";
 
 const HEIGHT = 20;
@@ -111,7 +111,7 @@ export function phasesChart(run) {
       h(
         "span",
         { class: "quiet" },
-        joined([phase.detail, ...(phase.ids ?? []).slice(0, MAX_LINKS).map((id) => runLink(null, id))]),
+        joined([withLocalTimes(phase.detail), ...(phase.ids ?? []).slice(0, MAX_LINKS).map((id) => runLink(null, id))]),
       ),
     ),
   );

@@ -24,7 +24,7 @@ function argumentsField(definition, args) {
     try {
       const words = splitWords(line);
       const all = [...program, ...(words.length ? words : usual)];
-      return ["Quote as in a shell. ", all.length > 0 && ["Runs ", command(all, 300)]];
+      return ["Quote as in a shell; JSON needs no quotes. ", all.length > 0 && ["Runs ", command(all, 300)]];
     } catch (error) {
       return [error.message];
     }

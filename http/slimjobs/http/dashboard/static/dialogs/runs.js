@@ -5,7 +5,7 @@ import { h } from "../lib/dom.js";
 import { count } from "../lib/format.js";
 import { navigate, rememberUrl, runUrl } from "../lib/urls.js";
 import { perform, toast } from "../parts/toasts.js";
-import { runLink } from "../parts/widgets.js";
+import { button, runLink, statusOf } from "../parts/widgets.js";
 import { openDialog } from "./dialog.js";
 
 const ACTIONS = {
@@ -13,7 +13,7 @@ const ACTIONS = {
     verb: "Retry",
     done: "Retried",
     effect: "Each is triggered again with the same overrides.",
-    applies: "Only runs that have ended can be retried. That includes cancelled ones.",
+    applies: "Only runs that have ended can be retried.",
   },
   cancel: {
     verb: "Cancel",
@@ -63,30 +63,56 @@ async function withoutLaterRuns(filter) {
   return { ...filter, to: Math.min(to, filter.to ?? Infinity) };
 }
 
+const haveRetry = (runs) => `${count(runs, "run")} already ${runs === 1 ? "has" : "have"} a retry`;
+const wereCancelled = (runs) => `${count(runs, "run")} ${runs === 1 ? "was" : "were"} cancelled`;
+
+/** A sentence for each kind of run that a retry by filters leaves out, from the service's response. */
+const leftOut = ({ SkippedRetried: retried, SkippedCancelled: cancelled }) => [
+  retried > 0 && `Left out: ${haveRetry(retried)}. `,
+  cancelled > 0 && `Left out: ${wereCancelled(cancelled)}; search for the reason Cancelled to retry such runs. `,
+];
+
+/** The same for runs that were selected one by one, which are retried nevertheless. */
+function takenAnyway(runs) {
+  const retried = runs.filter((run) => run.Retried).length;
+  const cancelled = runs.filter((run) => statusOf(run) === "Cancelled").length;
+  return [retried > 0 && `Included: ${haveRetry(retried)}.`, cancelled > 0 && `Included: ${wereCancelled(cancelled)}.`];
+}
+
 /** Says how many of the runs that match a filter of `GET /runs` an action applies to, and applies it if confirmed. */
-export const confirmMany = (action, filter, onDone) =>
+export const confirmMany = (action, filter, onDone, includeRetried) =>
   perform("many", async () => {
     const { verb, done, effect, applies } = ACTIONS[action];
     const path = `runs/${action}`;
     const isStillHere = rememberUrl();
     const scope = filter.from && action !== "retry" ? `${applies} ${SPARED}` : applies;
-    const query = filter.id ? filter : await withoutLaterRuns(filter);
-    const { Count: affected } = await send("POST", path, { query: { ...query, dryRun: true } });
+    const query = filter.id ? filter : { ...(await withoutLaterRuns(filter)), includeRetried };
+    const preview = await send("POST", path, { query: { ...query, dryRun: true } });
+    const remarks = filter.id && action === "retry" ? takenAnyway(await getJson("runs", filter)) : leftOut(preview);
     if (!isStillHere()) return;
-    if (!affected) {
-      toast(`There is nothing to ${action}. ${scope}`, "neutral");
+    const include = (_, element) => {
+      element.closest("dialog, .toast").remove();
+      confirmMany(action, filter, onDone, true);
+    };
+    const offer = preview.SkippedRetried > 0 && button("Include retried runs", include, { kind: "small" });
+    if (!preview.Count) {
+      toast([`There is nothing to ${action}. `, remarks.some(Boolean) ? [remarks, offer] : scope], "neutral");
       return;
     }
     const submit = async () => {
-      const { Count, remark } = await (action === "retry" ? create(path, { query }) : send("POST", path, { query }));
+      const result = await (action === "retry" ? create(path, { query }) : send("POST", path, { query }));
       onDone();
-      return [remark, `${done} ${count(Count, "run")}.`];
+      return [result.remark, `${done} ${count(result.Count, "run")}. `, leftOut(result)];
     };
-    const question = `${verb} ${count(affected, "run")}`;
-    const isPartial = !filter.id || affected < filter.id.split(",").length;
-    openDialog(
+    const question = `${verb} ${count(preview.Count, "run")}`;
+    const isPartial = !filter.id || preview.Count < filter.id.split(",").length;
+    const form = openDialog(
       { title: `${question}?`, action: question, submit, isDestructive: action !== "retry" },
       h("p", null, effect),
+      remarks.filter(Boolean).map((remark) => h("p", null, remark)),
+      offer && h("p", null, offer),
       isPartial && h("p", { class: "quiet" }, scope),
     );
+    // The focus would start on the offer, which is the first button, so that Enter would widen the selection.
+    if (offer) form?.querySelector(".primary").focus();
   });

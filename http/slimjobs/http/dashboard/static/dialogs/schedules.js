@@ -3,6 +3,7 @@
 import { ApiError, bodyOf, create, request, send } from "../lib/api.js";
 import { h, render } from "../lib/dom.js";
 import { ZONE, fullTime, relative } from "../lib/format.js";
+import { isInternal } from "../lib/service.js";
 import { currentUrl, jobUrl, navigate, scheduleUrl } from "../lib/urls.js";
 import { perform } from "../parts/toasts.js";
 import { button, quiet, runLink, scheduleLink, select } from "../parts/widgets.js";
@@ -91,7 +92,7 @@ export const runSchedule = ({ Name: job, Id: id }, instant) =>
     return [remark, `Triggered ${job}: `, runLink(job, Id)];
   });
 
-/** The buttons for one schedule. Only its source can remove one that is declared. */
+/** The buttons for one schedule. Only its source can remove a declared one, and only internal callers can pause it. */
 export function scheduleButtons({ Name: job, Id: id, Schedule: expression, Paused: isPaused, Source: source }, kind) {
   const path = `job-schedules/${job}/${id}`;
   const runNow = () => runSchedule({ Name: job, Id: id });
@@ -120,7 +121,7 @@ export function scheduleButtons({ Name: job, Id: id, Schedule: expression, Pause
     button(text, click, { kind, key, label: `${text}: schedule ${expression} of ${job}` });
   return [
     named("Run now", runNow),
-    named(isPaused ? "Resume" : "Pause", toggle, "toggle"),
+    (source === "Api" || isInternal()) && named(isPaused ? "Resume" : "Pause", toggle, "toggle"),
     source === "Api" && named("Remove", remove),
   ];
 }

@@ -3,22 +3,27 @@
 import { create, getJson, send } from "../lib/api.js";
 import { h, render } from "../lib/dom.js";
 import { rememberUrl } from "../lib/urls.js";
-import { perform } from "../parts/toasts.js";
+import { perform, toast } from "../parts/toasts.js";
 import { quiet, runLink } from "../parts/widgets.js";
 import { openDialog } from "./dialog.js";
 import { overrideFields, overridesOf } from "./overrides.js";
 
 /** Opens the form for a job with this definition, optionally with arguments filled in. */
 export function openTrigger(job, definition, args) {
-  const verdict = h("p", { class: "verdict good", role: "status" });
+  const verdict = h("div", { class: "verdict good", role: "status" });
   const check = async (values) => {
     render(verdict);
-    const { StartsAtOnce } = await send("POST", `dry-run/${job}`, { body: overridesOf(values) });
-    render(verdict, `It would be accepted, and ${StartsAtOnce ? "start at once" : "wait in the queue"}.`);
+    const { StartsAtOnce, Warnings = [] } = await send("POST", `dry-run/${job}`, { body: overridesOf(values) });
+    render(
+      verdict,
+      `It would be accepted, and ${StartsAtOnce ? "start at once" : "wait in the queue"}.`,
+      Warnings.map((warning) => h("div", { class: "waiting" }, `Warning: ${warning}`)),
+    );
   };
   const submit = async (values) => {
     render(verdict);
-    const { Id, remark } = await create(`job/${job}`, { body: overridesOf(values) });
+    const { Id, Warnings = [], remark } = await create(`job/${job}`, { body: overridesOf(values) });
+    if (Warnings.length) toast(`Warning: ${Warnings.join("; ")}`, "waiting");
     return [remark, `Triggered ${job}: `, runLink(job, Id)];
   };
   const options = { title: `Trigger ${job}`, action: "Trigger", submit, secondary: { text: "Check", run: check } };

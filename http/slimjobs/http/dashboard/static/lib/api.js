@@ -52,16 +52,38 @@ export async function request(method, path, { query, body, headers, token = stor
 export const read = (path, query, signal) =>
   request("GET", path, { query: { ...query, consistency: readsAreStale ? "stale" : null }, signal });
 
+/** Keeps the digits of a whole number that JavaScript would round, such as the id of a node. */
+const keepDigits = (_, value, context) =>
+  Number.isInteger(value) && !Number.isSafeInteger(value) ? (context?.source ?? value) : value;
+
 /** The body of a response as "json", "text" or "blob". Throws ApiError if it breaks off. */
-export const bodyOf = (response, form = "json") => response[form]().catch(() => Promise.reject(noResponse()));
+export async function bodyOf(response, form = "json") {
+  try {
+    if (form !== "json") return await response[form]();
+    const text = await response.text();
+    return JSON.parse(text, /\d{16}/.test(text) ? keepDigits : undefined);
+  } catch {
+    throw noResponse();
+  }
+}
 
 export const getJson = async (path, query) => bodyOf(await read(path, query));
 
-/** One page of a list, and the cursor of the next if there is one. */
+/** The periods that the history lacks, as a response names them. The one before its beginning is from 0. */
+function gapsOf({ headers }) {
+  const periods = headers.get("X-SlimFaas-History-Gaps") ?? `0-${headers.get("X-SlimFaas-History-From") ?? 0}`;
+  return periods
+    .split(",")
+    .map((period) => period.split("-").map(Number))
+    .map(([from, to]) => ({ from, to }))
+    .filter(({ from, to }) => from < to);
+}
+
+/** One page of a list from the history, the cursor of the next if there is one, and the gaps in the history. */
 export async function getPage(path, query) {
   const response = await read(path, query);
   const next = response.headers.get("Link")?.match(/[?&]continue=([^&>]+)/)?.[1];
-  return { items: await bodyOf(response), next: next && decodeURIComponent(next) };
+  return { items: await bodyOf(response), next: next && decodeURIComponent(next), gaps: gapsOf(response) };
 }
 
 const write = (method, path, { query, body, headers } = {}) =>

@@ -50,12 +50,14 @@ function viewer() {
 }
 
 function member(each) {
-  const isLeader = each.Name === service.cluster.Leader;
-  const role = isLeader
-    ? "leader"
-    : isUnreachable(each)
-      ? "unreachable"
-      : each.LagEntries > NOTICEABLE_LAG && `${number(each.LagEntries)} records behind`;
+  const remarks = isUnreachable(each)
+    ? ["unreachable"]
+    : [
+        each.Name === service.cluster.Leader && "leader",
+        each.LagEntries > NOTICEABLE_LAG && `${number(each.LagEntries)} records behind`,
+        each.History === "Copying" && "copying the history",
+      ];
+  const role = remarks.filter(Boolean).join(", ");
   return h(
     "li",
     { key: each.Name },

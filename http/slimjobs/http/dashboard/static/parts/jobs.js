@@ -66,7 +66,7 @@ export const describeRestriction = ({ Limit: limit, Since: since, Until: until, 
 export function summary(jobs, stats, period, name) {
   const { succeeded, failed } = totals(stats?.rows ?? []);
   const [longest] = jobs
-    .filter((job) => job.Queued)
+    .filter((job) => job.OldestQueuedTimestamp >= 0)
     .sort((one, other) => one.OldestQueuedTimestamp - other.OldestQueuedTimestamp);
   const list = (status, from) => runsUrl({ job: name, status, from });
   return figures([
@@ -79,7 +79,7 @@ export function summary(jobs, stats, period, name) {
     {
       label: "Queued",
       value: number(sum(jobs, "Queued")),
-      detail: longest ? `oldest for ${oldestWait(longest)}` : "nothing waits",
+      detail: longest ? `oldest for ${oldestWait(longest)}` : sum(jobs, "Queued") ? "not due yet" : "nothing waits",
       href: list("Queued"),
     },
     {

@@ -1,6 +1,6 @@
 // The period that charts and figures cover, and the statistics for it.
 
-import { getJson } from "../lib/api.js";
+import { getPage } from "../lib/api.js";
 import { DAY, HOUR, MINUTE, SECOND, now } from "../lib/format.js";
 import { Source } from "../lib/source.js";
 import { urlWith } from "../lib/urls.js";
@@ -28,14 +28,12 @@ export function rangeOf({ step, steps }, end = now()) {
   return { from: Math.max(0, to - (steps + 1) * step), to, step };
 }
 
-/** A source of `{from, to, step, rows}`, with the rows of `GET /stats`. */
+/** A source of `{from, to, step, rows, gaps}`, with the rows of `GET /stats`. */
 export const statsSource = (period, job, end) =>
   new Source(async () => {
     const range = rangeOf(period, end);
-    return {
-      ...range,
-      rows: await getJson("stats", { job, from: range.from, to: range.to, step: range.step / SECOND }),
-    };
+    const { items: rows, gaps } = await getPage("stats", { job, ...range, step: range.step / SECOND });
+    return { ...range, rows, gaps };
   }, 10 * SECOND);
 
 export function totals(rows) {

@@ -6,7 +6,7 @@ import { count } from "../lib/format.js";
 import { isInternal, isUnreachable, service } from "../lib/service.js";
 import { runUrl, runsUrl } from "../lib/urls.js";
 import { describeRestriction } from "./jobs.js";
-import { ago, button, icon, jobLink, link, statusOf } from "./widgets.js";
+import { ago, button, icon, jobLink, link, statusOf, withLocalTimes } from "./widgets.js";
 
 const MAX_OPEN = 6;
 
@@ -52,7 +52,9 @@ export function problemList({ Definitions: jobs, Problems: problems }, recentOf)
   const failures = jobs.map((job) => failing(job, recentOf(job.Name))).filter(Boolean);
   const items = [
     ...members.filter(isUnreachable).map(({ Name }) => item(`node ${Name}`, "bad", `The node ${Name} is unreachable.`)),
-    ...problems.map((text) => item(text, text.endsWith("(no action needed)") ? "waiting" : "bad", text)),
+    ...problems.map((text) =>
+      item(text, text.endsWith("(no action needed)") ? "waiting" : "bad", withLocalTimes(text)),
+    ),
     ...jobs.map(notPulling),
     ...failures.toSorted((one, other) => other.isLast - one.isLast).map(({ element }) => element),
     ...jobs.map(paused),

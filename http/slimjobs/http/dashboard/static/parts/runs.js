@@ -1,8 +1,9 @@
 // Columns for tables of runs, as `GET /runs` and `GET /jobs/status` have them.
 
-import { duration, elapsed, now, number, shorten } from "../lib/format.js";
+import { duration, elapsed, now, number, relative, shorten } from "../lib/format.js";
 import { scheduleUrl } from "../lib/urls.js";
 import {
+  badge,
   callerName,
   command,
   jobLink,
@@ -24,15 +25,26 @@ const MAX_ARGUMENT_CHARACTERS = 120;
 /** The time from one timestamp to another, or until now. */
 const between = (from, to) => (from < 0 ? "" : to < 0 ? elapsed(now() - from) : duration(to - from));
 
-export const waitedFor = (run) =>
-  between(run.InQueueTimestamp, run.StartTimestamp < 0 ? run.FinishTimestamp : run.StartTimestamp);
+/** When the wait of a run begins. As in the service's statistics, a delay by `NotBefore` is no part of it. */
+export const dueAt = (run) => Math.max(run.InQueueTimestamp, run.NotBeforeTimestamp ?? -1);
+
+export const isDelayed = (run) => run.Status === "Queued" && run.NotBeforeTimestamp > now();
+
+export function waitedFor(run) {
+  const end = run.StartTimestamp < 0 ? run.FinishTimestamp : run.StartTimestamp;
+  const wasNeverDue = run.StartTimestamp < 0 && run.NotBeforeTimestamp > (end < 0 ? now() : end);
+  return wasNeverDue ? "" : between(dueAt(run), end);
+}
+
 export const ranFor = (run) => between(run.StartTimestamp, run.FinishTimestamp);
 
 /** What there is to say beside the status. */
 function statusDetail(run) {
+  if (isDelayed(run)) return `due ${relative(run.NotBeforeTimestamp)}`;
   if (run.PositionInQueue > 0) return `#${number(run.PositionInQueue)}`;
   if (run.Status === "Running") return run.Attempts > 1 && `attempt ${run.Attempts}`;
-  if (statusOf(run) === "Cancelled") return "";
+  if (statusOf(run) === "Retrying") return `after attempt ${run.Attempts}`;
+  if (statusOf(run) !== run.Status) return "";
   return run.Reason === "BackoffLimitExceeded" && run.ExitCode ? `exit ${run.ExitCode}` : shorten(run.Reason, 40);
 }
 
@@ -42,7 +54,10 @@ export const RUN_COLUMNS = {
   status: {
     title: "Status",
     kind: "plain",
-    cell: (run) => joined([status(statusOf(run)), statusDetail(run) && quiet(statusDetail(run))]),
+    cell: (run) => [
+      joined([status(statusOf(run)), statusDetail(run) && quiet(statusDetail(run))]),
+      run.Retried && badge("Retried"),
+    ],
   },
   args: { title: "Arguments", kind: "text plain wide", cell: (run) => command(run.Args, MAX_ARGUMENT_CHARACTERS) },
   caller: {

@@ -21,14 +21,21 @@ const TONES = {
   ImagePullBackOff: "bad",
   Running: "busy",
   Pending: "busy",
+  Finishing: "busy",
   Queued: "waiting",
+  Retrying: "waiting",
 };
 
 export const icon = (name) =>
   svg("svg", { class: "icon", viewBox: "0 0 16 16", "aria-hidden": "true" }, svg("path", { d: ICONS[name] }));
 
-/** The status of a run. A cancelled run has the status `Failed`, but nothing went wrong with it. */
-export const statusOf = (run) => (run.Status === "Failed" && run.Reason === "Cancelled" ? "Cancelled" : run.Status);
+/** The word for the state of a run. It is the `Status`, unless that alone would mislead. */
+export function statusOf({ Status: word, Reason: reason, Attempts: attempts }) {
+  if (word === "Failed" && reason === "Cancelled") return "Cancelled";
+  if (word === "Deleted" && reason === "OutcomeUnknown") return "Unknown";
+  if (word === "Pending" && attempts > 0) return reason === "Completed" ? "Finishing" : "Retrying";
+  return word;
+}
 
 export const toneOf = (word) => TONES[word] ?? "neutral";
 export const hasEnded = (run) => ["Succeeded", "Failed", "Deleted"].includes(run.Status);
@@ -57,6 +64,12 @@ export const time = (ms, format = shortTime) =>
   ms >= 0 ? h("time", { datetime: new Date(ms).toISOString(), "data-tip": fullTime(ms) }, format(ms)) : null;
 
 export const ago = (ms) => time(ms, relative);
+
+/** A message of the service, with its times in the viewer's zone. The value of a command's option stays as it is. */
+export const withLocalTimes = (message) =>
+  message
+    ?.split(/(?<= )(?<!--[\w-]+ )(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?\+00:00)/)
+    .map((part, index) => (index % 2 && time(Date.parse(part))) || part);
 
 export function callerName(caller) {
   if (!caller) return "";

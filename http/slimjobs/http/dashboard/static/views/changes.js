@@ -5,6 +5,7 @@ import { h } from "../lib/dom.js";
 import { isInternal } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { changesTable } from "../parts/changes.js";
+import { gapNotice } from "../parts/gaps.js";
 import {
   PAGE_SIZE,
   choiceFilter,
@@ -39,6 +40,7 @@ export function changesView(query) {
       timeFilter("From", "from", query),
       timeFilter("To", "to", query),
     ]),
+    gapNotice(page.value?.gaps, filter, "Changes"),
     h(
       "section",
       { class: "card", "aria-label": "Results" },

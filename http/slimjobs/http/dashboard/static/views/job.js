@@ -14,6 +14,7 @@ import { Source } from "../lib/source.js";
 import { changesUrl, runsUrl } from "../lib/urls.js";
 import { changesTable } from "../parts/changes.js";
 import { definitionFacts } from "../parts/definition.js";
+import { gapNotice } from "../parts/gaps.js";
 import { DEFAULT_JOB, canTrigger, describeRestriction, jobBadges, summary } from "../parts/jobs.js";
 import { periodChoice, periodOf, rangeOf, statsSource } from "../parts/period.js";
 import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
@@ -126,6 +127,7 @@ export function jobView(query, name) {
         ),
       job.Pause && notice("pause", "waiting", "The queue ", describeRestriction(job.Pause)),
       job.Limit && notice("limit", "waiting", "The queue ", describeRestriction(job.Limit)),
+      stats.value && gapNotice(stats.value.gaps, stats.value),
       columns(
         summary([job], stats.value, period, name),
         card(

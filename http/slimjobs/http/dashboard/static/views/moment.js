@@ -1,11 +1,12 @@
 // `#at?time=...`: what was running and queued at a past moment.
 
 import { outcomesChart, outcomesLegend } from "../charts/outcomes.js";
-import { bodyOf, getJson, read } from "../lib/api.js";
+import { getJson, getPage } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { HOUR, MINUTE, SECOND, elapsed, fullTime, now, number, parseTime, relative } from "../lib/format.js";
 import { Source } from "../lib/source.js";
 import { navigate, runsUrl, urlWith } from "../lib/urls.js";
+import { gapNotice } from "../parts/gaps.js";
 import { filterField, timeInput, timeOf } from "../parts/lists.js";
 import { periodChoice, periodOf, rangeOf, statsSource } from "../parts/period.js";
 import { RUN_COLUMNS, runsTable } from "../parts/runs.js";
@@ -37,10 +38,7 @@ export function momentView(query) {
   const at = given >= 0 ? given : now();
   const period = periodOf(query);
   const momentUrl = (time) => urlWith({ time: Math.max(0, Math.min(time, now())) });
-  const counts = new Source(async () => {
-    const response = await read("jobs/at", { time: at });
-    return { jobs: await bodyOf(response), historyFrom: Number(response.headers.get("X-SlimFaas-History-From")) };
-  }, MINUTE);
+  const counts = new Source(() => getPage("jobs/at", { time: at }), MINUTE);
   const running = new Source(() => getJson("runs", { activeAt: at, limit: MAX_RUNS }), 10 * SECOND);
   const queued = new Source(() => getJson("runs", { queuedAt: at, limit: MAX_RUNS }), 10 * SECOND);
   const stats = statsSource(
@@ -66,7 +64,7 @@ export function momentView(query) {
   }
 
   function runsCard(title, source, { count: countKey, filter, since, emptyText }) {
-    const total = counts.value?.jobs.reduce((sum, job) => sum + job[countKey], 0);
+    const total = counts.value?.items.reduce((sum, job) => sum + job[countKey], 0);
     const { run, job, args, status } = RUN_COLUMNS;
     const shown = [
       run,
@@ -83,7 +81,7 @@ export function momentView(query) {
     );
   }
 
-  function countsTable({ jobs }) {
+  function countsTable({ items: jobs }) {
     const figure = (key, filter) => (each) =>
       each[key] > 0 && link(runsUrl({ job: each.Job, [filter]: at }), number(each[key]));
     const shown = [
@@ -99,12 +97,7 @@ export function momentView(query) {
     query.time &&
       !(given >= 0) &&
       notice("invalid", "waiting", "The URL's time cannot be read, so this is the present."),
-    counts.value?.historyFrom > at &&
-      notice(
-        "early",
-        "waiting",
-        `The history begins at ${fullTime(counts.value.historyFrom)}. Runs that ended before are missing.`,
-      ),
+    gapNotice(counts.value?.gaps, { from: at }),
     picker(),
     card(
       "Outcomes",

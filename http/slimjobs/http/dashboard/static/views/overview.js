@@ -10,6 +10,7 @@ import { SECOND, count, number, percent } from "../lib/format.js";
 import { isInternal, redraw } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { runsUrl } from "../lib/urls.js";
+import { gapNotice } from "../parts/gaps.js";
 import {
   DEFAULT_JOB,
   canTrigger,
@@ -23,7 +24,7 @@ import {
 } from "../parts/jobs.js";
 import { periodChoice, periodOf, rangeOf, statsSource, totals } from "../parts/period.js";
 import { problemList } from "../parts/problems.js";
-import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
+import { ACTIVE, RUN_COLUMNS, dueAt, runsTable } from "../parts/runs.js";
 import {
   ago,
   button,
@@ -120,7 +121,7 @@ function failuresTable(runs, period) {
 function oldestCard(title, jobs, { rows, total, since, statuses, columns: shown, emptyText }) {
   const runs = jobs
     .flatMap((job) => job[rows].map((row) => withJob(row, job)))
-    .sort((one, other) => one[since] - other[since])
+    .sort((one, other) => since(one) - since(other))
     .slice(0, MAX_RUNS);
   const all = sum(jobs, total) > runs.length && link(runsUrl({ status: statuses }), `All ${number(sum(jobs, total))}`);
   return card(title, all, runsTable([RUN_COLUMNS.run, RUN_COLUMNS.job, ...shown], runs, emptyText));
@@ -165,6 +166,7 @@ export function overview(query) {
         periodChoice(period),
       ),
       problems && card("Needs attention", null, problems),
+      stats.value && gapNotice(stats.value.gaps, stats.value),
       columns(
         summary(jobs, stats.value, period),
         card(
@@ -193,7 +195,7 @@ export function overview(query) {
         oldestCard("Running", jobs, {
           rows: "Active",
           total: "Occupied",
-          since: "StartTimestamp",
+          since: (run) => run.StartTimestamp,
           statuses: ACTIVE,
           columns: [RUN_COLUMNS.status, RUN_COLUMNS.ran],
           emptyText: "No active runs.",
@@ -201,7 +203,7 @@ export function overview(query) {
         oldestCard("Queued", jobs, {
           rows: "Queue",
           total: "Queued",
-          since: "InQueueTimestamp",
+          since: dueAt,
           statuses: "Queued",
           columns: [RUN_COLUMNS.status, { ...RUN_COLUMNS.waited, kind: "number" }],
           emptyText: "No queued runs.",

@@ -5,13 +5,13 @@ import { cancelRun, deleteRun, retryRun } from "../dialogs/runs.js";
 import { openTriggerLike } from "../dialogs/trigger.js";
 import { ApiError, download, getJson } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { fullTime, number } from "../lib/format.js";
+import { SECOND, elapsed, fullTime, now, number } from "../lib/format.js";
 import { isInternal } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { urlWith } from "../lib/urls.js";
 import { definitionFacts } from "../parts/definition.js";
 import { OutputReader, TAIL_LINES } from "../parts/output.js";
-import { ranFor, waitedFor } from "../parts/runs.js";
+import { isDelayed, ranFor, waitedFor } from "../parts/runs.js";
 import { perform } from "../parts/toasts.js";
 import {
   ago,
@@ -37,6 +37,7 @@ import {
   table,
   time,
   withAside,
+  withLocalTimes,
 } from "../parts/widgets.js";
 
 /** The run from the history, with `live`: what the state has about it, or null once it has left the lists. */
@@ -76,14 +77,35 @@ function controls(run) {
   ];
 }
 
-function whyNotice({ live, PositionInQueue: position }) {
-  const reasons = live.Why.map((why) => h("li", null, joined([why.Detail, ...why.Ids.map((id) => runLink(null, id))])));
-  const isStopping = live.Why.some((why) => why.Kind === "Stopping");
-  const estimate = live.EstimatedStartTimestamp;
+const isStopping = (run) => Boolean(run.live?.Why.some((why) => why.Kind === "Stopping"));
+
+/** A reason to wait. The service names the whole pause after a failed attempt; this shows what is left of it. */
+function whyText(run, { Kind: kind, Detail: detail }) {
+  const [, failure, attempt, seconds] = detail.match(/^(attempt (\d+): .*); retrying in ([\d.]+) s$/s) ?? [];
+  if (kind !== "Retry" || !failure) return withLocalTimes(detail);
+  const endedAt =
+    run.AttemptList.find((each) => each.Number === Number(attempt) && each.FinishTimestamp >= 0)?.FinishTimestamp ??
+    run.live.Events.findLast((event) => event.Type === "AttemptEnded")?.At;
+  if (endedAt === undefined) return detail;
+  const left = endedAt + seconds * SECOND - now();
+  return `${failure}; ${left < SECOND ? "the next attempt is due" : `retrying in ${elapsed(left)}`}`;
+}
+
+function whyTitle(run) {
+  if (isStopping(run)) return "Stopping";
+  if (isDelayed(run)) return ["Due ", ago(run.NotBeforeTimestamp)];
+  return run.PositionInQueue > 0 ? `Waiting at position ${number(run.PositionInQueue)}` : "Waiting";
+}
+
+function whyNotice(run) {
+  const reasons = run.live.Why.map((why) =>
+    h("li", null, joined([whyText(run, why), ...why.Ids.map((id) => runLink(null, id))])),
+  );
+  const estimate = run.live.EstimatedStartTimestamp;
   return notice(
     "why",
     "waiting",
-    h("strong", null, position > 0 ? `Waiting at position ${number(position)}` : isStopping ? "Stopping" : "Waiting"),
+    h("strong", null, whyTitle(run)),
     h("ul", null, reasons, estimate && h("li", null, "Estimated start: ", time(estimate), ", ", ago(estimate), ".")),
   );
 }
@@ -103,7 +125,12 @@ function outcomeNotice(run) {
         deletion.Caller && ` by ${callerName(deletion.Caller)}`,
         ".",
       ),
-    run.Partial && notice("partial", "neutral", "The history lacks some details of this run."),
+    run.Partial &&
+      notice(
+        "partial",
+        "neutral",
+        `The history lacks ${statusOf(run) === "Unknown" ? "the end" : "some details"} of this run.`,
+      ),
   ];
 }
 
@@ -143,7 +170,7 @@ const eventsTable = (run) =>
       {
         title: "Detail",
         kind: "text plain wide",
-        cell: (event) => joined([event.Detail, event.Caller && quiet(`by ${callerName(event.Caller)}`)]),
+        cell: (event) => joined([withLocalTimes(event.Detail), event.Caller && quiet(`by ${callerName(event.Caller)}`)]),
       },
     ],
     run.Events,
@@ -222,7 +249,7 @@ export function runView(query, job, id) {
     return [
       pageHeader(
         [jobLink(run.Job), quiet(" / "), h("span", { class: "id" }, run.Id)],
-        status(statusOf(run)),
+        [status(isStopping(run) ? "Stopping" : statusOf(run)), run.Retries.length > 0 && badge("Retried")],
         controls(run),
       ),
       run.live?.Why.length > 0 && whyNotice(run),

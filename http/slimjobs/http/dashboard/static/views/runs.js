@@ -7,6 +7,7 @@ import { count, fullTime } from "../lib/format.js";
 import { isInternal, redraw, refresh } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { rememberUrl, runUrl, urlWith } from "../lib/urls.js";
+import { gapNotice } from "../parts/gaps.js";
 import {
   PAGE_SIZE,
   choiceFilter,
@@ -157,6 +158,7 @@ export function runsView(query) {
       timeFilter("To", "to", query),
     ]),
     linkedFilters(filter),
+    gapNotice(page.value?.gaps, { from: filter.from ?? filter.activeAt ?? filter.queuedAt, to: filter.to }),
     h("section", { class: "card", "aria-label": "Results" }, loaded(page, list)),
     selected.size > 0 && page.value && selectionBar(page.value),
   ];

@@ -1,0 +1,172 @@
+"""What the page says about delayed, retrying and retried runs, about a bad configuration, and about missing history."""
+
+import json
+import re
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.deploy.support.nodes import configuration, node, until
+from tests.e2e.dashboard.support.browser import card, confirm, fact, press, row, visit
+from tests.e2e.dashboard.support.jobs import FAILS, SUCCEEDS, WAITS, ended, get, post, runs_of
+
+JOBS = {
+    "delayed": SUCCEEDS,
+    "waits": WAITS,
+    "backs-off": {**FAILS, "BackoffLimit": 1},
+    "pasted": SUCCEEDS,
+    "bulk": {**FAILS, "NumberParallelJob": 8},
+}
+HOUR = 3_600_000
+
+
+@pytest.fixture(scope="module")
+def jobs_file(tmp_path_factory):
+    path = tmp_path_factory.mktemp("configuration") / "jobs.json"
+    path.write_text(configuration(JOBS))
+    return path
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory, jobs_file):
+    settings = {
+        "SlimFaas__JobsConfiguration": "",
+        "SlimFaas__JobsConfigurationFile": str(jobs_file),
+        "SlimFaas__BackoffSeconds": "300",
+    }
+    with node(tmp_path_factory.mktemp("node"), **settings) as running:
+        yield running
+
+
+def test_delayed_run_is_not_shown_as_waiting(page, served):
+    due = (datetime.now(UTC) + timedelta(days=3)).replace(hour=1, minute=0, second=0, microsecond=0)
+    delayed = served.client.trigger("delayed", not_before=due)
+    visit(page, f"{served.url}/#/")
+    tile = page.locator(".figures a", has_text="Queued").locator("small")
+    expect(tile).to_have_text("not due yet")
+    expect(row(card(page, "Queued"), delayed.id)).to_contain_text(re.compile(r"Queued due in [23] d"))
+    expect(row(card(page, "Queued"), delayed.id).locator("[data-label=Waited]")).to_be_empty()
+    waiting = served.trigger("waits")
+    expect(tile).to_have_text(re.compile(r"^oldest for \d+ s$"))
+    expect(card(page, "Queued").locator("a.id")).to_have_text([waiting, delayed.id])
+    visit(page, f"{served.url}/#/{delayed}")
+    expect(page.locator(".notice")).to_have_text(re.compile(r"^Due in [23] d.*not due before .* 06:30:00\.$"))
+    expect(card(page, "Timeline")).to_contain_text(" 06:30:00.")
+    expect(fact(page, "Waited")).to_have_count(0)
+
+
+def test_pause_between_attempts_counts_down(page, served):
+    run = served.trigger("backs-off")
+    visit(page, f"{served.url}/#/backs-off")
+    expect(row(card(page, "Runs"), run)).to_contain_text("Retrying after attempt 1")
+    visit(page, f"{served.url}/#/backs-off/{run}")
+    expect(page.locator(".page-header .status")).to_have_text("Retrying")
+    reason = page.locator(".notice li")
+    expect(reason).to_have_text(re.compile(r"^attempt 1: Error with exit code 3; retrying in \d min"))
+    expect(reason).not_to_have_text(reason.inner_text())
+
+
+PASTED = {
+    '{"items":[1,2]}': ['{"items":[1,2]}'],
+    '-v {"a": "b } c", "it\'s": "\\"\\n"} [1, 2]': ["-v", '{"a": "b } c", "it\'s": "\\"\\n"}', "[1, 2]"],
+    '--data={\n  "id": 12345678901234567890\n}': ['--data={\n  "id": 12345678901234567890\n}'],
+    '\'{"a": 1}\' {\\"b\\":2}': ['{"a": 1}', '{"b":2}'],
+    "C:\\data\\é.csv \\d+\\.txt a\\ b \\$x": ["C:\\data\\é.csv", "\\d+\\.txt", "a b", "$x"],
+    "{a,b} [a-z]'x y' [ -f x ] {": ["{a,b}", "[a-z]x y", "[", "-f", "x", "]", "{"],
+}
+
+
+def test_pasted_arguments_arrive_unchanged(page, served):
+    visit(page, f"{served.url}/#/pasted")
+    press(page, "Trigger")
+    field = page.get_by_role("dialog").get_by_label("Arguments")
+    for broken in ('{"items":[1,2]', "--data={'a': 1}"):
+        field.fill(broken)
+        press(page.get_by_role("dialog"), "Trigger")
+        expect(field).to_have_attribute("aria-invalid", "true")
+        expect(field).to_have_accessible_description(re.compile("^What begins with { is not valid JSON"))
+    field.fill(" ".join(PASTED))
+    confirm(page, "Trigger")
+    assert [run["Args"] for run in runs_of(served, "pasted")] == [[word for words in PASTED.values() for word in words]]
+
+
+def test_warnings_of_a_trigger_are_shown(page, served):
+    page.route(re.compile("/(dry-run|job)/waits$"), lambda route: route.continue_(url=f"{route.request.url}?colour=1"))
+    visit(page, f"{served.url}/#/waits")
+    press(page, "Trigger")
+    confirm(page, "Trigger")
+    expect(page.locator(".toast").first).to_contain_text(re.compile("Warning: .*'colour'"))
+
+
+def test_bulk_retry_says_what_it_leaves_out(page, served):
+    retried = ended(served, "bulk")
+    served.client.wait(served.client.retry(retried))
+    served.client.cancel(served.client.trigger("bulk", not_before=timedelta(days=1)))
+    post(served, "/jobs", [{"Name": "bulk"}] * 50)
+    until(lambda: all(run["Status"] == "Failed" for run in runs_of(served, "bulk")), "all have failed")
+    post(served, "/queues/bulk/pause")
+    visit(page, f"{served.url}/#runs?job=bulk&status=Failed")
+    dialog = page.get_by_role("dialog")
+
+    def retry_all():
+        page.get_by_label("Select all runs of this page").check()
+        press(page, "Select all that match")
+        press(card(page, "Selection"), "Retry")
+
+    retry_all()
+    expect(dialog).to_contain_text("Left out: 1 run already has a retry.")
+    expect(dialog).to_contain_text("Left out: 1 run was cancelled")
+    expect(dialog.get_by_role("button", name="Retry 51 runs")).to_be_focused()
+    confirm(page, "Retry 51 runs")
+    expect(page.locator("td .badge")).to_have_text(["Retried"] * 50)
+    retry_all()
+    expect(page.locator(".toast").last).to_contain_text("nothing to retry. Left out: 52 runs already have a retry.")
+    press(page, "Include retried runs")
+    confirm(page, "Retry 52 runs")
+    assert len(get(served, "/job/bulk?status=Queued")) == 51 + 52
+    page.get_by_role("row").nth(1).get_by_role("checkbox").check()
+    press(card(page, "Selection"), "Retry")
+    expect(dialog).to_contain_text("Included: 1 run already has a retry.")
+    visit(page, f"{served.url}/#/bulk/{retried}")
+    expect(page.locator(".page-header .badge")).to_have_text("Retried")
+
+
+def test_invalid_configuration_names_its_file(page, served, jobs_file):
+    visit(page, f"{served.url}/#/")
+    jobs_file.write_text(json.dumps({"Configurations": {"delayed": {"Comand": []}}}))
+    until(lambda: get(served, "/jobs/status")["Problems"], "the node has read the file")
+    visit(page, f"{served.url}/#/")
+    expect(card(page, "Needs attention")).to_contain_text(
+        f"The changed configuration in {jobs_file} is invalid, so the previous one stays active: $.Configurations"
+    )
+    jobs_file.write_text(configuration(JOBS))
+
+
+def test_long_number_keeps_its_digits(page, served):
+    [added] = get(served, "/changes?kind=Member")
+    [node_id] = (field["To"] for field in added["Fields"] if field["Field"] == "Node")
+    visit(page, f"{served.url}/#changes?kind=Member")
+    expect(page.locator("ins").first).to_have_text(str(node_id))
+
+
+def test_gap_in_the_history_is_named_where_a_view_reaches_into_it(page, served):
+    start = (int(datetime.now(UTC).timestamp()) * 1000 // HOUR - 5) * HOUR
+    end = start + HOUR
+    headers = {"x-slimfaas-history-from": str(end), "x-slimfaas-history-gaps": f"0-{HOUR},{start}-{end}"}
+
+    def add_gaps(route):
+        response = route.fetch()
+        route.fulfill(response=response, headers={**response.headers, **headers})
+
+    page.route(re.compile(r"/(runs|stats|changes|jobs/at)\?"), add_gaps)
+    notice = page.locator(".notice", has_text="missing from the history")
+    for view in ("/", "/pasted", "runs", "changes", f"at?time={start - 1}"):
+        visit(page, f"{served.url}/#{view}")
+        expect(notice).to_have_text(re.compile(r"^[\w ]+ between [^,]*:30:00 UTC\+5:30 and [^,]*$"))
+    visit(page, f"{served.url}/#runs?from=1&to={start}")
+    expect(notice).to_have_text("Runs that ended before Thu 1970-01-01 06:30:00 UTC+5:30 are missing from the history.")
+    for view in ("/?period=1h", f"runs?from={end}", f"changes?to={start}", f"at?time={end}"):
+        visit(page, f"{served.url}/#{view}")
+        expect(notice).to_have_count(0)
+    page.unroute_all(behavior="ignoreErrors")

@@ -475,6 +475,7 @@ VIEWS = {
     "Measures/most_keys": Gauges((), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10, most_keys=4),
     "Measures/webhooks": Gauges((), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10, webhooks=(WebhookGauges("ops", 1, AT, 2, 3),)),
     "ClusterView/level": ClusterView("c1", "node-1", 3, (), "node-2", event_level=2),
+    "ClusterView/problems": ClusterView("c1", "node-1", 3, (), "node-2", problems=("There are two clusters",)),
     "ClusterView": ClusterView(
         cluster_id="c1",
         leader="node-1",

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import msgspec
 import pytest
 
+from slimjobs.core.machine.cluster.other_clusters import REMEDY, REMEMBER_MS
+from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.startup import cluster_in_log, open_machine, start_of
@@ -50,8 +53,21 @@ def test_hello_names_cluster_of_uncommitted_log() -> None:
 
 def test_peer_of_other_cluster_is_rejected() -> None:
     ours, theirs = (node_in(directory(no_op(1), founding(2, cluster, "founding"))) for cluster in ("c1", "c2"))
-    assert ours.check_peer(theirs.hello, wall_ms=0) == "it belongs to another cluster, c2, not to c1"
+    reason = f"it belongs to another cluster, c2, not to c1, so there are two clusters. {REMEDY}"
+    assert ours.check_peer(theirs.hello, wall_ms=0) == reason
     assert theirs.check_peer(ours.hello, wall_ms=0)
+
+
+def test_other_cluster_is_a_problem_until_its_node_stops_or_is_emptied() -> None:
+    def is_listed(wall_ms: int) -> bool:
+        return any(each.startswith("There are two clusters") for each in ours.problems(Now(wall_ms, 0)))
+
+    ours, theirs = (node_in(directory(no_op(1), founding(2, cluster, "founding"))) for cluster in ("c1", "c2"))
+    assert not is_listed(0)
+    ours.check_peer(theirs.hello, wall_ms=0)
+    assert (is_listed(REMEMBER_MS - 1), is_listed(REMEMBER_MS)) == (True, False)
+    ours.check_peer(msgspec.structs.replace(theirs.hello, cluster=""), wall_ms=0)
+    assert not is_listed(0)
 
 
 def test_last_founded_cluster_wins() -> None:

@@ -20,7 +20,8 @@ async def test_members_show_replication_progress(internal_client: Client) -> Non
         "Leader": "a",
         "Term": 3,
         "ToldBy": "a",
-        "EventLevel": 2,
+        "EventLevel": 3,
+        "Problems": [],
     }
     assert response.json["Members"][2] == {
         "Name": "c",

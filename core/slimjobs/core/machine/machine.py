@@ -90,6 +90,7 @@ class Machine:
         if driver.is_stopped:
             return []
         self._dispatcher.problems.wall_ms = now.wall_ms
+        self._members.other_clusters.expire(now.wall_ms)
         driver.begin_call(parts.reports.read_clock(now) or not ROUTINE_INPUTS.issuperset(map(type, inputs)))
         for each in inputs:
             self._handlers[type(each)](each, now)
@@ -209,12 +210,16 @@ class Machine:
         if raft.leader and not raft.is_voter:
             return "this node is not a voter yet; it is still catching up"
         if not raft.leader:
-            return self._members.unavailable_reason() or "no leader is known"
+            return self._unavailable_reason("no leader is known")
         if not raft.is_caught_up or raft.commit - self._journal.applied_index >= MAX_READY_LAG:
             return "this node is catching up"
         if raft.leader == raft.id and not (self.is_leader and self._members.has_enough_voters):
-            return self._members.unavailable_reason() or "this node is taking over as leader"
+            return self._unavailable_reason("this node is taking over as leader")
         return "" if self.state.configured else "no configuration is active yet"
+
+    # Such a node may not be able to show its `Problems`, so the reason includes those of membership.
+    def _unavailable_reason(self, default: str) -> str:
+        return ". ".join((self._members.unavailable_reason() or default, *self._members.problems()))
 
     @property
     def needs_more_nodes(self) -> bool:
@@ -225,6 +230,7 @@ class Machine:
     def problems(self, now: Now) -> tuple[str, ...]:
         """This node's problems at this time, as in the status."""
         self._dispatcher.problems.wall_ms = now.wall_ms
+        self._members.other_clusters.expire(now.wall_ms)
         self._dispatcher.problems.stalled.observe(self.state, now.wall_ms)
         return self._dispatcher.problems.describe(self.state)
 

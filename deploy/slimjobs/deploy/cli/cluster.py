@@ -112,6 +112,7 @@ def _is_absent(row: Row, view: Row) -> bool:
 
 def _problems(view: Row) -> Iterator[str]:
     """The problems of the cluster, one line each."""
+    yield from view.get("Problems", ())
     if not view["Leader"]:
         yield "there is no leader: requests cannot be accepted"
     for row in view["Members"]:

@@ -145,7 +145,7 @@ class StatusJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class ClusterJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """The cluster, as the node `ToldBy` sees it."""
+    """The cluster, as the node `ToldBy` sees it. `Problems` names its peers that belong to another cluster."""
 
     cluster_id: str
     leader: str
@@ -153,6 +153,7 @@ class ClusterJson(msgspec.Struct, frozen=True, rename="pascal"):
     members: Sequence[MemberRow]
     told_by: str
     event_level: int
+    problems: Sequence[str] = ()
 
 
 def cluster_json(view: ClusterView) -> ClusterJson:

@@ -19,6 +19,7 @@ from typing import Final
 from slimjobs.core.decide.commands import Removed
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import NotPossible, Refusal
+from slimjobs.core.machine.cluster.other_clusters import OtherClusters
 from slimjobs.core.machine.cluster.reports import CheckpointHash, MemberReports
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.requests.queries import ClusterView, MemberRole, MemberRow
@@ -63,6 +64,7 @@ class Members:
         self._cluster = cluster
         self._checks_addresses = checks_addresses or journal.state.checks_peer_addresses
         self._backup = backup
+        self.other_clusters = OtherClusters(settings.name)
 
     # Peers ----------------------------------------------------------------------------------------------------------
 
@@ -146,8 +148,8 @@ class Members:
     def check_peer(self, hello: Hello, wall_ms: int) -> str:
         """Why this node rejects that peer; empty if it accepts. `wall_ms` is this node's clock."""
         own = self.cluster
-        if own and hello.cluster and own != hello.cluster:
-            return f"it belongs to another cluster, {hello.cluster}, not to {own}"
+        if reason := self.other_clusters.check(own, hello, wall_ms):
+            return reason
         if self._is_former(hello.node) and not self._has_uncommitted_naming:
             return "it was removed from this cluster; it can rejoin only with an empty data directory"
         owner = self.name_of(hello.node)
@@ -362,12 +364,23 @@ class Members:
             unreachable = unconnected
         return f"no leader is known; not reachable: {', '.join(unreachable)}" if unreachable else "no leader is known"
 
+    def problems(self) -> Iterator[str]:
+        """The expected peers that belong to another cluster."""
+        return self.other_clusters.problems(self.cluster)
+
     def view(self) -> ClusterView:
         """The members as this node sees them."""
         members, raft = self._journal.state.members, self._raft
         rows = tuple(self._row(name, members.get(name, NO_NODE)) for name in self._names())
-        leader = self.name_of(raft.leader)
-        return ClusterView(self.cluster, leader, raft.term, rows, self._settings.name, self._journal.committed_level)
+        return ClusterView(
+            cluster_id=self.cluster,
+            leader=self.name_of(raft.leader),
+            term=raft.term,
+            members=rows,
+            told_by=self._settings.name,
+            event_level=self._journal.committed_level,
+            problems=tuple(self.problems()),
+        )
 
     def _names(self) -> list[str]:
         """The names of the members, and of the expected nodes."""

@@ -37,12 +37,14 @@ class KnownProblems:
         self,
         settings: MachineSettings,
         unavailable_reason: Callable[[], str],
+        member_problems: Callable[[], Iterator[str]],
         memory_problems: Callable[[], Iterator[str]],
     ) -> None:
         self._limits = settings.limits
         self.wall_ms = 0
         self.stalled = StalledWork(settings)
         self._unavailable_reason = unavailable_reason
+        self._member_problems = member_problems
         self._memory_problems = memory_problems
         self._of_configuration: tuple[str, ...] = ()
         self._of_access_tokens: tuple[str, ...] = ()
@@ -83,6 +85,7 @@ class KnownProblems:
     def _all(self, state: State) -> Iterator[str]:
         if reason := self._unavailable_reason():
             yield f"No run is accepted or started: {reason}"
+        yield from self._member_problems()
         yield from self._of_configuration
         yield from self._of_access_tokens
         yield from self.of_disks

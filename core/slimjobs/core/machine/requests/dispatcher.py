@@ -121,7 +121,7 @@ class RequestDispatcher:
         settings: MachineSettings,
     ) -> None:
         self.responses = PendingResponses(outbox)
-        self.problems = KnownProblems(settings, members.unavailable_reason, memory.problems)
+        self.problems = KnownProblems(settings, members.unavailable_reason, members.problems, memory.problems)
         self.memory = memory
         self.waiting: RequestQueue[PendingRequest] = RequestQueue()
         self.has_more = False

@@ -117,9 +117,13 @@ class MemberRow(msgspec.Struct, frozen=True, rename="pascal"):
     checkpoint_hash: str
 
 
+@added(3, "problems", optional=True)
 @added(2, "event_level", optional=True)
 class ClusterView(msgspec.Struct, frozen=True, tag="ClusterView"):
-    """The members by name. `leader` is empty if there is none; `told_by` is the node whose view this is."""
+    """The members by name. `leader` is empty if there is none; `told_by` is the node whose view this is.
+
+    `problems` are those of membership that the rows do not show.
+    """
 
     cluster_id: str
     leader: str
@@ -127,6 +131,7 @@ class ClusterView(msgspec.Struct, frozen=True, tag="ClusterView"):
     members: tuple[MemberRow, ...]
     told_by: str
     event_level: int = FIRST_LEVEL
+    problems: tuple[str, ...] = ()
 
 
 Query = (

@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from slimjobs.core.configuration import setting_types as kinds
 from slimjobs.core.configuration.characters import visible
+from slimjobs.core.configuration.earlier_variables import read_earlier_variables
 from slimjobs.core.configuration.host import Environment
 from slimjobs.core.configuration.nearest import nearest
 from slimjobs.core.configuration.relaxed_json import shortened
@@ -417,7 +418,9 @@ def read_settings(environment: Mapping[str, str], flags: Mapping[str, str], host
     problems: list[str] = []
     by_flag = {each.key.casefold(): (each.flag, flags[each.flag]) for each in SETTINGS if flags.get(each.flag)}
     given = _given(environment, problems) | by_flag
-    warnings = tuple(_warnings(environment))
+    earlier = list(read_earlier_variables(environment, given, default_directory_used=host.default_directory_used))
+    given |= {each.key.casefold(): (each.name, environment[each.name]) for each in earlier if each.key}
+    warnings = (*(each.warning for each in earlier), *_warnings(environment))
     # Other defaults depend on the orchestrator, so it is read first. Its errors are reported with the rest.
     chosen = _read(BY_KEY["slimfaas__orchestrator"], given, host, OrchestratorKind.PROCESS, [])
     orchestrator = chosen if isinstance(chosen, OrchestratorKind) else OrchestratorKind.PROCESS

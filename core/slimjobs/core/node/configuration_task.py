@@ -40,6 +40,7 @@ async def propose_forever(
     actor = Actor(ActorKind.CONFIGURATION, name=actor_text(source.name), node=node.hello.name)
     proposed: Configuration | None = None
     last_refusal: Refusal | None = None
+    _log_warnings(source)
     while True:
         configuration = source.configuration
         if configuration is not None and configuration is not proposed:
@@ -60,12 +61,18 @@ async def propose_forever(
         await trio.sleep(POLL_SECONDS)
         if source.file is not None and await trio.to_thread.run_sync(source.reload):
             _report_problems(node, source, last_refusal)
+            _log_warnings(source)
             for problem in map(str, source.problems):
                 _log.error(
                     "the changed configuration is invalid; the previous one stays active",
                     file=source.name,
                     problem=problem,
                 )
+
+
+def _log_warnings(source: ConfigurationSource) -> None:
+    for warning in source.warnings:
+        _log.warning("the configuration may not do what is meant", warning=warning)
 
 
 async def _propose(node: Node, configuration: Configuration, command: Configure, actor: Actor) -> Refusal | None:

@@ -228,7 +228,8 @@ class DryRunJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=Tru
 class CreatedJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
     """The id of the created or affected resource. Only a trigger with `wait` gets its run's `Status` and `Reason`.
 
-    `Warnings` names the query parameters that were ignored.
+    `Warnings` names what was accepted but will not have its effect, such as an unknown query parameter, or a key that
+    the orchestrator cannot honour.
     """
 
     id: Id
@@ -244,7 +245,7 @@ class CountJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class BatchItemJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
-    """The run created by one trigger of a batch. The first one has the `Warnings` about ignored query parameters."""
+    """The run created by one trigger of a batch. The first one has the `Warnings` about the whole batch."""
 
     id: Id
     name: str

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from slimjobs.core.configuration.cron import parse_cron
+from slimjobs.core.configuration.job_warnings import step_warnings
 from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.decide.commands import (
     AddSchedule,
@@ -45,6 +47,7 @@ from slimjobs.http.routes.declaration import (
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems
 from slimjobs.http.routes.parameters import JOB, KEY, STALE, RouteArguments, in_path, instant, integer
 from slimjobs.http.routes.query_warnings import query_warnings
+from slimjobs.http.routes.run_warnings import run_warnings
 from slimjobs.http.routes.triggers import ENQUEUED, REPLAYABLE, created, not_created
 from slimjobs.http.schemas.requests import (
     SCHEDULE_KEYS,
@@ -106,7 +109,11 @@ async def add(api: ApiContext, context: RequestContext, arguments: RouteArgument
     command = AddSchedule(ScheduleId(new_id), job, parsed.plan, internal, digests, tuple(problems), parsed.paused)
     reply = await api.command(command, context)
     if isinstance(reply.value, ScheduleCreated):
-        warnings = query_warnings(arguments.request.query, SCHEDULE_KEYS)
+        warnings = (
+            *query_warnings(arguments.request.query, SCHEDULE_KEYS),
+            *step_warnings(job, parse_cron(parsed.plan.expression)),
+            *run_warnings(api, context, [(job, parsed.plan.overrides)]),
+        )
         return created(201, f"/job-schedules/{job}", reply.value.schedule, reply.value.replayed, reply.index, warnings)
     return not_created(api, context, reply, f"/job-schedules/{job}", new_id)
 

@@ -59,6 +59,7 @@ class ApiSettings(msgspec.Struct, frozen=True):
     access_tokens: AccessTokens | None = None
     service_account_tokens: bool = False
     cors_origins: tuple[str, ...] = ()
+    orchestrator: OrchestratorKind | None = None
 
 
 def api_settings(
@@ -80,6 +81,7 @@ def api_settings(
         user_header=settings.trusted_proxy_user_header,
         access_tokens=access_tokens,
         cors_origins=settings.cors_allow_origin,
+        orchestrator=settings.orchestrator,
         service_account_tokens=settings.orchestrator is OrchestratorKind.KUBERNETES,
     )
 

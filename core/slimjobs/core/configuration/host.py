@@ -11,18 +11,27 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.configuration.earlier_variables import EARLIER_DIRECTORY
+
 # Where the kubelet mounts a pod's service account (Kubernetes, "Accessing the Kubernetes API from a Pod").
 SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
+_DEFAULT_DIRECTORY_MARKS: Final = ("data/identity", "data/objects")
+"""A file that every log has, and the folder of a shared runner."""
+
 
 class Environment(msgspec.Struct, frozen=True):
-    """`namespace` is the service account's, None outside a pod."""
+    """`namespace` is the service account's, None outside a pod.
+
+    `default_directory_used`: `./data` has the files of a node or runner. It is checked only where that matters.
+    """
 
     host_name: str
     in_pod: bool = False
     kubeconfig_given: bool = False
     namespace: str | None = None
     on_terminal: bool = False
+    default_directory_used: bool = False
 
 
 def detect_environment(environment: Mapping[str, str], service_account: Path = SERVICE_ACCOUNT) -> Environment:
@@ -41,4 +50,5 @@ def detect_environment(environment: Mapping[str, str], service_account: Path = S
         kubeconfig_given=bool(environment.get("KUBECONFIG")),
         namespace=namespace,
         on_terminal=sys.stderr.isatty(),
+        default_directory_used=EARLIER_DIRECTORY in environment and any(map(os.path.exists, _DEFAULT_DIRECTORY_MARKS)),
     )

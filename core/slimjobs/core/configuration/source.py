@@ -9,31 +9,34 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
+from slimjobs.core.configuration.job_warnings import configuration_warnings
 from slimjobs.core.configuration.jobs import EMPTY, Configuration, ConfigurationResult, read_configuration
 from slimjobs.core.configuration.relaxed_json import MAX_CHARACTERS, ConfigurationProblem
-from slimjobs.core.configuration.settings import Settings
+from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 
 MAX_BYTES: Final = 4 * MAX_CHARACTERS  # a character takes up to four bytes in UTF-8
 
 
 class ConfigurationSource:
-    """The configuration in force, and the problems of the newest text if that could not be read.
+    """The configuration in force, and the problems of the newest text or, if that is valid, its warnings.
 
     Call `reload` once before the start, and do not start if `configuration` is None then. A file is checked every
     second.
     """
 
-    def __init__(self, text: str, file: Path | None = None) -> None:
+    def __init__(self, text: str, file: Path | None = None, orchestrator: OrchestratorKind | None = None) -> None:
         self.configuration: Configuration | None = None
         self.problems: tuple[ConfigurationProblem, ...] = ()
+        self.warnings: tuple[str, ...] = ()
         self.file = file
         self._text = text
+        self._orchestrator = orchestrator
         self._last_content: bytes | str | ConfigurationProblem | None = None
 
     @classmethod
     def of(cls, settings: Settings) -> ConfigurationSource:
         """The source that the settings name; they never name two."""
-        return cls(settings.jobs_configuration, settings.jobs_configuration_file)
+        return cls(settings.jobs_configuration, settings.jobs_configuration_file, settings.orchestrator)
 
     @property
     def is_absent(self) -> bool:
@@ -59,9 +62,10 @@ class ConfigurationSource:
         result = (
             ConfigurationResult(None, (content,)) if isinstance(content, ConfigurationProblem) else self._read(content)
         )
-        self.problems = result.problems
+        self.problems, self.warnings = result.problems, ()
         if result.configuration is not None:
             self.configuration = result.configuration
+            self.warnings = tuple(configuration_warnings(result.configuration, self._orchestrator))
         return True
 
     def _read(self, content: bytes | str) -> ConfigurationResult:

@@ -44,9 +44,19 @@ def connect(url: str) -> Client:
         retry_seconds=0,
         generate_keys=False,
         on_retry=lambda error: print_stderr(printable(f"slimjobs: {command_error(error)}; retrying")),
-        on_warning=lambda warning: print_stderr(printable(f"slimjobs: {warning}")),
+        on_warning=_print_warning,
         connector=_LocalConnector(os.environ.get(TOKEN_VARIABLE), os.environ.get(CA_FILE_VARIABLE)),
     )
+
+
+def print_warnings(response: JsonObject) -> None:
+    """Print the `Warnings` of a response for which the client does not call `on_warning`."""
+    for warning in response.get("Warnings", ()):
+        _print_warning(warning)
+
+
+def _print_warning(warning: str) -> None:
+    print_stderr(printable(f"slimjobs: {warning}"))
 
 
 class _LocalConnector(Connector):

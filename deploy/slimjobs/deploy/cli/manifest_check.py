@@ -11,6 +11,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.characters import visible
+from slimjobs.core.configuration.earlier_variables import EARLIER_CONFIGURATION, read_earlier_variables
 from slimjobs.core.configuration.host import detect_environment
 from slimjobs.core.configuration.job_fields import ANNOTATION_PREFIX
 from slimjobs.core.configuration.jobs import Configuration, read_configuration
@@ -75,6 +76,11 @@ class ManifestCheck:
         for name, each in variables.items():
             if name.startswith(PREFIXES) and name != VARIABLE.casefold():
                 self._check_setting(workload, each.at("name").text, each.at("value"))
+        names = {each.at("name").text: "set" for each in variables.values()}
+        for earlier in list(read_earlier_variables(names, variables, default_directory_used=False)):
+            self.warnings.append(f"{_place(workload, variables[earlier.name.casefold()])}: {earlier.warning}")
+            if earlier.key:
+                variables[earlier.key.casefold()] = variables[earlier.name.casefold()]
         variable, file = variables.get(VARIABLE.casefold()), variables.get(FILE_VARIABLE.casefold())
         has_text = variable is not None and self._check_variable(workload, variable)
         if file is not None and (path := file.at("value").text.strip()):
@@ -130,7 +136,10 @@ class ManifestCheck:
             if is_variable and not is_file and _is_blank(value):
                 continue
             is_misspelled = not is_used and key.casefold() != FILE_VARIABLE.casefold() and _resembles_variable(key)
-            if is_misspelled:
+            if is_misspelled and key == EARLIER_CONFIGURATION:
+                [earlier] = read_earlier_variables({key: "set"}, (), default_directory_used=False)
+                self.warnings.append(f"{_place(holder, value)}: {earlier.warning}")
+            elif is_misspelled:
                 self.warnings.append(
                     f"{_place(holder, value)}: unknown key '{visible(key)}'; did you mean '{VARIABLE}'?"
                 )

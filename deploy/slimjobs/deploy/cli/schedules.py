@@ -10,7 +10,7 @@ import click
 
 from slimjobs.client.json_reader import JsonReader
 from slimjobs.client.transport import quote_segment, with_query
-from slimjobs.deploy.cli.client import Row, connect
+from slimjobs.deploy.cli.client import Row, connect, print_warnings
 from slimjobs.deploy.cli.json_stream import print_array
 from slimjobs.deploy.cli.options import (
     MAX_MS,
@@ -100,6 +100,7 @@ def add_schedule(
         body["Priority"] = priority
     headers = {"Idempotency-Key": key} if key is not None else {}
     created = connect(url).request("POST", f"/job-schedules/{quote_segment(name)}", body, headers).body
+    print_warnings(created)
     click.echo(json.dumps(created) if as_json else f"{name}/{created['Id']}")
 
 

@@ -11,7 +11,7 @@ from typing import Final
 import click
 
 from slimjobs.client import Client, ClientError, DryRunResult, JobRun, RunRef
-from slimjobs.deploy.cli.client import connect
+from slimjobs.deploy.cli.client import connect, print_warnings
 from slimjobs.deploy.cli.options import (
     PRIORITY,
     DurationParameter,
@@ -108,6 +108,7 @@ def run_job(
 
 
 def _print_dry_run(result: DryRunResult, as_json: bool) -> None:
+    print_warnings(result.raw)
     if as_json:
         click.echo(json.dumps(result.raw))
         return

@@ -39,6 +39,7 @@ from slimjobs.http.routes.declaration import (
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
 from slimjobs.http.routes.parameters import JOB, KEY, Parameter, RouteArguments, in_path
 from slimjobs.http.routes.query_warnings import query_warnings
+from slimjobs.http.routes.run_warnings import run_warnings
 from slimjobs.http.routes.trigger_wait import TRIGGER_WAIT, wait_for_end
 from slimjobs.http.schemas.requests import (
     BATCH_KEYS,
@@ -140,7 +141,7 @@ async def trigger(api: ApiContext, context: RequestContext, arguments: RouteArgu
     reply = await api.command(command, context)
     if not isinstance(reply.value, RunsAccepted):
         return not_created(api, context, reply, f"/job/{job}", command.runs[0].run)
-    warnings = _warnings(arguments)
+    warnings = _query_warnings(arguments) + run_warnings(api, context, [(job, command.runs[0].overrides)])
     response = created(202, f"/job/{job}", reply.value.runs[0], reply.value.replayed, reply.index, warnings)
     if not arguments[TRIGGER_WAIT]:
         return response
@@ -150,7 +151,7 @@ async def trigger(api: ApiContext, context: RequestContext, arguments: RouteArgu
     return msgspec.structs.replace(response, body=body, index=api.newest_index)
 
 
-def _warnings(arguments: RouteArguments) -> tuple[str, ...]:
+def _query_warnings(arguments: RouteArguments) -> tuple[str, ...]:
     query = arguments.request.query
     warnings = query_warnings(query, OVERRIDE_KEYS, (TRIGGER_WAIT.name,))
     if TRIGGER_WAIT.name in query and not arguments[TRIGGER_WAIT] and query[TRIGGER_WAIT.name][0] != "0":
@@ -187,6 +188,7 @@ async def dry_run(api: ApiContext, context: RequestContext, arguments: RouteArgu
         return api.refusal(reply, context)
     definition = definition_json(result.definition, context.caller.internal)
     warnings = query_warnings(arguments.request.query, OVERRIDE_KEYS)
+    warnings += run_warnings(api, context, [(job, command.runs[0].overrides)])
     checked = DryRunJson(
         job, result.queue, arguments[REST_OF_PATH], result.starts_at_once, definition, warnings or None
     )
@@ -297,7 +299,9 @@ async def _trigger_batch(api: ApiContext, context: RequestContext, arguments: Ro
     digests = None if problems else idempotency_key(key, "/jobs", context, batch.triggers)
     reply = await _submit(api, requested, context, digests, problems)
     if isinstance(reply.value, RunsAccepted):
-        return _accepted_batch(batch, reply.value, reply.index, query_warnings(arguments.request.query, BATCH_KEYS))
+        warnings = query_warnings(arguments.request.query, BATCH_KEYS)
+        warnings += run_warnings(api, context, ((line.job, line.overrides) for line in batch.triggers))
+        return _accepted_batch(batch, reply.value, reply.index, warnings)
     if isinstance(reply.value, OutcomeUnknown):
         possible_ids = reply.value.runs or [each.run for each in requested]
         named = [(line.job, possible) for line, possible in zip(batch.triggers, possible_ids, strict=True)]

@@ -86,7 +86,7 @@ class CronExpression:
     @property
     def range_to_sunday(self) -> bool:
         """Whether a range of weekdays ends on Sunday as `SUN` or 0, which needs event level 3."""
-        return any(item.ends_on_sunday for _, item in self.items())
+        return "-" in self.text.split()[-1] and any(item.ends_on_sunday for _, item in self.items())
 
     def items(self) -> Iterator[tuple[_Bounds, CronItem]]:
         """The items of all fields as they are written, each with its field. Macros and calendar days have none."""

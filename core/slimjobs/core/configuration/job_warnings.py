@@ -1,0 +1,135 @@
+"""Warnings about jobs and schedules that are accepted, but will not do what their author probably expects.
+
+`slimjobs check`, a node that reads its configuration, and the responses to triggers and new schedules all use these.
+Each warning begins with the job's name.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Final, NamedTuple
+
+import msgspec
+
+from slimjobs.core.configuration.characters import visible
+from slimjobs.core.configuration.cron import CronExpression
+from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
+from slimjobs.core.configuration.job_fields import JOB_FIELDS
+from slimjobs.core.configuration.jobs import Configuration
+from slimjobs.core.configuration.names import DEFAULT
+from slimjobs.core.configuration.relaxed_json import shortened
+from slimjobs.core.configuration.settings import OrchestratorKind
+from slimjobs.eventlog.events.definitions import Definition, RestartPolicy
+from slimjobs.projections.runs.effective import effective
+
+
+class Limitation(NamedTuple):
+    """A key that an orchestrator cannot honour in the jobs to which this `applies`. `effect` follows the key."""
+
+    key: str
+    applies: Callable[[Definition], object]
+    effect: str
+
+
+_UNSET: Final = Definition()
+_NO_CONTAINERS: Final = "is ignored: the Process orchestrator runs programs on its host, not in containers"
+_NO_PODS: Final = "is ignored: the Process orchestrator creates no Kubernetes objects"
+
+LIMITATIONS: Final = {
+    OrchestratorKind.PROCESS: (
+        Limitation("Command", lambda job: not job.command, "is missing: the Process orchestrator cannot start the job"),
+        Limitation(
+            "Environments",
+            lambda job: any(each.value_from for each in job.environments),
+            "has a reference (valueFrom): the Process orchestrator cannot start the job",
+        ),
+        Limitation("Image", lambda job: job.image, _NO_CONTAINERS),
+        Limitation("ImagesWhitelist", lambda job: job.images_whitelist, _NO_CONTAINERS),
+        Limitation(
+            "ImagePullDeadlineSeconds",
+            lambda job: job.image_pull_deadline_seconds != _UNSET.image_pull_deadline_seconds,
+            _NO_CONTAINERS,
+        ),
+        Limitation("Resources", lambda job: job.resources.requests or job.resources.limits, _NO_CONTAINERS),
+        Limitation("StopSidecars", lambda job: job.stop_sidecars, _NO_CONTAINERS),
+        Limitation("PodTemplate", lambda job: job.pod_template, _NO_PODS),
+        Limitation("JobMetadata", lambda job: job.job_metadata, _NO_PODS),
+        Limitation("PodFailurePolicy", lambda job: job.pod_failure_policy, _NO_PODS),
+        Limitation(
+            "AllowReferenceOverrides",
+            lambda job: job.allow_reference_overrides,
+            "is of no use: the Process orchestrator cannot start a run with a reference (valueFrom)",
+        ),
+    ),
+    OrchestratorKind.KUBERNETES: (
+        Limitation(
+            "Image",
+            lambda job: not job.image and not job.images_whitelist,
+            "is missing: the Kubernetes orchestrator cannot start the job",
+        ),
+        Limitation(
+            "RestartPolicy",
+            lambda job: job.stop_sidecars and job.restart_policy is not RestartPolicy.NEVER,
+            "is ignored: with StopSidecars, the Kubernetes orchestrator always uses Never",
+        ),
+    ),
+}
+
+_CONFIDENTIAL_KEYS: Final = frozenset(field.key for field in JOB_FIELDS if field.redact is not None)
+
+
+def configuration_warnings(configuration: Configuration, orchestrator: OrchestratorKind | None) -> Iterator[str]:
+    """The warnings about all jobs and schedules. Without an orchestrator, only those that hold for any."""
+    found: dict[str, None] = {}
+    for name, definition in configuration.definitions.items():
+        # A Default without a program is usual: it makes triggers of unknown names fail.
+        if name != DEFAULT or definition.image or definition.images_whitelist or definition.command:
+            found |= dict.fromkeys(job_warnings(name, definition, orchestrator))
+    for job, schedules in configuration.schedules.items():
+        for schedule in schedules:
+            found |= dict.fromkeys(step_warnings(job, schedule.expression))
+            if (defined := configuration.definitions.get(job)) is not None:
+                found |= dict.fromkeys(job_warnings(job, effective(defined, schedule.overrides), orchestrator))
+    yield from found
+    if orchestrator is OrchestratorKind.KUBERNETES:
+        for name in configuration.services:
+            yield f"{name}: its entry in Dependencies is ignored: on Kubernetes, use a Deployment or StatefulSet"
+
+
+def job_warnings(
+    name: str, definition: Definition, orchestrator: OrchestratorKind | None, *, internal: bool = True
+) -> Iterator[str]:
+    """The warnings about the definition `name`, which may include a run's overrides.
+
+    An external caller gets none about the keys that are hidden from it.
+    """
+    if name == DEFAULT and definition.resources == BUILT_IN_DEFAULT.resources:  # nobody has asked for these
+        definition = msgspec.structs.replace(definition, resources=_UNSET.resources)
+    for key, applies, effect in () if orchestrator is None else LIMITATIONS[orchestrator]:
+        if applies(definition) and (internal or key not in _CONFIDENTIAL_KEYS):
+            yield f"{name}: {key} {effect}"
+    for image in (definition.image, *definition.images_whitelist, *(_template_images(definition) if internal else ())):
+        if not image.isascii():
+            shown = visible(shortened(image, 200))
+            yield f"{name}: the image '{shown}' cannot be pulled: names of images have only ASCII characters"
+
+
+def _template_images(definition: Definition) -> list[str]:
+    """The images in the pod template, unless it has only ASCII. Its structure has not been validated."""
+    if definition.pod_template is None or definition.pod_template.isascii():
+        return []
+    spec = msgspec.json.decode(definition.pod_template).get("spec")
+    try:
+        containers = (*spec.get("initContainers", ()), *spec.get("containers", ()))
+        return [str(each.get("image")) for each in containers]
+    except (AttributeError, TypeError):
+        return []
+
+
+def step_warnings(job: str, expression: CronExpression) -> Iterator[str]:
+    """The steps that never reach a second value, such as `*/90` for minutes. `*/60` does what it says."""
+    for field, item in expression.items():
+        numbers = item.numbers
+        if len(numbers) == 1 and numbers.step not in (1, field.last - field.first + 1):
+            meaning = f"{item.text} means only {field.name} {numbers[0]}, since its range ends at {numbers.stop - 1}"
+            yield f"{job}: in the schedule '{visible(expression.text)}', {meaning}"

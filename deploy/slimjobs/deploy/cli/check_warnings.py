@@ -1,0 +1,98 @@
+"""The warnings of `slimjobs check` about a valid configuration: those that a node logs, and further advice."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.configuration.job_warnings import configuration_warnings
+from slimjobs.core.configuration.jobs import Configuration
+from slimjobs.core.configuration.names import DEFAULT
+from slimjobs.core.configuration.settings import OrchestratorKind
+from slimjobs.core.configuration.webhooks import WebhookFormat
+from slimjobs.core.decide.commands import RunRequest
+from slimjobs.core.decide.overrides.references import defined_variables, first_container, is_confidential
+from slimjobs.core.decide.runs.trigger import validate_runs
+from slimjobs.core.notifications.endpoints import WebhookError, load_endpoint
+from slimjobs.eventlog.events.definitions import Definition, Visibility
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.projections.state import Version
+
+_TEMPLATE_REFERENCE: Final = re.compile(rb'"(secret|configMap)(Ref|KeyRef)?":{')
+"""The keys under which a pod template, as canonical JSON, refers to a Secret or ConfigMap."""
+
+
+def warnings_about(
+    configuration: Configuration,
+    orchestrator: OrchestratorKind | None,
+    cron_jobs: Mapping[str, Definition] | None = None,
+) -> Iterator[str]:
+    """All warnings. `cron_jobs` has further jobs that the configuration's schedules may start."""
+    definitions = {**(cron_jobs or {}), **configuration.definitions}
+    yield from _rejected_schedules(msgspec.structs.replace(configuration, definitions=definitions))
+    for check in (_job_dependencies, _unrestricted_jobs, _doubtful_webhooks):
+        yield from check(configuration)
+    yield from configuration_warnings(configuration, orchestrator)
+
+
+# Only a warning, since a CronJob may declare the job.
+def _rejected_schedules(configuration: Configuration) -> Iterator[str]:
+    """Schedules whose runs a node would refuse, according to the configuration alone."""
+    definitions = configuration.definitions
+    for job, schedules in configuration.schedules.items():
+        name = job if job in definitions else DEFAULT
+        version = Version(0, name, configuration.source_of(name), definitions[name])
+        for schedule in schedules:
+            request = RunRequest(RunId(b""), job, schedule.overrides)
+            rejection = validate_runs([(request, version)], (), image_required=False, names=definitions, internal=True)
+            if rejection is not None:
+                yield f"the schedule {schedule.expression.text!r} of {job} would never start a run: {rejection.detail}"
+
+
+# Only a warning, since Kubernetes may have a Deployment of that name.
+def _job_dependencies(configuration: Configuration) -> Iterator[str]:
+    """Jobs that depend on other jobs, although only services can be depended on."""
+    jobs = configuration.definitions.keys() - configuration.services.keys()
+    for name, definition in configuration.definitions.items():
+        for dependency in definition.depends_on:
+            if dependency in jobs:
+                message = f"{name} would wait for a service named {dependency!r}, not for the job"
+                yield f"{message}; to chain jobs, use OnSuccess"
+
+
+def _unrestricted_jobs(configuration: Configuration) -> Iterator[str]:
+    """Public jobs in which an external caller's overrides can do the most harm."""
+    for name, definition in configuration.definitions.items():
+        if definition.visibility is not Visibility.PUBLIC:
+            continue
+        has_command = bool(definition.command or first_container(definition.pod_template).command)
+        if definition.allowed_overrides is not None:
+            if "Args" in definition.allowed_overrides and not has_command:
+                yield f"{name} allows Args and has no Command, so a caller's Args can be the command; add a Command"
+            continue
+        start, advice = f"{name} is Public without AllowedOverrides", "list what external callers may override"
+        if _has_references(definition):
+            yield f"{start} and refers to a Secret or ConfigMap, which a caller's overrides may expose; {advice}"
+        if not has_command:
+            yield f"{start} and has no Command, so a caller's Args can be the command; add a Command"
+
+
+# Only a warning, since the files and variables may exist only where the nodes run.
+def _doubtful_webhooks(configuration: Configuration) -> Iterator[str]:
+    """Webhooks whose URL or secret cannot be read here, or whose receiver cannot verify the sender."""
+    for name, webhook in configuration.webhooks.items():
+        try:
+            load_endpoint(webhook)
+        except WebhookError as error:
+            yield f"the webhook {name} cannot be used here: {error}"
+        if webhook.secret is None and webhook.format is WebhookFormat.STANDARD:
+            yield f"the webhook {name} has no secret, so its requests are not signed"
+
+
+def _has_references(definition: Definition) -> bool:
+    """Whether the job's pod gets a Secret or ConfigMap, through a variable or a volume."""
+    references = defined_variables(definition).references.values()
+    return any(map(is_confidential, references)) or bool(_TEMPLATE_REFERENCE.search(definition.pod_template or b""))

@@ -1,0 +1,33 @@
+"""The `Warnings` about accepted runs: what the orchestrator will ignore, or cannot start."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.configuration.job_warnings import job_warnings
+from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.projections.runs.effective import effective
+
+MAX_WARNINGS: Final = 50
+"""Each run of a batch may have other warnings."""
+
+
+def run_warnings(api: ApiContext, context: RequestContext, runs: Iterable[tuple[str, Overrides]]) -> tuple[str, ...]:
+    """The warnings about runs of these jobs with these overrides, each once, by the definitions on this node."""
+    found: dict[str, None] = {}
+    previous = None
+    orchestrator, internal = api.settings.orchestrator, context.caller.internal
+    for job, overrides in runs:
+        # Most runs of a large batch differ only in their arguments, which cause no warnings.
+        run = job, msgspec.structs.replace(overrides, args=None)
+        if run != previous and (version := api.service.definition_for(job)) is not None:
+            definition = effective(version.definition, overrides)
+            found |= dict.fromkeys(job_warnings(version.name, definition, orchestrator, internal=internal))
+        previous = run
+        if len(found) >= MAX_WARNINGS:
+            break
+    return tuple(found)

@@ -19,7 +19,7 @@ import structlog
 import trio
 
 from slimjobs.core.decide.commands import Command
-from slimjobs.core.decide.errors import EventsGone, NoLeader
+from slimjobs.core.decide.errors import EventsGone, NoLeader, Refusal
 from slimjobs.core.event_feed.cursor import Cursor, EventPage, EventQuery
 from slimjobs.core.event_feed.feed import EventFeed, ReadPage
 from slimjobs.core.event_feed.records import RecordPage
@@ -63,7 +63,8 @@ from slimjobs.core.machine.requests.queries import Query
 from slimjobs.core.node.clock import Clock
 from slimjobs.core.node.memory_budget import MemoryBudget
 from slimjobs.core.node.orchestrator_tasks import OrchestratorTasks
-from slimjobs.core.node.service import Reply
+from slimjobs.core.node.selection import select_runs
+from slimjobs.core.node.service import Reply, SelectedRuns
 from slimjobs.core.orchestrators.ports import Discovery, Orchestrator
 from slimjobs.core.supervisor.output_reads import ReadOutput
 from slimjobs.eventlog.events.actors import Actor
@@ -72,6 +73,7 @@ from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.errors import StorageError
 from slimjobs.eventlog.storage.requests import DiskRequest, DiskResponse, Persist, SnapshotHeader, SnapshotRefused
 from slimjobs.eventlog.transport.hello import Hello, PeerConnected, PeerDisconnected
+from slimjobs.projections.history.views import RunFilter
 from slimjobs.projections.runs.estimates import estimated_start
 from slimjobs.projections.runs.listing import queued_row
 from slimjobs.projections.state import Version
@@ -194,6 +196,10 @@ class Node:
         """See `NodeService`."""
         assert self._feed is not None, "the node is not running yet"
         return await self._feed.records(first, committed, accept_gap=accept_gap)
+
+    async def select_runs(self, where: RunFilter, limit: int) -> SelectedRuns | Refusal:
+        """See `NodeService`."""
+        return await select_runs(self._machine, self.query, where, limit)
 
     def queue_position(self, run: RunId) -> int:
         """See `NodeService`."""

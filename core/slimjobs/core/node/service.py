@@ -17,6 +17,7 @@ from slimjobs.core.machine.requests.queries import Query, View
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
+from slimjobs.projections.history.views import RunFilter
 from slimjobs.projections.state import Version
 
 
@@ -25,6 +26,13 @@ class Reply(msgspec.Struct, frozen=True):
 
     index: Index
     value: Result | View | Refusal
+
+
+class SelectedRuns(msgspec.Struct, frozen=True):
+    """The concatenated ids of some runs, and a log index up to which they reflect everything."""
+
+    ids: bytearray
+    index: int
 
 
 class NodeService(Protocol):
@@ -51,6 +59,11 @@ class NodeService(Protocol):
     async def records(self, first: Index, committed: Index, *, accept_gap: bool) -> RecordPage | NoLeader:
         """A page of committed records from `first` on, once this node has the log up to `committed`. Waits without a
         limit. Dropped entries are skipped if the gap is accepted, or if no other node has them.
+        """
+
+    async def select_runs(self, where: RunFilter, limit: int) -> SelectedRuns | Refusal:
+        """The matching runs that have not expired, from this node's state. It is refused if there are more than
+        `limit`. The filter must have neither `caller` nor `schedule`, which only the history knows.
         """
 
     def queue_position(self, run: RunId) -> int:

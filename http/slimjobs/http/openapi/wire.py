@@ -244,6 +244,16 @@ class CountJson(msgspec.Struct, frozen=True, rename="pascal"):
     count: int
 
 
+class RetryCountJson(CountJson, frozen=True):
+    """The number of runs that were retried, or in a dry run would be, and of the matching runs that were left out.
+
+    A replayed response has only `Count`.
+    """
+
+    skipped_retried: int | msgspec.UnsetType = msgspec.UNSET
+    skipped_cancelled: int | msgspec.UnsetType = msgspec.UNSET
+
+
 class BatchItemJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
     """The run created by one trigger of a batch. The first one has the `Warnings` about the whole batch."""
 

@@ -1,0 +1,78 @@
+"""Applies the history's `RunFilter` to the runs in the state, with the result that the history would give."""
+
+from __future__ import annotations
+
+from itertools import chain
+
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.projections.history.views import HistoryStatus, RunFilter
+from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
+from slimjobs.projections.views import RunStatus
+
+
+def needs_history(where: RunFilter) -> bool:
+    """Whether a filter asks who or what triggered a run. The state does not keep that."""
+    return where.caller is not None or where.schedule is not None
+
+
+def candidates(state: State, where: RunFilter) -> bytearray:
+    """The concatenated ids of the runs that may match."""
+    ids = bytearray()
+    for run in dict.fromkeys(where.ids) or chain(state.finished, state.active, state.queued):
+        ids += run
+    return ids
+
+
+def matches(state: State, run_id: RunId, where: RunFilter) -> bool:
+    """Whether a run is in the lists and matches a filter that does not need the history."""
+    run = _as_run(state, run_id)
+    return (
+        run is not None
+        and where.job in (None, run.job)
+        and (not where.statuses or HistoryStatus(run.status) in where.statuses)
+        and (not where.reason or where.reason == run.reason)
+        and where.started in (None, run.admitted_at >= 0)
+        and _matches_times(run, where)
+        and (not where.text or where.text.casefold() in _arguments(state, run).casefold())
+    )
+
+
+def _as_run(state: State, run: RunId) -> Run | None:
+    if (packed := state.queued.get(run)) is None:
+        return state.left_queue(run)
+    numbers, queued = queued_numbers(packed), unpack_queued(packed)
+    return Run(
+        run=run,
+        job=queued.job,
+        definition=numbers.definition,
+        overrides=queued.overrides,
+        path=queued.path,
+        enqueued_at=numbers.at,
+        ordinal=numbers.ordinal,
+        admission=0,
+        admitted_at=-1,
+        status=RunStatus.QUEUED,
+    )
+
+
+def _matches_times(run: Run, where: RunFilter) -> bool:
+    has_ended = run.ended_at >= 0
+    if where.to_ms is not None and run.enqueued_at >= where.to_ms:
+        return False
+    if where.from_ms is not None:
+        is_earlier = (
+            run.ended_at < where.from_ms if has_ended else where.strict_from and run.enqueued_at < where.from_ms
+        )
+        if is_earlier:
+            return False
+    for at, with_slot in ((where.active_at, True), (where.queued_at, False)):
+        if at is not None:
+            was_unfinished = run.enqueued_at <= at and (not has_ended or at < run.ended_at)
+            if not was_unfinished or (0 <= run.admitted_at <= at) != with_slot:
+                return False
+    return True
+
+
+def _arguments(state: State, run: Run) -> str:
+    args = run.overrides.args
+    return " ".join(state.versions[run.definition].definition.args if args is None else args)

@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from contextvars import ContextVar
 from functools import partial
-from types import TracebackType
 from typing import Final
 
 import structlog
 from quart import Response, request
-from quart.globals import request_ctx
 from quart_trio import QuartTrio
 from quart_trio.wrappers import TrioResponse
 from werkzeug.exceptions import HTTPException, MethodNotAllowed, NotFound
@@ -29,8 +27,6 @@ REQUEST_CONTEXT: Final[ContextVar[tuple[RequestContext, dict[bytes, bytes]]]] = 
 """The caller and the headers of the request, in the task that handles it. `application` sets it."""
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
-
-ExceptionInfo = tuple[type, BaseException, TracebackType] | tuple[None, None, None]
 
 
 class AnyPath(PathConverter):
@@ -70,15 +66,16 @@ class QuartApp(QuartTrio):
         for rule in triggers.URL_RULES:
             self.add_url_rule(rule, "trigger", _not_found, methods=["POST"])
 
-    async def make_default_options_response(self) -> Response:
+    # From version 0.23 on, Quart passes its context as the first argument of this method and the next.
+    async def make_default_options_response(self, *_: object) -> Response:
         """Respond to OPTIONS with the methods that the path supports."""
-        adapter = request_ctx.url_adapter
+        adapter = self.create_url_adapter(request)
         methods = adapter.allowed_methods() if adapter is not None else ()
         return self._response(HttpResponse(NO_CONTENT, b"", headers=((b"allow", ", ".join(sorted(methods)).encode()),)))
 
-    def log_exception(self, exception_info: ExceptionInfo) -> None:
+    def log_exception(self, *arguments: object, **_: object) -> None:
         """Log an unexpected exception of a route, with its cause."""
-        log.error("a route failed", method=request.method, path=request.path, exc_info=exception_info)
+        log.error("a route failed", method=request.method, path=request.path, exc_info=arguments[-1])
 
     async def _dispatch(self, route: Route, **path_values: str) -> Response:
         context, headers = REQUEST_CONTEXT.get()

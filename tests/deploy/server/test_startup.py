@@ -80,10 +80,12 @@ def test_dependencies_on_kubernetes_are_a_warning(tmp_path: Path) -> None:
     jobs = json.dumps({"Dependencies": services})
     given = {"SlimFaas__Orchestrator": "Kubernetes", "KUBECONFIG": str(tmp_path / "kubeconfig")}
     with node(tmp_path / "data", **given, SlimFaas__HttpHost="127.0.0.1", SlimFaas__JobsConfiguration=jobs) as started:
-        [warning] = started.ready().logged("ignoring Dependencies in the configuration")
-        assert (warning["level"], warning["ignored"]) == ("warning", ["db", "web"])
+        logged = started.ready().logged("the configuration may not do what is meant")
+        assert [(each["level"], each["warning"].partition(": on Kubernetes")[0]) for each in logged] == [
+            ("warning", f"{name}: its entry in Dependencies is ignored") for name in ("web", "db")
+        ]
     with node(tmp_path / "more", SlimFaas__JobsConfiguration=jobs) as started:
-        assert not started.ready().logged("ignoring Dependencies in the configuration")
+        assert not started.ready().logged("the configuration may not do what is meant")
 
 
 def test_invalid_settings_get_a_line_each(tmp_path: Path) -> None:

@@ -39,8 +39,6 @@ def serve_until_stopped(settings: Settings, service_account: Path = SERVICE_ACCO
     configure_logging(settings.log_level, settings.log_format)
     source = load_configuration(settings)
     access = load_access(settings, service_account)
-    if access is not None:
-        warn_of_ignored_services(source)
     if POD_VARIABLE in os.environ:
         warn_without_volume(settings.directory)
     with failures_as_exit_codes(EXIT_CODES):
@@ -73,16 +71,6 @@ def load_configuration(settings: Settings) -> ConfigurationSource:
             )
         raise CommandError(ExitCode.USAGE, *lines)
     return source
-
-
-def warn_of_ignored_services(source: ConfigurationSource) -> None:
-    """Warn of services in the configuration: only a runner of processes starts them, not Kubernetes."""
-    ignored = source.configuration.services if source.configuration is not None else {}
-    if ignored:
-        _log.warning(
-            "ignoring Dependencies in the configuration: on Kubernetes, use Deployments and StatefulSets",
-            ignored=sorted(ignored),
-        )
 
 
 # The first match counts, so subclasses of `StorageError` come before it.

@@ -1,0 +1,47 @@
+"""The variables of earlier versions of SlimFaas are read or named, and never move an existing log."""
+
+from pathlib import Path
+
+import pytest
+
+from slimjobs.core.configuration.host import detect_environment
+from slimjobs.core.configuration.settings import read_settings
+
+EARLIER = {"SLIMFAAS_JOBS_CONFIGURATION": "{}", "SLIMDATA_DIRECTORY": "/database"}
+
+
+@pytest.fixture(autouse=True)
+def empty_working_directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def read(environment, flags=None):
+    result = read_settings(environment, flags or {}, detect_environment(environment))
+    return result.settings, result.warnings
+
+
+def test_both_are_read_with_a_warning():
+    Path("data").mkdir()
+    settings, warnings = read(EARLIER)
+    assert (settings.jobs_configuration, settings.directory) == ("{}", Path("/database"))
+    assert [each.split()[-1] for each in warnings] == ["SlimFaas__JobsConfiguration", "SlimData__Directory"]
+
+
+def test_current_settings_win():
+    settings, warnings = read({**EARLIER, "slimdata__directory": "/new"}, {"--jobs-configuration-file": "jobs.json"})
+    assert (settings.jobs_configuration, settings.directory) == ("", Path("/new"))
+    assert warnings == (
+        "SLIMFAAS_JOBS_CONFIGURATION: ignored, since SlimFaas__JobsConfigurationFile is set; remove one of them",
+        "SLIMDATA_DIRECTORY: ignored, since SlimData__Directory is set; remove one of them",
+    )
+
+
+def test_other_earlier_variables_are_only_named():
+    settings, [warning] = read({"SLIMFAAS_CORS_ALLOW_ORIGIN": "*"})
+    assert settings.cors_allow_origin == ()
+    assert warning.endswith("ignored; see SlimFaas__CorsAllowOrigin")
+
+
+def test_empty_variables_and_those_of_jobs_and_services_get_no_warning():
+    environment = {**dict.fromkeys(EARLIER, ""), "SLIMFAAS_JOB_ID": "a", "SLIMFAAS_PORT": "tcp://10.0.0.1:5000"}
+    assert read(environment)[1] == ()

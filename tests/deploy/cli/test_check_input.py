@@ -1,0 +1,72 @@
+"""`slimjobs check` with an orchestrator, with SlimFaas' earlier variables, and with files of other formats."""
+
+import pytest
+from click.testing import CliRunner
+
+from slimjobs.deploy.cli.check import check_configuration
+from slimjobs.deploy.exits import CommandError
+
+JOBS = '{"Configurations": {"report": {"Image": "report:1"}}}'
+STATEFUL_SET = """\
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: slimfaas}
+spec: {template: {spec: {containers: [{env: [%s]}]}}}
+"""
+CONFIG_MAP = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: jobs}\ndata: {%s: '%s'}\n"
+
+
+def check(text, *options, **environment):
+    """The exit code with `--strict`, and everything that is printed."""
+    arguments = ["--strict", *options, *([] if text is None else ["-"])]
+    result = CliRunner().invoke(check_configuration, arguments, input=text, env=environment)
+    if isinstance(result.exception, CommandError):
+        return result.exception.code, result.output + str(result.exception)
+    assert result.exception is None
+    return 0, result.output
+
+
+@pytest.mark.parametrize("text", [JOBS, CONFIG_MAP % ("SlimFaas__JobsConfiguration", JOBS)])
+def test_orchestrator_adds_its_warnings(text):
+    assert check(text)[0] == check(text, "--orchestrator", "Kubernetes")[0] == 0
+    code, output = check(text, "--orchestrator", "process")
+    assert (code, "report: Command is missing" in output, "report: Image is ignored" in output) == (1, True, True)
+
+
+def test_environment_may_name_the_orchestrator():
+    assert check(None, SlimFaas__JobsConfiguration=JOBS)[0] == 0
+    environment = {"SlimFaas__JobsConfiguration": JOBS, "SlimFaas__Orchestrator": "Process"}
+    assert "report: Command is missing" in check(None, **environment)[1]
+    assert check(None, "--orchestrator", "Kubernetes", **environment)[0] == 0
+
+
+def test_earlier_variable_is_checked_and_named():
+    reference = "{name: SLIMFAAS_JOBS_CONFIGURATION, valueFrom: {configMapKeyRef: {name: jobs, key: any}}}"
+    for code, output in (
+        check(None, SLIMFAAS_JOBS_CONFIGURATION=JOBS),
+        check(STATEFUL_SET % f"{{name: SLIMFAAS_JOBS_CONFIGURATION, value: '{JOBS}'}}"),
+        check(STATEFUL_SET % reference + "---\n" + CONFIG_MAP % ("any", JOBS)),
+        check(CONFIG_MAP % ("SLIMFAAS_JOBS_CONFIGURATION", JOBS)),
+    ):
+        assert (code, "(default, report)" in output) == (1, True)
+        assert output.count("rename it to SlimFaas__JobsConfiguration") == 1
+    assert "which has no 'any'" in check(STATEFUL_SET % reference + "---\n" + CONFIG_MAP % ("other", JOBS))[1]
+
+
+@pytest.mark.parametrize(
+    ("text", "start"),
+    [
+        (f"# jobs\nservices:\n  jobs:\n    environment:\n      A: '{JOBS}'\n", "this is a Compose file"),
+        ('version: "3"\r\nservices:\r\n  jobs: {image: slimjobs}\r\n', "this is a Compose file"),
+        ("# m h dom mon dow\nMAILTO=ops\n*/5 9-17 * * MON-FRI /bin/report --all\n", "this is a crontab"),
+        ("0 3 * * * find /tmp -exec rm {} +\n", "this is a crontab"),
+        ("@daily\t/bin/report\n", "this is a crontab"),
+        (f"SlimFaas__JobsConfiguration={JOBS}\n", "this is a file of variables"),
+        ("replicas: 3\nimage:\n  tag: a\n", "this YAML is neither"),
+        ("{\nservices: 1}", "$"),
+        ('"Configurations": {}', "$"),
+    ],
+)
+def test_other_format_is_named(text, start):
+    code, output = check(text)
+    assert (code, output[: len(start)]) == (2, start)

@@ -39,9 +39,12 @@ class Connector:
     @cached_property
     def _context(self) -> ssl.SSLContext:
         try:
-            return ssl.create_default_context(cafile=self._ca_file or None)
+            context = ssl.create_default_context(cafile=self._ca_file or None)
         except (OSError, ValueError) as error:
             raise InvalidArgument("ca_file", f"{self._ca_file}: {certificate_error_text(error)}") from error
+        # Python 3.13 sets this flag. It refuses the certificates of many private CAs, which lack some extensions.
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        return context
 
 
 def certificate_error_text(error: OSError | ValueError) -> str:

@@ -12,7 +12,15 @@ from urllib.parse import parse_qs
 
 import structlog
 import trio
-from hypercorn.typing import ASGIFramework, ASGIReceiveCallable, ASGISendCallable, ASGISendEvent, HTTPScope, Scope
+from hypercorn.typing import (
+    ASGIFramework,
+    ASGIReceiveCallable,
+    ASGIReceiveEvent,
+    ASGISendCallable,
+    ASGISendEvent,
+    HTTPScope,
+    Scope,
+)
 
 from slimjobs.core.addresses import host_of
 from slimjobs.core.decide.errors import Forbidden
@@ -149,7 +157,8 @@ class Application:
                     await responder.send_response(response)
             else:
                 REQUEST_CONTEXT.set((context, headers))
-                await self._framework(scope, body.receive, responder.forward)
+                whole = _WholeBody(body.receive, self._framework.max_body_bytes)
+                await self._framework(scope, whole.receive, responder.forward)
             if body.exceeded and not responder.status:
                 await responder.send_response(self._unavailable(body.exceeded, context))
         finally:
@@ -240,6 +249,28 @@ class _Responder:
         elif event["type"] == "http.response.body" and self.status >= 400 and not self.problem:
             self.problem = event["body"]
         await self._send(event)
+
+
+class _WholeBody:
+    """Gives the framework a request's body as one event, which ends as soon as the body exceeds the limit.
+
+    Quart 0.23 would keep each chunk as an object, which the budget does not count, and check the size only at the end.
+    """
+
+    def __init__(self, receive: ASGIReceiveCallable, limit: int) -> None:
+        self._receive = receive
+        self._limit = limit
+        self._was_read = False
+
+    async def receive(self) -> ASGIReceiveEvent:
+        """The body at the first call, and then the disconnect."""
+        if self._was_read:
+            while (await self._receive())["type"] == "http.request":
+                pass  # the rest of a body that is too large
+        elif (body := await _read_body(self._receive, self._limit)) is not None:
+            self._was_read = True
+            return {"type": "http.request", "body": body, "more_body": False}
+        return {"type": "http.disconnect"}
 
 
 async def _read_body(receive: ASGIReceiveCallable, limit: int) -> bytes | None:

@@ -123,6 +123,8 @@ def connection_target(configuration: Configuration) -> Target:
 
 def _tls(configuration: Configuration) -> ssl.SSLContext:
     context = ssl.create_default_context(cafile=configuration.ssl_ca_cert, cadata=configuration.ca_cert_data)
+    # Python 3.13 sets this flag. It refuses the certificates of older clusters, which have no Authority Key Identifier.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     if configuration.cert_file:
         context.load_cert_chain(configuration.cert_file, configuration.key_file)
     if not configuration.verify_ssl:

@@ -223,8 +223,9 @@ class Attempt:
                 self._new_output = trio.Event()
             case ["unstarted", code]:
                 return Exit(int(code), "StartError")
-            case ["ended" | "interrupted" as how, code]:
-                self.interrupted = how == "interrupted"
+            case ["interrupted"]:
+                self.interrupted = True
+            case ["ended", code]:
                 return Exit(int(code), "Error" if int(code) else "Completed")
         return None
 

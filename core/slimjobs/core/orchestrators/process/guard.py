@@ -191,7 +191,9 @@ def _run_attempt(
     # In `#!/usr/bin/env python3` or `#!/bin/sh -e` the interpreter starts, and then refuses the CR after its argument.
     if code in (NOT_FOUND, _USAGE_ERROR) and _has_crlf(_first_line(_find_program(argv[0]))):
         output.write(b"slimjobs: %s: %s\n" % (argv[0], _CRLF_CAUSE))
-    return b"%s %d" % (b"interrupted" if keeper.interrupted else b"ended", code if code >= 0 else 128 - code)
+    if keeper.interrupted:
+        _report(channel, b"interrupted")
+    return b"ended %d" % (code if code >= 0 else 128 - code)
 
 
 class Keeper:

@@ -1,0 +1,24 @@
+"""Makes the fast tests independent of the machine's speed."""
+
+from __future__ import annotations
+
+import inspect
+from pathlib import Path
+
+import pytest
+from hypothesis import HealthCheck, settings
+
+from tests.timing import run_with_idle_clock
+
+E2E = Path(__file__).parent / "e2e"
+
+settings.register_profile("untimed", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow])
+settings.load_profile("untimed")
+
+
+@pytest.hookimpl(tryfirst=True)  # pytest-trio uses the first marker, and adds its own
+def pytest_collection_modifyitems(items):
+    for item in items:
+        is_fast = not (item.get_closest_marker("slow") or item.path.is_relative_to(E2E))
+        if is_fast and inspect.iscoroutinefunction(item.obj):
+            item.add_marker(pytest.mark.trio(run=run_with_idle_clock))

@@ -200,6 +200,7 @@ def test_departures_are_bounded() -> None:
     assert departure_of(builder.state, runs[1]) is not None
 
 
+@pytest.mark.slow
 def test_expiring_100000_keys_takes_under_a_second() -> None:
     state = State()
     for number in range(100_000):

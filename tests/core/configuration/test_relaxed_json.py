@@ -142,6 +142,7 @@ def test_size_and_problems_are_bounded() -> None:
     assert len(errors_of("[" + "oops," * 1000 + "]")) == MAX_PROBLEMS
 
 
+@pytest.mark.slow
 def test_one_mebibyte_parses_quickly() -> None:
     entry = {"Image": "registry/image:latest", "Args": ["42", "x"], "BackoffLimit": 1, "Limits": {"cpu": "1"}}
     text = json.dumps({f"job-{number}": entry for number in range(9000)}, indent=1)

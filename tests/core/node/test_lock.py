@@ -11,9 +11,11 @@ from slimjobs.core.node import lock
 from slimjobs.core.node.lock import acquire_with_retry
 from slimjobs.eventlog.storage.errors import DirectoryLocked
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
+from tests.timing import HANG_SECONDS
 
 
-async def test_lock_is_acquired_once_released(tmp_path: Path) -> None:
+async def test_lock_is_acquired_once_released(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(lock, "WAIT_SECONDS", HANG_SECONDS)
     files = DirectoryOnDisk(tmp_path)
     before = files.lock()
     async with trio.open_nursery() as nursery:

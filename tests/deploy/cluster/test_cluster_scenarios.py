@@ -90,6 +90,7 @@ def index_of(response: HttpResult) -> int:
 # Joining -------------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_any_node_serves_any_request(running: Cluster) -> None:
     views = [machine.cluster() for machine in running.machines]
     assert len({view["ClusterId"] for view in views}) == 1
@@ -370,6 +371,7 @@ def refused_after(machine: ClusterMember, method: str, path: str) -> float:
     return time.monotonic() - started
 
 
+@pytest.mark.slow
 def test_isolated_leader_is_replaced(running: Cluster) -> None:
     leader = running.leader()
     others = [machine for machine in running.machines if machine is not leader]
@@ -432,6 +434,7 @@ INVALID_BODIES: Final = (
 )
 
 
+@pytest.mark.slow
 def test_invalid_request_is_refused_at_every_node(running: Cluster) -> None:
     before = running.leader().cluster()["Term"]
     for machine in running.machines:
@@ -442,6 +445,7 @@ def test_invalid_request_is_refused_at_every_node(running: Cluster) -> None:
     assert running.leader().cluster()["Term"] == before, "no election took place"
 
 
+@pytest.mark.slow
 def test_garbage_at_peer_port_is_harmless(running: Cluster) -> None:
     before = running.leader().cluster()["Term"]
     waiting = [socket.create_connection((LOOPBACK, machine.raft_port)) for machine in running.machines]

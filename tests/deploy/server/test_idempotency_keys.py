@@ -7,12 +7,13 @@ import pytest
 from slimjobs.deploy.server.assembly import machine_settings
 from tests.core.configuration.test_settings import settings
 from tests.deploy.support.nodes import node
+from tests.timing import HANG_SECONDS
 
 JOBS = {name: {"Command": ["/bin/true"]} for name in ("busy", "quiet")}
 
 
 def request(running, method, path, **headers):
-    connection = HTTPConnection("127.0.0.1", running.port, timeout=10)
+    connection = HTTPConnection("127.0.0.1", running.port, timeout=HANG_SECONDS)
     try:
         connection.request(method, path, headers={name.replace("_", "-"): value for name, value in headers.items()})
         response = connection.getresponse()

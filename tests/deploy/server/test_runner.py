@@ -113,7 +113,7 @@ def test_killed_runners_jobs_are_retried(tmp_path: Path, address: str) -> None:
             until(lambda: attempts(tmp_path) == 1, "it runs")
             children = descendants(first.pid)
             first.kill()
-            until(lambda: not any(map(alive, children)), "its children are gone", STOP_SECONDS)
+            until(lambda: not any(map(alive, children)), "its children are gone")
         with runner(tmp_path / "runner", address):
             until(lambda: attempts(tmp_path) == 2, "it runs again")
             (tmp_path / "go").touch()

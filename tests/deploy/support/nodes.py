@@ -16,13 +16,14 @@ from typing import IO, Any, Final
 
 from slimjobs.client import Client
 from slimjobs.deploy.cli.client import connect
+from tests.timing import HANG_SECONDS
 
 SLIMJOBS: Final = (sys.executable, "-c", "from slimjobs.deploy.entry import main; main()")
 DEFAULT_SIGINT: Final = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)"
 AT_A_TERMINAL: Final = (sys.executable, "-c", f"{DEFAULT_SIGINT}; from slimjobs.deploy.entry import main; main()")
 """The same, for tests that press ctrl-C. A process that is started in the background would ignore it."""
 
-TIMEOUT_SECONDS: Final = 30.0
+TIMEOUT_SECONDS: Final = HANG_SECONDS
 SETTING_PREFIXES: Final = ("slimfaas__", "slimdata__", "slimjobs", "kube")
 
 Definitions = Mapping[str, Mapping[str, Any]]

@@ -29,6 +29,7 @@ from tests.eventlog.storage.support.entries import (
     snapshot,
     state,
 )
+from tests.timing import HANG_SECONDS
 
 OPTIONS = StorageOptions(segment_bytes=64 * 1024)
 
@@ -94,7 +95,7 @@ def test_child_inherits_lock(files: DirectoryOnDisk) -> None:
     with pytest.raises(DirectoryLocked):
         opened(files)
     child.kill()
-    child.wait(10)
+    child.wait(HANG_SECONDS)
     opened(files).close()
 
 

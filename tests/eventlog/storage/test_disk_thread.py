@@ -58,9 +58,10 @@ from tests.eventlog.storage.support.entries import (
     state,
 )
 from tests.eventlog.storage.support.simulated_files import SimulatedFiles
+from tests.timing import HANG_SECONDS
 
 OPTIONS = StorageOptions(segment_bytes=4096)
-TIMEOUT_SECONDS = 10
+TIMEOUT_SECONDS = HANG_SECONDS
 
 
 class Gate:

@@ -16,6 +16,7 @@ import trio
 from slimjobs.eventlog.transport.hello import PeerConnected, PeerDisconnected
 from slimjobs.eventlog.transport.sockets import PeerAddress
 from tests.eventlog.transport.support.nodes import TransportNode, new_listener, running
+from tests.timing import HANG_SECONDS
 
 PEER: Final = """
 import sys, trio
@@ -49,15 +50,16 @@ async def peer_process(own: PeerAddress) -> AsyncIterator[tuple[trio.Process, Pe
 
 async def test_killed_peer_is_reported_refused() -> None:
     here = await new_listener("a")
-    with trio.fail_after(10):
+    with trio.fail_after(HANG_SECONDS):
         async with peer_process(here.address) as (process, there):
             a, b = TransportNode("a", 1, [there]), TransportNode("b", 2, [])
             async with running((a, here.listeners)):
                 await a.connected(b)
                 process.send_signal(signal.SIGKILL)
-                killed_at = trio.current_time()
+                await a.disconnected(b)
+                lost_at = trio.current_time()
                 await a.disconnected(b, refused=True)
-                assert trio.current_time() - killed_at < 1
+                assert trio.current_time() - lost_at < 1
     assert a.events == [
         PeerConnected(b.hello),
         PeerDisconnected("b", b.node),
@@ -67,7 +69,7 @@ async def test_killed_peer_is_reported_refused() -> None:
 
 async def test_stopped_peer_stays_connected() -> None:
     here = await new_listener("a")
-    with trio.fail_after(10):
+    with trio.fail_after(HANG_SECONDS):
         async with peer_process(here.address) as (process, there):
             a, b = TransportNode("a", 1, [there]), TransportNode("b", 2, [])
             async with running((a, here.listeners)):

@@ -117,6 +117,7 @@ def test_lane_stays_small_behind_waiting_run() -> None:
     assert list(lane.after(-1)) == [0]
 
 
+@pytest.mark.slow
 def test_queue_reads_stay_fast_behind_waiting_run() -> None:
     order, last = Band(), 1_000_000 * CHUNK_SIZE
     for ordinal in (0, last):

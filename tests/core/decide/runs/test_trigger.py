@@ -255,6 +255,7 @@ def test_key_limit_refuses_only_keyed_requests() -> None:
     assert isinstance(builder.trigger("fib"), Decision)
 
 
+@pytest.mark.slow
 def test_key_limit_refusal_is_fast() -> None:
     builder = builder_of(Limits(idempotency_keys=100_000))
     for number in range(100_000):

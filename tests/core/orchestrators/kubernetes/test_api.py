@@ -31,6 +31,7 @@ from tests.core.orchestrators.kubernetes.support.scripted_server import (
     scripted_server,
 )
 from tests.eventlog.transport.support.certificates import Authority
+from tests.timing import until
 
 SECONDS = 10.0
 PODS = "/api/v1/namespaces/demo/pods"
@@ -399,6 +400,7 @@ async def test_hanging_plugin_runs_once_and_times_out() -> None:
         for _ in range(3):
             with pytest.raises(NoResponse, match=r"no complete response within 0\.1 s"):
                 await api.call("GET", PODS, timeout_seconds=0.1)
+        await until(lambda: access.loads)
         assert access.loads == 1
         access.ends.set()
         with pytest.raises(NoResponse, match="refused"):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from pathlib import Path
 
 import pytest
@@ -30,6 +29,7 @@ from tests.core.orchestrators.kubernetes.support.api_server import (
     refused,
     stateful_set,
 )
+from tests.timing import until
 
 __all__ = ["api"]
 
@@ -109,10 +109,11 @@ async def test_lookup_retries_and_logs_each_reason_once(api: ApiServer) -> None:
 
 async def test_forbidden_watch_is_logged_once(api: ApiServer) -> None:
     api.respond_with(FORBIDDEN)
-    with structlog.testing.capture_logs() as logs, trio.move_on_after(1):
-        async with open_api(PodAccess(api.service_account, api.environment)) as request:
-            await follow_stateful_set(request, "demo", "slimjobs", lambda _: None)
-    assert len(api.requests) > 1
+    with structlog.testing.capture_logs() as logs:
+        async with open_api(PodAccess(api.service_account, api.environment)) as request, trio.open_nursery() as nursery:
+            nursery.start_soon(follow_stateful_set, request, "demo", "slimjobs", lambda _: None)
+            await until(lambda: len(api.requests) > 2)  # so two have been refused
+            nursery.cancel_scope.cancel()
     assert [(each["event"], each["reason"]) for each in logs] == [
         ("cannot watch the StatefulSet; changes of its replicas are not noticed", "cannot get resource statefulsets")
     ]
@@ -126,11 +127,10 @@ async def test_silent_server_is_retried(api: ApiServer) -> None:
 
 async def test_lookup_is_cancellable(api: ApiServer) -> None:
     api.respond_with(SILENCE)
-    begun = time.monotonic()
     with trio.move_on_after(0.2) as scope:
         await found(api)
     assert scope.cancelled_caught
-    assert time.monotonic() - begun < 10
+    assert trio.current_time() - scope.deadline < 10
 
 
 async def test_refused_connection_is_reported(api: ApiServer) -> None:

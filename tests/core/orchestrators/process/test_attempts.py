@@ -111,36 +111,46 @@ async def test_successful_retry_succeeds_the_run(tmp_path: Path) -> None:
         assert [attempt.reason for attempt in ended.attempts] == ["Error", "Completed"]
 
 
-async def test_deadline_kills_a_hanging_process(tmp_path: Path) -> None:
+async def test_deadline_kills_a_hanging_process(tmp_path: Path, mock_clock: trio.testing.MockClock) -> None:
+    mock_clock.rate = 1
     async with open_world(tmp_path / "runner") as world:
-        job = await world.start(script_job(f"echo $$ > {tmp_path}/pid; exec sleep 60", deadline_seconds=1))
+        job = await world.start(script_job(f"echo $$ > {tmp_path}/pid; exec sleep 600", deadline_seconds=1000))
         pid = await pid_in(tmp_path / "pid")
+        mock_clock.jump(1000)
         ended = await world.ended(job)
         assert (ended.phase, ended.reason) == (Phase.FAILED, "DeadlineExceeded")
         assert (ended.attempts[0].reason, ended.attempts[0].exit_code) == ("DeadlineExceeded", 143)
         assert not alive(pid)
 
 
-async def test_deadline_ends_a_backoff(tmp_path: Path) -> None:
-    async with open_world(tmp_path, RunnerSettings(backoff_seconds=60)) as world:
-        ended = await world.run(make_job("false", backoff_limit=5, deadline_seconds=1))
+async def test_deadline_ends_a_backoff(tmp_path: Path, mock_clock: trio.testing.MockClock) -> None:
+    mock_clock.rate = 1
+    async with open_world(tmp_path, RunnerSettings(backoff_seconds=3600)) as world:
+        job = await world.start(make_job("false", backoff_limit=5, deadline_seconds=1000))
+        await world.wait_for(lambda: job.name in world.jobs and world.jobs[job.name].reason == "BackOff")
+        mock_clock.jump(1000)
+        ended = await world.ended(job)
         assert (ended.reason, len(ended.attempts)) == ("DeadlineExceeded", 1)
 
 
 @pytest.mark.parametrize("hours", [-2, 2])
-async def test_clock_step_affects_no_deadline_or_backoff(hours: int, tmp_path: Path) -> None:
+async def test_clock_step_affects_no_deadline_or_backoff(
+    hours: int, tmp_path: Path, mock_clock: trio.testing.MockClock
+) -> None:
+    mock_clock.rate = 1
     is_set = tmp_path / "set"
 
     def now_ms() -> int:
         return wall_clock_ms() + (hours * 3_600_000 if is_set.exists() else 0)
 
-    settings = RunnerSettings(backoff_seconds=0.5)
+    settings = RunnerSettings(backoff_seconds=1000)
     async with open_runner(tmp_path / "runner", settings, now_ms=now_ms) as runner, watched(runner) as world:
         job = await world.start(script_job(f"test -e {is_set}", backoff_limit=1, deadline_seconds=3600))
         await world.wait_for(lambda: any(each.ended_at_ms for each in world.jobs[job.name].attempts))
+        await trio.testing.wait_all_tasks_blocked()
         is_set.touch()
-        with trio.fail_after(10):
-            assert (await world.ended(job)).phase is Phase.SUCCEEDED
+        mock_clock.jump(1000)
+        assert (await world.ended(job)).phase is Phase.SUCCEEDED
 
 
 async def test_delete_allows_the_grace_period(tmp_path: Path) -> None:
@@ -157,23 +167,25 @@ async def test_delete_allows_the_grace_period(tmp_path: Path) -> None:
         assert not alive(pid)
 
 
-async def test_delete_kills_after_the_grace_period(tmp_path: Path) -> None:
-    async with open_world(tmp_path / "runner", RunnerSettings(grace_seconds=0.3)) as world:
+async def test_delete_kills_after_the_grace_period(tmp_path: Path, mock_clock: trio.testing.MockClock) -> None:
+    mock_clock.rate = 1
+    async with open_world(tmp_path / "runner", RunnerSettings(grace_seconds=200)) as world:
         job = await world.start(script_job(f'trap "" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'))
         pid = await pid_in(tmp_path / "pid")
-        began = trio.current_time()
         await world.delete(job)
         assert await world.delete(job) == Accepted()
         await until(lambda: world.jobs[job.name].ending)
+        mock_clock.jump(100)
+        await world.run(make_job("true"))  # time for a signal that came too early
         assert alive(pid)
+        mock_clock.jump(100)
         last = await world.gone(job)
-        assert trio.current_time() - began >= 0.3
         assert (last.phase, last.attempts[0].exit_code) == (Phase.RUNNING, 137)
         assert not alive(pid)
 
 
 async def test_delete_during_backoff_starts_nothing(tmp_path: Path) -> None:
-    async with open_world(tmp_path, RunnerSettings(backoff_seconds=60)) as world:
+    async with open_world(tmp_path, RunnerSettings(backoff_seconds=3600)) as world:
         job = await world.start(make_job("false", backoff_limit=5))
         await until(lambda: world.jobs[job.name].reason == "BackOff")
         await world.delete(job)
@@ -182,13 +194,13 @@ async def test_delete_during_backoff_starts_nothing(tmp_path: Path) -> None:
 
 async def test_exit_kills_the_process_group(tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
-        job = await world.start(script_job(f"sleep 60 & echo $! > {tmp_path}/pid"))
+        job = await world.start(script_job(f"sleep 600 & echo $! > {tmp_path}/pid"))
         assert (await world.ended(job)).phase is Phase.SUCCEEDED
         assert not alive(await pid_in(tmp_path / "pid"))
 
 
 # Starts an orphan in a session of its own, without the environment that could tell where it belongs.
-ESCAPE = "(setsid env -i sh -c 'echo $$ > {path}/new; mv {path}/new {path}/pid; exec sleep 60' < /dev/null &);"
+ESCAPE = "(setsid env -i sh -c 'echo $$ > {path}/new; mv {path}/new {path}/pid; exec sleep 600' < /dev/null &);"
 
 
 async def test_exit_kills_escaped_descendants(tmp_path: Path) -> None:
@@ -201,7 +213,7 @@ async def test_exit_kills_escaped_descendants(tmp_path: Path) -> None:
 
 async def test_delete_kills_escaped_descendants(tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
-        job = await world.start(script_job(ESCAPE.format(path=tmp_path) + " exec sleep 60"))
+        job = await world.start(script_job(ESCAPE.format(path=tmp_path) + " exec sleep 600"))
         pid = await pid_in(tmp_path / "pid")
         assert alive(pid)
         await world.delete(job)

@@ -14,8 +14,8 @@ from tests.core.orchestrators.process.test_crashes import HOST, locked_within, o
 
 def first_attempt_stays(path):
     """A script whose first execution stays, with a child that has left its session. Later ones succeed at once."""
-    stray = f"(setsid sh -c 'echo $$ > {path}/stray; exec sleep 60' &);"
-    return f"if [ -e {path}/pid ]; then exit 0; fi; {stray} echo $$ > {path}/pid; exec sleep 60"
+    stray = f"(setsid sh -c 'echo $$ > {path}/stray; exec sleep 600' &);"
+    return f"if [ -e {path}/pid ]; then exit 0; fi; {stray} echo $$ > {path}/pid; exec sleep 600"
 
 
 async def leave_orphan(host, directory, path):
@@ -58,7 +58,7 @@ async def test_copy_served_by_a_job_spares_that_job(tmp_path):
 
 
 async def test_lost_keeper_spares_same_run_of_another_runner(tmp_path):
-    job = script_job(f"mkdir {tmp_path}/lock && name=one || name=other; echo $$ > {tmp_path}/$name; exec sleep 60")
+    job = script_job(f"mkdir {tmp_path}/lock && name=one || name=other; echo $$ > {tmp_path}/$name; exec sleep 600")
     async with open_world(tmp_path / "first") as first, open_world(tmp_path / "second") as second:
         await first.start(job)
         spared = await pid_in(tmp_path / "one")

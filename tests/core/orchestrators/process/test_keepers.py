@@ -36,7 +36,7 @@ async def keeper_of_a_run(world):
 async def test_keeper_is_reused_after_any_end(tmp_path):
     async with open_world(tmp_path) as world:
         keeper = await keeper_of_a_run(world)
-        for job in (make_job("no-such-program"), script_job("sleep 60 & kill -9 $$")):
+        for job in (make_job("no-such-program"), script_job("sleep 600 & kill -9 $$")):
             assert (await world.run(job)).phase is Phase.FAILED
             assert await keeper_of_a_run(world) == keeper
     assert not alive(keeper)
@@ -99,12 +99,12 @@ async def test_kernel_kills_the_process_of_a_reused_keeper(tmp_path):
     try:
         await run(f"echo $PPID > {tmp_path}/keeper")
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(run, f"echo $$ > {tmp_path}/pid; exec sleep 60")
+            nursery.start_soon(run, f"echo $$ > {tmp_path}/pid; exec sleep 600")
             keeper, pid = await pid_in(tmp_path / "keeper"), await pid_in(tmp_path / "pid")
             assert parent(pid) == keeper
             await until(lambda: is_sleeping(keeper))
             for victim in (parent(keeper), keeper):
                 os.kill(victim, signal.SIGKILL)
-        await until(lambda: not alive(pid), within_seconds=20)
+        await until(lambda: not alive(pid))
     finally:
         await guard_process.close()

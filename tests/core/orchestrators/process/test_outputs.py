@@ -143,7 +143,7 @@ async def test_followers_are_independent(tmp_path: Path) -> None:
 
 async def test_delete_ends_a_follow(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
-        job = await world.start(script_job("echo begun; exec sleep 60"))
+        job = await world.start(script_job("echo begun; exec sleep 600"))
         await world.reached(job, Phase.RUNNING)
         async with trio.open_nursery() as nursery:
             text = []

@@ -216,8 +216,8 @@ async def test_taken_port_blocks_the_start(tmp_path: Path) -> None:
 
 
 async def test_killed_keeper_kills_all_descendants(tmp_path: Path) -> None:
-    stray = f"(setsid sh -c 'echo $$ > {tmp_path}/new; mv {tmp_path}/new {tmp_path}/stray; exec sleep 60' &);"
-    script = f"{stray} echo $$ > {tmp_path}/pid; exec sleep 60"
+    stray = f"(setsid sh -c 'echo $$ > {tmp_path}/new; mv {tmp_path}/new {tmp_path}/stray; exec sleep 600' &);"
+    script = f"{stray} echo $$ > {tmp_path}/pid; exec sleep 600"
     async with serving(tmp_path / "runner", {"web": Service(("sh", "-c", script), free_port())}) as world:
         await world.scale("web", 1)
         pid, escaped = await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "stray")
@@ -285,7 +285,7 @@ async def test_same_declaration_changes_nothing(tmp_path: Path) -> None:
 
 async def test_service_has_minimal_env_and_bounded_output(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SECRET_OF_THE_NODE", "x")
-    script = f"env > {tmp_path}/env; yes | head -c 1000000; echo $$ > {tmp_path}/pid; exec sleep 60"
+    script = f"env > {tmp_path}/env; yes | head -c 1000000; echo $$ > {tmp_path}/pid; exec sleep 600"
     settings = RunnerSettings(max_output_bytes=10_000)
     async with serving(
         tmp_path / "runner", {"web": Service(("/bin/sh", "-c", script), free_port())}, settings

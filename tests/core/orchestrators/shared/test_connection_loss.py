@@ -210,7 +210,7 @@ async def test_cancelled_output_read_loses_nothing() -> None:
 async def test_output_readers_leave_connections_for_nodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(server, "MAX_OUTPUTS", 1)
     async with open_shared_world(tmp_path) as world:
-        job = await world.start(script_job("echo begun; exec sleep 60"))
+        job = await world.start(script_job("echo begun; exec sleep 600"))
         await world.reached(job, Phase.RUNNING)
         first = world.runner.output(job.name, job.uid, None, None, True)
         assert await anext(first) == b"begun\n"

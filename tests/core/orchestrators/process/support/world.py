@@ -29,9 +29,9 @@ from slimjobs.core.orchestrators.ports import (
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
 from slimjobs.eventlog.events.runs import RunId, job_object_name
+from tests.timing import HANG_SECONDS
 
-TIMEOUT_SECONDS = 60
-"""After this time a test counts as hanging."""
+TIMEOUT_SECONDS = HANG_SECONDS
 
 QUICK = RunnerSettings(backoff_seconds=0.05, grace_seconds=TIMEOUT_SECONDS / 2)
 

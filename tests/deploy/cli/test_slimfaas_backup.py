@@ -50,6 +50,17 @@ def test_command_and_route_name_invalid_entries(tmp_path):
     assert file.read_bytes() == CONTENT
 
 
+def test_other_times_than_in_slimfaas_are_named(tmp_path):
+    content, words = backup_file(members(text("0 0 * * 1-7"), *DEFAULTS, NULL_OBJECT, NULL, NULL)), "fires on Sundays"
+    (file := tmp_path / "copy.json").write_bytes(content)
+    (tmp_path / NAME).write_bytes(content)
+    with node(tmp_path / "data", REPORT, SlimData__BackupDirectory=str(tmp_path)) as running:
+        until(lambda: any(words in each["warning"] for each in running.logged("a restored schedule")), "it warns")
+        result = slimjobs("restore", str(file), "--url", running.url)
+        assert (result.returncode, words in result.stderr) == (0, True)
+        assert words in running.client.request("POST", "/cluster/restore", content).body["Warnings"][0]
+
+
 def test_cluster_restores_the_file_that_was_modified_last(tmp_path):
     with cluster(tmp_path, REPORT, SlimData__BackupIntervalSeconds="0.1") as running:
         files = {}

@@ -18,6 +18,7 @@ import trio
 
 from slimjobs.core.backups.document import BackupHead, UnusableBackup, errors_of, head_of, read, split
 from slimjobs.core.backups.folder import BackupFolder
+from slimjobs.core.backups.slimfaas_cron import warnings_of
 from slimjobs.core.decide.commands import RestoreBackup, Restored
 from slimjobs.core.decide.errors import NotPossible
 from slimjobs.core.machine.requests.queries import ShowBackup
@@ -92,6 +93,8 @@ class _Backups:
             self._left_out = f"These entries of {self._folder.file} were not restored: {'; '.join(errors)}"
         if isinstance(result, Restored) and result.schedules:
             _log.info("schedules restored", schedules=result.schedules, cluster=f"{head.cluster} at index {head.index}")
+            for warning in await trio.to_thread.run_sync(warnings_of, head):
+                _log.warning("a restored schedule fires at other times than in SlimFaas", warning=warning)
         return ""
 
     # One record with all schedules would take several times their memory on every node. After an interruption the log

@@ -23,6 +23,7 @@ from slimjobs.core.backups.document import (
     split,
 )
 from slimjobs.core.backups.policy import BackupAction, next_action
+from slimjobs.core.backups.slimfaas_cron import warnings_of
 from slimjobs.core.backups.summary import read_summary
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.log import LOG_ERRORS, open_replayer, retry_if_compacted
@@ -141,6 +142,8 @@ def restore_backup(url: str, file: Path, *, dry_run: bool, edited: bool, as_json
     for each in backup.restrictions:
         if (restriction := restriction_of(each, backup.at)) is not None:
             print_stderr(printable(f"slimjobs: in the backup: {describe_restriction(each.job, restriction)}"))
+    for warning in warnings_of(head):
+        print_stderr(f"slimjobs: warning: {warning}")
     if errors := errors_of(head):
         raise CommandError(ExitCode.FAILED, *(f"cannot be restored: {error}" for error in errors))
 

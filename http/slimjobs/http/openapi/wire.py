@@ -303,8 +303,12 @@ class ClockResetJson(msgspec.Struct, frozen=True, rename={"reset": "Reset", "fro
 
 
 class RestoredJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
-    """How many schedules were restored, and how many already existed. `Errors` names invalid entries of SlimFaas."""
+    """How many schedules were restored, and how many already existed.
+
+    For a backup of SlimFaas, `Errors` names invalid entries, and `Warnings` those that now fire at other times.
+    """
 
     restored: int
     known: int
     errors: Sequence[str] | None = None
+    warnings: Sequence[str] | None = None

@@ -12,6 +12,7 @@ import msgspec
 import trio
 
 from slimjobs.core.backups.document import BackupHead, UnusableBackup, errors_of, read, read_any
+from slimjobs.core.backups.slimfaas_cron import warnings_of
 from slimjobs.core.configuration.setting_types import NODE_NAME
 from slimjobs.core.decide.commands import (
     ClockResetResult,
@@ -111,9 +112,9 @@ async def restore(api: ApiContext, context: RequestContext, arguments: RouteArgu
         raise bad_request(f"the body is not a valid backup: {error}") from None
     reply = await api.command(RestoreBackup(backup), context)
     if isinstance(reply.value, Restored):
-        return json_response(
-            200, RestoredJson(reply.value.schedules, reply.value.known, errors_of(head) or None), reply.index
-        )
+        warnings = await trio.to_thread.run_sync(warnings_of, head)
+        restored = RestoredJson(reply.value.schedules, reply.value.known, errors_of(head) or None, warnings or None)
+        return json_response(200, restored, reply.index)
     return _failure(api, reply, context)
 
 

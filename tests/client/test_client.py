@@ -7,11 +7,11 @@ import pickle
 import re
 import subprocess
 import sys
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
 from itertools import islice
+from types import SimpleNamespace
 
 import pytest
 
@@ -275,11 +275,14 @@ def test_generated_key_is_not_resent_after_its_time(served, monkeypatch):
     assert len(proxy.requests) == 1
 
 
-def test_retries_end_after_their_time(closed_url):
-    errors, started = [], time.monotonic()
-    with pytest.raises(ServiceUnreachable) as caught:
-        Client(closed_url, retry_seconds=0.2, on_retry=errors.append).trigger("echo")
-    assert time.monotonic() - started >= 0.2
+def test_retries_end_after_their_time(closed_url, monkeypatch):
+    errors, pauses = [], []
+    clock = SimpleNamespace(monotonic=lambda: sum(pauses), sleep=pauses.append)
+    with monkeypatch.context() as patch:
+        patch.setattr("slimjobs.client.transport.time", clock)
+        with pytest.raises(ServiceUnreachable) as caught:
+            Client(closed_url, retry_seconds=0.2, on_retry=errors.append).trigger("echo")
+    assert sum(pauses) == pytest.approx(0.2)
     assert 1 <= len(errors) <= 4
     assert (caught.value.outcome_unknown, list(caught.value.reasons)) == (False, [closed_url])
     with pytest.raises(WaitTimeout, match="no service answers"):

@@ -20,6 +20,7 @@ from slimjobs.eventlog.events.definitions import NotifyOutcome
 from slimjobs.projections.notifications.tables import Notification, RunEnding, SkippedInstants
 from tests.core.notifications.support.receiver import OTHER_SECRET, SECRET, TOKEN, receiver, status
 from tests.eventlog.transport.support.certificates import Authority
+from tests.timing import until
 
 AT = 1_700_000_000_123
 ENDING = RunEnding(bytes(10), AT - 9000, AT - 5000, 2, "Error", 3)
@@ -237,6 +238,7 @@ async def test_hanging_lookup_takes_one_thread(sender, server, monkeypatch):
         for _ in range(3):
             with trio.move_on_after(0.05):
                 await sender.error(webhook="lost")
+        await until(lambda: lookups)
         assert await sender.error() == ""
         assert len(lookups) == 1
     finally:

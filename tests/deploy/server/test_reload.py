@@ -37,10 +37,10 @@ def test_changed_cap_affects_only_admissions(tmp_path: Path) -> None:
             running.trigger("long")
         assert (definition(running)["Occupied"], definition(running)["Queued"]) == (1, 3)
         file.write_text(job(3))
-        until(lambda: bool(definition(running)["Occupied"] == 3), "three are admitted", RELOAD_SECONDS)
+        until(lambda: bool(definition(running)["Occupied"] == 3), "three are admitted")
         assert definition(running)["Queued"] == 1
         file.write_text(job(2))
-        until(lambda: bool(definition(running)["NumberParallelJob"] == 2), "the cap is lowered", RELOAD_SECONDS)
+        until(lambda: bool(definition(running)["NumberParallelJob"] == 2), "the cap is lowered")
         assert (definition(running)["Occupied"], definition(running)["Queued"]) == (3, 1)
 
 

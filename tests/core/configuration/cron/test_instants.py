@@ -137,6 +137,7 @@ def test_instants_match_brute_force(zone: str) -> None:
                     assert timetable.latest(found[last] + 59_999, found[first]) == found[last]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "text", ["0 0 29 2 *", "59 23 31 12 *", "0 0 29 2 0", "* * * * *", "7 3 */31 1 *", "0 2 * * *"]
 )
@@ -152,6 +153,7 @@ def test_next_instant_takes_under_10_ms(text: str) -> None:
     assert sorted(elapsed)[10] < 0.010
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("text", ["* * * * *", "*/7 3,4 * * *", "* * * 1 *", "30 2 * * *", "0 0 29 2 *", "0 0 1 * 1"])
 def test_count_and_latest_are_fast_over_years(text: str) -> None:
     timetable = Timetable(parse_cron(text), "Europe/Paris")

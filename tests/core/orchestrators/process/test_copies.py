@@ -9,7 +9,7 @@ import pytest
 
 from tests.core.orchestrators.process.support.service_world import free_port, serving
 from tests.core.orchestrators.process.support.world import alive, open_world, parent, pid_in, script_job, until
-from tests.core.orchestrators.process.test_crashes import HOST, locked_within, only_job, start_host
+from tests.core.orchestrators.process.test_crashes import HOST, only_job, start_host, unlocked
 
 
 def first_attempt_stays(path):
@@ -25,7 +25,7 @@ async def leave_orphan(host, directory, path):
     os.kill(host.pid, signal.SIGSTOP)
     for victim in (parent(keeper), keeper, host.pid):
         os.kill(victim, signal.SIGKILL)
-    await locked_within(directory, 5)
+    await unlocked(directory)
     assert alive(stray)
     return stray
 

@@ -42,6 +42,7 @@ from slimjobs.core.node.service import Reply
 from slimjobs.core.orchestrators.ports import OutputMissing
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Source, Visibility
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.metrics.gauges import Gauges
@@ -96,6 +97,7 @@ class MemoryService:
         self.index = 0
         self.history = NoHistory()
         self.not_ready = ""
+        self.event_level = EVENT_LEVEL
         self.leads = self.knows_leader = True
         self.gauges: Gauges | Refusal = Gauges((), 0, 0, (0, 0), 0, 0, 0, 0, 0, 0)
         self.cluster = CLUSTER
@@ -152,6 +154,9 @@ class MemoryService:
     @property
     def raft_status(self) -> RaftStatus:
         return RaftStatus(3, self.leads, self.knows_leader, self.index, self.index, self.index)
+
+    def definition_for(self, job: str) -> None:
+        """There is no configuration."""
 
     async def query(self, query: Query, stale: bool = False) -> Reply:
         self.queries.append(query)

@@ -1,11 +1,13 @@
 """The variables of earlier versions of SlimFaas are read or named, and never move an existing log."""
 
+import socket
 from pathlib import Path
 
 import pytest
 
 from slimjobs.core.configuration.host import detect_environment
 from slimjobs.core.configuration.settings import read_settings
+from slimjobs.deploy.local_token import local_token_headers, write_local_token
 
 EARLIER = {"SLIMFAAS_JOBS_CONFIGURATION": "{}", "SLIMDATA_DIRECTORY": "/database"}
 
@@ -45,3 +47,15 @@ def test_other_earlier_variables_are_only_named():
 def test_empty_variables_and_those_of_jobs_and_services_get_no_warning():
     environment = {**dict.fromkeys(EARLIER, ""), "SLIMFAAS_JOB_ID": "a", "SLIMFAAS_PORT": "tcp://10.0.0.1:5000"}
     assert read(environment)[1] == ()
+
+
+def test_command_finds_the_local_token_where_the_node_has_its_data(monkeypatch):
+    monkeypatch.setenv("SLIMDATA_DIRECTORY", "database")
+    tokens = {}
+    for name in ("database", "data"):
+        Path(name).mkdir()
+        tokens[name] = write_local_token(Path(name))
+    with socket.create_server(("127.0.0.1", 0)) as server, socket.create_connection(server.getsockname()) as connection:
+        assert list(local_token_headers(connection).values()) == [tokens["database"]]
+        Path("data/identity").touch()
+        assert list(local_token_headers(connection).values()) == [tokens["data"]]

@@ -42,7 +42,6 @@ from slimjobs.core.node.service import Reply
 from slimjobs.core.orchestrators.ports import OutputMissing
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Source, Visibility
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
-from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.metrics.gauges import Gauges

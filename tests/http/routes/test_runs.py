@@ -857,5 +857,10 @@ def test_api_settings_follow_node_settings() -> None:
     assert settings is not None
     loopback = (ip_network("127.0.0.0/8"), ip_network("::1/128"))
     connections = ConnectionLimits(total=500)
-    expected = ApiSettings(trusted_networks=loopback, names=frozenset({"host"}), connections=connections)
+    expected = ApiSettings(
+        trusted_networks=loopback,
+        names=frozenset({"host"}),
+        connections=connections,
+        orchestrator=settings.orchestrator,
+    )
     assert api_settings(settings) == expected

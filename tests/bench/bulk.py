@@ -79,7 +79,7 @@ def main():
         cancelled = node.peak_mib()
         while node.client.request("GET", "/runs?job=fibonacci&status=Pending,Running").body:
             time.sleep(0.1)
-        count, retry_seconds, retry_longest_ms = timed(node, "/runs/retry?job=fibonacci&q=777")
+        count, retry_seconds, retry_longest_ms = timed(node, "/runs/retry?job=fibonacci&reason=Cancelled&q=777")
         assert count == RETRIED
         retried = node.peak_mib()
     return [

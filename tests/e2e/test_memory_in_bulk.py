@@ -19,7 +19,7 @@ def test_bulk_actions_fit_the_pod(tmp_path, record_property):
             assert node.client.cancel_runs(job="waiting") == QUEUED
             until_history_is_current(node.client)
             record_property("MiB while cancelling", pod.take_peak_mib())
-            assert node.client.retry_runs(search="777") == 10_000
+            assert node.client.retry_runs(reason="Cancelled", search="777") == 10_000
             record_property("MiB while retrying", pod.take_peak_mib())
             assert (pod.oom_kills, node.process.poll()) == (0, None)
         finally:

@@ -23,6 +23,13 @@ MUTANTS: Final[Sequence[Mutant]] = (
         ("core/decide/runs/test_cancellation.py::test_batch_admits_none_of_its_own_runs[False]",),
     ),
     Mutant(
+        "new-leader-accepts-earlier-selection",
+        "core/machine/leader/leader.py",
+        "self._dispatcher.on_elected()",
+        "pass",
+        ("core/machine/test_recent_retries.py::test_new_leader_refuses_earlier_selection_but_repeats_its_results",),
+    ),
+    Mutant(
         "retry-makes-external-overrides-trusted",
         "projections/history/mapping.py",
         "original is not None and original.trusted",

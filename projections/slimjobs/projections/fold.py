@@ -108,6 +108,9 @@ from slimjobs.projections.views import FireOutcome, RunStatus
 FORMER_MEMBERS_KEPT = 1_000
 HISTORY_HEAD, HISTORY_TAIL = 8, 56
 
+RETRIED_LEVEL: Final = 3
+"""The event level that added `Run.retried`."""
+
 
 class BrokenLog(Exception):
     """An event cannot follow the events before it, so this log was not written by these rules."""
@@ -303,6 +306,10 @@ def _enqueued(state: State, event: RunEnqueued) -> None:
     ordinal = queue.order.next_ordinal(band_of(event.overrides))
     packed = pack_queued(ordinal, state.at, state.index, event.definition, queued)
     enter_queue(state, event.run, ordinal, version, queued, packed)
+    if event.retry_of is not None and state.level >= RETRIED_LEVEL and event.retry_of in state.finished:
+        original = unpack_finished(state.finished[event.retry_of])
+        original.retried = True
+        keep_finished(state, original)
 
 
 def _due(state: State, event: RunDue) -> None:

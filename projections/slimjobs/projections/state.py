@@ -137,12 +137,14 @@ def waiting_since(numbers: QueuedNumbers, queued: QueuedRun) -> int:
     return numbers.at if queued.due is None else queued.due[1]
 
 
+@added(3, "retried")
 @added(2, "stop", "awaits_start_since")
 class Run(msgspec.Struct, array_like=True):
     """A run that has left its queue, where it had this `ordinal`.
 
     `admission` numbers admissions in their order. `attempt` is the number of the latest attempt.
     `admitted_at` is -1 for a run that was cancelled in its queue. `given_up`: no deadline for its image applies.
+    `retried`: a retry of it was enqueued, at event level 3 or later.
     """
 
     run: RunId
@@ -166,6 +168,7 @@ class Run(msgspec.Struct, array_like=True):
     given_up: bool = False
     stop: RunStopping | None = None
     awaits_start_since: int = -1
+    retried: bool = False
 
     @property
     def is_cancelled(self) -> bool:

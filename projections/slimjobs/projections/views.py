@@ -25,12 +25,14 @@ class RunStatus(enum.StrEnum):
     IMAGE_PULL_BACK_OFF = "ImagePullBackOff"
 
 
+@added(3, "retried", optional=True)
 @added(2, "priority", "not_before_timestamp", "estimated_start_timestamp", "retry_of", optional=True)
 class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
     """One run in a list. `Name` is that of its Kubernetes Job; `PositionInQueue` starts at 1, -1 once admitted.
 
     `Priority` and `NotBeforeTimestamp` are absent unless the trigger had them. `EstimatedStartTimestamp` is absent
     unless the run is queued and its start can be estimated, and `RetryOf` unless it repeats another run.
+    `Retried` is absent unless another run repeats this one.
     """
 
     id: str
@@ -46,6 +48,7 @@ class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
     not_before_timestamp: int | msgspec.UnsetType = msgspec.UNSET
     estimated_start_timestamp: int | msgspec.UnsetType = msgspec.UNSET
     retry_of: str | msgspec.UnsetType = msgspec.UNSET
+    retried: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class RunPage(msgspec.Struct, frozen=True, tag="RunPage"):

@@ -54,6 +54,8 @@ def test_retry_runs_again_and_both_runs_say_so(served, command):
     served.client.wait(again)
     for listing in (("show", again), ("list", "fail"), ("history", "fail"), ("history", "fail", "--failed")):
         assert f"retry of {first.id}" in command(*listing).out
+    for listing in (("show", first.ref), ("list", "fail"), ("history", "fail"), ("history", "fail", "--failed")):
+        assert " retried\n" in command(*listing).out
     assert again.partition("/")[2] in command("show", first.ref, "--directory", served.directory).out
 
 
@@ -83,8 +85,19 @@ def test_filters_need_yes_without_a_terminal(served, command):
     refused = command("cancel", "--job", "backlog", code=2)
     assert refused.err == "slimjobs: 4 runs would be cancelled; stdin is not a terminal, so confirm with --yes\n"
     assert command("cancel", "backlog", "-q", "b", "--since", "1h", "--yes").out == "3 runs cancelled\n"
+    assert command("retry", "--job", "backlog", "--failed", "-y") == (
+        "0 runs retried\n",
+        "slimjobs: left out 3 cancelled runs; --reason Cancelled selects them\n",
+    )
+    retry = ("retry", "--job", "backlog", "--reason", "Cancelled")
     for _ in range(2):
-        assert command("retry", "--job", "backlog", "--failed", "-y", "--key", "k").out == "3 runs retried\n"
+        assert command(*retry, "-y", "--key", "k").out == "3 runs retried\n"
+    assert command(*retry, "--dry-run") == (
+        "0 runs would be retried\n",
+        "slimjobs: left out 3 runs with a retry; --include-retried adds them\n",
+    )
+    assert json.loads(command(*retry, "-y", "--json").out) == {"Count": 0, "SkippedRetried": 3, "SkippedCancelled": 0}
+    assert command(*retry, "--include-retried", "--dry-run") == ("3 runs would be retried\n", "")
     assert json.loads(command("delete", "--job", "backlog", "--yes", "--json").out) == {"Count": 7}
     assert list(served.client.current_runs("backlog")) == []
 

@@ -1,5 +1,6 @@
 """Retry, cancel and the bulk routes, over TCP, in front of a node with a real log and a real store."""
 
+import itertools
 import json
 import time
 from ipaddress import ip_network
@@ -8,13 +9,16 @@ import msgspec
 import pytest
 import trio
 
-from slimjobs.core.decide.commands import Configure, DeclaredDefinition, EndRuns
-from slimjobs.core.decide.errors import DiskFull, OutcomeUnknown
+from slimjobs.core.decide.commands import Configure, DeclaredDefinition, EndRuns, Trigger
+from slimjobs.core.decide.errors import SELECTION_OUTDATED, DiskFull, OutcomeUnknown
+from slimjobs.core.history.api import NoHistory
+from slimjobs.core.node import selection
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.routes import run_actions
+from slimjobs.projections.history.views import HistoryStatus, RunFilter
 from slimjobs.projections.runs import tables
 from tests.http.support.client import Client, running
 from tests.http.support.live_node import FakeOrchestrator, node_with_history
@@ -27,6 +31,7 @@ DEFINITIONS = {
 }
 KEY = {"idempotency-key": "once"}
 UNSAFE = {"Environments": [{"name": "LD_PRELOAD", "value": "x"}]}
+OF_CANCELLED = "/runs/retry?job=slow&reason=Cancelled"
 BULK = ["/runs/cancel", "/runs/retry", "/runs/delete"]
 
 
@@ -85,6 +90,12 @@ async def cancel(client, run):
     return await in_status(client, run, "Failed")
 
 
+async def ended(client, orchestrator, run, exit_code):
+    await in_status(client, run, "Running")
+    orchestrator.end(parse_run_id(run), exit_code)
+    return (await in_status(client, run, "Failed" if exit_code else "Succeeded"))["Id"]
+
+
 async def queue(client, count):
     accepted = await client.post("/jobs", [{"Name": "slow", "Args": [f"n{at}"]} for at in range(count)])
     return [each["Id"] for each in accepted.json]
@@ -94,6 +105,11 @@ async def count(client, target, **options):
     response = await client.post(target, **options)
     assert response.status == 200, response.body
     return response.json["Count"]
+
+
+async def retry_counts(client, query):
+    counts = (await client.post(f"/runs/retry?{query}")).json
+    return counts["Count"], counts["SkippedRetried"], counts["SkippedCancelled"]
 
 
 async def configure(node, slow):
@@ -254,7 +270,7 @@ async def test_bulk_never_widens_filter(client, external, path):
         assert (await client.post(f"{path}?{query}")).status == 400, query
     assert (await client.post(f"{path}?job=slow", {"status": "Queued"})).status == 400
     assert (await external.post(f"{path}?job=slow")).status == 403
-    assert await count(client, f"{path}?job=slow&dryRun=true") == {"cancel": 2, "retry": 1, "delete": 3}[path[6:]]
+    assert await count(client, f"{path}?job=slow&dryRun=true") == {"cancel": 2, "retry": 0, "delete": 3}[path[6:]]
     assert (await client.get("/runs?status=Queued,Failed")).json == before
 
 
@@ -341,14 +357,15 @@ async def test_bulk_above_limit_does_nothing(client, monkeypatch):
 async def test_bulk_retry_with_key_enqueues_once(client, monkeypatch, matching):
     monkeypatch.setattr(run_actions, "MAX_BATCH", 3)
     await started(client)
-    ended = [await cancelled(client) for _ in range(matching)]
-    assert await count(client, "/runs/retry?job=slow", headers=KEY) == matching
-    for _ in range(2):  # more runs match, and then too many
+    originals = [await cancelled(client) for _ in range(matching)]
+    assert await count(client, OF_CANCELLED, headers=KEY) == matching
+    for _ in range(4):  # more runs match, and then too many
         await cancelled(client)
-        again = await client.post("/runs/retry?job=slow", headers=KEY)
+        again = await client.post(OF_CANCELLED, headers=KEY)
         assert (again.json, again.headers["idempotent-replayed"]) == ({"Count": matching}, "true")
-    assert [each["RetryOf"] for each in (await client.get("/job/slow?status=Queued")).json] == ended
+    assert [each["RetryOf"] for each in (await client.get("/job/slow?status=Queued")).json] == originals
     assert (await client.post("/runs/retry?job=brief", headers=KEY)).status == 422
+    assert (await client.post(f"{OF_CANCELLED}&includeRetried=true", headers=KEY)).status == 422
 
 
 async def test_bulk_retry_is_all_or_none(node, client):
@@ -357,7 +374,7 @@ async def test_bulk_retry_is_all_or_none(node, client):
     await cancelled(client)
     outdated = await cancelled(client, body={"Image": "b:2"})
     await configure(node, SLOW)
-    response = await client.post("/runs/retry?job=slow")
+    response = await client.post(OF_CANCELLED)
     assert [each["pointer"] for each in response.json["errors"]] == [f"/{outdated}/Image"]
     assert (await client.get("/runs?status=Queued")).json == []
 
@@ -366,6 +383,117 @@ async def test_bulk_retry_bounds_bytes(node):
     settings = ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),), max_batch_bytes=1000)
     async with running(node, settings) as client:
         first, _ = [await cancelled(client, body={"Args": ["x" * 2000]}) for _ in range(2)]
-        response = await client.post("/runs/retry?job=slow")
+        response = await client.post(OF_CANCELLED)
         assert (response.status, "SlimFaas__MaxBatchBytes" in json.dumps(response.json)) == (400, True)
         assert await count(client, f"/runs/retry?id={first}") == 1
+
+
+async def test_repeated_bulk_retry_does_the_work_once(client, orchestrator):
+    chain = [await trigger(client)]
+    for earlier in range(3):
+        await ended(client, orchestrator, chain[-1], 1)
+        assert await retry_counts(client, "status=Failed&dryRun=true") == (1, earlier, 0)
+        assert await retry_counts(client, "status=Failed") == (1, earlier, 0)
+        assert await retry_counts(client, "status=Failed") == (0, earlier + 1, 0)
+        chain += (await client.get(f"/runs/{chain[-1]}")).json["Retries"]
+    await ended(client, orchestrator, chain[-1], 0)
+    assert await retry_counts(client, "status=Failed") == (0, 3, 0)
+    for path in ("/runs", "/job/slow"):
+        marks = {each["Id"]: each.get("Retried", False) for each in (await client.get(path)).json}
+        assert marks == dict.fromkeys(chain[:3], True) | {chain[3]: False}
+        assert (await client.get(f"{path}/{chain[0]}")).json["Retried"] is True
+    rows = (await client.get("/runs?format=csv")).body.decode().split("\r\n")[:-1]
+    assert [row.rpartition(",")[2] for row in rows] == ["Retried", "false", "true", "true", "true"]
+
+
+async def test_bulk_retry_leaves_out_only_what_was_not_asked_for(client, orchestrator, monkeypatch):
+    failed, succeeded = [await ended(client, orchestrator, await trigger(client), code) for code in (1, 0)]
+    await started(client)
+    delayed = await cancelled(client, body={"NotBefore": int(time.time() * 1000) + 3_600_000})
+    deleted = await trigger(client)
+    await client.delete(f"/job/slow/{deleted}")
+    assert await retry_counts(client, "job=slow") == (3, 0, 1)
+    assert await retry_counts(client, "job=slow&includeRetried=true") == (3, 0, 1)
+    assert await retry_counts(client, "reason=Cancelled") == (1, 0, 0)
+    assert await retry_counts(client, "reason=Cancelled") == (0, 1, 0)
+    assert await retry_counts(client, "reason=Cancelled&includeRetried=true") == (1, 0, 0)
+    assert await retry_counts(client, f"id={failed},{succeeded},{delayed},{deleted}") == (4, 0, 0)
+    monkeypatch.setattr(run_actions, "MAX_BATCH", 1)  # the limit counts only the runs that are taken
+    assert await retry_counts(client, "job=slow") == (1, 2, 1)
+
+
+@pytest.mark.parametrize("headers", [{}, KEY])
+async def test_bulk_retry_leaves_out_run_that_is_retried_after_its_selection(
+    node, client, orchestrator, monkeypatch, headers
+):
+    first, second = [await ended(client, orchestrator, await trigger(client), 1) for _ in range(2)]
+    real = node.command
+
+    async def overtaken(command, actor=None):
+        monkeypatch.setattr(node, "command", real)
+        assert (await client.post(f"/runs/{first}/retry")).status == 202
+        return await real(command, actor)
+
+    monkeypatch.setattr(node, "command", overtaken)
+    response = await client.post("/runs/retry?status=Failed", headers=headers)
+    assert response.json == {"Count": 1, "SkippedRetried": 1, "SkippedCancelled": 0}
+    assert [each["RetryOf"] for each in (await client.get("/runs")).json] == [second, first, "", ""]
+
+
+async def test_bulk_retry_gives_up_if_it_is_always_overtaken(node, client, monkeypatch):
+    await cancelled(client)
+    refused = []
+
+    async def outdated(command, actor=None):
+        refused.append(type(command))
+        return Reply(1, SELECTION_OUTDATED)
+
+    monkeypatch.setattr(node, "command", outdated)
+    assert (await client.post(OF_CANCELLED)).status == 503
+    assert refused == [Trigger] * run_actions.MAX_SELECTIONS
+
+
+@pytest.mark.parametrize("action", ["cancel", "delete"])
+async def test_bulk_works_without_history(node, client, orchestrator, monkeypatch, action):
+    monkeypatch.setattr(selection, "RUNS_PER_TURN", 2)
+    first, *_ = await queue(client, 5)
+    await in_status(client, first, "Running")
+    history, node.history = node.history, NoHistory()
+    refused = await client.post(f"/runs/{action}?caller=Internal")
+    assert (refused.status, "works without them" in refused.json["detail"]) == (503, True)
+    assert await count(client, f"/runs/{action}?q=N4") == 1
+    assert await count(client, f"/runs/{action}?status=Queued,Running&dryRun=true") == 4
+    assert await count(client, f"/runs/{action}?status=Queued,Running") == 4
+    await until(client, "/job/slow", lambda response: all(each["Status"] == "Failed" for each in response.json))
+    node.history, last = history, await trigger(client)
+    assert await count(client, f"/runs/{action}?caller=Internal&id={last}") == 1
+
+
+async def test_state_selects_the_same_runs_as_history(node, client, orchestrator):
+    await configure(node, msgspec.structs.replace(SLOW, args=("Given", "words")))
+    for code in (0, 1):
+        await ended(client, orchestrator, await trigger(client), code)
+    running = await started(client, body={"Args": ["Own"]})
+    await cancelled(client), await trigger(client), await started(client, "other", {"Args": []})
+    await client.delete(f"/job/slow/{await trigger(client)}")
+    keys = ("InQueueTimestamp", "StartTimestamp", "FinishTimestamp")
+    times = {run[key] + step for run in (await client.get("/runs")).json for key in keys for step in (-1, 0, 1)}
+    filters = [
+        *(RunFilter(job=job) for job in ("slow", "other", "default")),
+        *(RunFilter(statuses=(status,)) for status in HistoryStatus),
+        *(RunFilter(reason=reason) for reason in ("Cancelled", "BackoffLimitExceeded")),
+        *(RunFilter(text=text) for text in ("OWN", "n W", "absent")),
+        *(RunFilter(started=started) for started in (True, False)),
+        RunFilter(ids=(parse_run_id(running), parse_run_id(running), parse_run_id("a" * 16))),
+        *(
+            RunFilter(**{name: at}, strict_from=strict)
+            for name, at, strict in itertools.product(("from_ms", "to_ms", "active_at", "queued_at"), times, (0, 1))
+            if at > 0 and (name == "from_ms" or not strict)
+        ),
+    ]
+    expected = await node.history.read(
+        lambda history: [history.listed_ids(where, 100).value for where in filters], internal=True
+    )
+    for where, ids in zip(filters, expected, strict=True):
+        selected = (await node.select_runs(where, 100)).ids
+        assert sorted(run_actions._unpacked(selected)) == sorted(run_actions._unpacked(ids)), where

@@ -56,11 +56,13 @@ class IdempotencyKey(msgspec.Struct, frozen=True, array_like=True, gc=False):
     is_short_lived: bool = False
 
 
+@added(3, "selected_at", optional=True)
 class Trigger(msgspec.Struct, frozen=True, array_like=True, tag="Trigger", gc=False):
     """Enqueue these runs, all or none. A single trigger over HTTP is a batch of one.
 
     `problems` were found when the request was read. If there are any, the trigger is refused with these and all others.
-    `repeated`: see `DeleteRun`.
+    `repeated`: see `DeleteRun`. With `selected_at`, the trigger is refused with `SELECTION_OUTDATED` if a run that it
+    repeats may have got another retry after this log index.
     """
 
     runs: tuple[RunRequest, ...]
@@ -68,6 +70,7 @@ class Trigger(msgspec.Struct, frozen=True, array_like=True, tag="Trigger", gc=Fa
     key: IdempotencyKey | None = None
     problems: tuple[FieldError, ...] = ()
     repeated: bool = False
+    selected_at: int | None = None
 
 
 class DeleteRun(msgspec.Struct, frozen=True, array_like=True, tag="DeleteRun", gc=False):

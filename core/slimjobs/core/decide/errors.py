@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+from typing import Final
 
 import msgspec
 
@@ -175,6 +176,10 @@ class NoLeader(msgspec.Struct, frozen=True, tag="NoLeader"):
     @property
     def detail(self) -> str:
         return f"The service is unavailable ({self.why}); nothing was done. Try again."
+
+
+SELECTION_OUTDATED: Final = NoLeader("other requests are retrying the same runs")
+"""See `Trigger.selected_at`. The node that gets this selects again, so its text is part of the peer protocol."""
 
 
 class OutcomeUnknown(msgspec.Struct, frozen=True, tag="OutcomeUnknown"):

@@ -10,7 +10,7 @@ from typing import Final, TypeVar, Unpack
 
 import click
 
-from slimjobs.client import Client, RequestRefused, RunFilters
+from slimjobs.client import Client, RequestRefused, RetryCount, RunFilters
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.filters import TIMES, HistoryFilter, RunOptions, period_options, run_filter, run_options
 from slimjobs.deploy.cli.options import RUN_ID, client_options, run_argument
@@ -48,6 +48,7 @@ def _action_options(command: _F) -> _F:
 @click.option("--wait", is_flag=True, help="Wait for the new run to end; exit 1 if it failed.")
 @click.option("--logs", is_flag=True, help="Follow the new run's output until it ends.")
 @click.option("--key", help="An Idempotency-Key: repeating the command with the same key starts no further run.")
+@click.option("--include-retried", is_flag=True, help="With filters, also take runs that have a retry already.")
 @_action_options
 def retry(
     *,
@@ -55,6 +56,7 @@ def retry(
     wait: bool,
     logs: bool,
     key: str | None,
+    include_retried: bool,
     dry_run: bool,
     yes: bool,
     url: str,
@@ -64,12 +66,16 @@ def retry(
     """Run an ended run again, or all that match the filters.
 
     The new run has the same overrides and today's definition. Also works for expired and deleted runs.
+
+    Filters leave out unsuccessful runs that have a retry already, so the command can be repeated until the work is
+    done. They also leave out cancelled runs, unless you give --reason Cancelled.
     """
     target, client = _target(run, options, dry_run), connect(url)
     if isinstance(target, HistoryFilter):
         if wait or logs:
             raise click.UsageError("--wait and --logs need one run, not filters.")
-        _act_on_all(client, "retry", partial(client.retry_runs, key=key), target, dry_run, yes, as_json)
+        retry_runs = partial(client.retry_runs, key=key, include_retried=include_retried)
+        _act_on_all(client, "retry", retry_runs, target, dry_run, yes, as_json)
     elif logs and as_json:
         raise click.UsageError("--logs and --json both write to stdout: use --wait --json, then `slimjobs logs`.")
     else:
@@ -145,19 +151,41 @@ def _act_on_all(
         if done := refused.problem.get("Count"):
             print_stderr(f"slimjobs: {_runs(done)} {PAST_TENSE[verb]} before this error; repeat it for the others")
         raise
-    outcome = f"{_runs(count)} {'would be ' if dry_run else ''}{PAST_TENSE[verb]}"
-    click.echo(json.dumps({"Count": count}) if as_json else outcome)
+    if as_json:
+        click.echo(json.dumps(_count_json(count)))
+    else:
+        click.echo(f"{_runs(count)} {'would be ' if dry_run else ''}{PAST_TENSE[verb]}")
+        _report_skipped(count)
+
+
+def _count_json(count: int) -> dict[str, int]:
+    if not isinstance(count, RetryCount):
+        return {"Count": count}
+    return {"Count": count, "SkippedRetried": count.skipped_retried, "SkippedCancelled": count.skipped_cancelled}
+
+
+def _report_skipped(count: int) -> None:
+    if not isinstance(count, RetryCount):
+        return
+    if count.skipped_retried:
+        print_stderr(f"slimjobs: left out {_runs(count.skipped_retried)} with a retry; --include-retried adds them")
+    if count.skipped_cancelled:
+        cancelled = _runs(count.skipped_cancelled, "cancelled run")
+        print_stderr(f"slimjobs: left out {cancelled}; --reason Cancelled selects them")
 
 
 def _confirm_and_act(client: Client, verb: str, act: Callable[..., int], where: HistoryFilter) -> int:
     filters = _without_later_runs(client, where)
     count = act(dry_run=True, **(filters or where.for_client()))
     if not sys.stdin.isatty():
+        _report_skipped(count)
         raise CommandError(
             ExitCode.USAGE,
             f"{_runs(count)} would be {PAST_TENSE[verb]}; stdin is not a terminal, so confirm with --yes",
         )
-    if filters is None or not count:
+    if not count:
+        return count  # with the numbers of the runs that were left out
+    if filters is None:
         return 0
     click.echo(f"{verb.capitalize()} {_runs(count)}? [y/N] ", nl=False, err=True)
     if sys.stdin.readline().strip().lower() not in ("y", "yes"):
@@ -175,5 +203,5 @@ def _without_later_runs(client: Client, where: HistoryFilter) -> RunFilters | No
     return where._replace(until=min(until, where.until or until)).for_client()
 
 
-def _runs(count: int) -> str:
-    return f"{count:,} run{'' if count == 1 else 's'}"
+def _runs(count: int, noun: str = "run") -> str:
+    return f"{count:,} {noun}{'' if count == 1 else 's'}"

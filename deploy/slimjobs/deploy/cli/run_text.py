@@ -41,6 +41,8 @@ def run_notes(run: Row) -> Iterator[str]:
         yield f"estimated start {estimate}"
     if original := run.get("RetryOf"):
         yield f"retry of {original}"
+    if run.get("Retried"):
+        yield "retried"
     if parent := run.get("Parent"):
         yield f"follow-up of {parent}"
 

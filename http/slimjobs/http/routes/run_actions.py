@@ -1,7 +1,8 @@
 """The routes that retry and cancel a run, and those that retry, cancel or delete all runs that match a filter.
 
-The history says what a run was and which runs match; the leader decides what happens to each. A retry, of however many
-runs, is one trigger, and so all or none. Cancelling and deleting go in batches, between which others are served.
+The receiving node selects the runs, and the leader decides what happens to each. A retry selects from the history. It
+is one trigger, of however many runs, and so all or none. Cancelling and deleting select from the state, since they must
+work when a full disk stops the history. They go in batches, between which others are served.
 """
 
 from __future__ import annotations
@@ -19,12 +20,14 @@ from slimjobs.core.decide.commands import (
     CancelRun,
     Deleted,
     EndRuns,
+    IdempotencyKey,
     RunRequest,
     RunsAccepted,
     RunsEnded,
     Trigger,
 )
 from slimjobs.core.decide.errors import (
+    SELECTION_OUTDATED,
     FieldError,
     Forbidden,
     Invalid,
@@ -37,12 +40,12 @@ from slimjobs.core.decide.errors import (
 )
 from slimjobs.core.decide.runs.cancellation import CANCEL_RULE
 from slimjobs.core.history.api import HistoryTooLarge, HistoryUnavailable
-from slimjobs.core.node.service import Reply
-from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, parse_run_id, run_id_text
+from slimjobs.core.node.service import Reply, SelectedRuns
+from slimjobs.eventlog.events.runs import CANCELLED, RUN_ID_BYTES, RunId, parse_run_id, run_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, BadRequest, RequestContext, acquire_slot, new_run_ids
 from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import CountJson, CreatedJson
+from slimjobs.http.openapi.wire import CountJson, CreatedJson, RetryCountJson
 from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response, unknown_outcome
 from slimjobs.http.responses import HttpResponse, json_response
 from slimjobs.http.routes.declaration import ENQUEUE, JSON_TYPE, WRITE, ResponseSpec, RouteGroup, json_spec
@@ -51,13 +54,24 @@ from slimjobs.http.routes.idempotency import idempotency_key, key_problems, repl
 from slimjobs.http.routes.parameters import KEY, RUN, RouteArguments, bad_request, switch
 from slimjobs.http.routes.triggers import QUEUE_TIMEOUT_SECONDS, REPLAYABLE, created, not_created
 from slimjobs.http.schemas.requests import MAX_BATCH, problems_of_unexpected_body
-from slimjobs.projections.history.views import HistoryStatus, RetrySkips, RetrySource, RunFilter
+from slimjobs.projections.history.views import (
+    HistoryStatus,
+    RetryCounts,
+    RetrySelection,
+    RetrySkips,
+    RetrySource,
+    RunFilter,
+)
+from slimjobs.projections.runs.selection import needs_history
 
 MAX_SELECTED: Final = 200_000
 """The most runs that one request cancels or deletes. Selecting one takes about 25 bytes."""
 
 RETRY_BYTES: Final = 800
 """The memory that a bulk retry takes for each run with short overrides."""
+
+MAX_SELECTIONS: Final = 5
+"""How often a bulk retry selects its runs, if other requests keep retrying some of them first."""
 
 BATCH_SECONDS: Final = 10.0
 """Longer than any command takes on a node that runs."""
@@ -66,6 +80,7 @@ ENDED: Final = (HistoryStatus.SUCCEEDED, HistoryStatus.FAILED, HistoryStatus.DEL
 UNFINISHED: Final = tuple(status for status in HistoryStatus if status not in ENDED)
 
 DRY_RUN: Final = switch("dryRun", "Only count the runs.")
+INCLUDE_RETRIED: Final = switch("includeRetried", "Also retry unsuccessful runs that have a retry already.")
 _COUNTED: Final = ResponseSpec(200, "The number of runs.", {JSON_TYPE: (CountJson, CountJson(3))})
 _FILTERED: Final = "For internal callers. It needs at least one of the filters of `GET /runs`."
 _SPARED: Final = "Unfinished runs that were triggered before `from` are left alone."
@@ -144,33 +159,77 @@ async def cancel_run(api: ApiContext, context: RequestContext, arguments: RouteA
     "POST /runs/retry",
     "retryRuns",
     "Retry the ended runs that match a filter, all or none",
-    msgspec.structs.replace(_COUNTED, headers=("Idempotent-Replayed",)),
+    ResponseSpec(
+        200,
+        "The number of runs that were retried, and of those that were left out.",
+        {JSON_TYPE: (RetryCountJson, RetryCountJson(3, 2, 0))},
+        ("Idempotent-Replayed",),
+    ),
     refusals=(*ENQUEUE, 503),
-    parameters=(*RUN_FILTERS, DRY_RUN, KEY),
-    description=f"{_FILTERED} At most {MAX_BATCH} runs. The `pointer` of an error begins with the id of its run.",
+    parameters=(*RUN_FILTERS, INCLUDE_RETRIED, DRY_RUN, KEY),
+    description=f"{_FILTERED} It leaves out unsuccessful runs that have a retry, unless `includeRetried=true`, and "
+    "cancelled runs, unless `reason=Cancelled`. Runs that are named by `id` are always taken. "
+    f"At most {MAX_BATCH} runs. The `pointer` of an error begins with the id of its run.",
 )
 async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     _check_request(arguments, arguments[KEY])
-    requested = _required_filter(arguments)
-    key = None if arguments[DRY_RUN] else idempotency_key(arguments[KEY], "/runs/retry", context, requested)
+    requested, include_retried = _required_filter(arguments), arguments[INCLUDE_RETRIED]
+    skips = RetrySkips(retried=not include_retried, cancelled=requested.reason != CANCELLED)
+    if requested.ids:
+        skips = RetrySkips()
+    # Without the switch, a key has the digest that release 0.2.0.dev0 gave it.
+    content = (requested, INCLUDE_RETRIED.name) if include_retried else requested
+    key = None if arguments[DRY_RUN] else idempotency_key(arguments[KEY], "/runs/retry", context, content)
     async with acquire_slot(api.long_batches[True], QUEUE_TIMEOUT_SECONDS) as acquired:
         if not acquired:
             return refusal_response(NoLeader("other large batches are ahead of it"), context.path)
-        problems: tuple[FieldError, ...] = ()
-        try:
-            sources = await _retry_sources(api, requested)
-        except HistoryTooLarge as error:
-            if key is None:
-                raise
-            sources, problems = [], (FieldError("", str(error)),)  # the key may have been used while fewer matched
-        if arguments[DRY_RUN] or not (sources or key):
-            return json_response(200, CountJson(len(sources)), api.newest_index)
-        runs = zip(sources, new_run_ids(len(sources)), strict=True)
-        requests = tuple(_retry_request(source, new, f"/{run_id_text(source.id)}") for source, new in runs)
-        reply = await api.command(Trigger(requests, True, key, problems), context)
-    if isinstance(reply.value, RunsAccepted):
-        return json_response(200, CountJson(len(reply.value.runs)), reply.index, replayed(reply.value.replayed))
-    return api.refusal(_explained(reply, context), context)
+        if arguments[DRY_RUN]:
+            selection, index = await _select_to_retry(api, requested, skips)
+            return json_response(200, _retry_count_json(selection.counts), index)
+        reply, counts = await _select_and_retry(api, context, requested, skips, key)
+        for _ in range(MAX_SELECTIONS - 1):
+            if reply.value == SELECTION_OUTDATED:
+                reply, counts = await _select_and_retry(api, context, requested, skips, key)
+    if not isinstance(reply.value, RunsAccepted):
+        return api.refusal(_explained(reply, context), context)
+    if reply.value.replayed:  # the key does not remember what was left out
+        return json_response(200, RetryCountJson(len(reply.value.runs)), reply.index, replayed(True))
+    return json_response(200, _retry_count_json(counts), reply.index)
+
+
+async def _select_and_retry(
+    api: ApiContext, context: RequestContext, requested: RunFilter, skips: RetrySkips, key: IdempotencyKey | None
+) -> tuple[Reply, RetryCounts]:
+    """Retry the runs that match now. Raises `HistoryError`."""
+    try:
+        selection, index = await _select_to_retry(api, requested, skips)
+    except HistoryTooLarge as error:
+        if key is None:
+            raise
+        # The key may have been used while fewer runs matched.
+        return await api.command(Trigger((), True, key, (FieldError("", str(error)),)), context), RetryCounts()
+    if not (selection.sources or key):
+        return Reply(Index(index), RunsAccepted(())), selection.counts
+    runs = zip(selection.sources, new_run_ids(len(selection.sources)), strict=True)
+    requests = tuple(_retry_request(source, new, f"/{run_id_text(source.id)}") for source, new in runs)
+    trigger = Trigger(requests, True, key, selected_at=index if skips.retried and requests else None)
+    return await api.command(trigger, context), selection.counts
+
+
+async def _select_to_retry(api: ApiContext, requested: RunFilter, skips: RetrySkips) -> tuple[RetrySelection, int]:
+    """The ended runs to retry, if there is memory for them all, and the log index. Raises `HistoryError`."""
+    if (where := _narrowed(requested, ENDED)) is None:
+        return RetrySelection([], RetryCounts()), api.newest_index
+    read, max_bytes = api.service.history.read, api.settings.max_batch_bytes
+    taken = (await read(lambda history: history.retry_counts(where, skips), internal=True)).value.taken
+    if taken <= MAX_BATCH and not api.metrics.memory.allows(taken * RETRY_BYTES):
+        raise HistoryUnavailable("This node is short of memory for so many runs; nothing was done. Narrow the filter.")
+    found = await read(lambda history: history.retry_sources(where, skips, MAX_BATCH, max_bytes), internal=True)
+    return found.value, found.index
+
+
+def _retry_count_json(counts: RetryCounts) -> RetryCountJson:
+    return RetryCountJson(counts.taken, skipped_retried=counts.retried, skipped_cancelled=counts.cancelled)
 
 
 @bulk_group.add(
@@ -215,11 +274,13 @@ async def _end_runs(
     async with acquire_slot(api.bulk_lock, QUEUE_TIMEOUT_SECONDS) as acquired:
         if not acquired:
             return refusal_response(NoLeader("other requests for many runs are ahead of it"), context.path)
-        found = await api.service.history.read(lambda history: history.listed_ids(where, MAX_SELECTED), internal=True)
+        found = await _select_to_end(api, where)
+        if not isinstance(found, SelectedRuns):
+            return api.refusal(Reply(Index(api.newest_index), found), context)
         if arguments[DRY_RUN]:
-            return json_response(200, CountJson(len(found.value) // RUN_ID_BYTES), found.index)
+            return json_response(200, CountJson(len(found.ids) // RUN_ID_BYTES), found.index)
         count, index, holders, rest = 0, found.index, bytearray(), tuple[RunId, ...]()
-        for ids, keep_slots in ((found.value, True), (holders, False)):
+        for ids, keep_slots in ((found.ids, True), (holders, False)):
             selected = _unpacked(ids)
             while batch := rest + tuple(islice(selected, MAX_RUNS_TO_END - len(rest))):
                 reply = None
@@ -232,6 +293,18 @@ async def _end_runs(
                 count, index, rest = count + reply.value.count, reply.index, reply.value.rest
                 holders += b"".join(reply.value.holders)
     return json_response(200, CountJson(count), index)
+
+
+async def _select_to_end(api: ApiContext, where: RunFilter) -> SelectedRuns | Refusal:
+    """The matching runs that have not expired. Raises `HistoryError`."""
+    if not needs_history(where):
+        return await api.service.select_runs(where, MAX_SELECTED)
+    try:
+        found = await api.service.history.read(lambda history: history.listed_ids(where, MAX_SELECTED), internal=True)
+    except HistoryUnavailable as error:
+        advice = "Only the filters 'caller' and 'schedule' need the history: the request works without them."
+        raise HistoryUnavailable(f"{str(error).removesuffix('.')}. {advice}") from error
+    return SelectedRuns(found.value, found.index)
 
 
 def _unpacked(ids: bytearray) -> Iterator[RunId]:
@@ -283,19 +356,6 @@ async def _find(api: ApiContext, context: RequestContext, run: RunId) -> RetrySo
         internal=context.caller.internal,
     )
     return found.value.sources[0] if found.value.sources else no_such_run(run, found.start, found.index, context)
-
-
-async def _retry_sources(api: ApiContext, requested: RunFilter) -> list[RetrySource]:
-    """The ended runs that match, if there is memory to retry them all. Raises `HistoryError`."""
-    if (where := _narrowed(requested, ENDED)) is None:
-        return []
-    read = api.service.history.read
-    taken = (await read(lambda history: history.retry_counts(where, RetrySkips()), internal=True)).value.taken
-    if taken <= MAX_BATCH and not api.metrics.memory.allows(taken * RETRY_BYTES):
-        raise HistoryUnavailable("This node is short of memory for so many runs; nothing was done. Narrow the filter.")
-    max_bytes = api.settings.max_batch_bytes
-    found = await read(lambda history: history.retry_sources(where, RetrySkips(), MAX_BATCH, max_bytes), internal=True)
-    return found.value.sources
 
 
 def _retry_request(source: RetrySource, new: RunId, pointer: str) -> RunRequest:

@@ -84,6 +84,7 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
     not_before_timestamp: int | msgspec.UnsetType = msgspec.UNSET
     estimated_start_timestamp: int | msgspec.UnsetType = msgspec.UNSET
     retry_of: str | msgspec.UnsetType = msgspec.UNSET
+    retried: bool | msgspec.UnsetType = msgspec.UNSET
     parent: str = ""
     follow_ups: Sequence[FollowUp] = ()
 

@@ -210,6 +210,7 @@ def admitted_row(run: Run) -> RunRow:
         priority=or_unset(run.overrides.priority),
         not_before_timestamp=or_unset(run.overrides.not_before),
         retry_of=msgspec.UNSET if run.retry_of is None else run_id_text(run.retry_of),
+        retried=run.retried or msgspec.UNSET,
     )
 
 

@@ -140,6 +140,7 @@ class Leader:
         self._elected_ns = now.monotonic_ns
         self._needs_catch_up = True
         self._watching = self._is_clock_trusted = False
+        self._dispatcher.on_elected()
         self.services.on_elected()
         self.discovery.on_elected()
         self._reconciler.on_elected()

@@ -31,12 +31,12 @@ from slimjobs.core.decide.commands import (
 )
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.definitions import decide_configuration
-from slimjobs.core.decide.errors import DiskFull, NoLeader, OutcomeUnknown, Refusal
+from slimjobs.core.decide.errors import SELECTION_OUTDATED, DiskFull, NoLeader, OutcomeUnknown, Refusal
 from slimjobs.core.decide.runs.cancellation import decide_cancellation, decide_ending
 from slimjobs.core.decide.runs.deletion import decide_deletion
 from slimjobs.core.decide.runs.dry_run import dry_run_of
 from slimjobs.core.decide.runs.restrictions import decide_restriction
-from slimjobs.core.decide.runs.trigger import decide_trigger
+from slimjobs.core.decide.runs.trigger import decide_trigger, previous_outcome
 from slimjobs.core.decide.schedules.make_up import decide_make_up
 from slimjobs.core.decide.schedules.management import (
     decide_add_schedule,
@@ -60,6 +60,7 @@ from slimjobs.core.machine.requests.forwarded_order import ForwardedOrder
 from slimjobs.core.machine.requests.pending import PendingRequest, RequestQueue, Value, as_retry, timeout_error
 from slimjobs.core.machine.requests.queries import CheckTrigger, Query, ShowCluster, ShowRun
 from slimjobs.core.machine.requests.reads import Readable, read
+from slimjobs.core.machine.requests.recent_retries import RecentRetries
 from slimjobs.core.machine.requests.responses import PendingResponses
 from slimjobs.core.machine.requests.waiters import RunWaiters
 from slimjobs.core.machine.settings import MachineSettings
@@ -135,6 +136,7 @@ class RequestDispatcher:
         self._settings = settings
         self._timeout_ns = int(settings.request_timeout_seconds * 1e9)
         self._forwarded_order = ForwardedOrder()
+        self._retries = RecentRetries(journal.state.index)
         self._status_waits: RunWaiters[_StatusWait] = RunWaiters()
         self._deletion_waits: RunWaiters[_DeletionWait] = RunWaiters()
 
@@ -174,6 +176,10 @@ class RequestDispatcher:
             self._outbox.unregister_forwarded(token)
 
     # As a leader ----------------------------------------------------------------------------------------------------
+
+    def on_elected(self) -> None:
+        """Start to lead, with a state that has all earlier records."""
+        self._retries = RecentRetries(self._journal.state.index)
 
     def serve(self, dependencies_seen: Collection[str], now: Now) -> None:
         """Process the queue. Each command sees the effects of the ones before it.
@@ -239,7 +245,10 @@ class RequestDispatcher:
             return False
         if position is None:
             self._hold(request, DiskFull())
-        elif type(decision.result) is Deleted and not decision.result.promised:
+            return True
+        if type(command) is Trigger:
+            self._retries.add(command, position.index)
+        if type(decision.result) is Deleted and not decision.result.promised:
             self._wait_for_deletion(request, command, position.index)
         else:
             self.responses.hold_until_committed(request, position.index, position.term, decision.result)
@@ -269,6 +278,8 @@ class RequestDispatcher:
     ) -> Decision | Refusal:
         state, image_required = self._journal.state, self._settings.image_required
         match command:
+            case Trigger() if self._retries.is_outdated(command):
+                return previous_outcome(state, command, max(state.at, now.wall_ms)) or SELECTION_OUTDATED
             case Trigger():
                 return decide_trigger(state, command, limits, dependencies_seen, image_required, now.wall_ms)
             case DeleteRun():

@@ -1,0 +1,47 @@
+"""Keeps two requests from retrying the same run because each read the history before the other's retry.
+
+A bulk retry selects its runs from the history of its node, and names the log index that this reflected. The leader
+remembers the retries that it has accepted. It refuses the request if one of its runs was retried after that index, and
+the node selects again. It also refuses if it cannot tell, because the index lies before its election or before the
+retries that it still remembers. So none of this needs to be stored.
+"""
+
+from __future__ import annotations
+
+from array import array
+from bisect import bisect_right
+from typing import Final
+
+from slimjobs.core.decide.commands import Trigger
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES
+
+RETRIES_KEPT: Final = 10_000
+
+
+class RecentRetries:
+    """The runs that were retried after the log index `known_after`, with the index of each retry."""
+
+    def __init__(self, known_after: int) -> None:
+        self._known_after = known_after
+        self._indexes = array("Q")
+        self._originals = bytearray()
+
+    def add(self, trigger: Trigger, index: int) -> None:
+        """Remember the retries among the runs of a trigger that was accepted at this index."""
+        for requested in trigger.runs:
+            if requested.retry_of is not None:
+                self._indexes.append(index)
+                self._originals += requested.retry_of
+        if (excess := len(self._indexes) - RETRIES_KEPT) > 0:
+            self._known_after = self._indexes[excess - 1]
+            del self._indexes[:excess], self._originals[: excess * RUN_ID_BYTES]
+
+    def is_outdated(self, trigger: Trigger) -> bool:
+        """Whether a run that the trigger repeats may have been retried after its `selected_at`."""
+        if trigger.selected_at is None:
+            return False
+        if trigger.selected_at < self._known_after:
+            return True
+        later = bytes(self._originals[bisect_right(self._indexes, trigger.selected_at) * RUN_ID_BYTES :])
+        retried = {later[at : at + RUN_ID_BYTES] for at in range(0, len(later), RUN_ID_BYTES)}
+        return any(requested.retry_of in retried for requested in trigger.runs)

@@ -1,0 +1,80 @@
+"""Bulk retries that race in a simulated cluster: only one of them repeats a run."""
+
+import msgspec
+import pytest
+
+from slimjobs.core.decide.commands import IdempotencyKey, RunRequest, RunsAccepted, Trigger
+from slimjobs.core.decide.errors import SELECTION_OUTDATED
+from slimjobs.core.machine.requests import recent_retries
+from slimjobs.core.machine.requests.queries import ListRuns
+from slimjobs.core.machine.requests.recent_retries import RecentRetries
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
+from slimjobs.eventlog.events.runs import RunId
+from tests.core.machine.support.cluster_world import ClusterWorld
+from tests.core.machine.support.world import definition
+
+NAMES = ("node-0", "node-1", "node-2")
+ORIGINAL, OTHER = RunId(b"original-1"), RunId(b"original-2")
+
+
+def cluster(level=EVENT_LEVEL):
+    world = ClusterWorld(NAMES, {"fib": definition(cap=2)})
+    for host in world.hosts.values():
+        host.settings = msgspec.structs.replace(host.settings, event_level=level)
+    world.boot_all()
+    world.run_until(lambda: all(host.process is not None and host.process.ready for host in world.hosts.values()))
+    return world
+
+
+def followers(world):
+    return [name for name in NAMES if name != world.leader.name]
+
+
+def retry(number, selected_at, original=ORIGINAL, key=None):
+    request = RunRequest(RunId(b"retry-%04d" % number), "fib", retry_of=original)
+    return Trigger((request,), True, key, selected_at=selected_at)
+
+
+def now(world):
+    return world.leader.machine.state.index
+
+
+def test_one_of_three_nodes_retries_the_run():
+    world = cluster()
+    index = now(world)
+    tokens = [world.call(name, retry(number, index)) for number, name in enumerate(NAMES)]
+    world.run_for(1)
+    assert [world.value_of(token) == SELECTION_OUTDATED for token in tokens].count(False) == 1
+    assert len(world.request(NAMES[0], ListRuns("fib", internal=True)).rows) == 1
+    for unaffected in (retry(3, index, OTHER), retry(4, None)):
+        assert isinstance(world.request(followers(world)[0], unaffected), RunsAccepted)
+    assert isinstance(world.request(followers(world)[0], retry(5, now(world))), RunsAccepted)
+
+
+def test_new_leader_refuses_earlier_selection_but_repeats_its_results():
+    world = cluster()
+    index, former, survivor = now(world), world.leader.name, followers(world)[0]
+    key = IdempotencyKey(b"k" * 16, b"b" * 16)
+    accepted = world.request(former, retry(1, index, key=key))
+    world.crash(former)
+    assert world.request(survivor, retry(2, index)) == SELECTION_OUTDATED
+    assert world.request(survivor, retry(3, index, key=key)) == RunsAccepted(accepted.runs, replayed=True)
+    assert isinstance(world.request(survivor, retry(4, now(world), OTHER)), RunsAccepted)
+
+
+def test_below_level_3_only_requests_at_the_leader_are_checked():
+    world = cluster(level=2)
+    index = now(world)
+    assert isinstance(world.request(followers(world)[0], retry(1, index)), RunsAccepted)
+    assert world.request(world.leader.name, retry(2, index)) == SELECTION_OUTDATED
+    assert isinstance(world.request(followers(world)[0], retry(3, index)), RunsAccepted)
+
+
+@pytest.mark.parametrize(("selected_at", "is_outdated"), [(10, True), (11, False), (13, False)])
+def test_selection_before_forgotten_retry_is_outdated(monkeypatch, selected_at, is_outdated):
+    monkeypatch.setattr(recent_retries, "RETRIES_KEPT", 2)
+    retries = RecentRetries(known_after=10)
+    for index, original in enumerate((ORIGINAL, OTHER, OTHER), 11):
+        retries.add(retry(index, None, original), index)
+    assert retries.is_outdated(retry(0, selected_at)) is is_outdated
+    assert retries.is_outdated(retry(0, selected_at, OTHER)) is (selected_at < 13)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import msgspec
 import pytest
 import trio
 import trio.testing
@@ -53,10 +52,14 @@ async def test_waiting_clients_share_one_read(clock: trio.testing.MockClock) -> 
 
 
 async def test_visibility_uses_committed_state() -> None:
-    private = Definition(command=("run",), visibility=Visibility.PRIVATE)
-    world = World({"web": private})
+    def with_visibility(visibility: Visibility) -> Configure:
+        definitions = {**world.definitions, "web": Definition(command=("run",), visibility=visibility)}
+        return Configure({name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in definitions.items()})
+
+    world = World({"web": Definition(command=("run",), visibility=Visibility.PUBLIC)})
     world.settle()
     world.request(Trigger((RunRequest(run_of(1), "web"),), True))
+    world.request(with_visibility(Visibility.PRIVATE))
     world.settle()
     waits, may_continue = trio.Event(), trio.Event()
 
@@ -73,15 +76,7 @@ async def test_visibility_uses_committed_state() -> None:
     async def request_page() -> None:
         pages.append(await feed.events(OLDEST, EventQuery("web", internal=False)))
 
-    public = msgspec.structs.replace(private, visibility=Visibility.PUBLIC)
-    world.call(
-        Configure(
-            {
-                name: DeclaredDefinition(each, Source.CONFIGURATION)
-                for name, each in {**world.definitions, "web": public}.items()
-            }
-        )
-    )
+    world.call(with_visibility(Visibility.PUBLIC))
     async with trio.open_nursery() as nursery:
         nursery.start_soon(request_page)
         with trio.fail_after(10):

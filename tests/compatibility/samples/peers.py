@@ -254,6 +254,7 @@ REQUESTS = {
     "CancelRun": CancelRun(RUN, internal=True, repeated=True),
     "EndRuns": EndRuns((RUN,), delete=True, keep_slots=True, repeated=True),
     "Trigger/retry": Trigger((RunRequest(RUN, "fib", retry_of=RUN, untrusted=True),), internal=True),
+    "Trigger/selected": Trigger((RunRequest(RUN, "fib", retry_of=RUN),), internal=True, selected_at=9),
     "ResetClock": ResetClock(),
     "RunSchedule/for": RunSchedule("fib", SCHEDULE, RUN, internal=True, instant=AT),
     "Trigger/declared": Trigger((RunRequest(RUN, "fib", declared=True),), internal=True),
@@ -360,6 +361,7 @@ VIEWS = {
         ),
         next_cursor="q7",
     ),
+    "RunPage/retried": RunPage((RunRow("id", "name", RunStatus.FAILED, -1, AT, retried=True),)),
     "RunPage/retry": RunPage((RunRow("id", "name", RunStatus.QUEUED, 1, AT, retry_of="other"),)),
     "RunDetail/delayed": RunDetail(
         RunRow("id", "name", RunStatus.QUEUED, 1, AT, not_before_timestamp=AT + 1, estimated_start_timestamp=AT + 2),

@@ -19,15 +19,15 @@ MAX_WARNINGS: Final = 50
 def run_warnings(api: ApiContext, context: RequestContext, runs: Iterable[tuple[str, Overrides]]) -> tuple[str, ...]:
     """The warnings about runs of these jobs with these overrides, each once, by the definitions on this node."""
     found: dict[str, None] = {}
-    previous = None
+    checked: dict[str, Overrides] = {}
     orchestrator, internal = api.settings.orchestrator, context.caller.internal
     for job, overrides in runs:
         # Most runs of a large batch differ only in their arguments, which cause no warnings.
-        run = job, msgspec.structs.replace(overrides, args=None)
-        if run != previous and (version := api.service.definition_for(job)) is not None:
-            definition = effective(version.definition, overrides)
+        rest = msgspec.structs.replace(overrides, args=None)
+        if checked.get(job) != rest and (version := api.service.definition_for(job)) is not None:
+            checked[job] = rest
+            definition = effective(version.definition, rest)
             found |= dict.fromkeys(job_warnings(version.name, definition, orchestrator, internal=internal))
-        previous = run
         if len(found) >= MAX_WARNINGS:
             break
     return tuple(found)

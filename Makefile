@@ -1,13 +1,14 @@
 # Needs only Python 3.11+, pip, make and a C library. Everything else is installed from the lock files, by hash.
 # `make e2e` also needs Debian or a derivative, root, podman, runc, chromium, npm and promtool (package prometheus).
-# It and `make e2e-oldest` need micromamba. `make e2e-kubelet` needs that too, root, and the packages that it names.
+# It, `make e2e-oldest` and `make test-newest` need micromamba. `make e2e-kubelet` needs that too, root, and the packages that it names.
 # `make bench` needs wrk and the git history; its section `nomad` also needs micromamba, root and iproute2.
 #
 #   make demo             run three nodes and kill the leader
 #   make bench            measure the figures of docs/performance.md   (ARGS="SECTION ...")
 #   make test             run the linters and the fast tests   (ARGS="-n 0 --pdb tests/http" for a debugger)
 #   make test-slow        run the tests that are marked `slow`
-#   make soak             run both, with many more seeds for the random tests
+#   make test-newest      test the wheel on the newest Python, with the newest dependencies that it allows
+#   make soak             run the fast and the slow tests, with many more seeds for the random tests
 #   make sim              run the fault simulator   (SEEDS=100 FIRST=0)
 #   make mutants          check that the tests detect deliberate faults   (ARGS="NAME ...", "--check" for stale ones)
 #   make e2e              test the image, and against a real Kubernetes control plane (compiled once, which takes minutes)
@@ -47,15 +48,18 @@ OLDEST := 1.30.3
 KUBELET := 1.34.3
 COREDNS := 1.8.4
 NOMAD := 1.11.3
+NEWEST_PYTHON := 3.14
 OLDEST_PREFIX := $(abspath $(VENV))/kubernetes-server-$(OLDEST)
 KUBELET_PREFIX := $(abspath $(VENV))/kubernetes-node-$(KUBELET)-coredns-$(COREDNS)
 NOMAD_PREFIX := $(abspath $(VENV))/nomad-$(NOMAD)
+PYTHON_PREFIX := $(abspath $(VENV))/python-$(NEWEST_PYTHON)
+NEWEST_VENV := $(abspath $(VENV))/newest
 
 ENGINE ?= docker
 SEEDS ?= 100
 FIRST ?= 0
 
-.PHONY: help demo test test-slow soak sim mutants e2e e2e-oldest e2e-kubelet screenshots image format lock bench clean
+.PHONY: help demo test test-slow test-newest soak sim mutants e2e e2e-oldest e2e-kubelet screenshots image format lock bench clean
 
 help:
 	@sed -n 's/^#   make/make/p' Makefile
@@ -72,6 +76,17 @@ test: $(VENV)/.tools
 
 test-slow: $(VENV)/.tools
 	$(PYTEST) -m slow $(ARGS)
+
+# Users install without the lock files, so this does too; only the test tools have their locked versions. Without the
+# source folders on pytest's path, the tests import the installed wheel.
+test-newest: $(VENV)/.tools $(PYTHON_PREFIX)/.installed
+	$(BIN)/uv venv --quiet --clear --python $(PYTHON_PREFIX)/bin/python $(NEWEST_VENV)
+	$(BIN)/python -m hatchling build --target wheel --directory $(NEWEST_VENV)
+	$(BIN)/uv pip install --quiet --refresh --python $(NEWEST_VENV) $(NEWEST_VENV)/*.whl \
+		$$(grep -oE '^(pytest[a-z-]*|hypothesis|jsonschema-rs)==[^ ]+' requirements-dev.lock)
+	$(NEWEST_VENV)/bin/python -m pytest --numprocesses 2 --dist loadfile --override-ini pythonpath=. \
+		-m "not slow" tests/http tests/deploy/test_lean_imports.py tests/compatibility/test_older_certificates.py $(ARGS)
+	$(NEWEST_VENV)/bin/python -m pytest --override-ini pythonpath=. tests/deploy/test_manual.py
 
 soak: export SLIMJOBS_SOAK := 1
 soak: test test-slow
@@ -167,6 +182,10 @@ $(KUBELET_PREFIX)/.installed: $(VENV)/.locked
 
 $(NOMAD_PREFIX)/.installed: $(VENV)/.locked
 	@$(CONDA) $(@D) nomad==$(NOMAD)
+	@touch $@
+
+$(PYTHON_PREFIX)/.installed: $(VENV)/.locked
+	@$(CONDA) $(@D) python=$(NEWEST_PYTHON)
 	@touch $@
 
 # SeaweedFS, an S3 server for the tests of archives.

@@ -22,10 +22,10 @@ from tests.bench.contenders import in_rounds, ratio
 from tests.bench.served import served_node
 from tests.bench.table import Row, at_least, print_table
 from tests.bench.three_nodes import HOST, SLIMJOBS
-from tests.compatibility.mixed_versions.builds import CURRENT, RELEASE_VERSION, Build, extract_release
+from tests.compatibility.mixed_versions.builds import CURRENT, FIRST_CODE, Build, extract_release
 from tests.core.history.support.month import RECORDS_PER_RUN, write_month
 
-TITLE: Final = f"Beside release {RELEASE_VERSION}"
+TITLE: Final = f"Beside release {FIRST_CODE.version}"
 ROUNDS: Final = 3
 RUNS: Final = 50_000
 SEEDS: Final = 30

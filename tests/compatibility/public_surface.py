@@ -109,7 +109,7 @@ class Node:
         try:
             connection.request(method, target, content, headers or {})
             response = connection.getresponse()
-            return Response(response.status, response.headers, response.read().decode())
+            return Response(response.status, response.headers, response.read().decode(errors="backslashreplace"))
         finally:
             connection.close()
 
@@ -186,6 +186,12 @@ class Installation:
     def json(self, *arguments, **options):
         return json.loads(self.run(*arguments, "--json", **options).stdout)
 
+    def assert_prints(self, commands, *source):
+        """Run the commands that `expected.json` lists, with the flag that names what they read."""
+        for command in commands:
+            printed = json_lines(self.run(*command["argv"], "--json", *source).stdout)
+            assert differences(command["prints"], printed) == [], command["argv"]
+
     @contextmanager
     def start(self, *arguments, settings=None):
         """Run a command in the background. If the block fails, the exception carries the command's output."""
@@ -258,12 +264,48 @@ def runner_address():
         yield f"unix:{directory}/runner.sock"
 
 
+class _QuietHandler(BaseHTTPRequestHandler):
+    def handle(self):
+        with suppress(ConnectionError):  # the client was killed at the end of its test
+            super().handle()
+
+    def log_message(self, *_):
+        """Keep requests out of the test output."""
+
+
+@contextmanager
+def _http_server(handler):
+    with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
+        thread = threading.Thread(target=server.serve_forever, args=[POLL_SECONDS])
+        thread.start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
+            thread.join()
+
+
+@contextmanager
+def webhook_receiver(status=204):
+    """A loopback server for notifications. Yields its URL, and the bodies that it has received by their ids."""
+    received = {}
+
+    class Handler(_QuietHandler):
+        def do_POST(self):
+            received[self.headers["webhook-id"]] = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+            self.send_response(status)
+            self.end_headers()
+
+    with _http_server(Handler) as url:
+        yield url, received
+
+
 @contextmanager
 def forbidding_server():
     """A loopback server that responds with a Kubernetes 403. Yields its URL and the (path, headers) of its requests."""
     requests = []
 
-    class Handler(BaseHTTPRequestHandler):
+    class Handler(_QuietHandler):
         def do_GET(self):
             requests.append((self.path, self.headers))
             body = json.dumps({"kind": "Status", "status": "Failure", "reason": "Forbidden", "code": 403}).encode()
@@ -273,21 +315,8 @@ def forbidding_server():
             self.end_headers()
             self.wfile.write(body)
 
-        def handle(self):
-            with suppress(ConnectionError):  # the client was killed at the end of its test
-                super().handle()
-
-        def log_message(self, *_):
-            """Keep requests out of the test output."""
-
-    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        thread = threading.Thread(target=server.serve_forever, args=[POLL_SECONDS])
-        thread.start()
-        try:
-            yield f"http://127.0.0.1:{server.server_port}", requests
-        finally:
-            server.shutdown()
-            thread.join()
+    with _http_server(Handler) as url:
+        yield url, requests
 
 
 def write_kubeconfig(file, url):

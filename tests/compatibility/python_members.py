@@ -21,6 +21,19 @@ def members(names):
     return found
 
 
+def accepts_released_calls(released, current):
+    """Whether the old parameters keep their names, kinds, positions and defaults, and new ones are optional."""
+    if released is None or current is None:
+        return released is None
+    by_name = {name: (kind, has_default) for name, kind, has_default in current}
+    for position, (name, kind, had_default) in enumerate(released):
+        if by_name.pop(name, None) not in {(kind, had_default), (kind, True)}:
+            return False
+        if kind != "KEYWORD_ONLY" and current[position][0] != name:
+            return False
+    return all(has_default for _, has_default in by_name.values())
+
+
 def _is_ours(value):
     return value.__module__.startswith("slimjobs.")
 

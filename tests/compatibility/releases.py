@@ -4,13 +4,16 @@ To add a release, put its folder into `released/` and record its checksums there
 
     sha256sum COMMIT/* > COMMIT.sha256
 
-The `test_released_*` modules then run against it, and name the routes, flags and settings that no test uses yet.
+The `test_released_*` modules then run against it, and name the routes, flags and settings that no test uses yet. Also
+add it to `RELEASED_CODE` in `mixed_versions/builds.py`.
 """
 
 import json
 import tarfile
 from dataclasses import dataclass
 from pathlib import Path
+
+import pytest
 
 RELEASED = Path(__file__).parent / "released"
 
@@ -24,6 +27,13 @@ class Release:
 
     def load(self, name):
         return json.loads((self.folder / name).read_bytes())
+
+    def unpack(self, name, directory):
+        with tarfile.open(self.folder / name) as archive:
+            # The attribute, unlike the `filter` argument, does no harm before Python 3.11.4.
+            archive.extraction_filter = getattr(tarfile, "data_filter", None)
+            archive.extractall(directory)
+        return directory
 
 
 @dataclass(frozen=True)
@@ -45,16 +55,22 @@ class Archive:
         return list(self.expected["events"])
 
     def unpack(self, directory):
-        with tarfile.open(self.release.folder / self.name) as archive:
-            # The attribute, unlike the `filter` argument, does no harm before Python 3.11.4.
-            archive.extraction_filter = getattr(tarfile, "data_filter", None)
-            archive.extractall(directory)
-        return directory
+        return self.release.unpack(self.name, directory)
 
 
 RELEASES = [Release(folder) for folder in sorted(RELEASED.iterdir()) if folder.is_dir()]
 ARCHIVES = [Archive(release, name) for release in RELEASES for name in release.load("expected.json")["archives"]]
 FIRST_RELEASE = Release(RELEASED / "32f4a49")
+SECOND_RELEASE = Release(RELEASED / "9c22740")
+
+
+def expectations(section):
+    """Test parameters for a section of every `expected.json`: the release, a file's name, and what is expected."""
+    return [
+        pytest.param(release, name, expected, id=f"{release}/{name}")
+        for release in RELEASES
+        for name, expected in release.load("expected.json").get(section, {}).items()
+    ]
 
 
 def differences(expected, actual, path="$"):

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from tests.compatibility.public_surface import SLIMJOBS, wait_for
 from tests.compatibility.releases import FIRST_RELEASE, Archive
 
@@ -51,7 +52,7 @@ def test_configuration_with_allowed_overrides_waits_until_the_hold_is_lifted(fro
 
     with SLIMJOBS.open_archive(archive, tmp_path, **settings) as nodes:
         [node] = nodes.values()
-        assert (node.get("/cluster")["EventLevel"], allowed_overrides(node)) == (2, ["Environments/REPORT_*"])
+        assert (node.get("/cluster")["EventLevel"], allowed_overrides(node)) == (EVENT_LEVEL, ["Environments/REPORT_*"])
         assert external_trigger(node, {"Args": ["1"]}) == 403
         assert external_trigger(node, {"Environments": [{"name": "REPORT_DAY", "value": "1"}]}) == 202
         # The released schedule of this job overrides more than the list allows.

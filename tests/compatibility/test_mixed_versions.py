@@ -1,4 +1,4 @@
-"""Rolling upgrades from release 0.1.0, with the released code and the working tree as real processes under load.
+"""Rolling upgrades from every release, with the released code and the working tree as real processes under load.
 
 The runner stays on the release throughout. These tests use only the entry point, settings, HTTP and the command line,
 so they do not change when internal modules do.
@@ -9,7 +9,14 @@ from itertools import pairwise
 
 import pytest
 
-from tests.compatibility.mixed_versions.builds import CURRENT, copy_with_priority_field, extract_release
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
+from tests.compatibility.mixed_versions.builds import (
+    CURRENT,
+    FIRST_CODE,
+    RELEASED_CODE,
+    copy_with_priority_field,
+    extract_release,
+)
 from tests.compatibility.mixed_versions.cluster import Cluster
 from tests.compatibility.mixed_versions.processes import UnexpectedExit
 
@@ -19,9 +26,9 @@ HOLD = {"SlimData__HoldEventLevel": "true"}
 MINUTE_MS = 60_000
 
 
-@pytest.fixture(scope="module")
-def old(tmp_path_factory):
-    return extract_release(tmp_path_factory.mktemp("release"))
+@pytest.fixture
+def old(release, tmp_path):
+    return extract_release(tmp_path / "released-code", release=release)
 
 
 @pytest.fixture
@@ -34,7 +41,7 @@ def cluster(tmp_path, old):
         cluster.close()
 
 
-def run_mixed_phase(cluster, old, new):
+def run_mixed_phase(cluster, release, old, new):
     """Upgrade nodes a and b. Each version leads as the minority, is killed, and receives a snapshot of the other."""
     a, b, c = cluster.nodes
     cluster.restart(a, new)
@@ -46,7 +53,7 @@ def run_mixed_phase(cluster, old, new):
     cluster.lead(c)
     cluster.crash_and_rejoin_by_snapshot(c)  # both possible senders are new
 
-    assert cluster.event_level(a) == 1
+    assert cluster.event_level(a) == release.event_level
     assert {(old, new), (new, old)} <= cluster.load.repeats
 
 
@@ -58,6 +65,15 @@ def wait_for_schedules(cluster):
         return {fire["Schedule"] for fire in cluster.events_of_type("ScheduleFired")} == cluster.schedule_ids
 
     cluster.wait_for("every schedule to fire", all_fired)
+
+
+def assert_refuses_new_level(node, release):
+    code, output = node.wait_for_exit(), node.output()
+    # Release 0.1.0 reads its snapshot before the level, and takes a table of level 3 or later for damage.
+    if not (release == FIRST_CODE and code == 4):
+        assert code == 2, output
+        assert f"uses event level {EVENT_LEVEL}, but this node supports only {release.event_level}" in output
+        assert "start a newer version" in output
 
 
 def stop_and_audit(cluster):
@@ -89,55 +105,62 @@ def stop_and_audit(cluster):
         assert all(later == earlier + 1 for earlier, later in pairwise(minutes)), f"{schedule} fired at {minutes}"
 
 
-def test_rolling_upgrade_and_rollback_lose_nothing(cluster, old):
+@pytest.mark.parametrize("release", RELEASED_CODE, ids=str)
+def test_rolling_upgrade_and_rollback_lose_nothing(cluster, release, old):
     a, b, c = cluster.nodes
-    run_mixed_phase(cluster, old, CURRENT)
+    founding_levels = [event["Level"] for event in cluster.events_of_type("LevelRaised")]
+    # Release 0.1.0 has no history, and at its level a node that received a snapshot cannot copy older rows.
+    verify_history = cluster.verify_history if release.event_level > 1 else lambda: None
+    run_mixed_phase(cluster, release, old, CURRENT)
 
     # A node that was rolled back leads from a directory that the new code wrote.
     cluster.restart(b, old)
     cluster.lead(b)
+    verify_history()
 
     # With the level held, a fully upgraded cluster still allows a rollback.
     for node in (a, b, c):
         cluster.restart(node, CURRENT, **HOLD)
     cluster.lead(c)
-    assert [cluster.event_level(node) for node in cluster.nodes] == [1, 1, 1]
+    assert [cluster.event_level(node) for node in cluster.nodes] == [release.event_level] * 3
     cluster.restart(c, old)
+    verify_history()
 
     # Without the setting, the last old node holds the level.
     for node in (a, b):
         cluster.restart(node, CURRENT)
     wait_for_schedules(cluster)
-    assert cluster.event_level(a) == 1
-    assert cluster.events_of_type("LevelRaised") == []
+    assert cluster.event_level(a) == release.event_level
+    assert [event["Level"] for event in cluster.events_of_type("LevelRaised")] == founding_levels
 
     cluster.restart(c, CURRENT)
-    cluster.wait_for("event level 2", lambda: all(cluster.event_level(node) == 2 for node in cluster.nodes))
+    cluster.wait_for("the new level", lambda: all(cluster.event_level(node) == EVENT_LEVEL for node in cluster.nodes))
     cluster.verify_progress()
 
     # Now the release refuses to run, and leaves the directory usable.
     c.stop()
     c.start(old)
-    assert c.wait_for_exit() == 2
-    assert "the cluster uses event level 2, but this node supports only 1" in c.output()
-    assert "start a newer version" in c.output()
+    assert_refuses_new_level(c, release)
     cluster.rejoin(c, CURRENT)
     cluster.lead(c)
+    verify_history()
 
     stop_and_audit(cluster)
-    assert [event["Level"] for event in cluster.events_of_type("LevelRaised")] == [2]
+    assert [event["Level"] for event in cluster.events_of_type("LevelRaised")] == [*founding_levels, EVENT_LEVEL]
 
 
-def test_ungated_field_stops_the_upgraded_node(cluster, old, tmp_path):
+@pytest.mark.parametrize("release", [FIRST_CODE], ids=str)
+def test_ungated_field_stops_the_upgraded_node(cluster, release, old, tmp_path):
     ungated = copy_with_priority_field(tmp_path / "source", gated=False)
 
     with pytest.raises(UnexpectedExit) as failure:
-        run_mixed_phase(cluster, old, ungated)
+        run_mixed_phase(cluster, release, old, ungated)
 
     assert (failure.value.name, failure.value.code) == ("a", 5)
     assert "state differs" in failure.value.output
 
 
-def test_gated_field_passes_the_mixed_phase(cluster, old, tmp_path):
-    run_mixed_phase(cluster, old, copy_with_priority_field(tmp_path / "source", gated=True))
+@pytest.mark.parametrize("release", [FIRST_CODE], ids=str)
+def test_gated_field_passes_the_mixed_phase(cluster, release, old, tmp_path):
+    run_mixed_phase(cluster, release, old, copy_with_priority_field(tmp_path / "source", gated=True))
     stop_and_audit(cluster)

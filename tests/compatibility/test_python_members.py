@@ -11,24 +11,11 @@ import trio
 from slimjobs.core.configuration.services import Service
 from slimjobs.core.orchestrators.ports import ObservedService, ServicesListed
 from slimjobs.core.orchestrators.shared import open_remote
-from tests.compatibility.python_members import members
+from tests.compatibility.python_members import accepts_released_calls, members
 from tests.compatibility.releases import FIRST_RELEASE
 from tests.core.orchestrators.shared.support.shared_world import free_address, served
 
 RELEASED = json.loads(Path(__file__).with_name("python_members.json").read_text())
-
-
-def accepts_released_calls(released, current):
-    """Whether the old parameters keep their names, kinds, positions and defaults, and new ones are optional."""
-    if released is None or current is None:
-        return released is None
-    by_name = {name: (kind, has_default) for name, kind, has_default in current}
-    for position, (name, kind, had_default) in enumerate(released):
-        if by_name.pop(name, None) not in {(kind, had_default), (kind, True)}:
-            return False
-        if kind != "KEYWORD_ONLY" and current[position][0] != name:
-            return False
-    return all(has_default for _, has_default in by_name.values())
 
 
 def test_released_members_exist():

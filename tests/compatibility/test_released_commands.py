@@ -4,6 +4,8 @@ Each command has an exercise: a function that runs it and checks the result. The
 exercise used, and fails if the release lists another. The flags of `serve` are in `test_released_settings`.
 """
 
+import csv
+import gzip
 import inspect
 import json
 import re
@@ -13,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from tests.compatibility.public_surface import SLIMJOBS, free_ports, json_lines, runner_address, wait_for
-from tests.compatibility.releases import FIRST_RELEASE, RELEASES, Archive, differences
+from tests.compatibility.releases import FIRST_RELEASE, RELEASES, SECOND_RELEASE, Archive, differences
 from tests.compatibility.runner_limits import RUNNER_JOBS, assert_runner_limits
 
 pytestmark = pytest.mark.slow
@@ -21,11 +23,16 @@ pytestmark = pytest.mark.slow
 BACKUP = FIRST_RELEASE.folder / "schedule-jobs-backup.json"
 STOPPED = Archive(FIRST_RELEASE, "stopped.tar.gz")
 OLD_RUN = "greet/h7ymikj5eoprilm4"
+SIGNED_RUN = "fail/fmo33vruqjpv3gva"
+FAR = "2090-01-01T00:00Z"
+FAR_MS = 3786912000000
 JOBS = {
     "Configurations": {
         **FIRST_RELEASE.load("expected.json")["backups"][BACKUP.name]["configuration"]["Configurations"],
         "lines": {"Command": ["printf", "%s\\n"], "TtlSecondsAfterFinished": 3600},
         "fail": {"Command": ["false"], "BackoffLimit": 0},
+        "noisy": {"Command": ["sh", "-c", "echo $0; exit 1"], "BackoffLimit": 0, "TtlSecondsAfterFinished": 3600},
+        "restricted": {"Command": ["true"], "NumberParallelJob": 4},
         "blocked": {"Command": ["true"], "DependsOn": ["absent"]},
     }
 }
@@ -82,6 +89,13 @@ def old_directory(tmp_path_factory):
 
 
 @pytest.fixture
+def signed(tmp_path):
+    """A folder with a signed archive, its keys and a checkpoint, and with its node's directory."""
+    SECOND_RELEASE.unpack("stopped.tar.gz", tmp_path)
+    return SECOND_RELEASE.unpack("signed.tgz", tmp_path)
+
+
+@pytest.fixture
 def three_nodes(tmp_path):
     with SLIMJOBS.cluster(tmp_path, ["a", "b", "c"]) as nodes:
         wait_for(lambda: sum(each["Voter"] for each in nodes["a"].get("/cluster")["Members"]) == 3, "three voters")
@@ -94,12 +108,37 @@ def add_schedule(node, **fields):
     return f"lines/{response.body['Id']}"
 
 
+def ended_run(node):
+    """A failed run that has output."""
+    run_id = node.trigger("noisy", {"Args": ["Mistake"]})
+    node.wait_for_status("noisy", run_id, "Failed")
+    return run_id
+
+
+def selections(node, run_id):
+    """Lists of filters: the first two select the run alone, and the third nothing."""
+    run = node.get(f"/runs/{run_id}")
+    start, text = run["InQueueTimestamp"], run["Args"][0]
+    return (
+        [run["Job"], "--status", run["Status"], "--from", start, "--to", start + 1, "--search", text],
+        [run["Job"], "--caller", "Internal", "--since", start, "--until", start + 1, "-q", text],
+        [run["Job"], "--failed", "--reason", "Evicted", "--schedule", "a" * 16, "--active-at", start],
+    )
+
+
+def assert_bulk_action(command, node, run_id):
+    selected, also_selected, nothing = selections(node, run_id)
+    assert command.json(*selected, "--dry-run", "--url", node.url)["Count"] == 1
+    assert command.json("--job", *nothing, "--yes", "--url", node.url)["Count"] == 0
+    assert command.json(*also_selected, "-y", "--url", node.url)["Count"] == 1
+
+
 @exercise("")
 def version(command):
     assert re.fullmatch(r"slimjobs, version \d+\.\d+\S*\n", command.run("--version"))
 
 
-@exercise("cluster", "log", "schedule")
+@exercise("audit", "cluster", "log", "queue", "schedule")
 def group(command):
     command.run("no-such-command", exit_code=2)
 
@@ -114,6 +153,7 @@ def completion(command):
 def check(command, old_directory):
     assert differences({"Valid": True, "Problems": []}, command.json(old_directory.parent / "jobs.json")) == []
     assert command.json(settings={"SlimFaas__JobsConfiguration": json.dumps(JOBS)})["Valid"]
+    assert command.json("-", "--strict", stdin='{"Configurations": {"greet": {"Command": ["true"]}}}')["Warnings"] == []
 
 
 @exercise("bench")
@@ -155,6 +195,10 @@ def run(command, node):
     assert differences({"Id": accepted["Id"], "Status": "Succeeded", "Definition": {"Args": ["a", "b"]}}, ended) == []
     assert command.run("lines", "--logs", "--url", node.url, "--", "--x") == "--x\n"
     command.run("fail", "--wait", "--url", node.url, exit_code=1)
+    assert command.json("--dry-run", "--in", "1h", "lines", "--url", node.url)["StartsAtOnce"] is False
+    due_ms = ended["InQueueTimestamp"] + 3_600_000
+    delayed = command.json("--priority", 3, "--at", due_ms, "blocked", "--url", node.url)
+    assert differences({"Priority": 3, "NotBeforeTimestamp": due_ms}, node.get(f"/job/blocked/{delayed['Id']}")) == []
 
 
 @exercise("list")
@@ -166,16 +210,21 @@ def list_runs(command, node):
 
 
 @exercise("show")
-def show(command, node):
+def show(command, node, signed):
     run_id = node.run_to_success("lines")
     assert differences({"Id": run_id, "Status": "Succeeded"}, command.json(f"lines/{run_id}", "--url", node.url)) == []
+    assert command.json(SIGNED_RUN, "--archive", signed / "archive")["Status"] == "Failed"
+    assert command.json(SIGNED_RUN, "--directory", signed / "slimfaas-0")["Status"] == "Failed"
 
 
 @exercise("logs")
-def logs(command, node):
+def logs(command, node, signed):
     named = f"lines/{node.run_to_success('lines', {'Args': ['a', 'b']})}"
     assert command.run(named, "--follow", "--attempt", 1, "--url", node.url) == "a\nb\n"
     assert command.run(named, "-f", "--tail", 1, "--url", node.url) == "b\n"
+    assert command.run(SIGNED_RUN, "--tail", 1, "--directory", signed / "slimfaas-0") == "error: locked\n"
+    with_values = SECOND_RELEASE.unpack("signed-with-gap.tgz", signed / "with-values") / "archive"
+    assert command.run("fail/hya6s4h7cnphfma4", "--tail", 1, "--archive", with_values) == "error: locked\n"
 
 
 @exercise("delete")
@@ -183,6 +232,125 @@ def delete(command, node):
     run_id = node.trigger("blocked")
     assert differences({"Id": run_id, "Certain": True}, command.json(f"blocked/{run_id}", "--url", node.url)) == []
     assert node.request("GET", f"/job/blocked/{run_id}").status == 404
+    run_id = node.trigger("blocked", {"Args": ["deleted"]})
+    assert_bulk_action(command, node, run_id)
+    assert node.request("GET", f"/job/blocked/{run_id}").status == 404
+
+
+@exercise("cancel")
+def cancel(command, node):
+    named, selected = (node.trigger("blocked", {"Args": [text]}) for text in ("named", "selected"))
+    assert command.json(named, "--url", node.url)["Id"] == named
+    assert_bulk_action(command, node, selected)
+    assert [node.get(f"/job/blocked/{run_id}")["Reason"] for run_id in (named, selected)] == ["Cancelled"] * 2
+
+
+@exercise("retry")
+def retry(command, node):
+    run_id = ended_run(node)
+    assert_bulk_action(command, node, run_id)
+    assert len(node.get(f"/runs/{run_id}")["Retries"]) == 1
+    run_id = node.run_to_success("lines", {"Args": ["again"]})
+    ended = command.json(run_id, "--key", "retried", "--wait", "--url", node.url)
+    assert differences({"Status": "Succeeded", "RetryOf": run_id}, ended) == []
+    assert command.run(run_id, "--key", "retried", "--logs", "--url", node.url) == "again\n"
+    assert len(node.get(f"/runs/{run_id}")["Retries"]) == 1
+
+
+@exercise("queue pause", "queue limit")
+def queue_pause_or_limit(command, node):
+    key, slots = ("Limit", [2]) if command.words[-1] == "limit" else ("Pause", [])
+    restricted = command.json("restricted", *slots, "--until", FAR, "--reason", "repairs", "--url", node.url)
+    assert differences({"Until": FAR_MS, "Reason": "repairs"}, restricted[key]) == []
+    assert 0 < command.json("restricted", *slots, "--for", "1h", "--url", node.url)[key]["Until"] < FAR_MS
+    if slots:
+        assert command.json("restricted", "--remove", "--url", node.url)["Limit"] is None
+
+
+@exercise("queue resume")
+def queue_resume(command, node):
+    assert node.request("POST", "/queues/restricted/pause", {}).body["Pause"]
+    assert command.json("restricted", "--url", node.url)["Pause"] is None
+
+
+@exercise("history")
+def history(command, node, signed):
+    run_id = ended_run(node)
+    selected, also_selected, nothing = selections(node, run_id)
+    assert [row["Id"] for row in command.json(*selected, "--url", node.url)] == [run_id]
+    assert run_id in command.run(*also_selected, "--csv", "--url", node.url)
+    assert command.json(*nothing, "--url", node.url) == []
+    for source in (["--archive", signed / "archive"], ["--directory", signed / "slimfaas-0"]):
+        assert [row["Job"] for row in command.json("fail", "--failed", "--tail", 1, "--limit", 1, *source)] == ["fail"]
+
+
+@exercise("changes")
+def changes(command, node, signed):
+    schedule = add_schedule(node).partition("/")[2]
+    latest = ["lines", "--kind", "schedule", "--caller", "Internal", "--limit", 1, "--url", node.url]
+    assert [row["Name"] for row in command.json(*latest, "--since", "1h", "--until", FAR)] == [schedule]
+    assert any(schedule in row for row in csv.reader(command.run(*latest, "--csv").splitlines()))
+    period = ["--from", 1770033680000, "--to", 1770033690000]
+    archived = command.json(*period, "--archive", signed / "archive")
+    assert archived
+    logged = command.json(*period, "--directory", signed / "slimfaas-0")
+    assert [row["Index"] for row in archived] == [row["Index"] for row in logged]
+
+
+@exercise("archive")
+def archive(command, node, signed):
+    old_key, new_key = signed / "test-only.key", signed / "new.key"
+    SLIMJOBS.run("audit", "keygen", new_key, "--replaces", old_key)
+    command.json(signed / "archive", "--key", new_key, "--rotate-key", "--directory", signed / "slimfaas-0")
+    assert SLIMJOBS.json("audit", "verify", signed / "archive", "--key", f"{new_key}.pub")["Lines"] > 196
+
+    flags = ["--keep-values", "--no-report", "--accept-gap", "--follow", "--interval", "1s"]
+    with command.start(signed / "followed", "--key", new_key, *flags, "--url", node.url) as process:
+        wait_for(lambda: any(signed.glob("followed/checkpoints/*/*.txt")), "the first checkpoint")
+        run_id = ended_run(node)
+
+        def archived():
+            assert process.popen.poll() is None
+            return b"".join(gzip.decompress(file.read_bytes()) for file in signed.glob("followed/events/*/*.gz"))
+
+        wait_for(lambda: run_id.encode() in archived(), "a later run to be archived")
+    assert node.get("/events?type=ArchiveAdvanced") == ""
+
+
+@exercise("audit keygen")
+def audit_keygen(command, signed):
+    command.run(signed / "new.key", "--name", "example.com/jobs", "--replaces", signed / "test-only.key")
+    public = (signed / "new.key.pub").read_text()
+    assert public.startswith("example.com/jobs")
+    assert (signed / "test-only.key.pub").read_text() in public
+
+
+@exercise("audit prove")
+def audit_prove(command, signed):
+    for flag in ("--output", "-o"):
+        command.run(signed / "archive", SIGNED_RUN, flag, signed / f"proof{flag}")
+        assert differences(*(json.loads((signed / name).read_bytes()) for name in ("proof.json", f"proof{flag}"))) == []
+
+
+@exercise("audit verify")
+def audit_verify(command, signed):
+    flags = ["--since", signed / "checkpoint.txt", "--save", signed / "saved.txt", "--directory", signed / "slimfaas-0"]
+    verified = command.json(signed / "archive", "--key", signed / "test-only.key.pub", *flags)
+    assert verified["Compared"]
+    assert (signed / "saved.txt").read_text() == verified["Checkpoint"]
+
+
+@exercise("audit forget")
+def audit_forget(command, tmp_path):
+    with SLIMJOBS.serve(tmp_path / "node") as node:
+        assert node.wait_until_ready().request("PUT", "/archives/9f86d081884c7d65", {"Through": 1}).status == 200
+        assert command.json("9f86d081884c7d65", "--url", node.url)["Id"] == "9f86d081884c7d65"
+        assert node.get("/events?type=ArchiveForgotten")
+
+
+@exercise("cluster reset-clock")
+def cluster_reset_clock(command, node):
+    assert command.json("--url", node.url)["Reset"] is False
 
 
 @exercise("events")
@@ -192,6 +360,8 @@ def events(command, node):
     printed = json_lines(command.run("--job", "blocked", "--json", "--url", node.url))
     assert {event["Job"] for event in printed} == {"blocked"}
     (index,) = [event["Index"] for event in printed if event.get("Id") == run_id]
+    filters = ["--run", run_id, "--type", "RunEnqueued", "--since", "1h", "--until", FAR]
+    assert [event["Index"] for event in json_lines(command.run(*filters, "--json", "--url", node.url))] == [index]
     for flag in ("--follow", "-f"):
         with command.start(flag, "--from", index, "--json", "--url", node.url) as process:
             process.wait_for_output(run_id)
@@ -202,9 +372,10 @@ def events(command, node):
 @exercise("schedule add")
 def schedule_add(command, node):
     arguments = ["lines", "0 0 29 2 *", "a", "b", "--time-zone", "Asia/Tokyo", "--key", "added", "--url", node.url]
+    arguments = ["--priority", 2, *arguments]
     added = command.json(*arguments)
     assert command.json(*arguments) == added
-    expected = {"Schedule": "0 0 29 2 *", "TimeZone": "Asia/Tokyo", "Args": ["a", "b"]}
+    expected = {"Schedule": "0 0 29 2 *", "TimeZone": "Asia/Tokyo", "Args": ["a", "b"], "Priority": 2}
     assert differences(expected, node.get(f"/job-schedules/lines/{added['Id']}")) == []
 
 
@@ -226,6 +397,8 @@ def schedule_pause_or_resume(command, node):
 @exercise("schedule run")
 def schedule_run(command, node):
     node.wait_for_status("lines", command.json(add_schedule(node), "--url", node.url)["Id"], "Succeeded")
+    run_id = command.json(add_schedule(node), "--for", "2024-02-29", "--url", node.url)["Id"]
+    assert node.get(f"/runs/{run_id}")["ScheduledTimestamp"] == 1709164800000
 
 
 @exercise("schedule remove")
@@ -236,10 +409,14 @@ def schedule_remove(command, node):
 
 
 @exercise("schedule audit")
-def schedule_audit(command, old_directory):
+def schedule_audit(command, old_directory, signed):
     period = ["--from", "2026-01-05T12:05:00Z", "--to", 1767614700001]
     rows = json_lines(command.run("--job", "tock", *period, "--json", "--directory", old_directory))
     assert {(row["Job"], row["Instant"]) for row in rows} == {("tock", 1767614700000)}
+    ticks = ["--job", "tick", "--from", 1770202200000, "--to", 1770207600000, "--json"]
+    archived = json_lines(command.run(*ticks, "--archive", signed / "archive"))
+    assert archived
+    assert archived == json_lines(command.run(*ticks, "--directory", signed / "slimfaas-0"))
 
 
 @exercise("backup")
@@ -263,14 +440,20 @@ def restore(command, node):
 
 
 @exercise("explain")
-def explain(command, old_directory):
+def explain(command, old_directory, node, signed):
     assert command.json(OLD_RUN, "--directory", old_directory)["Events"][0]["Type"] == "RunEnqueued"
+    assert command.json(SIGNED_RUN, "--archive", signed / "archive")["Job"] == "fail"
+    assert command.json(node.trigger("blocked"), "--url", node.url)["Job"] == "blocked"
 
 
 @exercise("replay")
-def replay(command, old_directory):
+def replay(command, old_directory, signed):
     for index, status in [(6, "Pending"), (20, "Succeeded")]:
         assert command.json("--at", index, "--job", OLD_RUN, "--directory", old_directory)["Status"] == status
+    period = ["--from", 1770033680000, "--to", 1770033690000]
+    simulated = command.json("--what-if", signed / "jobs.json", *period, "--archive", signed / "archive")
+    assert (simulated["From"], simulated["To"]) == (1770033680000, 1770033690000)
+    assert simulated["Jobs"]
 
 
 @exercise("log cat")

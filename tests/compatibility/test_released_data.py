@@ -7,14 +7,25 @@ import time
 
 import pytest
 
-from tests.compatibility.public_surface import SLIMJOBS, json_lines, shifted_clock, wait_for
-from tests.compatibility.releases import ARCHIVES, FIRST_RELEASE, RELEASED, RELEASES, differences
+from tests.compatibility.public_surface import SLIMJOBS, json_lines, shifted_clock, wait_for, webhook_receiver
+from tests.compatibility.releases import (
+    ARCHIVES,
+    FIRST_RELEASE,
+    RELEASED,
+    RELEASES,
+    SECOND_RELEASE,
+    Archive,
+    differences,
+    expectations,
+)
 
-BACKUPS = [
-    pytest.param(release.folder / name, expected, id=f"{release}/{name}")
-    for release in RELEASES
-    for name, expected in release.load("expected.json")["backups"].items()
-]
+CHECKED = {
+    "archives": {"events", "commands", "answers", "keys", "new_run_of"},
+    "backups": {"configuration", "answers", "restore"},
+    "soon_after": {"at", "answers", "webhook_variables", "notifications"},
+    "histories": {"only_in_store", "answers", "commands"},  # in test_released_history
+    "signed": {"log", "run", "verify", "verify_proof", "commands"},  # in test_released_signed_archives
+}
 # The directory of a killed node has the most to recover, so the fast tier opens that one.
 TIERED_ARCHIVES = [
     pytest.param(archive, id=str(archive), marks=[] if archive.name == "killed.tar.gz" else [pytest.mark.slow])
@@ -70,18 +81,21 @@ def test_fixtures_are_unchanged(release):
 
 
 def test_no_release_is_removed():
-    assert FIRST_RELEASE in RELEASES
+    assert {FIRST_RELEASE, SECOND_RELEASE} <= set(RELEASES)
     assert {file.stem for file in RELEASED.glob("*.sha256")} == set(map(str, RELEASES))
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=str)
 def test_every_archive_has_expectations(release):
-    assert {file.name for file in release.folder.glob("*.tar.gz")} == set(release.load("expected.json")["archives"])
+    expected = release.load("expected.json")
+    assert {file.name for file in release.folder.glob("*.tar.gz")} == set(expected["archives"])
+    assert {file.name for file in release.folder.glob("*.tgz")} == set(expected.get("signed", ()))
 
 
-@pytest.mark.parametrize("archive", ARCHIVES, ids=str)
-def test_every_kind_of_expectation_is_checked(archive):
-    assert set(archive.expected) == {"events", "commands", "answers", "keys", "new_run_of"}
+@pytest.mark.parametrize("release", RELEASES, ids=str)
+def test_every_kind_of_expectation_is_checked(release):
+    for section, files in release.load("expected.json").items():
+        assert {name: set(expected) for name, expected in files.items()} == dict.fromkeys(files, CHECKED[section])
 
 
 @pytest.mark.parametrize(
@@ -112,9 +126,7 @@ def test_commands_print_released_results(archive, tmp_path):
     archive.unpack(tmp_path)
     for name in archive.nodes:
         assert SLIMJOBS.json("log", "verify", "--directory", tmp_path / name)["Usable"]
-        for command in archive.expected["commands"]:
-            printed = SLIMJOBS.run(*command["argv"], "--json", "--directory", tmp_path / name).stdout
-            assert differences(command["prints"], json_lines(printed)) == [], command["argv"]
+        SLIMJOBS.assert_prints(archive.expected["commands"], "--directory", tmp_path / name)
 
 
 @pytest.mark.parametrize("archive", TIERED_ARCHIVES)
@@ -134,6 +146,22 @@ def test_nodes_serve_released_data_and_run_new_jobs(archive, tmp_path):
 def test_released_idempotency_keys_are_remembered(archive, tmp_path):
     with SLIMJOBS.open_archive(archive, archive.unpack(tmp_path), **clock_after(archive)) as nodes:
         assert_responses_and_keys(nodes, archive.expected)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("release", "name", "expected"), expectations("soon_after"))
+def test_released_delays_pauses_and_notifications_are_kept(release, name, expected, tmp_path):
+    archive = Archive(release, name)
+    with webhook_receiver() as (url, received):
+        settings = dict.fromkeys(expected["webhook_variables"], url) | shifted_clock(
+            expected["at"] / 1000 - time.time()
+        )
+        with SLIMJOBS.open_archive(archive, archive.unpack(tmp_path), **settings) as nodes:
+            for node in nodes.values():
+                node.assert_responses(expected["answers"])
+            bodies = {each["id"]: each["body"] for each in expected["notifications"]}
+            wait_for(lambda: bodies.keys() <= received.keys(), "the pending notifications")
+            assert differences(bodies, received) == []
 
 
 @pytest.mark.slow
@@ -168,8 +196,9 @@ def test_released_data_survives_a_new_snapshot_and_a_restart(archive, hold_level
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("file", "expected"), BACKUPS)
-def test_new_cluster_restores_released_backup_from_its_folder(file, expected, tmp_path):
+@pytest.mark.parametrize(("release", "name", "expected"), expectations("backups"))
+def test_new_cluster_restores_released_backup_from_its_folder(release, name, expected, tmp_path):
+    file = release.folder / name
     (tmp_path / "backups").mkdir()
     shutil.copyfile(file, tmp_path / "backups" / file.name)
     settings = {
@@ -183,8 +212,9 @@ def test_new_cluster_restores_released_backup_from_its_folder(file, expected, tm
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("file", "expected"), BACKUPS)
-def test_restore_command_reads_released_backup(file, expected, tmp_path):
+@pytest.mark.parametrize(("release", "name", "expected"), expectations("backups"))
+def test_restore_command_reads_released_backup(release, name, expected, tmp_path):
+    file = release.folder / name
     with SLIMJOBS.serve(tmp_path / "node", SlimFaas__JobsConfiguration=json.dumps(expected["configuration"])) as node:
         restored = SLIMJOBS.json("restore", file, "--url", node.wait_until_ready().url)
         assert (restored["Restored"], restored["Known"]) == (len(json.loads(file.read_bytes())["Schedules"]), 0)

@@ -5,12 +5,13 @@ Commands, settings and Python names have their own `test_released_*` modules.
 
 import json
 import re
-from urllib.parse import parse_qs, urlencode, urlsplit
+import time
+from urllib.parse import parse_qs, urlsplit
 
-import jsonschema_rs
 import pytest
 
-from tests.compatibility.openapi_changes import breaking_changes, operations, resolve
+from tests.compatibility.openapi_changes import breaking_changes
+from tests.compatibility.openapi_client import ReleasedClient
 from tests.compatibility.public_surface import SLIMJOBS, forbidding_server, json_lines, wait_for, write_kubeconfig
 from tests.compatibility.releases import FIRST_RELEASE, RELEASES, differences
 
@@ -29,6 +30,8 @@ JOBS = {
         "greet": GREET,
         "yearly": GREET,
         "blocked": {"Command": ["true"], "DependsOn": ["absent"]},
+        "later": GREET,
+        "fail": {"Command": ["false"], "BackoffLimit": 0, "TtlSecondsAfterFinished": 3600},
     }
 }
 OVERRIDES = {
@@ -49,59 +52,11 @@ SCHEDULE = {
     "StartingDeadlineSeconds": 50,
     "Paused": True,
 }
+DAY_MS = 86_400_000
 
 
-class ReleasedClient:
-    """A client that knows only a release's OpenAPI document. It checks each response and records what it used."""
-
-    def __init__(self, node, release):
-        self.node = node
-        self._document = release.load("openapi.json")
-        self._operations = operations(self._document)
-        self._used = set()
-
-    def call(self, method, template, status, parameters=None, body=None):
-        """Send a request; a GET is followed by the same HEAD, and every request by OPTIONS."""
-        response = self._send(method, template, parameters or {}, body)
-        assert response.status == status, response.text
-        if method == "GET":
-            head = self._send("HEAD", template, parameters or {}, None)
-            assert (head.status, head.headers["Content-Type"]) == (status, response.headers["Content-Type"])
-        in_path = {name: value for name, value in (parameters or {}).items() if f"{{{name}}}" in template}
-        assert method in re.split(r",\s*", self._send("OPTIONS", template, in_path, None).headers["Allow"])
-        return response
-
-    def unused(self):
-        """The operations, parameters and keys of request bodies that no call has used."""
-        everything = set()
-        for key, operation in self._operations.items():
-            everything |= {key, *((*key, each["name"]) for each in operation.get("parameters", []))}
-            if "requestBody" in operation:
-                schema = operation["requestBody"]["content"]["application/json"]["schema"]
-                properties = resolve(self._document, schema.get("items", schema))["properties"]
-                everything |= {(*key, "body", name) for name in properties}
-        return everything - self._used
-
-    def _send(self, method, template, parameters, body):
-        operation = self._operations[method, template]
-        location = {each["name"]: each["in"] for each in operation.get("parameters", [])}
-        query = urlencode({name: value for name, value in parameters.items() if location[name] == "query"})
-        headers = {name: value for name, value in parameters.items() if location[name] == "header"}
-        target = template.format_map(parameters) + (f"?{query}" if query else "")
-        response = self.node.request(method, target, body, headers)
-
-        documented = resolve(self._document, operation["responses"][str(response.status)])
-        for name, header in documented.get("headers", {}).items():
-            assert name in response.headers or not resolve(self._document, header)["required"], (target, name)
-        if response.text:
-            schema = documented["content"][response.headers.get_content_type()].get("schema", {})
-            jsonschema_rs.validate({**schema, "components": self._document["components"]}, response.body)
-
-        sent = json.loads(body) if isinstance(body, bytes) else body or {}
-        keys = sent[0] if isinstance(sent, list) else sent
-        self._used |= {(method, template), *((method, template, name) for name in parameters)}
-        self._used |= {(method, template, "body", key) for key in keys}
-        return response
+def next_cursor(page):
+    return parse_qs(urlsplit(re.match("<(.*?)>", page.headers["Link"])[1]).query)["continue"][0]
 
 
 def use_runs(client):
@@ -126,8 +81,7 @@ def use_runs(client):
     listing = {"name": "blocked", "status": "Queued", "limit": 1, **stale}
     page = client.call("GET", "/job/{name}", 200, listing)
     assert [row["Id"] for row in page.body] == [first["Id"]]
-    cursor = parse_qs(urlsplit(re.match("<(.*?)>", page.headers["Link"])[1]).query)["continue"][0]
-    page = client.call("GET", "/job/{name}", 200, {**listing, "continue": cursor})
+    page = client.call("GET", "/job/{name}", 200, {**listing, "continue": next_cursor(page)})
     assert [row["Id"] for row in page.body] == [second["Id"]]
 
     queued = {"name": "blocked", "id": first["Id"]}
@@ -181,6 +135,128 @@ def use_cluster(client):
         assert client.call("GET", route, 200).text
 
 
+def use_trigger_options(client):
+    due_ms = int(time.time() * 1000) + 3_600_000
+    body = {**OVERRIDES, "Priority": 3, "NotBefore": due_ms}
+    expected = {"Status": "Queued", "Priority": 3, "NotBeforeTimestamp": due_ms}
+    for template in ("/job/{name}", "/job/{name}/{id}", "/job/{name}/{id}/logs"):
+        path = {"id": "a"} if "{id}" in template else {}
+        accepted = client.call("POST", template, 202, {"name": "later", "wait": 0.01, **path}, body).body
+        assert differences(expected, client.node.get(f"/job/later/{accepted['Id']}")) == []
+    [accepted] = client.call("POST", "/jobs", 202, body=[{**body, "Name": "later"}]).body
+    assert differences(expected, client.node.get(f"/job/later/{accepted['Id']}")) == []
+
+    for template, path in [("/dry-run/{name}", {}), ("/dry-run/{name}/{id}", {"id": "a"})]:
+        checked = client.call("POST", template, 200, {"name": "later", "Idempotency-Key": "dry", **path}, body).body
+        assert differences({"Path": path.get("id", ""), "StartsAtOnce": False, "Definition": OVERRIDES}, checked) == []
+    [status] = client.call("GET", "/jobs/status", 200, {"job": "later", "rows": 1}).body["Definitions"]
+    assert (status["Queued"], len(status["Queue"])) == (4, 1)
+    summary = client.call("GET", "/status-jobs", 200, {"consistency": "stale"}).body
+    assert {each["Name"]: each["QueueLength"] for each in summary}["later"] == 4
+
+
+def use_queues(client):
+    queue, restriction = {"name": "later"}, {"Until": int(time.time() * 1000) + 3_600_000, "Reason": "maintenance"}
+    paused = client.call("POST", "/queues/{name}/pause", 200, queue, restriction).body
+    assert differences(restriction, paused["Pause"]) == []
+    limited = client.call("PUT", "/queues/{name}/limit", 200, queue, {**restriction, "Limit": 2}).body
+    assert differences({**restriction, "Limit": 2}, limited["Limit"]) == []
+    assert client.call("POST", "/queues/{name}/resume", 200, queue).body["Pause"] is None
+    assert client.call("DELETE", "/queues/{name}/limit", 200, queue).body["Limit"] is None
+
+
+def use_schedule_options(client):
+    preview = {"schedule": "0 9 * * *", "timeZone": "Asia/Tokyo", "count": 2, "from": "1970-01-01T12:00Z"}
+    assert client.call("GET", "/schedule-preview", 200, preview).body["Instants"] == [DAY_MS, 2 * DAY_MS]
+    added = client.call("POST", "/job-schedules/{name}", 201, {"name": "yearly"}, {**SCHEDULE, "Priority": 2}).body
+    missed = {"name": "yearly", "id": added["Id"], "for": "2024-02-29T00:00+01:00"}
+    run = client.call("POST", "/job-schedules/{name}/{id}/run", 202, missed).body
+    expected = {"Priority": 2, "ScheduledTimestamp": 1709161200000}
+    assert differences(expected, client.node.get(f"/runs/{run['Id']}")) == []
+
+
+def selecting(run):
+    """Every filter of runs, each with a value that this run matches, and each with a value that it does not match."""
+    start = run["InQueueTimestamp"]
+    matching = {"job": run["Job"], "status": run["Status"], "from": start, "to": start + 1, "id": run["Id"]}
+    matching |= {"caller": "Internal", "q": run["Args"][0], "started": str(run["StartTimestamp"] > 0).lower()}
+    return matching, {"reason": "Evicted", "schedule": "a" * 16, "activeAt": 1, "queuedAt": 1}
+
+
+def use_history(client):
+    stale, node = {"consistency": "stale"}, client.node
+    older, newer = (node.run_to_success("greet", {"Args": [word]}) for word in ("older", "newer"))
+    run = client.call("GET", "/runs/{id}", 200, {"id": newer}).body
+    assert client.call("GET", "/runs/{id}", 200, {"id": newer, **stale}).body["Status"] == "Succeeded"
+    output = {"id": newer, "follow": "true", "tail": 1, "attempt": 1, **stale}
+    assert client.call("GET", "/runs/{id}/logs", 200, output).text == "newer\n"
+
+    matching, others = selecting(run)
+    assert [row["Id"] for row in client.call("GET", "/runs", 200, matching | stale).body] == [newer]
+    for name, value in others.items():
+        assert client.call("GET", "/runs", 200, {**matching, name: value}).body == []
+    listing = {"job": "greet", "limit": 1}
+    cursor = next_cursor(client.call("GET", "/runs", 200, listing))
+    assert client.call("GET", "/runs", 200, {**listing, "continue": cursor}).body[0]["Id"] == older
+    assert newer in client.call("GET", "/runs", 200, {"format": "csv"}).text
+
+    period = {"from": run["InQueueTimestamp"] - DAY_MS, "to": run["InQueueTimestamp"] + DAY_MS}
+    steps = client.call("GET", "/stats", 200, {"job": "greet", "step": "1d", **period, **stale}).body
+    assert sum(step["Succeeded"] for step in steps) == len(node.get("/runs?job=greet&status=Succeeded"))
+    recent = client.call("GET", "/jobs/recent", 200, {"limit": 1, **stale}).body
+    assert [row["Id"] for each in recent if each["Job"] == "greet" for row in each["Runs"]] == [newer]
+    moment = {"job": "later", "time": run["InQueueTimestamp"], **stale}
+    assert differences([{"Job": "later", "Queued": 4}], client.call("GET", "/jobs/at", 200, moment).body) == []
+
+    changes = {"job": "later", "kind": "Queue", "caller": "Internal", "limit": 3, **period, **stale}
+    cursor = next_cursor(client.call("GET", "/changes", 200, changes))
+    rest = client.call("GET", "/changes", 200, {**changes, "continue": cursor, "format": "json"}).body
+    assert [change["Action"] for change in rest] == ["Paused"]
+
+    events = {"run": newer, "type": "RunSucceeded", "since": period["from"], "until": period["to"]}
+    assert [each["Id"] for each in json_lines(client.call("GET", "/events", 200, events).text)] == [newer]
+
+
+def use_run_actions(client):
+    node = client.node
+    failed, queued, other = (node.trigger(job, {"Args": ["action"]}) for job in ("fail", "blocked", "blocked"))
+    node.wait_for_status("fail", failed, "Failed")
+    for action, run in [("retry", failed), ("cancel", queued), ("delete", queued)]:
+        matching, others = selecting(node.get(f"/runs/{run}"))
+        for name, value in others.items():
+            assert client.call("POST", f"/runs/{action}", 200, {**matching, name: value}).body["Count"] == 0
+        assert client.call("POST", f"/runs/{action}", 200, {**matching, "dryRun": "true"}).body["Count"] == 1
+        key = {"Idempotency-Key": "many"} if action == "retry" else {}
+        assert client.call("POST", f"/runs/{action}", 200, matching | key).body["Count"] == 1
+    assert node.request("GET", f"/job/blocked/{queued}").status == 404
+
+    client.call("POST", "/runs/{id}/cancel", 200, {"id": other})
+    assert node.get(f"/job/blocked/{other}")["Reason"] == "Cancelled"
+    retry = client.call("POST", "/runs/{id}/retry", 202, {"id": other, "Idempotency-Key": "one"}).body
+    assert node.get(f"/job/blocked/{retry['Id']}")["RetryOf"] == other
+
+
+def use_archives(client):
+    page = client.call("GET", "/log/records", 200, {"from": 1, "acceptGap": "true"}).body
+    assert (page["Cluster"], page["First"]) == (client.node.get("/cluster")["ClusterId"], 1)
+    archive, progress = {"id": "9f86d081884c7d65"}, {"Through": 5, "GapFirst": 1, "GapLast": 2}
+    assert client.call("PUT", "/archives/{id}", 200, archive, progress).body["Through"] == 5
+    client.call("DELETE", "/archives/{id}", 200, archive)
+    assert json_lines(client.node.get("/events?type=ArchiveForgotten"))[0]["Archive"] == archive["id"]
+
+
+def use_dashboard_and_clock(client):
+    assert client.call("GET", "/whoami", 200).body["Internal"] is True
+    assert client.call("POST", "/cluster/reset-clock", 200).body["Reset"] is False
+    for template, file in [
+        ("/", {}),
+        ("/static/{file}", {"file": "main.js"}),
+        ("/static/{folder}/{file}", {"folder": "lib", "file": "api.js"}),
+    ]:
+        tag = client.call("GET", template, 200, file).headers["ETag"]
+        client.call("GET", template, 304, {**file, "If-None-Match": tag})
+
+
 @pytest.fixture(scope="module")
 def shared_node(tmp_path_factory):
     """For tests that do not depend on the node's history."""
@@ -208,6 +284,14 @@ def test_every_route_works_with_every_parameter_and_field(release, tmp_path):
         use_events(client)
         use_schedules(client)
         use_cluster(client)
+        if release != FIRST_RELEASE:
+            use_trigger_options(client)
+            use_queues(client)
+            use_schedule_options(client)
+            use_history(client)
+            use_run_actions(client)
+            use_archives(client)
+            use_dashboard_and_clock(client)
     assert client.unused() == set()
 
 
@@ -224,10 +308,19 @@ def test_metrics_keep_their_kinds_and_labels(release, shared_node):
 
 
 @pytest.mark.slow
-def test_kubernetes_metrics_keep_their_kinds_and_labels(release, tmp_path):
+def test_metrics_of_kubernetes_webhooks_and_archives_keep_their_kinds_and_labels(release, tmp_path):
+    job = {"Image": "example/app:1", "Notify": ["ops"]}
+    jobs = {"Configurations": {"told": job}, "Webhooks": {"ops": {"UrlVariable": "OPS_URL"}}}
     with forbidding_server() as (url, _):
         kubeconfig = write_kubeconfig(tmp_path / "kubeconfig", url)
-        with SLIMJOBS.serve(tmp_path / "node", KUBECONFIG=kubeconfig) as node:
+        settings = {
+            "SlimFaas__JobsConfiguration": json.dumps(jobs),
+            "OPS_URL": url,
+            "SlimFaas__TrustedNetworks": "127.0.0.0/8",
+        }
+        with SLIMJOBS.serve(tmp_path / "node", KUBECONFIG=kubeconfig, **settings) as node:
             node.wait_until_ready("/health")
             wait_for(lambda: "slimfaas_jobs_kubernetes_request_seconds" in node.metrics(), "a request to Kubernetes")
+            report = ("PUT", "/archives/9f86d081884c7d65", {"Through": 1})
+            wait_for(lambda: node.request(*report).status == 200, "an archive's report to be accepted")
             assert_metrics(release, "documents", node.metrics())

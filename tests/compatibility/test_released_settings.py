@@ -2,6 +2,7 @@
 
 import json
 import re
+import secrets
 import socket
 import ssl
 import subprocess
@@ -16,12 +17,14 @@ from tests.compatibility.public_surface import (
     Node,
     forbidding_server,
     free_ports,
+    peers,
     runner_address,
     shifted_clock,
     wait_for,
+    webhook_receiver,
     write_kubeconfig,
 )
-from tests.compatibility.releases import RELEASES
+from tests.compatibility.releases import FIRST_RELEASE, RELEASES, Archive
 from tests.compatibility.runner_limits import RUNNER_JOBS, assert_runner_limits
 
 JOBS = json.dumps({"Configurations": {"blocked": {"Command": ["true"], "DependsOn": ["absent"]}}})
@@ -32,6 +35,8 @@ LIMITS = {
     "SlimFaas__MaxBodyBytes": ("body_bytes", 103_000),
     "SlimFaas__MaxBatchBytes": ("batch_bytes", 104_000),
     "SlimFaas__MaxIdempotencyKeys": ("idempotency_keys", 105),
+    "SlimFaas__MaxIdempotencyKeysPerJob": ("definition_idempotency_keys", 99),
+    "SlimData__MaxBytes": ("disk", 112 << 20),
     "SlimFaas__MaxFinishedJobs": ("finished_jobs", 106),
     "SlimFaas__MaxSchedules": ("schedules", 108),
     "SlimFaas__MaxSchedulesPerJob": ("definition_schedules", 107),
@@ -41,7 +46,10 @@ LIMITS = {
 }
 IRREGULAR_FLAGS = {"SlimData__Name": "--node-name", "SlimData__Port": "--raft-port"}
 CLIENT_VARIABLES = ("SLIMJOBS_URL", "SLIMJOBS_TOKEN")
+CA_VARIABLE = "SLIMJOBS_CA_FILE"
 JOB_VARIABLES = ("SLIMFAAS_JOB_ID", "SLIMFAAS_JOB_PATH", "SLIMFAAS_SERVICE_OUTPUT")
+CONTEXT_VARIABLES = ("SLIMFAAS_JOB_NAME", "SLIMFAAS_JOB_ATTEMPT", "SLIMFAAS_SCHEDULED_AT")
+PARENT_VARIABLE = "SLIMFAAS_PARENT_JOB_ID"
 SCENARIOS = []
 
 
@@ -80,7 +88,8 @@ class Launcher:
         flags = [f"{flag_of(setting)}={value}" for setting, value in settings.items()] if self._as_flags else []
         variables = {**(environment or {}), **({} if self._as_flags else settings)}
         with SLIMJOBS.start("serve", *flags, settings=variables) as process:
-            yield Node(process, port, settings["SlimFaas__HttpHost"]).wait_until_ready("/health")
+            node = Node(process, port, settings["SlimFaas__HttpHost"])
+            yield node if "SlimFaas__HttpTlsKey" in settings else node.wait_until_ready("/health")
             assert "unknown setting" not in process.output
 
     def stat(self):
@@ -95,6 +104,67 @@ def limits(launcher):
         assert {each.labels["limit"]: each.value for each in samples}.items() >= set(LIMITS.values())
         assert node.request("POST", "/jobs", [{"Name": "blocked"}] * 101).status == 202
         assert node.request("POST", "/job/blocked", {}).status == 429
+
+
+@scenario("SlimFaas__MaxMemoryBytes", "SlimFaas__HttpKeepAliveSeconds")
+def memory_and_idle_connections(launcher):
+    with launcher.serve(SlimFaas__MaxMemoryBytes="1007Mi", SlimFaas__HttpKeepAliveSeconds=1) as node:
+        samples = node.wait_until_ready().metrics()["slimfaas_jobs_limit"].samples
+        assert {each.labels["limit"]: each.value for each in samples}["memory_bytes"] == 1000 << 20  # less the reserve
+        with socket.create_connection((node.host, node.port), timeout=60) as connection:  # the default is 75 s
+            connection.sendall(b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            assert connection.makefile("rb").read().startswith(b"HTTP/1.1 200")
+
+
+@scenario("SlimFaas__IdempotencyKeySeconds", "SlimFaas__NotificationDeadlineSeconds", "SlimFaas__UrlForJobs")
+def lifetimes_and_url_for_jobs(launcher):
+    job = {"Command": ["printenv", "SLIMJOBS_URL"], "Notify": [{"Webhook": "down", "On": ["Succeeded"]}]}
+    jobs = {"Configurations": {"url": job}, "Webhooks": {"down": {"UrlVariable": "DOWN_URL"}}}
+    settings = {
+        "SlimFaas__JobsConfiguration": json.dumps(jobs),
+        "SlimFaas__IdempotencyKeySeconds": 600,
+        "SlimFaas__NotificationDeadlineSeconds": 1,
+        "SlimFaas__UrlForJobs": "https://jobs.example.com",
+    }
+    with webhook_receiver(status=503) as (url, _):
+        with launcher.serve(environment={"DOWN_URL": url}, **settings) as node:
+            first = node.wait_until_ready().request("POST", "/job/url", {}, {"Idempotency-Key": "key"}).body["Id"]
+            node.wait_for_status("url", first, "Succeeded")
+            assert node.get(f"/job/url/{first}/logs") == "https://jobs.example.com\n"
+            wait_for(lambda: node.get("/events?type=NotificationGivenUp"), "the notification to be given up")
+        with launcher.serve(environment={"DOWN_URL": url, **shifted_clock(660)}, **settings) as node:
+            second = node.wait_until_ready().request("POST", "/job/url", {}, {"Idempotency-Key": "key"}).body["Id"]
+            assert second != first
+
+
+@scenario("SlimFaas__AccessTokenFile", "SlimFaas__TrustedProxyUserHeader", "SlimFaas__CorsAllowOrigin")
+def callers(launcher):
+    token, origin = secrets.token_hex(32), "https://app.example.com"
+    (launcher.root / "tokens").write_text(f"deployer:{token}\n")
+    with launcher.serve(
+        SlimFaas__JobsConfiguration=JOBS,
+        SlimFaas__AccessTokenFile=launcher.root / "tokens",
+        SlimFaas__TrustedProxies="127.0.0.1/32",
+        SlimFaas__TrustedProxyUserHeader="X-User",
+        SlimFaas__CorsAllowOrigin=origin,
+    ) as node:
+        outside = {"X-Forwarded-For": "192.0.2.1", "X-User": "alice"}
+        assert node.request("GET", "/cluster", headers=outside).status == 403
+        inside = {**outside, "Authorization": f"Bearer {token}"}
+        run_id = node.wait_until_ready().request("POST", "/job/blocked", {}, inside).body["Id"]
+        caller = node.request("GET", f"/runs/{run_id}", headers=inside).body["Caller"]
+        assert (caller["Name"], caller["User"]) == ("deployer", "alice")
+        response = node.request("GET", "/jobs/status", headers={"Origin": origin})
+        assert response.headers["Access-Control-Allow-Origin"] == origin
+
+
+@scenario("SlimData__HoldEventLevel")
+def held_level(launcher):
+    archive = Archive(FIRST_RELEASE, "stopped.tar.gz")
+    archive.unpack(launcher.root)
+    with launcher.serve(archive.nodes[0], SlimData__HoldEventLevel="true") as node:
+        node.wait_until_ready().run_to_success(archive.expected["new_run_of"])
+        assert node.get("/cluster")["EventLevel"] == 1
 
 
 @scenario("SlimFaas__HttpHost", "SlimFaas__HttpPort", "SlimData__Directory", "SlimData__Name")
@@ -183,14 +253,16 @@ def retention_by_size(launcher):
     assert_snapshots_and_removes_old_events(launcher, settings)
 
 
-@scenario("SlimFaas__Orchestrator", "SlimFaas__Namespace")
+@scenario("SlimFaas__Orchestrator", "SlimFaas__Namespace", "SlimFaas__Installation")
 def kubernetes(launcher):
+    """The installation is only shown to be accepted: its effect is a label of Jobs, which this server refuses."""
     with forbidding_server() as (url, requests):
         environment = {"KUBECONFIG": write_kubeconfig(launcher.root / "kubeconfig", url)}
         with launcher.serve("process", environment, SlimFaas__Orchestrator="Process") as node:
             node.wait_until_ready()
         assert requests == []
-        with launcher.serve("kubernetes", environment, SlimFaas__Orchestrator="Kubernetes", SlimFaas__Namespace="mine"):
+        settings = {"SlimFaas__Namespace": "mine", "SlimFaas__Installation": "ours"}
+        with launcher.serve("kubernetes", environment, SlimFaas__Orchestrator="Kubernetes", **settings):
             wait_for(lambda: any("/namespaces/mine/jobs" in path for path, _ in requests), "a list of Jobs")
 
 
@@ -203,6 +275,34 @@ def write_certificate(directory, names):
     command += ["-addext", "keyUsage=critical,digitalSignature,keyCertSign"]
     subprocess.run(command, check=True, capture_output=True)
     return certificate, key
+
+
+@scenario("SlimFaas__HttpTlsCertificate", "SlimFaas__HttpTlsKey")
+def https(launcher):
+    certificate, key = write_certificate(launcher.root, ["localhost"])
+    with launcher.serve(SlimFaas__HttpTlsCertificate=certificate, SlimFaas__HttpTlsKey=key) as node:
+        node.process.wait_for_output("leader elected")
+        status = ("cluster", "status", "--url", f"https://localhost:{node.port}")
+        assert SLIMJOBS.json(*status, settings={CA_VARIABLE: certificate})["Leader"] == "node"
+        SLIMJOBS.run(*status, exit_code=1)
+
+
+@scenario("SlimData__AllowPlaintextPeers", "SlimData__CheckPeerAddresses")
+def plaintext_peer(launcher):
+    """Node b has no certificate. The check of addresses is only shown to be accepted: it needs a peer behind NAT."""
+    certificate, key = write_certificate(launcher.root, "a")
+    tls = {"SlimData__TlsCertificate": certificate, "SlimData__TlsKey": key, "SlimData__TlsAuthority": certificate}
+    with runner_address() as address:
+        settings = {
+            "SlimData__Peers": peers("ab"),
+            "SlimFaas__Runner": address,
+            "SlimData__CheckPeerAddresses": "false",
+        }
+        with (
+            launcher.serve("a", SlimData__AllowPlaintextPeers="true", **tls, **settings),
+            launcher.serve("b", **settings) as node,
+        ):
+            node.wait_until_ready()
 
 
 @scenario(
@@ -266,7 +366,7 @@ def test_settings_have_their_effect(function, settings, as_flags, tmp_path):
 def test_every_setting_and_flag_has_a_scenario(release):
     covered = {setting for each in SCENARIOS for setting in each.values[1]}
     listed = release.load("settings.json")
-    of_clients_and_jobs = {*CLIENT_VARIABLES, *JOB_VARIABLES}
+    of_clients_and_jobs = {*CLIENT_VARIABLES, CA_VARIABLE, *JOB_VARIABLES, *CONTEXT_VARIABLES, PARENT_VARIABLE}
     assert {*listed["in_help"], *listed["in_documents"]} - covered - of_clients_and_jobs == set()
     flags = {flag.rstrip("=") for flag in release.load("commands.json")["slimjobs serve"]["flags"]}
     assert flags - set(map(flag_of, covered)) == {"--help", "-h"}
@@ -277,6 +377,18 @@ def test_client_reads_url_and_token_variables():
     with forbidding_server() as (url, requests):
         SLIMJOBS.run("list", settings=dict(zip(CLIENT_VARIABLES, [url, "a-token"], strict=True)), exit_code=1)
     assert [(path, headers["Authorization"]) for path, headers in requests] == [("/jobs/status", "Bearer a-token")]
+
+
+@pytest.mark.slow
+def test_jobs_get_their_context_variables(tmp_path):
+    first = {"Command": ["printenv", *CONTEXT_VARIABLES], "OnSuccess": ["second"]}
+    jobs = {"Configurations": {"first": first, "second": {"Command": ["printenv", PARENT_VARIABLE]}}}
+    with SLIMJOBS.serve(tmp_path / "node", SlimFaas__JobsConfiguration=json.dumps(jobs)) as node:
+        schedule = node.wait_until_ready().request("POST", "/job-schedules/first", {"Schedule": "@yearly"}).body["Id"]
+        parent = node.request("POST", f"/job-schedules/first/{schedule}/run?for=2024-01-01").body["Id"]
+        [child] = wait_for(lambda: node.get("/job/second?status=Succeeded"), "the follow-up")
+        assert node.get(f"/job/first/{parent}/logs") == "first\n1\n2024-01-01T00:00:00Z\n"
+        assert node.get(f"/job/second/{child['Id']}/logs") == f"{parent}\n"
 
 
 @pytest.mark.slow

@@ -1,4 +1,4 @@
-"""Source trees to run as processes: the release from git history, the working tree, and patched copies of it.
+"""Source trees to run as processes: releases from git history, the working tree, and patched copies of it.
 
 All of them use the interpreter and the libraries of the test run.
 """
@@ -6,6 +6,7 @@ All of them use the interpreter and the libraries of the test run.
 import ast
 import io
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -16,8 +17,23 @@ from pathlib import Path
 import pytest
 
 REPOSITORY = Path(__file__).resolve().parents[3]
-RELEASE_COMMIT = "32f4a497548504f8491ced9a75843e6346870b0b"
-RELEASE_VERSION = "0.1.0"
+
+
+@dataclass(frozen=True)
+class ReleasedCode:
+    """Where a release is in the git history, and the highest event level that it supports."""
+
+    version: str
+    commit: str
+    event_level: int
+
+    def __str__(self):
+        return self.version
+
+
+FIRST_CODE = ReleasedCode("0.1.0", "32f4a497548504f8491ced9a75843e6346870b0b", 1)
+SECOND_CODE = ReleasedCode("0.2.0.dev0", "9c22740f737e30934c028210f9dadfcef86bc2e0", 2)
+RELEASED_CODE = (FIRST_CODE, SECOND_CODE)
 
 # `slimjobs` is a namespace package, so an editable install adds the working tree to every process. The launcher limits
 # the package to one tree, and at exit lists the files that were really imported.
@@ -57,6 +73,15 @@ class Build:
         roots = [str(portion.parent) for portion in self.tree.glob("*/slimjobs")]
         return inherited | {"PYTHONPATH": os.pathsep.join(roots)} | settings
 
+    def write_script(self, directory):
+        """Write a `slimjobs` command into this directory, and return that. Its import report is the file `imports`."""
+        script = directory / "slimjobs"
+        roots = self.environment({})["PYTHONPATH"]
+        command = shlex.join(["env", f"PYTHONPATH={roots}", *self.command(directory / "imports")])
+        script.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
+        script.chmod(0o755)
+        return directory
+
     def check_imports(self, import_report):
         """Assert that a process that has exited imported slimjobs from this tree only."""
         files = [Path(line) for line in import_report.read_text().splitlines()]
@@ -68,22 +93,22 @@ class Build:
 CURRENT = Build("current", REPOSITORY)
 
 
-def extract_release(tree, *more_paths):
-    """Extract the released source from git history into this directory, and these paths of its repository."""
-    command = ["git", "archive", "--format=zip", RELEASE_COMMIT, ":(glob)*/slimjobs/**", *more_paths]
+def extract_release(tree, *more_paths, release=FIRST_CODE):
+    """Extract the source of a release from git history into this directory, and these paths of its repository."""
+    command = ["git", "archive", "--format=zip", release.commit, ":(glob)*/slimjobs/**", *more_paths]
     archive = subprocess.run(command, cwd=REPOSITORY, capture_output=True, check=False)
     if archive.returncode:
         pytest.fail(
-            f"cannot read release {RELEASE_VERSION} (commit {RELEASE_COMMIT[:7]}) from the git history. These tests "
+            f"cannot read release {release.version} (commit {release.commit[:7]}) from the git history. These tests "
             f"need a full clone; in a shallow one, run `git fetch --unshallow`. git: {archive.stderr.decode().strip()}",
             pytrace=False,
         )
     with zipfile.ZipFile(io.BytesIO(archive.stdout)) as files:
         files.extractall(tree)
-    # The release reads its version from package metadata, and would otherwise find that of the working tree.
-    metadata = tree / "deploy" / f"slimjobs-{RELEASE_VERSION}.dist-info" / "METADATA"
+    # Release 0.1.0 reads its version from package metadata, and would otherwise find that of the working tree.
+    metadata = tree / "deploy" / f"slimjobs-{release.version}.dist-info" / "METADATA"
     metadata.parent.mkdir()
-    metadata.write_text(f"Metadata-Version: 2.1\nName: slimjobs\nVersion: {RELEASE_VERSION}\n")
+    metadata.write_text(f"Metadata-Version: 2.1\nName: slimjobs\nVersion: {release.version}\n")
     return Build("released", tree)
 
 
@@ -95,7 +120,7 @@ def copy_with_priority_field(tree, *, gated):
     fields = [node for node in definition.body if isinstance(node, ast.AnnAssign)]
     name = "extra_priority"
     if not gated:
-        # The gate rejects a plain field behind a gated one, so this one follows the last field of the release.
+        # The gate rejects a plain field behind a gated one, so this one follows the last field of level 1.
         arguments = [node for decorator in definition.decorator_list for node in ast.walk(decorator)]
         gated_names = {node.value for node in arguments if isinstance(node, ast.Constant)}
         fields = [field for field in fields if field.target.id not in gated_names]
@@ -106,8 +131,8 @@ def copy_with_priority_field(tree, *, gated):
         gate_path, _ = _find_top_level(tree, ast.FunctionDef, "added")
         module = ".".join(gate_path.relative_to(tree).with_suffix("").parts[1:]).removesuffix(".__init__")
         start = min(node.lineno for node in (definition, *definition.decorator_list)) - 1
-        imports = [] if gate_path == path else [f"from {module} import added"]
-        lines[start:start] = [*imports, f'@added(2, "{name}")']
+        imports = [] if gate_path == path else [f"from {module} import EVENT_LEVEL, added"]
+        lines[start:start] = [*imports, f'@added(EVENT_LEVEL, "{name}")']
     path.write_text("\n".join(lines) + "\n")
     return Build("gated" if gated else "ungated", tree)
 

@@ -102,7 +102,7 @@ class Cluster:
         return status
 
     def event_level(self, node):
-        """The event level of the cluster, according to a node that is newer than the release."""
+        """The event level of the cluster, according to a node that is newer than release 0.1.0."""
         return self.request(node, "GET", "/cluster").json()["EventLevel"]
 
     def collect_events(self):
@@ -140,6 +140,17 @@ class Cluster:
         for node in self.nodes:
             assert self._list_schedule_ids(node) == self.schedule_ids, f"{node.name} lists other schedules"
         self.collect_events()
+
+    def verify_history(self):
+        """Wait until the history of every node has every run that was acknowledged so far, also the expired ones."""
+        acknowledged = {run for _, ids in list(self.load.acknowledged) for run in ids}
+        for node in self.nodes:
+
+            def has_every_run(node=node):
+                rows = self.request(node, "GET", "/runs?format=ndjson").content.splitlines()
+                return acknowledged <= {json.loads(row)["Id"] for row in rows}
+
+            self.wait_for(f"the history of {node.name} ({node.build.name}) to have every run", has_every_run)
 
     def _list_schedule_ids(self, node):
         return {schedule["Id"] for schedule in self.request(node, "GET", "/job-schedules/scheduled").json()}

@@ -7,6 +7,7 @@ import time
 import msgspec
 import pytest
 
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.transport.frames import FrameReader, frame
 from slimjobs.eventlog.transport.hello import PROTOCOL, Hello
 from tests.compatibility.mixed_versions.builds import extract_release
@@ -97,7 +98,7 @@ def test_upgraded_cluster_behind_nat_warns_and_replaces_a_member(tmp_path):
         assert nodes["node-0"].cluster()["EventLevel"] == 1
         nodes["node-2"].stop()
         nodes["node-2"].start()
-        until(lambda: nodes.until_ready().cluster()["EventLevel"] == 2, "the level has risen")
+        until(lambda: nodes.until_ready().cluster()["EventLevel"] == EVENT_LEVEL, "the level has risen")
 
         node = nodes["node-1"]
         node.stop()
@@ -123,7 +124,7 @@ def test_release_names_the_event_level_of_a_new_cluster(tmp_path):
         assert old.exit_code() != 0
     finally:
         old.kill()
-    assert "the cluster uses event level 2, but this node supports only 1" in str(old.messages)
+    assert f"the cluster uses event level {EVENT_LEVEL}, but this node supports only 1" in str(old.messages)
 
 
 def test_move_to_tls_under_load(tmp_path):

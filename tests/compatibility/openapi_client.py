@@ -1,0 +1,62 @@
+"""An HTTP client that was written against the OpenAPI document of a release."""
+
+import json
+import re
+from urllib.parse import urlencode
+
+import jsonschema_rs
+
+from tests.compatibility.openapi_changes import operations, resolve
+
+
+class ReleasedClient:
+    """A client that knows only a release's OpenAPI document. It checks each response and records what it used."""
+
+    def __init__(self, node, release):
+        self.node = node
+        self._document = release.load("openapi.json")
+        self._operations = operations(self._document)
+        self._used = set()
+
+    def call(self, method, template, status, parameters=None, body=None):
+        """Send a request; a GET is followed by the same HEAD, and every request by OPTIONS."""
+        response = self._send(method, template, parameters or {}, body)
+        assert response.status == status, response.text
+        if method == "GET":
+            head = self._send("HEAD", template, parameters or {}, None)
+            assert (head.status, head.headers["Content-Type"]) == (status, response.headers["Content-Type"])
+        in_path = {name: value for name, value in (parameters or {}).items() if f"{{{name}}}" in template}
+        assert method in re.split(r",\s*", self._send("OPTIONS", template, in_path, None).headers["Allow"])
+        return response
+
+    def unused(self):
+        """The operations, parameters and keys of request bodies that no call has used."""
+        everything = set()
+        for key, operation in self._operations.items():
+            everything |= {key, *((*key, each["name"]) for each in operation.get("parameters", []))}
+            if "requestBody" in operation:
+                schema = operation["requestBody"]["content"]["application/json"]["schema"]
+                properties = resolve(self._document, schema.get("items", schema))["properties"]
+                everything |= {(*key, "body", name) for name in properties}
+        return everything - self._used
+
+    def _send(self, method, template, parameters, body):
+        operation = self._operations[method, template]
+        location = {each["name"]: each["in"] for each in operation.get("parameters", [])}
+        query = urlencode({name: value for name, value in parameters.items() if location[name] == "query"})
+        headers = {name: value for name, value in parameters.items() if location[name] == "header"}
+        target = template.format_map(parameters) + (f"?{query}" if query else "")
+        response = self.node.request(method, target, body, headers)
+
+        documented = resolve(self._document, operation["responses"][str(response.status)])
+        for name, header in documented.get("headers", {}).items():
+            assert name in response.headers or not resolve(self._document, header)["required"], (target, name)
+        if response.text:
+            schema = documented["content"][response.headers.get_content_type()].get("schema", {})
+            jsonschema_rs.validate({**schema, "components": self._document["components"]}, response.body)
+
+        sent = json.loads(body) if isinstance(body, bytes) else body or {}
+        keys = sent[0] if isinstance(sent, list) else sent
+        self._used |= {(method, template), *((method, template, name) for name in parameters)}
+        self._used |= {(method, template, "body", key) for key in keys}
+        return response

@@ -1,0 +1,56 @@
+"""The classes of the Python client keep the bases, members and parameters that a release lists in `python.json`."""
+
+import inspect
+from typing import get_args, get_type_hints, is_typeddict
+
+import pytest
+
+from slimjobs import client
+from tests.compatibility.python_members import accepts_released_calls
+from tests.compatibility.releases import RELEASES
+
+pytestmark = pytest.mark.parametrize(
+    ("name", "released"),
+    [
+        pytest.param(name, released, id=f"{release}/{name}")
+        for release in RELEASES
+        for name, released in release.load("python.json").get("slimjobs.client", {}).items()
+    ],
+)
+
+
+def parameters(function):
+    """The parameters in the form of `python.json`. `**options: Unpack[Options]` counts as the keys of `Options`."""
+    found = []
+    for each in inspect.signature(function).parameters.values():
+        if each.kind is each.VAR_KEYWORD:
+            [options] = get_args(get_type_hints(function)[each.name])
+            found += [[key, "KEYWORD_ONLY", key in options.__optional_keys__] for key in get_type_hints(options)]
+        elif each.name != "self":
+            found.append([each.name, each.kind.name, each.default is not each.empty])
+    return found
+
+
+def test_bases_and_members_remain(name, released):
+    kind = getattr(client, name)
+    bases = {base.__name__ for base in getattr(kind, "__mro__", ())}
+    if "OSError" in bases:
+        bases |= {"EnvironmentError", "IOError"}  # its aliases
+    assert set(released["bases"]) <= bases
+    assert released["members"].keys() <= set(get_type_hints(kind) if is_typeddict(kind) else dir(kind))
+
+
+def test_released_calls_are_accepted(name, released):
+    kind = getattr(client, name)
+    calls = [(getattr(kind, member), listed) for member, listed in released["members"].items() if listed is not None]
+    if released["parameters"] is not None:
+        calls.append((kind, released["parameters"]))
+    assert [function for function, listed in calls if not accepts_released_calls(listed, parameters(function))] == []
+
+
+def test_instances_keep_their_attributes(name, released):
+    examples = {"status": 404, "problem": {}, "raw": {}, "is_write": True}
+    required = [parameter for parameter, _, has_default in released["parameters"] or () if not has_default]
+    arguments = {parameter: examples.get(parameter, "text") for parameter in required}
+    kind = getattr(client, name)
+    assert [each for each in released["attributes"] if not hasattr(kind(**arguments), each)] == []

@@ -1,0 +1,60 @@
+"""The history store of a released version keeps its rows, also those that no log has any more."""
+
+import json
+
+import pytest
+
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
+from tests.compatibility.mixed_versions.builds import SECOND_CODE, extract_release
+from tests.compatibility.public_surface import SLIMJOBS, Installation, json_lines, wait_for
+from tests.compatibility.releases import SECOND_RELEASE, Archive, expectations
+
+pytestmark = pytest.mark.slow
+
+every_history = pytest.mark.parametrize(("release", "name", "expected"), expectations("histories"))
+
+
+def assert_serves_history(installation, archive, root, expected, level, **settings):
+    """Start the nodes, compare their history at this event level, and stop them."""
+    with installation.open_archive(archive, root, **settings) as nodes:
+        for node in nodes.values():
+            wait_for(lambda node=node: node.get("/cluster")["EventLevel"] == level, f"event level {level}")
+        for node in nodes.values():
+            node.assert_responses(expected["answers"])
+            assert set(expected["only_in_store"]) <= {run["Id"] for run in json_lines(node.get("/runs?format=ndjson"))}
+            installation.assert_prints(expected["commands"], "--url", node.url)
+        assert [node.process.stop() for node in nodes.values()] == [0] * len(nodes)
+
+
+@every_history
+def test_rows_only_in_the_store_are_in_no_log(release, name, expected):
+    logs = json.dumps(Archive(release, name).expected["events"])
+    assert [run for run in expected["only_in_store"] if run in logs] == []
+
+
+@every_history
+def test_history_is_whole_before_and_after_the_level_rises(release, name, expected, tmp_path):
+    archive = Archive(release, name)
+    directory = archive.unpack(tmp_path) / archive.nodes[0]
+    SLIMJOBS.assert_prints(expected["commands"], "--directory", directory)
+    assert_serves_history(SLIMJOBS, archive, tmp_path, expected, EVENT_LEVEL)
+    SLIMJOBS.assert_prints(expected["commands"], "--directory", directory)
+
+
+def test_history_survives_a_rollback_and_a_refused_one(tmp_path):
+    """A single node has no peer from which it could copy rows that it has lost."""
+    archive = Archive(SECOND_RELEASE, "killed.tar.gz")
+    expected = SECOND_RELEASE.load("expected.json")["histories"][archive.name]
+    root, level = archive.unpack(tmp_path / "data"), SECOND_CODE.event_level
+    build = extract_release(tmp_path / "released", release=SECOND_CODE)
+    old = Installation(build.write_script(tmp_path))
+
+    assert_serves_history(SLIMJOBS, archive, root, expected, level, SlimData__HoldEventLevel="true")
+    assert_serves_history(old, archive, root, expected, level)
+    build.check_imports(tmp_path / "imports")
+    assert_serves_history(SLIMJOBS, archive, root, expected, EVENT_LEVEL)
+
+    with old.serve(root / archive.nodes[0], SlimData__RetentionDays=36_500) as node:
+        node.process.wait_for_output(f"the cluster uses event level {EVENT_LEVEL}, but this node supports only {level}")
+        assert node.process.popen.wait() == 2
+    assert_serves_history(SLIMJOBS, archive, root, expected, EVENT_LEVEL)

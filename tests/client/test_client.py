@@ -42,6 +42,7 @@ DEFINITIONS = {
     **json.loads(next(blocks(PAGE, "json")))["Configurations"],
     "echo": {"Command": ["sh", "-c", 'echo "$0" "$@" $TONE $SLIMFAAS_JOB_PATH']},
     "sleep": {"Command": ["sleep", "600"]},
+    "imaged": {"Command": ["true"], "Image": "app:1"},
     "many": {"Command": ["sleep", "600"]},
     "brief": {"Command": ["sh", "-c", "echo gone; exit 1"], "BackoffLimit": 0},
 }
@@ -152,6 +153,26 @@ def test_bulk_action_never_widens_its_filters(client):
         client.delete_runs(job="sleep", statuss="Failed")
     assert [client.delete_runs(ids=each, dry_run=True) for each in (run, str(run), client.get(run))] == [1, 1, 1]
     assert client.delete_runs(ids=[run]) == 1
+
+
+def test_bulk_retry_counts_what_it_leaves_out(client):
+    def preview(**options):
+        result = client.retry_runs(search="left-out", dry_run=True, **options)
+        return result, result.skipped_retried, result.skipped_cancelled
+
+    first = client.wait(client.trigger("brief", ["left-out"]))
+    second = client.wait(client.retry(first))
+    client.cancel(client.trigger("brief", ["left-out"], not_before=timedelta(days=1)))
+    assert [client.get(run).retried for run in (first, first.id, second)] == [True, True, False]
+    assert [run.retried for run in client.runs(search="left-out")] == [False, False, True]
+    assert (preview(), preview(include_retried=True)) == ((1, 1, 1), (2, 0, 1))
+    done = client.retry_runs(search="left-out")
+    assert (done, done.skipped_retried, done.skipped_cancelled) == (1, 1, 1)
+
+
+def test_dry_run_has_warnings(client):
+    assert client.dry_run("echo").warnings == ()
+    assert "Image is ignored" in client.dry_run("imaged").warnings[0]
 
 
 def test_action_refuses_a_run_of_another_job(client):

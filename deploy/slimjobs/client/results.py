@@ -206,6 +206,7 @@ class DryRunResult(JsonView):
     queue = _text("Queue")
     starts_at_once = _Field("StartsAtOnce", bool)
     definition = _object("Definition")
+    warnings = _texts("Warnings")
 
 
 class QueueRestriction(JsonView):

@@ -13,9 +13,10 @@ from tests.e2e.dashboard.support.prefix_proxy import prefix_proxy
 
 TOKEN = "a-token-of-alice-0123456789abcdefghij"
 JOBS = {
-    "open": {**FAILS, "AllowedOverrides": ["Args"], "NumberParallelJob": 2},
+    "open": {**FAILS, "AllowedOverrides": ["Args"], "NumberParallelJob": 2, "Visibility": "Public"},
     "secret": {**SLEEPS, "Visibility": "Private"},
 }
+SCHEDULES = {"open": [{"Schedule": "0 0 29 2 *"}]}
 
 
 @pytest.fixture(scope="module")
@@ -27,8 +28,12 @@ def tokens(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def served(tmp_path_factory, tokens):
-    settings = {"SlimFaas__TrustedNetworks": "192.0.2.0/24", "SlimFaas__AccessTokenFile": str(tokens)}
-    with node(tmp_path_factory.mktemp("node"), JOBS, **settings) as running:
+    settings = {
+        "SlimFaas__TrustedNetworks": "192.0.2.0/24",
+        "SlimFaas__AccessTokenFile": str(tokens),
+        "SlimFaas__JobsConfiguration": json.dumps({"Configurations": JOBS, "Schedules": SCHEDULES}),
+    }
+    with node(tmp_path_factory.mktemp("node"), **settings) as running:
         yield running
 
 
@@ -52,7 +57,7 @@ def test_external_caller_has_no_dead_buttons(page, served):
     expect(page.locator("#nodes")).to_be_empty()
     expect(page.get_by_role("main").get_by_role("button")).to_have_text(["Trigger"])
     card(page, "Jobs").get_by_role("link", name="open").click()
-    expect(page.get_by_role("main").get_by_role("button")).to_have_text(["Trigger", "Add schedule"])
+    expect(page.get_by_role("main").get_by_role("button")).to_have_text(["Trigger", "Add schedule", "Run now"])
     press(page, "Trigger")
     expect(page.get_by_role("dialog").locator("label")).to_have_text(["Arguments"])
     confirm(page, "Trigger")

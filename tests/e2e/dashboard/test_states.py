@@ -16,6 +16,7 @@ JOBS = {
     "waits": WAITS,
     "backs-off": {**FAILS, "BackoffLimit": 1},
     "pasted": SUCCEEDS,
+    "imaged": {**SUCCEEDS, "Image": "app:1"},
     "bulk": {**FAILS, "NumberParallelJob": 8},
 }
 HOUR = 3_600_000
@@ -91,12 +92,19 @@ def test_pasted_arguments_arrive_unchanged(page, served):
     assert [run["Args"] for run in runs_of(served, "pasted")] == [[word for words in PASTED.values() for word in words]]
 
 
-def test_warnings_of_a_trigger_are_shown(page, served):
-    page.route(re.compile("/(dry-run|job)/waits$"), lambda route: route.continue_(url=f"{route.request.url}?colour=1"))
-    visit(page, f"{served.url}/#/waits")
+def test_warnings_of_a_trigger_and_a_schedule_are_shown(page, served):
+    visit(page, f"{served.url}/#/imaged")
     press(page, "Trigger")
+    press(page, "Check")
+    expect(page.get_by_role("dialog")).to_contain_text("Warning: imaged: Image is ignored")
     confirm(page, "Trigger")
-    expect(page.locator(".toast").first).to_contain_text(re.compile("Warning: .*'colour'"))
+    warnings = page.locator(".toast", has_text="Warning: ")
+    expect(warnings).to_contain_text("Image is ignored")
+    press(warnings, "Dismiss")
+    press(page, "Add schedule")
+    page.get_by_label("Schedule", exact=True).fill("*/90 * * * *")
+    confirm(page, "Add schedule")
+    expect(warnings).to_contain_text("*/90")
 
 
 def test_bulk_retry_says_what_it_leaves_out(page, served):
@@ -133,7 +141,7 @@ def test_bulk_retry_says_what_it_leaves_out(page, served):
 
 
 def test_invalid_configuration_names_its_file(page, served, jobs_file):
-    visit(page, f"{served.url}/#/")
+    served.ready()
     jobs_file.write_text(json.dumps({"Configurations": {"delayed": {"Comand": []}}}))
     until(lambda: get(served, "/jobs/status")["Problems"], "the node has read the file")
     visit(page, f"{served.url}/#/")

@@ -5,7 +5,7 @@ import { h, render } from "../lib/dom.js";
 import { ZONE, fullTime, relative } from "../lib/format.js";
 import { isInternal } from "../lib/service.js";
 import { currentUrl, jobUrl, navigate, scheduleUrl } from "../lib/urls.js";
-import { perform } from "../parts/toasts.js";
+import { perform, warn } from "../parts/toasts.js";
 import { button, quiet, runLink, scheduleLink, select } from "../parts/widgets.js";
 import { field, fieldRow, input, markField, openDialog } from "./dialog.js";
 import { numberOrText, overrideFields, overridesOf } from "./overrides.js";
@@ -60,7 +60,8 @@ export function openAddSchedule(job, definition) {
   const submit = async ({ StartingDeadlineSeconds: deadline, ...values }) => {
     const body = { ...overridesOf(values), Schedule: values.Schedule.trim() };
     if (deadline.trim()) body.StartingDeadlineSeconds = numberOrText(deadline);
-    const { Id, remark } = await create(`job-schedules/${job}`, { body });
+    const { Id, Warnings, remark } = await create(`job-schedules/${job}`, { body });
+    warn(Warnings);
     return [remark, "Added the schedule ", scheduleLink(job, Id, body.Schedule)];
   };
   const more = fieldRow(

@@ -3,7 +3,7 @@
 import { create, getJson, send } from "../lib/api.js";
 import { h, render } from "../lib/dom.js";
 import { rememberUrl } from "../lib/urls.js";
-import { perform, toast } from "../parts/toasts.js";
+import { perform, warn } from "../parts/toasts.js";
 import { quiet, runLink } from "../parts/widgets.js";
 import { openDialog } from "./dialog.js";
 import { overrideFields, overridesOf } from "./overrides.js";
@@ -22,8 +22,8 @@ export function openTrigger(job, definition, args) {
   };
   const submit = async (values) => {
     render(verdict);
-    const { Id, Warnings = [], remark } = await create(`job/${job}`, { body: overridesOf(values) });
-    if (Warnings.length) toast(`Warning: ${Warnings.join("; ")}`, "waiting");
+    const { Id, Warnings, remark } = await create(`job/${job}`, { body: overridesOf(values) });
+    warn(Warnings);
     return [remark, `Triggered ${job}: `, runLink(job, Id)];
   };
   const options = { title: `Trigger ${job}`, action: "Trigger", submit, secondary: { text: "Check", run: check } };

@@ -9,14 +9,19 @@ const SHOWN_MS = 8000;
 const MAX_SHOWN = 3;
 
 /** Shows a message. One about an error stays until it is dismissed. */
-export function toast(content, tone = "good") {
+export function toast(content, tone = "good", stays = tone === "bad") {
   const list = document.getElementById("toasts");
   const dismiss = button("×", () => item.remove(), { kind: "plain", label: "Dismiss" });
   const item = h("div", { class: "toast" }, h("span", { class: tone }, icon(tone)), h("p", null, content), dismiss);
   list.append(item);
   if (list.children.length > MAX_SHOWN) list.firstChild.remove();
-  if (tone !== "bad") setTimeout(() => item.remove(), SHOWN_MS);
+  if (!stays) setTimeout(() => item.remove(), SHOWN_MS);
   return item;
+}
+
+/** Shows the `Warnings` of a response, if it has any. They stay until they are dismissed. */
+export function warn(warnings) {
+  if (warnings?.length) toast(`Warning: ${warnings.join("; ")}`, "waiting", true);
 }
 
 const running = new Set();

@@ -39,6 +39,7 @@ class IdleClock(trio.abc.Clock, trio.abc.Instrument):
         pass
 
     def current_time(self) -> float:
+        self._now += 1e-8  # as with a real clock, no two readings are equal
         return self._now
 
     def deadline_to_sleep_time(self, deadline: float) -> float:

@@ -195,7 +195,11 @@ async def test_sleep_resets_the_backoff(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("program", "reason"), [("no-such-program", "No such file or directory"), ("/etc/passwd", "Permission denied")]
+    ("program", "reason"),
+    [
+        ("no-such-program", "No such file or directory"),
+        ("/etc/passwd", "the file is not executable; it needs chmod +x, and a volume without noexec"),
+    ],
 )
 async def test_start_error_is_the_reason(tmp_path: Path, program: str, reason: str) -> None:
     async with serving(tmp_path, {"web": Service((program,), free_port())}) as world:

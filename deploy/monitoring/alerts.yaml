@@ -145,6 +145,16 @@ groups:
           summary: The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for an fdatasync
           description: Give the log a faster disk, such as a local SSD, and check what else writes to it.
 
+      - alert: SlimjobsHistoryIsIncomplete
+        # A copy from the other nodes normally takes minutes. Until it ends, some rows are on fewer volumes.
+        expr: slimfaas_jobs_history_incomplete > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: The history of {{ $labels.instance }} is incomplete
+          description: GET /jobs/status of that node says why. Replace no other volume until it is complete.
+
       - alert: SlimjobsArchiveIsBehind
         # The first part is a stopped archiver, the second one that cannot keep up.
         expr: >-

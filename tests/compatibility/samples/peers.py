@@ -1,5 +1,7 @@
 """Samples of what nodes send to each other, by the label of their line in golden/peers.txt or golden/greetings.txt."""
 
+from msgspec.structs import replace
+
 from slimjobs.core.decide.commands import (
     AddSchedule,
     ArchiveUpdated,
@@ -100,6 +102,7 @@ from slimjobs.eventlog.raft.messages import (
 )
 from slimjobs.eventlog.raft.types import Entry, EntryKind, Membership
 from slimjobs.eventlog.transport.hello import Hello
+from slimjobs.projections.history.views import HistoryCondition
 from slimjobs.projections.metrics.counters import DefinitionCounters
 from slimjobs.projections.metrics.gauges import DefinitionGauges, Gauges
 from slimjobs.projections.metrics.webhooks import WebhookGauges
@@ -478,6 +481,9 @@ VIEWS = {
     "Measures/webhooks": Gauges((), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10, webhooks=(WebhookGauges("ops", 1, AT, 2, 3),)),
     "ClusterView/level": ClusterView("c1", "node-1", 3, (), "node-2", event_level=2),
     "ClusterView/problems": ClusterView("c1", "node-1", 3, (), "node-2", problems=("There are two clusters",)),
+    "ClusterView/history": ClusterView(
+        "c1", "node-1", 3, (replace(member(MemberRole.LEADER), history=HistoryCondition.COPYING),), "node-2"
+    ),
     "ClusterView": ClusterView(
         cluster_id="c1",
         leader="node-1",
@@ -563,6 +569,21 @@ MESSAGES = {
             drop_reason=reason,
         )
         for reason in DropReason
+    },
+    **{
+        f"38/history-{condition}": MemberReport(
+            **HEAD,
+            wall_ms=AT,
+            last_index=12,
+            commit=9,
+            checkpoint=5,
+            digest=b"",
+            level=3,
+            version="0.3.0",
+            history=condition,
+        )
+        for condition in HistoryCondition
+        if condition is not HistoryCondition.UNKNOWN
     },
     "91": BackfillRequest(HEAD["sender"], HEAD["to"], 7, b"request"),
     "92": BackfillResponse(HEAD["sender"], HEAD["to"], 7, b"chunk"),

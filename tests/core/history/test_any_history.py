@@ -16,10 +16,11 @@ from slimjobs.core.history import transfer
 from slimjobs.core.history.schema import wal_of
 from slimjobs.core.history.tables import Tables
 from slimjobs.core.history.trimming import trim_by_age, trim_by_size
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.projections.history import mapping
 from slimjobs.projections.history.views import HistoryStart, RunFilter
 from tests.core.decide.support.log_builder import CONFIGURATIONS, LogBuilder
-from tests.core.history.support.logs import Follower, LoggedDirectory
+from tests.core.history.support.logs import LoggedDirectory
 from tests.core.history.support.oracle import all_pages, assert_equals_fold
 from tests.seeds import seeds
 
@@ -68,18 +69,26 @@ def trim(log, number):
         trim_by_age(writer, log.builder.now - 1000 * number, log.first)
 
 
-def backfill(log, chunks=10_000):
-    """Copy from a peer that has the whole log."""
+def backfill(log, chunks=10_000, level=EVENT_LEVEL, first=1):
+    """Copy from a peer whose log began at this index."""
     log.store.catch_up(log.write())
-    first, log.first = log.first, 1
-    with closing(Follower(log.directory / "peer.sqlite", log.source)) as peer:
-        peer.catch_up(log.write())
-        log.first = first
-        request = transfer.first_request(log.store.writer.progress)
-        while request is not None and (chunks := chunks - 1) >= 0:
-            with patch.object(transfer, "CHUNK_BYTES", 1000):
-                chunk = transfer.export_chunk(peer.writer.tables, peer.writer.progress, request)
-            request = transfer.import_chunk(log.store.writer, chunk)
+    with closing(log.peer(first)) as peer, patch.object(transfer, "CHUNK_BYTES", 1000):
+        log.store.copy_from(peer, level, chunks)
+
+
+def backfill_from_later_peer(log, number):
+    if log.snapshots:
+        backfill(log, level=2 + number % 2, first=log.snapshots[number % len(log.snapshots)] + 1)
+
+
+def install_snapshot(log, _):
+    log.drop_before(log.snapshot() + 1)
+
+
+def go_back(log, _):
+    if (writer := log.store.writer) is not None and writer.index > 0:
+        writer.progress.dropped, writer.progress.dropped_unfinished = HistoryStart(), False
+        writer.go_back_to_snapshot()
 
 
 FAULTS = (
@@ -94,6 +103,10 @@ FAULTS = (
     lambda log, _: log.snapshot(),
     lambda log, _: log.store.catch_up(log.write()),
     backfill,
+    backfill_from_later_peer,
+    install_snapshot,
+    install_snapshot,
+    go_back,
 )
 
 
@@ -140,24 +153,28 @@ def test_store_equals_fold_of_long_history(seed):
     play([(random_steps(rng, 8), rng.randrange(len(FAULTS)), rng.randrange(21)) for _ in range(30)])
 
 
-@pytest.mark.parametrize("seed", seeds(10, fast=2))
-def test_backfill_gives_the_history_of_the_whole_log(tmp_path, seed):
+@pytest.mark.parametrize("level", [2, 3])
+@pytest.mark.parametrize("keeps_store", [False, True])
+@pytest.mark.parametrize("seed", seeds(10, fast=1))
+def test_backfill_gives_the_history_of_the_whole_log(tmp_path, seed, keeps_store, level):
     rng, builder = random.Random(seed), LogBuilder(LIMITS)
     builder.configure(CONFIGURATIONS[0])
     with closing(LoggedDirectory(tmp_path, builder)) as log:
-        builder.run_steps(random_steps(rng, 150))
+        builder.run_steps(random_steps(rng, 100))
+        if keeps_store:
+            log.store.catch_up(log.write())
+        builder.run_steps(random_steps(rng, 50))
         first = log.snapshot() + 1
         builder.run_steps(random_steps(rng, 30))
-        with log.history() as reader:
+        with closing(log.peer()) as peer, peer.reading() as reader:
             whole = [reader.run(row.id).value for row in all_pages(reader.runs, RunFilter())]
-        log.store.remove()
         log.drop_before(first)
         with log.history() as reader:
             assert assert_equals_fold(reader, log.records).index == first
-        backfill(log, chunks=3)
-        backfill(log)
+        backfill(log, chunks=3, level=level)
+        backfill(log, level=level)
         with log.history() as reader:
             assert assert_equals_fold(reader, log.records) == HistoryStart()
             copied = [reader.run(row.id).value for row in all_pages(reader.runs, RunFilter())]
         assert [(each.run, each.events) for each in copied] == [(each.run, each.events) for each in whole]
-        assert transfer.first_request(log.store.writer.progress) is None
+        assert not transfer.wanted_gaps(log.store.writer.progress)

@@ -3,7 +3,7 @@
 import trio
 
 from slimjobs.core.history.api import HistoryUnavailable
-from slimjobs.core.history.backfill import MAX_RETRY_SECONDS, QUEUED_REQUESTS, Backfill
+from slimjobs.core.history.backfill import QUEUED_REQUESTS, RETRY_SECONDS, Backfill
 from slimjobs.core.machine.cluster.messages import BackfillRequest, BackfillResponse
 
 
@@ -12,8 +12,12 @@ class Store:
 
     def __init__(self, start, limit=0, error=""):
         self.start, self.limit, self.error = start, limit, error
+        self.exhausted = set()
 
-    async def backfill_request(self):
+    def is_exhausted(self, peer):
+        return peer in self.exhausted
+
+    async def backfill_request(self, peer):
         return bytes([self.start - 1]) if self.start > self.limit else None
 
     async def export_chunk(self, request):
@@ -21,11 +25,12 @@ class Store:
             raise HistoryUnavailable(self.error)
         return request if request[0] >= self.start else b""
 
-    async def import_chunk(self, chunk):
+    async def import_chunk(self, peer, chunk):
         if not chunk:
+            self.exhausted.add(peer)
             return None
         self.start = chunk[0]
-        return bytes([self.start - 1]) if self.start else None
+        return await self.backfill_request(peer)
 
 
 class Network:
@@ -68,12 +73,12 @@ async def test_backfill_stops_at_own_limit(nursery, autojump_clock):
     assert (own.start, len(network.requests)) == (6, 4)
 
 
-async def test_backfill_backs_off_until_a_new_peer_connects(nursery, autojump_clock):
+async def test_backfill_asks_rarely_until_a_new_peer_connects(nursery, autojump_clock):
     own = Store(10)
     network = Network(nursery, own, Store(10, limit=10), Store(0))
     network.members.remove(2)
-    await trio.sleep(10 * MAX_RETRY_SECONDS)
-    assert 10 < len(network.requests) < 20
+    await trio.sleep(10 * RETRY_SECONDS - 5)
+    assert len(network.requests) == 10
     network.members.append(2)
     await trio.sleep(2)
     assert own.start == 0

@@ -1,6 +1,7 @@
 """The history store in a running node."""
 
 import os
+import shutil
 import threading
 from contextlib import asynccontextmanager
 
@@ -11,8 +12,10 @@ from slimjobs.core.history import live
 from slimjobs.core.history.api import HistoryTimeout, HistoryUnavailable
 from slimjobs.core.history.schema import STORE_NAME
 from slimjobs.core.history.writer import HistoryWriter
+from slimjobs.core.machine.cluster.compaction import SpaceDemand
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.requests.queries import ShowStatus
+from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume
 from slimjobs.projections.history.views import RunFilter
 from tests.bench.callers import running_node, trigger
 from tests.core.history.test_offline import SPOILERS, damage_runs, remove
@@ -44,13 +47,20 @@ async def test_read_reflects_every_acknowledged_trigger(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("spoil", SPOILERS)
-async def test_unusable_store_is_rebuilt_at_the_start(tmp_path, spoil):
+async def test_unusable_store_is_set_aside_at_the_start(tmp_path, spoil):
     async with serving(tmp_path / "data") as node:
         await count_runs(node)
     spoil(tmp_path / "data" / STORE_NAME)
     async with serving(tmp_path / "data") as node:
         assert await count_runs(node) == 2
-        assert not node.problems()
+        if spoil is not remove:
+            await until(node, node.problems)
+            [problem] = node.problems()
+            assert "moved it to the folder unreadable-history-1" in problem
+            assert (tmp_path / "data" / "unreadable-history-1" / STORE_NAME).stat().st_size
+            shutil.rmtree(tmp_path / "data" / "unreadable-history-1")
+            await trigger(node)
+        await until(node, lambda: not node.problems())
 
 
 @pytest.mark.parametrize("spoil", [remove, damage_runs])
@@ -112,17 +122,22 @@ async def test_slow_queries_are_cancelled(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-async def test_store_is_removed_while_a_snapshot_lacks_space(tmp_path, monkeypatch):
+async def test_store_is_removed_only_if_the_log_needs_all_of_it(tmp_path, monkeypatch):
+    monkeypatch.setattr(DirectoryOnDisk, "volume", lambda _: Volume(1 << 30, 1 << 29))
     async with serving(tmp_path) as node:
         await count_runs(node)
         with monkeypatch.context() as patched:
-            patched.setattr(Machine, "lacks_space_for_snapshot", True)
+            patched.setattr(Machine, "space_demand", SpaceDemand(1 << 30, is_tight=True))
             await trigger(node)
-            await until(node, node.problems)
-            with pytest.raises(HistoryUnavailable, match="the disk is full"):
-                await count_runs(node)
+            assert await count_runs(node) == 2
+            patched.setattr(Machine, "space_demand", SpaceDemand((1 << 29) + 50_000, is_tight=True))
+            await trigger(node)
             while list(tmp_path.glob(f"{STORE_NAME}*")):
                 await node.query(ShowStatus(True))
+            with pytest.raises(HistoryUnavailable, match="the disk is full"):
+                await count_runs(node)
         await trigger(node)
-        await until(node, lambda: not node.problems())
-        assert await count_runs(node) == 3
+        await until(node, lambda: node.history.health.condition == "Complete")
+        assert await count_runs(node) == 4
+        [problem] = node.problems()
+        assert "dropped its oldest history" in problem

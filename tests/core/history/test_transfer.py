@@ -7,7 +7,7 @@ import pytest
 from slimjobs.core.history import transfer
 from slimjobs.projections.history.views import HistoryStart, RetrySkips, RunFilter
 from tests.core.decide.support.log_builder import CONFIGURATIONS, LogBuilder
-from tests.core.history.support.logs import Follower, LoggedDirectory
+from tests.core.history.support.logs import LoggedDirectory
 from tests.core.history.support.oracle import all_pages, assert_equals_fold
 
 RUNS, HOUR_MS = 30, 3_600_000
@@ -33,20 +33,12 @@ def log(tmp_path, monkeypatch):
 
 
 def peer_from(log, first):
-    own_first, log.first = log.first, first
-    peer = Follower(log.directory / f"peer-{first}.sqlite", log.source)
-    peer.catch_up(log.write())
-    log.first = own_first
-    return closing(peer)
+    return closing(log.peer(first))
 
 
 def copy(log, peer, chunks=1000, max_age_ms=transfer.NO_LIMIT):
     """Returns the number of chunks."""
-    request, count = transfer.first_request(log.store.writer.progress, max_age_ms), 0
-    while request is not None and count < chunks:
-        chunk = transfer.export_chunk(peer.writer.tables, peer.writer.progress, request)
-        request, count = transfer.import_chunk(log.store.writer, chunk), count + 1
-    return count
+    return log.store.copy_from(peer, chunks=chunks, copy=transfer.PeerCopy(max_age_ms))
 
 
 def checked(log):
@@ -73,7 +65,8 @@ def test_copy_from_two_peers_takes_later_start(log):
         while checked(log)[1] < 20:
             copy(log, short, chunks=1)
         copy(log, short, chunks=1)  # the end of its runs
-        copy(log, whole)
+        while log.store.writer.progress.backfill:
+            copy(log, whole, chunks=1)
         assert checked(log)[0].index == later
         copy(log, whole)
     assert checked(log) == (HistoryStart(), RUNS)
@@ -84,7 +77,7 @@ def test_copy_leaves_out_runs_beyond_the_own_retention(log):
         copy(log, peer, max_age_ms=7 * HOUR_MS + 1000)
         start, runs = checked(log)
         assert (runs, start.at > 0) == (8, True)
-        assert copy(log, peer, max_age_ms=7 * HOUR_MS + 1000) == 1
+        assert copy(log, peer, max_age_ms=7 * HOUR_MS + 1000) == 0
     assert checked(log) == (start, runs)
 
 

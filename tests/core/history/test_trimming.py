@@ -5,11 +5,13 @@ from contextlib import closing, contextmanager
 
 import pytest
 
-from slimjobs.core.history import trimming
+from slimjobs.core.history import limits
+from slimjobs.core.history.limits import BoundedWriter, NodeState, NoSpace, StoreDisplaced, ballast_of, size_limit
 from slimjobs.core.history.reader import HistoryReader
 from slimjobs.core.history.schema import STORE_NAME, open_for_reading, store_bytes
-from slimjobs.core.history.trimming import MIN_STORE_BYTES, BoundedWriter, StoreDisplaced, size_limit
+from slimjobs.core.history.transfer import wanted_gaps
 from slimjobs.core.history.writer import LogSource
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.raft import EntryKind, HardState, Membership
 from slimjobs.eventlog.storage import retention as retention_module
@@ -22,7 +24,7 @@ from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from slimjobs.projections.fold import apply
 from slimjobs.projections.history.statistics import DAY_MS
-from slimjobs.projections.history.views import RunFilter
+from slimjobs.projections.history.views import HistoryStart, RunFilter
 from slimjobs.projections.snapshot import snapshot_frames
 from slimjobs.projections.state import State
 from tests.core.decide.support.log_builder import FIB, LogBuilder
@@ -34,12 +36,20 @@ MIB = 1 << 20
 
 
 class SmallVolume(UnsyncedDirectory):
-    """A volume with `spare` bytes beside the log."""
+    """A volume of `total` bytes, of which the log and other files leave `spare` to the store."""
 
-    spare = 1 << 40
+    total = spare = 64 * MIB
+
+    @property
+    def store_bytes(self):
+        ballast = ballast_of(self._directory / STORE_NAME)
+        return store_bytes(self._directory / STORE_NAME) + (ballast.stat().st_size if ballast.exists() else 0)
+
+    def fill(self):
+        self.spare = self.store_bytes
 
     def volume(self):
-        return Volume(10 * MIB, max(0, self.spare - store_bytes(self._directory / STORE_NAME)))
+        return Volume(self.total, max(0, self.spare - self.store_bytes))
 
 
 @contextmanager
@@ -52,33 +62,81 @@ def month_of(directory, runs, retention):
             yield writer, log, [(entry.index, decode_record(entry.payload)) for entry in storage.entries(2)]
 
 
-def settle(writer, log, directory, now_ms=None):
+def settle(writer, log, directory, now_ms=None, demanded_bytes=0):
     """Returns the greatest size of the store on the way."""
     peak = 0
-    while writer.step(log.last_index, now_ms or time.time_ns() // 1_000_000):
+    node = NodeState(log.last_index, now_ms or time.time_ns() // 1_000_000, EVENT_LEVEL, demanded_bytes)
+    while writer.step(node):
         peak = max(peak, store_bytes(directory / STORE_NAME))
     return peak
 
 
+def checked(directory, records):
+    """The start of the history and its number of runs, after comparing it with the log."""
+    with closing(open_for_reading(directory / STORE_NAME)) as connection:
+        reader = HistoryReader(connection)
+        return assert_equals_fold(reader, records), reader.tables.number("SELECT count(*) FROM runs")
+
+
 @pytest.mark.slow
-def test_store_yields_on_a_small_volume(tmp_path):
+def test_store_takes_a_share_of_a_small_volume(tmp_path):
     with month_of(tmp_path, 4000, Retention()) as (writer, log, records):
-        log.files.spare = 4 * MIB
-        limit = size_limit(log.files, store_bytes(tmp_path / STORE_NAME), Retention().bytes)
+        log.files.total = log.files.spare = 6 * MIB
+        limit = size_limit(log.files.volume(), Retention().bytes)
         assert settle(writer, log, tmp_path) <= 1.25 * limit
         assert limit / 2 < store_bytes(tmp_path / STORE_NAME) <= limit < 2 * MIB
-        with closing(open_for_reading(tmp_path / STORE_NAME)) as connection:
-            start = assert_equals_fold(HistoryReader(connection), records)
-            assert 1 < start.index < log.last_index - 2000
-            assert not start.partial
-        log.files.spare = 2 * MIB + MIN_STORE_BYTES
+        start, _ = checked(tmp_path, records)
+        assert 1 < start.index < log.last_index - 2000
+        assert not start.partial
+        assert not writer.progress.space_lost_at
+
+
+@pytest.mark.slow
+def test_full_volume_costs_only_what_the_log_needs(tmp_path):
+    with month_of(tmp_path, 3000, Retention()) as (writer, log, records):
+        files, now = log.files, time.time_ns() // 1_000_000
         settle(writer, log, tmp_path)
-        assert store_bytes(tmp_path / STORE_NAME) <= MIN_STORE_BYTES
-        with closing(open_for_reading(tmp_path / STORE_NAME)) as connection:
-            assert assert_equals_fold(HistoryReader(connection), records).index > start.index
-        log.files.spare = 2 * MIB
+        size = files.store_bytes
+
+        def count():
+            return writer.tables.number("SELECT count(*) FROM runs")
+
+        files.fill()
+        for demanded_bytes in (0, size + MIB, limits.BALLAST_BYTES // 2):  # not needed, no help, or enough without rows
+            settle(writer, log, tmp_path, now, demanded_bytes)
+            assert (count(), writer.progress.space_lost_at) == (3000, 0)
+
+        settle(writer, log, tmp_path, now)
+        demanded_bytes = files.volume().free + size // 5
+        settle(writer, log, tmp_path, now, demanded_bytes)
+        assert demanded_bytes <= files.volume().free < demanded_bytes + size // 20
+        start, left = checked(tmp_path, records)
+        assert (1500 < left < 3000, start.partial, writer.progress.space_lost_at) == (True, False, now)
+
+        files.spare -= size // 10  # another process takes what was freed
+        settle(writer, log, tmp_path, now + 1000, demanded_bytes)
+        assert count() == left
+        assert not wanted_gaps(writer.progress)
+
+        files.spare = files.total
+        settle(writer, log, tmp_path, now + 2000)
+        assert [gap.end for gap in wanted_gaps(writer.progress)] == [start.index]
+        assert checked(tmp_path, records) == (start, left)
+
+        files.fill()
         with pytest.raises(StoreDisplaced):
+            settle(writer, log, tmp_path, now + 3000, files.store_bytes - 1000)
+
+
+def test_store_waits_for_space_and_then_continues(tmp_path):
+    with month_of(tmp_path, 100, Retention()) as (writer, log, records):
+        settle(writer, log._replace(last_index=log.last_index // 2), tmp_path)
+        log.files.spare = 0
+        with pytest.raises(NoSpace):
             settle(writer, log, tmp_path)
+        log.files.spare = log.files.total
+        settle(writer, log, tmp_path)
+        assert checked(tmp_path, records) == (HistoryStart(), 100)
 
 
 def test_old_runs_are_dropped_once_the_log_has_dropped_them(tmp_path, monkeypatch):
@@ -103,9 +161,9 @@ def test_huge_record_stays_within_limit(tmp_path):
     with closing(LoggedDirectory(tmp_path, builder)) as logged:
         logged.write()
         log = logged.source()._replace(files=SmallVolume(tmp_path))
-        log.files.spare = 3 * MIB
+        log.files.total = log.files.spare = 4 * MIB
         with closing(BoundedWriter(tmp_path / STORE_NAME, log, Retention())) as writer:
-            assert settle(writer, log, tmp_path) <= 1.25 * size_limit(log.files, store_bytes(tmp_path / STORE_NAME), 0)
+            assert settle(writer, log, tmp_path) <= 1.25 * size_limit(log.files.volume(), 0)
         with logged.store.reading() as reader:
             newest = reader.runs(RunFilter(), 1)
             assert (newest.value[0].id, newest.start.partial) == (builder.runs[-1][1], True)
@@ -120,7 +178,7 @@ def test_huge_retention_period_drops_nothing(tmp_path):
 @pytest.mark.slow
 def test_store_is_trimmed_before_the_log(tmp_path, monkeypatch):
     """At the size limit, the log follows the start of the store, so both cover the same period."""
-    for module in (retention_module, trimming):
+    for module in (retention_module, limits):
         monkeypatch.setattr(module, "UNCOUNTED_STORE_BYTES", 0)
     retention, files = Retention(bytes=MIB), UnsyncedDirectory(tmp_path)
     write_month(tmp_path / "source", 4000)

@@ -126,13 +126,14 @@ def test_blocked_snapshot_requests_space():
     shrink(world, [full])
     for _ in range(8):
         world.request(leader_of(world).name, delete(run_successively(world, 1)))
-    assert not full.machine.lacks_space_for_snapshot
+    assert not full.machine.space_demand.free_bytes
     files.replace("history.sqlite", bytes(files.volume().free))
     run_successively(world, 1)
-    world.run_until(lambda: full.machine.lacks_space_for_snapshot)
-    files.replace("history.sqlite", bytes(files.size_of("history.sqlite") - 600_000))
-    world.run_until(lambda: not full.machine.lacks_space_for_snapshot)
-    assert snapshot_indices(files)
+    world.run_for(1)
+    lacking = full.machine.space_demand.free_bytes - files.volume().free
+    assert 0 < lacking < files.size_of("history.sqlite")
+    files.replace("history.sqlite", bytes(files.size_of("history.sqlite") - lacking))
+    world.run_until(lambda: snapshot_indices(files) and not full.machine.space_demand.free_bytes)
 
 
 def restart_with_space_for_one_snapshot(world, host):

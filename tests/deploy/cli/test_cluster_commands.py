@@ -17,6 +17,7 @@ from slimjobs.core.decide.errors import NoLeader, NotPossible, OutcomeUnknown
 from slimjobs.core.machine.requests.queries import MemberRole
 from slimjobs.deploy.cli.client import connect
 from slimjobs.http.context import ApiSettings
+from slimjobs.projections.history.views import HistoryCondition
 from tests.deploy.support.nodes import slimjobs
 from tests.http.conftest import LOOPBACK
 from tests.http.support.client import running
@@ -57,7 +58,7 @@ async def test_status_marks_the_leader(url: str) -> None:
     lines = [line.split() for line in result.stdout.splitlines() if line.strip(" ─")]
     assert lines == [
         ["cluster", "c1,", "term", "3,", "led", "by", "a"],
-        ["NAME", "ROLE", "VOTER", "INDEX", "LAG", "LAST", "CONTACT", "VERSION", "CHECKPOINT", "ADDRESS"],
+        ["NAME", "ROLE", "VOTER", "INDEX", "LAG", "LAST", "CONTACT", "VERSION", "CHECKPOINT", "ADDRESS", "HISTORY"],
         ["a", "*", "Leader", "yes", "7", "0", "0.1.0", "5", "c0ffee", "a.jobs:3262"],
         ["b", "Follower", "yes", "7", "0", "20", "ms", "ago", "0.1.0", "5", "c0ffee", "b.jobs:3262"],
         ["c", "Follower", "yes", "4", "3", "20", "ms", "ago", "0.1.0", "5", "c0ffee", "c.jobs:3262"],
@@ -71,6 +72,20 @@ async def test_status_json_equals_the_response(service: MemoryService, url: str)
     service.cluster = msgspec.structs.replace(CLUSTER, leader="")
     result = await run_command(url, "cluster", "status", "--json")
     assert (result.returncode, json.loads(result.stdout)["Leader"]) == (1, "")
+
+
+@pytest.mark.parametrize(
+    ("condition", "code", "message"),
+    [("Copying", 1, "of b is incomplete"), ("Unavailable", 1, "of b cannot be written"), ("Gaps", 0, "of b has gaps")],
+)
+async def test_status_shows_incomplete_history(
+    service: MemoryService, url: str, condition: str, code: int, message: str
+) -> None:
+    leader, follower, _ = CLUSTER.members
+    members = (leader, msgspec.structs.replace(follower, history=HistoryCondition(condition)))
+    service.cluster = msgspec.structs.replace(CLUSTER, members=members)
+    result = await run_command(url, "cluster", "status")
+    assert (result.returncode, message in result.stderr, condition in result.stdout) == (code, True, True)
 
 
 async def test_status_accepts_a_lagging_learner(service: MemoryService, url: str) -> None:

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Protocol, TypeVar
+from collections.abc import AsyncGenerator, Callable
+from typing import NamedTuple, Protocol, TypeVar
 
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history.views import (
     ChangeFilter,
     HistoryChange,
+    HistoryCondition,
     HistoryOutput,
     HistoryResult,
     HistoryRun,
@@ -33,6 +34,10 @@ class HistoryError(Exception):
 
 class HistoryUnavailable(HistoryError):
     """The store is being rebuilt, is behind the log, or has failed. The query may succeed later."""
+
+
+class HistoryIncomplete(HistoryUnavailable):
+    """The result would be wrong without rows that are still to be copied from other nodes."""
 
 
 class HistoryDamaged(HistoryUnavailable):
@@ -98,8 +103,22 @@ class HistoryQueries(Protocol):
         """A page of changes."""
 
 
+class HistoryHealth(NamedTuple):
+    """The condition of a node's history, and the number of gaps between its complete periods."""
+
+    condition: HistoryCondition = HistoryCondition.COMPLETE
+    gaps: int = 0
+
+
 class HistoryService(Protocol):
     """The history of a running node."""
+
+    @property
+    def health(self) -> HistoryHealth:
+        """Whether the history is complete now."""
+
+    def export_before(self, first_index: int) -> AsyncGenerator[bytes, None]:
+        """The history before this index in chunks, for a log that begins there. Raises `HistoryError`."""
 
     async def read(
         self, query: Callable[[HistoryQueries], _T], *, internal: bool, stale: bool = False, wait: bool = True
@@ -113,6 +132,12 @@ class HistoryService(Protocol):
 
 class NoHistory:
     """The history of a node that was assembled without a store."""
+
+    health = HistoryHealth()
+
+    def export_before(self, first_index: int) -> AsyncGenerator[bytes, None]:
+        """See `HistoryService`."""
+        raise HistoryUnavailable("This node keeps no history.")
 
     async def read(
         self, query: Callable[[HistoryQueries], _T], *, internal: bool, stale: bool = False, wait: bool = True

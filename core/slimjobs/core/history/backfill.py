@@ -1,7 +1,7 @@
 """Fetches the history that this node's log cannot give from the stores of its peers, and serves theirs.
 
-A node that was sent a snapshot has no log before it, so its store starts there. This module asks one peer after another
-for the older rows (see `transfer`), until the store has all that its limits allow or no peer has more.
+A node that was sent a snapshot has no log before it, so its store has a gap there. This module asks one peer after
+another for the rows (see `transfer`), for as long as the store lacks any that its limits allow.
 
 Chunks share the connection with Raft. So only one is requested at a time, and each is followed by a pause as long as it
 took. The store keeps the position of the copy, so a restart or another peer continues it.
@@ -23,8 +23,8 @@ from slimjobs.eventlog.raft import NodeId
 POLL_SECONDS: Final = 1.0
 RESPONSE_SECONDS: Final = 10.0
 
-MAX_RETRY_SECONDS: Final = 300.0
-"""After a round in which no peer had more, the pause doubles up to this. A new peer or a new gap ends it."""
+RETRY_SECONDS: Final = 30.0
+"""How often a peer that had no more is asked again. It may have copied more from others since."""
 
 QUEUED_REQUESTS: Final = 8
 MAX_REQUEST_BYTES: Final = 4096
@@ -35,13 +35,16 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.his
 class BackfillStore(Protocol):
     """The part of `LiveHistory` that copies rows. Requests and chunks are opaque here."""
 
-    async def backfill_request(self) -> bytes | None:
-        """The request for the history before this node's, for any peer. None if there is none to fetch now."""
+    def is_exhausted(self, peer: NodeId) -> bool:
+        """Whether that peer had no more when it was last asked."""
+
+    async def backfill_request(self, peer: NodeId) -> bytes | None:
+        """The first request for that peer. None if there is nothing to fetch now. Raises `HistoryError`."""
 
     async def export_chunk(self, request: bytes) -> bytes:
         """The chunk for a peer's request. Raises `HistoryError`."""
 
-    async def import_chunk(self, chunk: bytes) -> bytes | None:
+    async def import_chunk(self, peer: NodeId, chunk: bytes) -> bytes | None:
         """Store a peer's chunk. Returns the next request; None if the peer has no more. Raises `HistoryError`."""
 
 
@@ -88,37 +91,31 @@ class Backfill:
             self._send([BackfillResponse(self._node, request.sender, request.number, chunk, reason)])
 
     async def _fetch(self) -> None:
-        tried: tuple[bytes | None, frozenset[NodeId]] = None, frozenset()
-        pause, retry_at = POLL_SECONDS, 0.0
+        retry_at, failing = 0.0, set[NodeId]()
         while True:
             await trio.sleep(POLL_SECONDS)
-            request = await self._store.backfill_request()
-            if request is None:
-                continue
-            peers = self._peers()
-            if request != tried[0] or not tried[1].issuperset(peers):
-                pause = POLL_SECONDS
-            elif trio.current_time() < retry_at:
-                continue
-            for peer in peers:
+            if is_due := trio.current_time() >= retry_at:
+                retry_at = trio.current_time() + RETRY_SECONDS
+            for peer in self._peers():
                 try:
-                    await self._copy_from(peer)
+                    if is_due or not self._store.is_exhausted(peer):
+                        await self._copy_from(peer)
+                        failing.discard(peer)
                 except HistoryError as error:
-                    _log.info("older history could not be fetched from a peer", peer=f"{peer:x}", reason=str(error))
-            tried = await self._store.backfill_request(), frozenset(peers)
-            retry_at, pause = trio.current_time() + pause, min(2 * pause, MAX_RETRY_SECONDS)
+                    if peer not in failing:
+                        _log.info("history could not be fetched from a peer", peer=f"{peer:x}", reason=str(error))
+                    failing.add(peer)
 
     async def _copy_from(self, peer: NodeId) -> None:
         """Import all that this peer has, up to the store's limits. Raises `HistoryError`."""
-        request = first = await self._store.backfill_request()
-        size = 0
-        while request is not None and await self._store.backfill_request() is not None:
+        request, size = await self._store.backfill_request(peer), 0
+        while request is not None:
             began = trio.current_time()
             chunk = await self._request_chunk(peer, request)
-            request = await self._store.import_chunk(chunk)
-            size += len(chunk)
+            request = await self._store.import_chunk(peer, chunk)
+            size += 0 if self._store.is_exhausted(peer) else len(chunk)
             await trio.sleep(trio.current_time() - began)
-        if await self._store.backfill_request() != first:
+        if size:
             _log.info("fetched older history from a peer", peer=f"{peer:x}", bytes=size)
 
     async def _request_chunk(self, peer: NodeId, request: bytes) -> bytes:

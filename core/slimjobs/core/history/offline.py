@@ -10,7 +10,7 @@ from __future__ import annotations
 import sqlite3
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Final, TypeVar
@@ -19,13 +19,15 @@ from slimjobs.core.history.api import HistoryDamaged, HistoryError, HistoryQueri
 from slimjobs.core.history.reader import HistoryReader
 from slimjobs.core.history.schema import STORE_NAME, is_damage, open_for_reading, remove_store, wal_of
 from slimjobs.core.history.tables import Meta, Tables
-from slimjobs.core.history.writer import HistoryWriter, LogSource, StoreOutdated, check_belongs
+from slimjobs.core.history.transfer import import_chunk
+from slimjobs.core.history.writer import HistoryWriter, LogSource, StoreUnusable, check_belongs
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.identity import read_identity
 from slimjobs.eventlog.storage.log_reader import LogReader, read_log
 from slimjobs.eventlog.storage.pages import PageReader
+from slimjobs.eventlog.storage.snapshots import snapshot_indices
 from slimjobs.projections.history.rows import POSITION_BITS
 from slimjobs.projections.history.views import (
     ChangeFilter,
@@ -55,10 +57,7 @@ def open_history(directory: Path, progress: OnProgress | None = None) -> Iterato
     Raises `HistoryUnavailable`, the errors of `read_log`, `Damage`, `UnreadableRecord` and `UnreadableSnapshot`.
     """
     reader = read_log(directory)
-    files = DirectoryOnDisk(directory)
-    identity = read_identity(files)
-    pages = PageReader(files, identity.key, Index(1))
-    log = LogSource(files, identity.incarnation, pages, reader.last_index())
+    log = _log_source(directory, reader.last_index())
     with ExitStack() as stack:
 
         def private_store(original: sqlite3.Connection | None) -> sqlite3.Connection:
@@ -75,6 +74,28 @@ def open_history(directory: Path, progress: OnProgress | None = None) -> Iterato
         if connection is None or index < log.last_index:
             connection = private_store(connection)
         yield _RebuildingReader(connection, lambda: private_store(None), reader.start()[0])
+
+
+def restore_history(directory: Path, chunks: Iterable[bytes]) -> None:
+    """Create the store of a new directory from its first snapshot, and the chunks of the history before that.
+
+    Raises `HistoryUnavailable` for a chunk that does not fit, and the errors of SQLite and of reading the snapshot.
+    """
+    first_snapshot = min(snapshot_indices(DirectoryOnDisk(directory)), default=0)
+    with closing(
+        HistoryWriter(directory / STORE_NAME, _log_source(directory, first_snapshot, first_snapshot + 1))
+    ) as writer:
+        writer.tables.connection.execute("PRAGMA wal_autocheckpoint = 2000")
+        while writer.index < 0:
+            writer.advance(first_snapshot)
+        for chunk in chunks:
+            import_chunk(writer, chunk)
+
+
+def _log_source(directory: Path, last_index: int, first_index: int = 1) -> LogSource:
+    files = DirectoryOnDisk(directory)
+    identity = read_identity(files)
+    return LogSource(files, identity.incarnation, PageReader(files, identity.key, Index(first_index)), last_index)
 
 
 class _RebuildingReader(HistoryReader):
@@ -137,16 +158,16 @@ def _open_own(path: Path, log: LogSource, reader: LogReader, stack: ExitStack) -
             log = log._replace(last_index=reader.last_index())
         check_belongs(meta, log)
     except Exception as error:
-        if isinstance(error, sqlite3.Error | StoreOutdated | HistoryError) or is_damage(error):
+        if isinstance(error, sqlite3.Error | StoreUnusable | HistoryError) or is_damage(error):
             return None, -1
         raise
-    return connection, meta.progress.index
+    return connection, meta.progress.index if meta.seeding is None else -1
 
 
 def _meta_of(connection: sqlite3.Connection) -> Meta:
     meta = Tables(connection).meta()
     if meta is None:
-        raise StoreOutdated("it has another schema version, or is being rebuilt")
+        raise StoreUnusable("it has an unknown schema version, or is new")
     return meta
 
 
@@ -154,27 +175,27 @@ def _build(
     path: Path, log: LogSource, original: sqlite3.Connection | None, progress: OnProgress | None
 ) -> sqlite3.Connection:
     """Make an up-to-date store at `path`, starting from a copy of `original` if that can be continued."""
-    first_index, failure = 1, None
+    failure = None
     for _ in range(REBUILDS):
         try:
             if original is not None:
                 with closing(sqlite3.connect(path)) as copy:
                     original.backup(copy)
-            with closing(HistoryWriter(path, log, first_index)) as writer:
+            with closing(HistoryWriter(path, log)) as writer:
                 writer.tables.connection.executescript("PRAGMA synchronous = OFF; PRAGMA wal_autocheckpoint = 2000")
                 while writer.index < 0:
                     writer.advance(log.last_index)
                 start = writer.index
                 while writer.index < log.last_index:
                     writer.advance(log.last_index)
-                    if progress is not None:
+                    if progress is not None and writer.index >= 0:
                         progress(writer.index - start, log.last_index - start)
             return open_for_reading(path, immutable=True)
         except Exception as error:
-            if isinstance(error, StoreOutdated):
-                first_index = max(first_index, error.first_index)
-            elif not is_damage(error):
+            if isinstance(error, StoreUnusable) or is_damage(error):
+                original = None
+            elif not isinstance(error, FileNotFoundError):
                 raise
-            original, failure = None, error
+            failure = error
             remove_store(path)
     raise HistoryUnavailable(f"The history cannot be built from the log: {failure}.")

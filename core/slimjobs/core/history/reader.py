@@ -7,8 +7,16 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial, wraps
 from typing import Concatenate, Final, NamedTuple, ParamSpec, TypeVar
 
+import msgspec
+
 from slimjobs.core.event_feed.rendering import OUTSIDE
-from slimjobs.core.history.api import HistoryDamaged, HistoryTimeout, HistoryTooLarge, HistoryUnavailable
+from slimjobs.core.history.api import (
+    HistoryDamaged,
+    HistoryIncomplete,
+    HistoryTimeout,
+    HistoryTooLarge,
+    HistoryUnavailable,
+)
 from slimjobs.core.history.differences import changed_fields
 from slimjobs.core.history.overview import loads_at, recent_outcomes
 from slimjobs.core.history.schema import NOT_SUCCEEDED, PERIOD_MS, STATUS_CODES, is_damage
@@ -18,6 +26,7 @@ from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.runs import CANCELLED, FollowUpEvent, RunBound, RunEnqueued, RunId, run_id_text
 from slimjobs.projections.history.restrictions import with_restrictions
 from slimjobs.projections.history.rows import (
+    OUTCOME_UNKNOWN,
     POSITION_BITS,
     UNKNOWN_POSITIONS,
     StoredChange,
@@ -73,6 +82,11 @@ MAX_INDEXED_CALLERS: Final = 32
 TOO_SLOW: Final = "The query took too long and was cancelled. Narrow it by job or by time."
 
 _HAS_RETRY: Final = "EXISTS (SELECT 1 FROM runs AS retry INDEXED BY runs_by_original WHERE retry.retry_of = runs.id)"
+STILL_COPYING: Final = (
+    "This node is still copying history from other nodes, and the request may concern runs that it lacks; nothing was "
+    "done. Try again when 'slimjobs cluster status' exits with 0, ask another node, or begin the period later."
+)
+
 _LAST_MS: Final = 10**17
 _CHECK_STEPS: Final = 200_000
 """SQLite runs this many instructions, a few ms, between two checks for cancellation."""
@@ -117,7 +131,8 @@ def _query(method: Callable[Concatenate[HistoryReader, _P], _T]) -> Callable[Con
 class HistoryReader:
     """The queries of one caller, who is internal unless `public` is given.
 
-    A query is interrupted once `is_cancelled` says so, and refused while the store is before `min_index`.
+    A query is interrupted once `is_cancelled` says so, and refused while the store is before `min_index`. While
+    the store `is_copying`, a selection of runs for an action is refused if the copy may still change it.
     """
 
     def __init__(
@@ -126,9 +141,11 @@ class HistoryReader:
         public: PublicJobs | None = None,
         is_cancelled: Callable[[], bool] = bool,
         min_index: int = 0,
+        is_copying: bool = False,
     ) -> None:
         self.tables = Tables(connection)
         self._public, self._is_cancelled, self._min_index = public, is_cancelled, min_index
+        self._is_copying = is_copying
         self._definitions: dict[int, Definition | None] = {}
         connection.set_progress_handler(is_cancelled, _CHECK_STEPS)
 
@@ -138,8 +155,10 @@ class HistoryReader:
         try:
             connection.execute("BEGIN")
             meta = self.tables.meta()
-            if meta is None or meta.progress.index < self._min_index:
+            if meta is None:
                 raise HistoryDamaged("The history is being rebuilt from the log.")
+            if meta.seeding is not None or meta.progress.index < self._min_index:
+                raise HistoryUnavailable("The history is catching up with the log.")
             self.progress = meta.progress
             return query()
         except Exception as error:
@@ -197,6 +216,8 @@ class HistoryReader:
     @_query
     def listed_ids(self, where: RunFilter, limit: int) -> HistoryResult[bytearray]:
         """See `HistoryQueries`."""
+        if where.caller is not None or where.schedule is not None:
+            self._require_details(where)
         ids = bytearray()
         for seqs in self._matches(where, "listed", limit, 2000):
             rows = self.tables.tuples(
@@ -208,6 +229,7 @@ class HistoryReader:
     @_query
     def retry_counts(self, where: RunFilter, skips: RetrySkips) -> HistoryResult[RetryCounts]:
         """See `HistoryQueries`."""
+        self._require_rows(where)
         return self._result(self._retry_counts(where, skips))
 
     def _retry_counts(self, selected: RunFilter, skips: RetrySkips) -> RetryCounts:
@@ -222,6 +244,7 @@ class HistoryReader:
         self, where: RunFilter, skips: RetrySkips, limit: int, max_bytes: int
     ) -> HistoryResult[RetrySelection]:
         """See `HistoryQueries`."""
+        self._require_rows(where)
         sources: list[RetrySource] = []
         size = 0
         for seqs in self._matches(where, f"{_skip_reason(skips)} IS NULL", limit, 100):
@@ -241,6 +264,33 @@ class HistoryReader:
                     RetrySource(row.id, row.job, row.status, row.reason, trigger.overrides, trigger.path, *origin)
                 )
         return self._result(RetrySelection(sources, self._retry_counts(where, skips)))
+
+    # The end of the period does not matter: a run from before a gap may have ended, or been retried, within it.
+    def _require_rows(self, selected: RunFilter) -> None:
+        """Raise `HistoryIncomplete` if the copy may bring further runs, or details, that the filter concerns."""
+        if not self._is_copying:
+            return
+        since = max(selected.from_ms or 0, selected.active_at or 0, selected.queued_at or 0)
+        if selected.ids:
+            rows = self.tables.runs(selected.ids)
+            is_known = len(rows) == len(set(selected.ids)) and all(
+                row.index >= self.progress.start.index for row in rows
+            )
+        else:
+            is_known = since > self.progress.start.at
+        if not is_known:
+            raise HistoryIncomplete(STILL_COPYING)
+        self._require_details(selected)
+
+    def _require_details(self, selected: RunFilter) -> None:
+        """Raise `HistoryIncomplete` if the filter may match a run whose caller and schedule are still to be copied."""
+        if not self._is_copying:
+            return
+        selected = msgspec.structs.replace(selected, caller=None, schedule=None)
+        where = self._run_conditions(selected, self.progress.start.index << POSITION_BITS)
+        select = f"SELECT 1 FROM runs {self._index_for(selected)} WHERE {where.sql} AND seq & {UNKNOWN_POSITIONS}"
+        if self.tables.value(select, where.parameters):
+            raise HistoryIncomplete(STILL_COPYING)
 
     def _matches(self, selected: RunFilter, condition: str, limit: int, page_rows: int) -> Iterator[list[int]]:
         """The `seq` of all matching runs in pages, oldest first. Raises `HistoryTooLarge` before the first page."""
@@ -362,7 +412,7 @@ class HistoryReader:
                     row.schedule,
                     row.instant,
                     row.listed,
-                    row.partial,
+                    row.partial or row.reason == OUTCOME_UNKNOWN,
                     retry_of=row.retry_of,
                     retried=(row.seq,) in retried,
                 )

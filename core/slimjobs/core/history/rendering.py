@@ -32,10 +32,12 @@ from slimjobs.eventlog.events.runs import (
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.events.type_names import type_name
 from slimjobs.eventlog.raft.types import Index
+from slimjobs.projections.history.gaps import gaps_of
 from slimjobs.projections.history.rows import kind_of_cause
 from slimjobs.projections.history.views import (
     ChangeSubject,
     HistoryChange,
+    HistoryGap,
     HistoryOutput,
     HistoryRun,
     HistoryRunDetail,
@@ -52,6 +54,7 @@ from slimjobs.projections.runs.restrictions import without_note
 from slimjobs.projections.views import FollowUp, WhyKind
 
 HISTORY_FROM: Final = "X-SlimFaas-History-From"
+HISTORY_GAPS: Final = "X-SlimFaas-History-Gaps"
 HISTORY_PARTIAL: Final = "X-SlimFaas-History-Partial"
 OUTPUT_SOURCE: Final = "X-SlimFaas-Output"
 OUTPUT_ATTEMPT: Final = "X-SlimFaas-Attempt"
@@ -303,8 +306,20 @@ def iso_time(ms: int) -> str:
     return (_EPOCH + timedelta(milliseconds=ms)).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
+def describe_gaps(gaps: Sequence[HistoryGap]) -> str:
+    """These periods in words."""
+    return ", ".join(
+        f"the time from {iso_time(gap.from_ms)} to {iso_time(gap.to_ms)}"
+        if gap.first > 1
+        else f"the time before {iso_time(gap.to_ms)}"
+        for gap in gaps
+    )
+
+
 def why_no_run(run: RunId, start: HistoryStart) -> str:
     """The error for a run that the history does not have."""
+    if start.gaps:
+        return f"The history has no run {run_id_text(run)}. It lacks {describe_gaps(gaps_of(start))}."
     begins = f" It begins at {iso_time(start.at)}; runs that ended before are not kept." if start.at else ""
     return f"The history has no run {run_id_text(run)}.{begins}"
 

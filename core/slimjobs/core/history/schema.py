@@ -10,19 +10,21 @@ from __future__ import annotations
 import os
 import sqlite3
 from contextlib import suppress
+from itertools import count
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
+from slimjobs.core.history.migrations import FIRST_VERSION
 from slimjobs.eventlog.events.runs import CANCELLED
-from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE
+from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE, DirectoryOnDisk
 from slimjobs.projections.history.views import HistoryStatus
 
-SCHEMA_VERSION: Final = 9
-"""A file of any other version is rebuilt."""
-
 STORE_NAME: Final = "history.sqlite"
+
+SET_ASIDE_PREFIX: Final = "unreadable-history-"
+"""With a number, the name of a folder in the data directory that has a store which the node could not use."""
 
 CACHE_KIB: Final = 256
 """Per connection. The operating system caches the file as well, in memory that it can reclaim."""
@@ -85,7 +87,7 @@ def open_for_writing(path: Path) -> sqlite3.Connection:
         if not connection.execute("PRAGMA page_count").fetchone()[0]:
             connection.executescript(
                 f"PRAGMA page_size = {PAGE_BYTES}; PRAGMA auto_vacuum = INCREMENTAL;"
-                f"BEGIN; {_TABLES} PRAGMA user_version = {SCHEMA_VERSION}; COMMIT;"
+                f"BEGIN; {_TABLES} PRAGMA user_version = {FIRST_VERSION}; COMMIT;"
             )
         connection.executescript(
             "PRAGMA journal_mode = WAL; PRAGMA wal_autocheckpoint = 0; PRAGMA secure_delete = FAST;"
@@ -104,7 +106,7 @@ def open_for_reading(path: Path, *, immutable: bool = False) -> sqlite3.Connecti
 
 def _connect(path: Path, option: str) -> sqlite3.Connection:
     uri = f"{path.absolute().as_uri()}?{option}"
-    connection = sqlite3.connect(uri, 1.0, uri=True, isolation_level=None, check_same_thread=False)
+    connection = sqlite3.connect(uri, timeout=1.0, uri=True, isolation_level=None, check_same_thread=False)
     try:
         connection.executescript(f"PRAGMA cache_size = -{CACHE_KIB}; PRAGMA temp_store = MEMORY")
     except BaseException:
@@ -119,11 +121,6 @@ def is_damage(error: BaseException) -> bool:
         code = getattr(error, "sqlite_errorcode", 0)  # an extended code, whose low byte is the primary one
         return code in _DAMAGE_CODES or code & 0xFF in _DAMAGE_CODES or str(error).startswith(_DAMAGE_TEXTS)
     return isinstance(error, msgspec.DecodeError | UnicodeDecodeError)
-
-
-def is_full(error: BaseException) -> bool:
-    """Whether a write found no space. SQLite reports an exhausted quota as a failed write."""
-    return getattr(error, "sqlite_errorcode", 0) in (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR_WRITE)
 
 
 def wal_of(path: Path) -> Path:
@@ -148,3 +145,17 @@ def remove_store(path: Path) -> None:
     """Remove the store's files. No connection of this process may be open."""
     for file in _files(path):
         Path(file).unlink(missing_ok=True)
+
+
+def set_aside_folders(directory: Path) -> list[str]:
+    """The folders with stores that were set aside."""
+    return [name for name in DirectoryOnDisk(directory).folders() if name.startswith(SET_ASIDE_PREFIX)]
+
+
+def set_aside_store(path: Path) -> None:
+    """Move the store's files into a new folder beside them. No connection of this process may be open."""
+    taken = set_aside_folders(path.parent)
+    folder = next(name for number in count(1) if (name := f"{SET_ASIDE_PREFIX}{number}") not in taken)
+    for file in map(Path, _files(path)):
+        if file.exists():
+            DirectoryOnDisk(path.parent).move_into(folder, file.name)

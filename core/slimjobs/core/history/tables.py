@@ -18,9 +18,11 @@ from typing import Final, TypeVar, cast
 
 import msgspec
 
-from slimjobs.core.history.schema import PERIOD_MS, SCHEMA_VERSION, STATUS_CODES
+from slimjobs.core.history.migrations import is_known
+from slimjobs.core.history.schema import PERIOD_MS, STATUS_CODES
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
+from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history.mapping import NewRows
 from slimjobs.projections.history.rows import HistoryProgress, StoredRun, Subject, kind_of_cause
@@ -69,12 +71,18 @@ LAST_SEQ: Final = 2**63 - 1
 _encode = msgspec.msgpack.Encoder().encode
 
 
+@added(3, "seeding", optional=True)
 class Meta(msgspec.Struct):
-    """`incarnation` is that of the data directory. `entry` is the digest of the log's entry at `progress.index`."""
+    """`incarnation` is that of the data directory. `entry` is the digest of the log's entry at `progress.index`.
+
+    While a snapshot is being stored, `seeding` has the index instead, and `progress.index` is 0. So neither queries nor
+    an earlier release take the rows for finished.
+    """
 
     incarnation: str
     entry: bytes
     progress: HistoryProgress
+    seeding: int | None = None
 
 
 class Tables:
@@ -113,8 +121,8 @@ class Tables:
         return self.bodies(kind, f"SELECT body FROM {table} WHERE seq IN {EACH}", (json_array(seqs),))
 
     def meta(self) -> Meta | None:
-        """None if the store has another schema, or has not been seeded yet."""
-        if self.number("PRAGMA user_version") != SCHEMA_VERSION:
+        """None if the store has an unknown schema, or is new."""
+        if not is_known(self.number("PRAGMA user_version")):
             return None
         return next(iter(self.bodies(Meta, "SELECT body FROM meta")), None)
 
@@ -137,7 +145,13 @@ class Tables:
     # Writing --------------------------------------------------------------------------------------------------------
 
     def save_meta(self, meta: Meta) -> None:
-        self._insert("REPLACE INTO meta", [(1, _encode(meta))])
+        self._insert("REPLACE INTO meta", [(1, encode(meta))])
+
+    def delete_runs(self, seqs: Iterable[int]) -> None:
+        """Delete runs with their triggers and outputs."""
+        values = json_array(seqs)
+        for table in ("runs", "triggers", "outputs"):
+            self.connection.execute(f"DELETE FROM {table} WHERE seq IN {EACH}", (values,))
 
     def save(self, rows: NewRows) -> None:
         """Insert or update rows."""
@@ -210,20 +224,20 @@ class Tables:
 
     def add_sums(self, hours: Iterable[Sums]) -> None:
         """Add sums of hours to the stored ones, and to those of their days."""
-        added: dict[str, Sums] = {}
+        totals: dict[str, Sums] = {}
         for hour in hours:
             for step in (hour.step, DAY_MS):
                 empty = Sums(step, hour.start // step * step, hour.job, hour.private)
-                added.setdefault(empty.key, empty).add(hour)
-        if not added:
+                totals.setdefault(empty.key, empty).add(hour)
+        if not totals:
             return
-        for stored in self.bodies(Sums, f"SELECT body FROM sums WHERE key IN {EACH}", (json_array(added),)):
-            stored.add(added[stored.key])
-            added[stored.key] = stored
-        empty_keys = {key for key, each in added.items() if each.is_empty}
+        for stored in self.bodies(Sums, f"SELECT body FROM sums WHERE key IN {EACH}", (json_array(totals),)):
+            stored.add(totals[stored.key])
+            totals[stored.key] = stored
+        empty_keys = {key for key, each in totals.items() if each.is_empty}
         if empty_keys:
             self.connection.execute(f"DELETE FROM sums WHERE key IN {EACH}", (json_array(empty_keys),))
-        kept = [(key, each.job, each.private, _encode(each)) for key, each in added.items() if key not in empty_keys]
+        kept = [(key, each.job, each.private, _encode(each)) for key, each in totals.items() if key not in empty_keys]
         self._insert("INSERT INTO sums", kept, "ON CONFLICT (key) DO UPDATE SET body = excluded.body")
 
     def _insert(self, head: str, rows: Sequence[Sequence[Value]], tail: str = "", values: str = "") -> None:

@@ -1,23 +1,28 @@
-"""Copies older history from the store of a peer, in chunks. `backfill` carries the requests and chunks between nodes.
+"""Fills the gaps of a history from the store of a peer, in chunks. `backfill` carries them between nodes.
 
-A request names the index at which the receiver's history begins, and how far the copy has come. The receiver's start
-moves only with the last chunk, and a chunk may be imported twice. The position is stored with each chunk, so the copy
-continues after a restart, or with another peer.
+A request names the index at which a gap ends, and how far the copy has come. The gap shrinks only with the last chunk.
+The position is stored with each chunk, so the copy continues after a restart, or with another peer.
+
+Chunks have rows, not tables, so they do not depend on the schema of either store. Full backups contain them too, so
+later releases must read them. Below event level 3, a peer sends rows only if its history is complete at the gap's end.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from slimjobs.core.history.api import HistoryUnavailable
-from slimjobs.core.history.schema import SCHEMA_VERSION
+from slimjobs.core.history.merging import save_peer_runs
 from slimjobs.core.history.tables import EACH, RUN_BYTES, Tables, json_array, within
 from slimjobs.core.history.writer import HistoryWriter
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
-from slimjobs.eventlog.events.levels import encode
-from slimjobs.projections.history.mapping import NewRows, RowMapper
+from slimjobs.eventlog.events.levels import added, encode
+from slimjobs.projections.history.gaps import gaps_of, parts_within, start_after, union
+from slimjobs.projections.history.mapping import NewRows
 from slimjobs.projections.history.rows import (
     POSITION_BITS,
     HistoryProgress,
@@ -26,7 +31,13 @@ from slimjobs.projections.history.rows import (
     StoredRun,
     StoredTrigger,
 )
-from slimjobs.projections.history.views import HistoryOutput, HistoryStart
+from slimjobs.projections.history.views import HistoryGap, HistoryOutput, HistoryStart
+
+FORMAT: Final = 9
+"""The version of requests and chunks. Release 0.2.0.dev0 sends the version of its schema here."""
+
+REVISION_LEVEL: Final = 3
+NO_REVISION: Final = -1
 
 CHUNK_BYTES: Final = 96 * 1024
 """A chunk ends with the row that reaches this size."""
@@ -39,12 +50,14 @@ NO_LIMIT: Final = 1 << 62
 _TABLES: Final = ("definitions", "runs", "changes", "dependencies")
 
 
+@added(REVISION_LEVEL, "revision", optional=True)
 class ChunkCursor(msgspec.Struct, frozen=True):
     """Asks for rows from before the index `start`: those of the `table`th table that are before `before`.
 
     The peer must have reached `snapshot_index`, where the receiver's own knowledge of runs begins. It leaves out
-    expired runs that ended before `dropped_at` or longer than `max_age_ms` ago. `complete_from` is the latest start of
-    the histories from which the earlier chunks came.
+    expired runs that ended before `dropped_at` or longer than `max_age_ms` ago. `complete_from` has the gaps of all
+    histories from which the earlier chunks came. With a `revision`, the peer also sends what it has from within its
+    own gaps, but nothing if it still has that revision.
     """
 
     schema: int
@@ -55,8 +68,10 @@ class ChunkCursor(msgspec.Struct, frozen=True):
     complete_from: HistoryStart = HistoryStart()
     dropped_at: int = 0
     max_age_ms: int = NO_LIMIT
+    revision: int | None = None
 
 
+@added(REVISION_LEVEL, "revision", optional=True)
 class _Chunk(msgspec.Struct):
     """Rows, where the sender's history begins, the request that this responds to, and the next one if more follow."""
 
@@ -69,37 +84,180 @@ class _Chunk(msgspec.Struct):
     outputs: list[tuple[int, HistoryOutput]] = []
     changes: list[StoredChange] = []
     dependencies: list[StoredDependency] = []
+    revision: int = NO_REVISION
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether the sender declines the whole request."""
+        if self.request.revision is None:
+            return self.start.index >= self.request.start
+        return self.revision == self.request.revision
 
 
-def first_request(progress: HistoryProgress, max_age_ms: int = NO_LIMIT) -> bytes | None:
-    """The request for what precedes this history; None if there is nothing, or the store has dropped it itself."""
-    if progress.start.index <= progress.dropped.index:
-        return None
+# The receiver ---------------------------------------------------------------------------------------------------------
+
+
+def wanted_gaps(progress: HistoryProgress, max_age_ms: int = NO_LIMIT) -> list[HistoryGap]:
+    """The gaps that are within the store's own limits, at least in part."""
+    gaps = () if progress.lacks_space else gaps_of(progress.start)
+    return [gap for gap in gaps if gap.end > progress.dropped.index and gap.to_ms > progress.at - max_age_ms]
+
+
+class PeerCopy:
+    """The copy from one peer. It asks for each gap, the newest first, until a whole round brings nothing.
+
+    `is_exhausted`: the peer had no more when it was last asked. Use a new object when the store gets a new gap.
+    """
+
+    def __init__(self, max_age_ms: int = NO_LIMIT) -> None:
+        self.is_exhausted = False
+        self._max_age_ms = min(max_age_ms, NO_LIMIT)
+        self._level = 0
+        self._copied_revision = NO_REVISION
+        self._round_revision: int | None = None
+        self._has_rows = self._is_resumed = False
+
+    def first_request(self, progress: HistoryProgress, level: int) -> bytes | None:
+        """Begin a round at this event level. None if there is nothing to ask for."""
+        self._level, self._round_revision, self._has_rows, self._is_resumed = level, None, False, False
+        gap = next(reversed(wanted_gaps(progress, self._max_age_ms)), None)
+        return None if gap is None else self._begin_gap(progress, gap)
+
+    def take(self, writer: HistoryWriter, encoded: bytes) -> bytes | None:
+        """Store the peer's chunk. Returns the next request, if any. Raises `HistoryUnavailable` before it writes."""
+        chunk, progress = _decoded(encoded), writer.progress
+        if self._round_revision is None:
+            self._round_revision = chunk.revision
+        if not chunk.is_empty:
+            self._has_rows, self.is_exhausted = True, False
+            _import(writer, chunk)
+        end, older = chunk.request.start, wanted_gaps(progress, self._max_age_ms)
+        if not chunk.is_empty and any(gap.end == end for gap in older) and (cursor := _saved_cursor(progress, end)):
+            return self._request(progress, cursor)
+        if older := [gap for gap in older if gap.end < end]:
+            return self._begin_gap(progress, older[-1])
+        if not self._is_resumed:  # otherwise the first rows came from another peer, or from another revision
+            self._copied_revision = self._round_revision
+        self.is_exhausted = not self._has_rows
+        return self.first_request(progress, self._level) if self._has_rows else None
+
+    def _begin_gap(self, progress: HistoryProgress, gap: HistoryGap) -> bytes:
+        cursor = _saved_cursor(progress, gap.end)
+        self._is_resumed |= cursor is not None
+        return self._request(progress, cursor or ChunkCursor(FORMAT, gap.end, 0))
+
+    def _request(self, progress: HistoryProgress, cursor: ChunkCursor) -> bytes:
+        request = replace(
+            cursor,
+            snapshot_index=progress.snapshot_index,
+            dropped_at=progress.dropped.at,
+            max_age_ms=self._max_age_ms,
+            revision=self._copied_revision if self._level >= REVISION_LEVEL else None,
+        )
+        return encode(request)
+
+
+def import_chunk(writer: HistoryWriter, encoded: bytes) -> None:
+    """Store the next chunk of `chunks_before`. Raises `HistoryUnavailable` before it writes anything."""
+    _import(writer, _decoded(encoded))
+
+
+def _decoded(encoded: bytes) -> _Chunk:
+    try:
+        return msgspec.msgpack.decode(encoded, type=_Chunk)
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        raise HistoryUnavailable(f"A chunk of history cannot be decoded: {error}.") from None
+
+
+def _saved_cursor(progress: HistoryProgress, end: int) -> ChunkCursor | None:
+    """Where the unfinished copy of the gap with this end continues."""
     cursor = msgspec.msgpack.decode(progress.backfill, type=ChunkCursor) if progress.backfill else None
-    if cursor is None or cursor.start != progress.start.index:
-        cursor = ChunkCursor(SCHEMA_VERSION, progress.start.index, progress.snapshot_index)
-    limits = {"dropped_at": progress.dropped.at, "max_age_ms": min(max_age_ms, NO_LIMIT)}
-    return encode(msgspec.structs.replace(cursor, **limits))
+    return cursor if cursor is not None and cursor.start == end else None
 
 
-def export_chunk(tables: Tables, progress: HistoryProgress, encoded: bytes) -> bytes:
-    """The chunk for a peer's request. Raises `HistoryUnavailable`."""
+def _import(writer: HistoryWriter, chunk: _Chunk) -> None:
+    tables, progress, request = writer.tables, writer.progress, chunk.request
+    gaps = gaps_of(progress.start)
+    gap = next((each for each in gaps if each.end == request.start), None)
+    expected = _saved_cursor(progress, request.start) or ChunkCursor(FORMAT, request.start, 0)
+    is_next = (request.schema, request.table, request.before) == (FORMAT, expected.table, expected.before)
+    if gap is None or not is_next or writer.index < progress.snapshot_index:
+        raise HistoryUnavailable("A chunk of history does not continue the store.")
+    with writer.transaction() as mapper:
+        for declared, replaced in chunk.definitions:
+            if replaced is not None and replaced >> POSITION_BITS <= progress.index:
+                tables.save(NewRows(definitions={declared.number: declared}, replaced={declared.number: replaced}))
+        added_runs = save_peer_runs(tables, mapper, progress, chunk.runs, chunk.triggers, chunk.outputs)
+        known = {each.seq: each for each in tables.at(StoredChange, "changes", (each.seq for each in chunk.changes))}
+        changes = [
+            each
+            for each in chunk.changes
+            if each.seq >> POSITION_BITS >= progress.dropped.index
+            and (each.seq not in known or known[each.seq].partial > each.partial)
+        ]
+        tables.save(NewRows(changes=changes, dependencies=chunk.dependencies))
+        following, before = _within_gap(chunk.next, gap), progress.start
+        progress.backfill = b"" if following is None else encode(following)
+        if following is None:
+            gaps.remove(gap)
+            start = start_after(union(gaps, parts_within(gap, gaps_of(chunk.start)), gaps_of(progress.dropped)))
+            progress.start = replace(start, partial=start.partial or progress.dropped_unfinished)
+        if request.revision is not None and (added_runs or changes or progress.start != before):
+            progress.revision += 1
+
+
+def _within_gap(cursor: ChunkCursor | None, gap: HistoryGap) -> ChunkCursor | None:
+    """The cursor, moved to the next table if the rest of its own is older than all that the gap concerns."""
+    if cursor is None or _TABLES[cursor.table] == "definitions" or cursor.before > gap.oldest_run << POSITION_BITS:
+        return cursor
+    return replace(cursor, table=cursor.table + 1, before=NO_LIMIT) if cursor.table + 1 < len(_TABLES) else None
+
+
+# The sender -----------------------------------------------------------------------------------------------------------
+
+
+def request_before(first_index: int) -> bytes:
+    """The request of a store that begins with the snapshot before this index, for all that precedes it."""
+    return encode(ChunkCursor(FORMAT, first_index, first_index - 1, revision=NO_REVISION))
+
+
+def chunks_before(tables: Tables, progress: HistoryProgress, first_index: int) -> Iterator[bytes]:
+    """All chunks for `request_before`. Raises `HistoryUnavailable`."""
+    request = request_before(first_index) if first_index > 1 else None
+    while request is not None:
+        chunk, request = export_chunk(tables, progress, request)
+        yield chunk
+
+
+def export_chunk(tables: Tables, progress: HistoryProgress, encoded: bytes) -> tuple[bytes, bytes | None]:
+    """The chunk for a request, and the request for the next one if there is more. Raises `HistoryUnavailable`."""
     try:
         request = msgspec.msgpack.decode(encoded, type=ChunkCursor)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise HistoryUnavailable(f"The request for history cannot be decoded: {error}.") from None
-    if request.schema != SCHEMA_VERSION or not (0 <= request.table < len(_TABLES) and 0 <= request.before <= NO_LIMIT):
-        raise HistoryUnavailable("The history has another schema version than that of the requesting node.")
+    if request.schema != FORMAT or not (0 <= request.table < len(_TABLES) and 0 <= request.before <= NO_LIMIT):
+        raise HistoryUnavailable("The request for history has an unknown format.")
     if progress.index < max(request.snapshot_index, request.start - 1):
         raise HistoryUnavailable("The history has not yet reached the start of the requesting node.")
     since = min(max(request.dropped_at, progress.at - request.max_age_ms, 0), NO_LIMIT)
-    starts = [progress.start, request.complete_from]
     select = "SELECT body FROM runs WHERE ended_at < ? AND NOT listed ORDER BY ended_at DESC LIMIT 1"
-    starts += (HistoryStart(row.end_index + 1, row.ended_at + 1) for row in tables.bodies(StoredRun, select, (since,)))
-    index, at = max(each.index for each in starts), max(each.at for each in starts)
-    chunk = _Chunk(HistoryStart(index, at, any(each.partial for each in starts)), request)
-    if index >= request.start:
-        return encode(chunk)
+    too_old = [
+        HistoryGap(end=row.end_index + 1, to_ms=row.ended_at + 1) for row in tables.bodies(StoredRun, select, (since,))
+    ]
+    gaps = union(gaps_of(progress.start), gaps_of(request.complete_from), too_old)
+    start = start_after([gap for gap in gaps if gap.first < request.start])
+    if request.revision is None:
+        chunk = _Chunk(replace(start, gaps=()), request)
+    else:
+        chunk = _Chunk(start, request, revision=progress.revision)
+    if not chunk.is_empty:
+        _add_rows(tables, chunk, since)
+    return encode(chunk), None if chunk.next is None else encode(chunk.next)
+
+
+def _add_rows(tables: Tables, chunk: _Chunk, since: int) -> None:
+    """Add the next rows to a chunk, without expired runs that ended before `since`."""
+    request = chunk.request
     table, before = _TABLES[request.table], min(request.before, max(request.start, 0) << POSITION_BITS)
     size, condition = (
         (RUN_BYTES, f"(listed OR coalesce(ended_at >= {since}, 1))") if table == "runs" else ("length(body)", "1")
@@ -110,11 +268,9 @@ def export_chunk(tables: Tables, progress: HistoryProgress, encoded: bytes) -> b
         WHERE rowid >= ? AND rowid < ? AND {condition} ORDER BY rowid DESC LIMIT 500"""
     seqs = within(sorted(tables.tuples(tuple[int, int], "key, size", select, (low, before)), reverse=True), CHUNK_BYTES)
     if seqs or low:
-        chunk.next = msgspec.structs.replace(request, before=seqs[-1] if seqs else low, complete_from=chunk.start)
+        chunk.next = replace(request, before=seqs[-1] if seqs else low, complete_from=chunk.start)
     elif request.table + 1 < len(_TABLES):
-        chunk.next = msgspec.structs.replace(
-            request, table=request.table + 1, before=NO_LIMIT, complete_from=chunk.start
-        )
+        chunk.next = replace(request, table=request.table + 1, before=NO_LIMIT, complete_from=chunk.start)
     if table == "definitions":
         select = f"SELECT body, replaced FROM definitions WHERE number IN {EACH}"
         found = tables.connection.execute(select, (json_array(seqs),))
@@ -127,73 +283,3 @@ def export_chunk(tables: Tables, progress: HistoryProgress, encoded: bytes) -> b
         chunk.changes = tables.at(StoredChange, table, seqs)
     else:
         chunk.dependencies = tables.at(StoredDependency, table, seqs)
-    return encode(chunk)
-
-
-def import_chunk(writer: HistoryWriter, encoded: bytes) -> bytes | None:
-    """Store a peer's chunk. Returns the next request, if any. Raises `HistoryUnavailable` before it writes anything."""
-    try:
-        chunk = msgspec.msgpack.decode(encoded, type=_Chunk)
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise HistoryUnavailable(f"The peer's history cannot be decoded: {error}.") from None
-    tables, progress, request = writer.tables, writer.progress, chunk.request
-    is_current = request.schema == SCHEMA_VERSION and request.start == progress.start.index
-    if not is_current or writer.index < request.snapshot_index or chunk.start.index >= request.start:
-        return None
-    with writer.transaction() as mapper:
-        for declared, replaced in chunk.definitions:
-            if replaced is not None and replaced >> POSITION_BITS <= progress.index:
-                tables.save(NewRows(definitions={declared.number: declared}, replaced={declared.number: replaced}))
-        rows = _merged_runs(tables, mapper, chunk)
-        rows.changes = [each for each in chunk.changes if each.seq >> POSITION_BITS >= progress.dropped.index]
-        rows.dependencies = chunk.dependencies
-        tables.save(rows)
-        for row in rows.runs.values():
-            if row.ended_at >= 0 and row.status != "Deleted":
-                progress.last_ended.setdefault(row.queue or row.job, row.id)
-        progress.backfill = b"" if chunk.next is None else encode(chunk.next)
-        if chunk.next is None:
-            index, at = max(chunk.start.index, progress.dropped.index), max(chunk.start.at, progress.dropped.at)
-            progress.start = HistoryStart(index, at, chunk.start.partial or progress.dropped_unfinished)
-    return None if chunk.next is None else first_request(progress, request.max_age_ms)
-
-
-def _merged_runs(tables: Tables, mapper: RowMapper, chunk: _Chunk) -> NewRows:
-    """The peer's runs that are missing here, and the own ones from a snapshot with the details that they lacked."""
-    rows, seqs = NewRows(), {}
-    own = {row.id: row for row in tables.runs([row.id for row in chunk.runs])}
-    taken = {row.seq for row in tables.at(StoredRun, "runs", (row.seq for row in chunk.runs))}
-    for theirs in sorted(chunk.runs, key=lambda row: -row.seq):
-        sent_seq, row = theirs.seq, own.get(theirs.id)
-        if row is None and theirs.listed:
-            continue  # it was trimmed here
-        if row is None:
-            row, theirs.holds_slot = theirs, False
-            mapper.count(row)
-        else:
-            row.cause, row.actor, row.schedule, row.instant = (
-                theirs.cause,
-                theirs.actor,
-                theirs.schedule,
-                theirs.instant,
-            )
-            row.trusted, row.parent = theirs.trusted, theirs.parent or row.parent
-            row.ahead, row.taken, row.partial = theirs.ahead, theirs.taken, theirs.partial
-            if row.admitted_at >= 0 and theirs.admitted_at >= 0:
-                row.overtaken = theirs.overtaken
-            earlier = [each for each in theirs.events if row.index + each.index < chunk.request.start]
-            row.events = earlier + [each for each in row.events if row.index + each.index >= chunk.request.start]
-            taken.discard(row.seq)
-            tables.connection.execute("DELETE FROM runs WHERE seq = ?", (row.seq,))
-            if sent_seq not in taken:
-                tables.connection.execute("DELETE FROM triggers WHERE seq = ?", (row.seq,))
-                tables.connection.execute("UPDATE outputs SET seq = ? WHERE seq = ?", (sent_seq, row.seq))
-                row.seq = sent_seq
-        # Runs from snapshots have made-up positions, which may be those of other runs here.
-        while row.seq in taken or (row.seq != sent_seq and tables.at(StoredRun, "runs", (row.seq,))):
-            row.seq += 1
-        taken.add(row.seq)
-        rows.runs[row.id], seqs[sent_seq] = row, row.seq
-    rows.triggers = [msgspec.structs.replace(each, seq=seqs[each.seq]) for each in chunk.triggers if each.seq in seqs]
-    rows.outputs = [(seqs[seq], output) for seq, output in chunk.outputs if seq in seqs]
-    return rows

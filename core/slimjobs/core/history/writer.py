@@ -15,26 +15,24 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from slimjobs.core.history.schema import SCHEMA_VERSION, open_for_writing
+from slimjobs.core.history.migrations import is_known
+from slimjobs.core.history.schema import open_for_writing
+from slimjobs.core.history.seeding import EVENT_BYTES, seed
 from slimjobs.core.history.tables import Meta, Tables
 from slimjobs.eventlog.events.record import Record, decode_record
 from slimjobs.eventlog.raft.types import Entry, EntryKind, Index
 from slimjobs.eventlog.storage.errors import Damage
 from slimjobs.eventlog.storage.files import Files
-from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, PageReader
+from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, Page, PageReader
 from slimjobs.eventlog.storage.retention import SizeBudget
 from slimjobs.eventlog.storage.snapshots import SnapshotReader, snapshot_indices
 from slimjobs.projections.history.mapping import RowMapper, locate, slices
 from slimjobs.projections.history.rows import HistoryProgress
-from slimjobs.projections.history.seeding import rows_of_state, slices_before
-from slimjobs.projections.history.views import HistoryStart
 from slimjobs.projections.snapshot import restore, run_histories
+from slimjobs.projections.state import State
 
 BATCH_BYTES: Final = 256 * 1024
 """How much of the log one transaction takes by default. A single record may be longer."""
-
-EVENT_BYTES: Final = 50
-"""An event of a snapshot or of a large record counts as this much of the log."""
 
 
 class LogSource(NamedTuple):
@@ -50,44 +48,34 @@ class LogSource(NamedTuple):
     budget: SizeBudget | None = None
 
 
-class StoreOutdated(Exception):
-    """The log does not continue the store, for the reason in the message. It must be rebuilt from `first_index` on."""
-
-    def __init__(self, reason: str, first_index: int = 1) -> None:
-        super().__init__(reason)
-        self.first_index = first_index
+class StoreUnusable(Exception):
+    """The store cannot be continued with this log or by this release, for the reason in the message."""
 
 
 class HistoryWriter:
-    """An open store. A new one begins at the log's oldest record, but not before `first_index`.
+    """An open store. A new one begins at the log's oldest record. Raises `StoreUnusable`."""
 
-    Raises `StoreOutdated` if the file is of another schema or log.
-    """
-
-    def __init__(self, path: Path, log: LogSource, first_index: int = 1) -> None:
+    def __init__(self, path: Path, log: LogSource) -> None:
         self._log = log
         self._near: BatchPosition | None = None
         self._seeding: Iterator[int] | None = None
         self.tables = Tables(open_for_writing(path))
         try:
-            meta = self.tables.meta()
-            if meta is not None:
-                check_belongs(meta, log)
-            elif self.tables.number("PRAGMA user_version") != SCHEMA_VERSION:
-                raise StoreOutdated("it has another schema version")
-            elif self.tables.number("SELECT count(*) FROM definitions"):
-                raise StoreOutdated("an earlier rebuild was interrupted")
-            else:
-                meta, self._seeding = Meta(log.incarnation, b"", HistoryProgress()), self._seed(first_index)
+            if not is_known(version := self.tables.number("PRAGMA user_version")):
+                raise StoreUnusable(f"it has schema version {version}, which this release does not know")
+            self._meta = self.tables.meta() or Meta(log.incarnation, b"", HistoryProgress(), seeding=0)
+            check_belongs(self._meta, log)
         except BaseException:
             self.close()
             raise
-        self._meta = meta
-        self.progress = meta.progress
+        self.progress = self._meta.progress
+        if self._meta.seeding is not None:
+            self.progress.index, self._meta.seeding = self._meta.seeding, None
+            self._seeding = self._seed(self.progress.index + 1)
 
     @property
     def index(self) -> int:
-        """The store reflects the log up to this index. -1 until it is seeded."""
+        """The store reflects the log up to this index. -1 while a snapshot is being stored."""
         return -1 if self._seeding is not None else self.progress.index
 
     def close(self) -> None:
@@ -97,24 +85,30 @@ class HistoryWriter:
     @contextmanager
     def transaction(self) -> Iterator[RowMapper]:
         """Commit what is saved within, together with the mapper's sums and the progress."""
-        mapper = RowMapper(self.tables, self.progress)
+        mapper, meta = RowMapper(self.tables, self.progress), self._meta
         self.tables.connection.execute("BEGIN IMMEDIATE")
         yield mapper
         self.tables.add_sums(mapper.sums.values())
-        if self._seeding is None:
-            self.tables.save_meta(self._meta)
+        if self._seeding is not None:
+            meta = Meta(meta.incarnation, b"", msgspec.structs.replace(self.progress, index=0), self.progress.index)
+        self.tables.save_meta(meta)
         self.tables.connection.execute("COMMIT")
+
+    def go_back_to_snapshot(self) -> None:
+        """Read the log again from the last snapshot on. This brings back dropped runs that are still in the state."""
+        earlier = (index for index in snapshot_indices(self._log.files) if index <= self.progress.index)
+        self._seeding = self._seed(max(earlier, default=0) + 1)
 
     def advance(self, through: int, max_bytes: int = BATCH_BYTES) -> None:
         """Add about `max_bytes` of the log, but nothing after `through`, which must be committed and durable.
 
-        Raises `StoreOutdated` if the next record is no longer there.
+        If the log no longer has the next record, the store continues at a snapshot, after a gap.
         """
         if self._seeding is not None:
             for size in self._seeding:
                 if (max_bytes := max_bytes - size) <= 0:
                     return
-            self._seeding = None
+            self._seeding, self._near, self._meta.entry = None, None, b""
             with self.transaction():
                 return
         following = Index(self.progress.index + 1)
@@ -122,13 +116,15 @@ class HistoryWriter:
             return
         try:
             page = self._log.pages.read(following, self._near, Index(through), max_bytes)
-        except Damage as damage:
+        except Damage:
             # A node does not need the log before its newest snapshot, so it may run with damage there.
-            if later := [index for index in snapshot_indices(self._log.files) if index >= following]:
-                raise StoreOutdated(f"the log is damaged: {damage.finding}", min(later) + 1) from damage
-            raise
+            if max(snapshot_indices(self._log.files), default=0) < following:
+                raise
+            self._seeding = self._seed(following + 1)
+            return
         if isinstance(page, Compacted):
-            raise StoreOutdated(f"it ends at index {following - 1}, but the log begins at {page.oldest}")
+            self._seeding = self._seed(page.oldest)
+            return
         with self.transaction() as mapper:
             # A record can have thousands of runs. In one transaction, their rows could fill a small volume.
             is_large = len(page.entries[0].payload) > max_bytes
@@ -161,57 +157,40 @@ class HistoryWriter:
                 progress.at = record.at
                 yield entry.index, record
 
-    def _seed(self, first_index: int) -> Iterator[int]:
-        """Store what the oldest snapshot knows of the time before the log's start. Yields the work done, in bytes."""
-        files, progress = self._log.files, self.progress
-        snapshots = sorted(snapshot_indices(files))
-        if not snapshots:
+    def _seed(self, earliest: int) -> Iterator[int]:
+        """Continue at the first index from `earliest` on for which there is a snapshot. Yields the work done."""
+        files, first = self._log.files, self.log_first_index()
+        if first == earliest == 1:
+            yield from seed(self.tables, self.transaction, self.progress, State(), (), 1)
             return
-        first = first_index if first_index - 1 in snapshots else self.log_first_index()
-        if first == 1:
+        error: Exception = FileNotFoundError(f"there is no snapshot for the log from index {max(first, earliest)} on")
+        for index in sorted(index for index in snapshot_indices(files) if index + 1 >= max(first, earliest)):
+            try:
+                snapshot = SnapshotReader(files, index)
+                runs = run_histories(snapshot.frames())
+                state = restore(snapshot.frames(), with_runs=False)
+            except (FileNotFoundError, Damage) as unreadable:  # a running node removes snapshots at any time
+                error, earliest = unreadable, index + 2
+                continue
+            first = first if earliest <= first else index + 1
+            steps = seed(self.tables, self.transaction, self.progress, state, runs, first)
+            del state
+            yield from steps
             return
-        index = next((each for each in snapshots if each + 1 >= first), None)
-        if index is None:
-            raise StoreOutdated(f"there is no snapshot for the start of the log at index {first}")
-        try:
-            snapshot = SnapshotReader(files, index)
-            frames = snapshot.frames()
-            state = restore(snapshot.frames(), with_runs=False)
-        except FileNotFoundError:
-            raise StoreOutdated("a snapshot was removed during the rebuild") from None
-        except Damage as damage:
-            if index == snapshots[-1]:
-                raise
-            raise StoreOutdated(damage.finding, snapshots[snapshots.index(index) + 1] + 1) from damage
-        is_before_snapshot = first <= index
-        progress.index, progress.snapshot_index = first - 1, index
-        progress.at = 0 if is_before_snapshot else state.at
-        progress.start = HistoryStart(first, state.at, is_before_snapshot)
-        with self.transaction():
-            for rows in rows_of_state(state, first):
-                self.tables.save(rows)
-        del state
-        for events in slices_before(run_histories(frames), first):
-            with self.transaction() as mapper:
-                self.tables.save(mapper.map(events))
-            progress.start = msgspec.structs.replace(progress.start, partial=True)
-            yield EVENT_BYTES * len(events)
+        raise error
 
 
 def check_belongs(meta: Meta, log: LogSource) -> None:
-    """Raise `StoreOutdated` unless the store was made from this log. Copies of a directory can diverge."""
+    """Raise `StoreUnusable` unless the store was made from this log. Copies of a directory can diverge."""
     index = Index(meta.progress.index)
     if meta.incarnation != log.incarnation:
-        raise StoreOutdated("it belongs to another data directory")
+        raise StoreUnusable("it belongs to another data directory")
     if index > log.last_index:
-        raise StoreOutdated(f"it reaches index {index}, but the log ends at {log.last_index}")
-    if meta.entry:
-        try:
-            page = log.pages.read(index, None, index, 0)
-        except Damage as damage:
-            raise StoreOutdated(f"the log is damaged: {damage.finding}") from damage
-        if not isinstance(page, Compacted) and _digest(page.entries[0]) != meta.entry:
-            raise StoreOutdated(f"it was made from another entry at index {index}")
+        raise StoreUnusable(f"it reaches index {index}, but the log ends at {log.last_index}")
+    with suppress(Damage):  # it says nothing about the store
+        page = log.pages.read(index, None, index, 0) if meta.entry else None
+        if isinstance(page, Page) and _digest(page.entries[0]) != meta.entry:
+            raise StoreUnusable(f"it was made from another entry at index {index}")
 
 
 def _digest(entry: Entry) -> bytes:

@@ -15,6 +15,7 @@ from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.notifications import NotificationId
 from slimjobs.eventlog.storage.requests import DiskResponse
 from slimjobs.eventlog.transport.hello import PeerConnected, PeerDisconnected
+from slimjobs.projections.history.views import HistoryCondition
 
 Token = NewType("Token", int)
 """Identifies a pending request. The program around the machine assigns it."""
@@ -121,10 +122,12 @@ class MemoryMeasured(msgspec.Struct, frozen=True, gc=False):
     refuses_requests: bool = False
 
 
-class HistoryProblem(msgspec.Struct, frozen=True):
-    """What is wrong with the history store of this node; empty if nothing is."""
+class HistoryReport(msgspec.Struct, frozen=True):
+    """The condition of this node's history store, its problems, and whether it could free space for the log."""
 
-    problem: str
+    condition: HistoryCondition = HistoryCondition.UNKNOWN
+    problems: tuple[str, ...] = ()
+    has_rows_to_drop: bool = False
 
 
 class AccessTokenProblems(msgspec.Struct, frozen=True):
@@ -162,7 +165,7 @@ Input = (
     | WebhooksLoaded
     | ConfigurationRefused
     | BackupStatus
-    | HistoryProblem
+    | HistoryReport
     | AccessTokenProblems
     | MemoryMeasured
     | PeersExpected

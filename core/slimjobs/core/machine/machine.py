@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from slimjobs.core.decide.archives import archived_through
+from slimjobs.core.machine.cluster.compaction import SpaceDemand
 from slimjobs.core.machine.cluster.messages import (
     ForwardedRequest,
     ForwardedResponse,
@@ -264,9 +265,14 @@ class Machine:
         return self._members.checks_peer_addresses
 
     @property
-    def lacks_space_for_snapshot(self) -> bool:
-        """Whether the log cannot be compacted until other files in the directory are removed."""
-        return self._parts.compaction.lacks_space_for_snapshot
+    def space_demand(self) -> SpaceDemand:
+        """What the log needs of the space that the history store takes."""
+        return self._parts.compaction.space_demand
+
+    @property
+    def committed_level(self) -> int:
+        """The event level from which no node can be rolled back."""
+        return self._journal.committed_level
 
     @property
     def backfill_peers(self) -> list[NodeId]:

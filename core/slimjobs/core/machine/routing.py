@@ -41,7 +41,7 @@ class InputRouter:
         on(inputs.MemoryMeasured, lambda measured, _: parts.memory.on_measured(measured))
         on(inputs.ConfigurationRefused, parts.dispatcher.problems.on_report)
         on(inputs.BackupStatus, parts.dispatcher.problems.on_report)
-        on(inputs.HistoryProblem, parts.dispatcher.problems.on_report)
+        on(inputs.HistoryReport, self._history_report)
         on(inputs.AccessTokenProblems, parts.dispatcher.problems.on_access_tokens)
 
         # Peers
@@ -96,6 +96,11 @@ class InputRouter:
         self._parts.dispatcher.abandon(abandoned.token)
         self._parts.forwarder.abandon(abandoned.token)
 
+    def _history_report(self, report: inputs.HistoryReport, _: Now) -> None:
+        parts = self._parts
+        parts.dispatcher.problems.of_history, parts.reports.history = report.problems, report.condition
+        parts.compaction.can_history_shrink = report.has_rows_to_drop
+
     def _peer_connected(self, peer: PeerConnected, _: Now) -> None:
         self._parts.members.on_connected(peer.hello)
         self._parts.gate.on_connected(peer.hello.node)
@@ -144,8 +149,8 @@ class InputRouter:
     # Both may apply: a node that has begun a download may get the log after all, and write that snapshot itself.
     def _snapshot_refused(self, refused: disk.SnapshotRefused, now: Now) -> None:
         if self._parts.snapshot_transfer.is_downloading(refused.index):
+            self._parts.compaction.on_download_failed(self._parts.snapshot_transfer.download_bytes, now)
             self._parts.snapshot_transfer.on_finished()
-            self._parts.compaction.on_download_failed(now)
         self._parts.checkpoints.on_snapshot_done(refused.index)
 
     def _snapshot_installed(self, installed: disk.SnapshotInstalled, _: Now) -> None:

@@ -34,7 +34,7 @@ from slimjobs.core.machine.inputs import (
     ConfigurationRefused,
     DeliveryEnded,
     HandOver,
-    HistoryProblem,
+    HistoryReport,
     Input,
     MemoryMeasured,
     PeersExpected,
@@ -250,9 +250,9 @@ class Node:
         """Report what is wrong with this node's file of access tokens (empty: nothing any more). Queries show it."""
         self._post(AccessTokenProblems(problems))
 
-    def report_history_problem(self, problem: str) -> None:
-        """Report what is wrong with this node's history store (empty: nothing any more). Queries show it."""
-        self._post(HistoryProblem(problem))
+    def report_history(self, report: HistoryReport) -> None:
+        """Report the condition of this node's history store. Queries and the leader's view of the cluster show it."""
+        self._post(report)
 
     def report_webhooks(self, loaded: WebhooksLoaded) -> None:
         """Report which webhooks this node has, and what is wrong with them. Queries show it."""
@@ -340,6 +340,11 @@ class Node:
         """Wait until this node can serve."""
         while self.not_ready:
             await self._turn_waiters.park()
+
+    @property
+    def wall_ms(self) -> int:
+        """This node's clock."""
+        return self._clock.now().wall_ms
 
     async def next_turn(self) -> None:
         """Wait until the machine has run once more."""

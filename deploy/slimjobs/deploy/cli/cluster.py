@@ -20,6 +20,11 @@ from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL
 MAX_CONTACT_AGE_MS: Final = 5000
 """A member whose last message is older is out of contact. Equals the time that a request waits for a leader."""
 
+HISTORY_PROBLEMS: Final = {
+    "Copying": "is incomplete: it is still being built or copied; replace no other volume until then",
+    "Unavailable": "cannot be written; 'slimjobs status' against that node says why",
+}
+
 COLUMNS: Final = (
     "NAME",
     "ROLE",
@@ -30,6 +35,7 @@ COLUMNS: Final = (
     "VERSION",
     "CHECKPOINT",
     "ADDRESS",
+    "HISTORY",
 )
 
 
@@ -43,15 +49,15 @@ def cluster() -> None:
 def cluster_status(url: str, as_json: bool) -> None:
     """Show the members of the cluster and its leader.
 
-    The leader is marked with '*'. Exits with 0 if there is a leader in contact with every member, else with 1 and the
-    problem on stderr. Nodes that were removed or have not joined yet are not members, even if SlimData__Peers names
-    them.
+    The leader is marked with '*'. Exits with 0 if there is a leader in contact with every member, and no member is
+    still copying history or unable to write it. Otherwise it exits with 1, and the problem is on stderr. Nodes that
+    were removed or have not joined yet are not members, even if SlimData__Peers names them.
     """
     show_cluster(url, as_json)
 
 
 def show_cluster(url: str, as_json: bool) -> None:
-    """Show the cluster. Raises `CommandError` with 1 if it has no leader, or a member that is out of contact."""
+    """Show the cluster. Raises `CommandError` with 1 if it has no leader, or a member with a problem."""
     view = connect(url).request("GET", "/cluster").body
     if as_json:
         click.echo(json.dumps(view))
@@ -62,6 +68,8 @@ def show_cluster(url: str, as_json: bool) -> None:
     for row in view["Members"]:
         if _is_absent(row, view):
             print_stderr(f"slimjobs: {row['Name']} is not a member: it was removed, or has not joined yet")
+        elif row.get("History") == "Gaps":
+            print_stderr(f"slimjobs: the history of {row['Name']} has gaps that no member can fill")
     if view["Leader"] and (level := view.get("EventLevel", FIRST_LEVEL)) < EVENT_LEVEL:
         print_stderr(
             f"slimjobs: the cluster is at event level {level} of {EVENT_LEVEL}; nodes can still be rolled back"
@@ -90,6 +98,7 @@ def _columns(row: Row, *, is_leader: bool) -> tuple[str, ...]:
         row["Version"],
         checkpoint.strip(),
         row["Address"],
+        "" if row.get("History", "Unknown") == "Unknown" else row["History"],
     )
 
 
@@ -116,6 +125,8 @@ def _problems(view: Row) -> Iterator[str]:
     if not view["Leader"]:
         yield "there is no leader: requests cannot be accepted"
     for row in view["Members"]:
+        if (problem := HISTORY_PROBLEMS.get(row.get("History", ""))) and not _is_absent(row, view):
+            yield f"the history of {row['Name']} {problem}"
         if row["Name"] in (view["Leader"], view["ToldBy"]) or _is_absent(row, view):
             continue
         if not 0 <= row["LastContactMs"] <= MAX_CONTACT_AGE_MS:

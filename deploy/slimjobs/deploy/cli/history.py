@@ -18,7 +18,9 @@ from slimjobs.deploy.cli.history_source import (
     HistorySource,
     Listing,
     OutputNotFound,
+    describe_extent,
     earlier_attempt_note,
+    missing_periods,
     open_source,
 )
 from slimjobs.deploy.cli.json_stream import print_array
@@ -170,17 +172,27 @@ def _print_listing(
             _print_csv(source.csv(listing, where, limit), report)
         else:
             print_rows(source, counted(source.rows(listing, where, DEFAULT_ROWS + 1 if capped else limit)))
-    begins = f"the history begins at {local_time(source.begins_at, dated=True)}"
+    begins = f"the history {describe_extent(source)}"
     if source.partial:
         begins += " (it is partial: runs triggered before then may be missing or lack details)"
-    if any(at is not None and at < source.begins_at for at in (since, active_at, until and until - 1)):
+    if _touches_gap(source, since, until, active_at):
         raise CommandError(ExitCode.FAILED, f"incomplete: {begins}, so it does not cover the requested period")
     if has_more:
         print_stderr(f"slimjobs: these are the newest {DEFAULT_ROWS}; use --since or --limit for more")
-    if source.partial or (source.begins_at and since is None and active_at is None and not has_more):
+    if source.partial or source.gaps or (source.begins_at and since is None and active_at is None and not has_more):
         print_stderr(f"slimjobs: {begins}")
     if source.ends_at and max(since or 0, active_at or 0) > source.ends_at:
         print_stderr(f"slimjobs: the log ends at {local_time(source.ends_at, dated=True)}, before the requested period")
+
+
+def _touches_gap(source: HistorySource, since: int | None, until: int | None, active_at: int | None) -> bool:
+    """Whether the history lacks a part of the requested period. Without `since`, that begins with the history."""
+    moments = [at for at in (active_at, until and until - 1) if at is not None]
+    return any(
+        any(first <= at < last for at in moments)
+        or (since is not None and since < last and (until is None or first < until))
+        for first, last in missing_periods(source)
+    )
 
 
 def _print_csv(blocks: Iterable[bytes], report: Callable[[int, int | None], None]) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from email.message import Message
@@ -35,6 +36,9 @@ class HistorySource(Protocol):
 
     begins_at: int
     """The history is complete from this time on; 0 if nothing is missing."""
+
+    gaps: list[tuple[int, int]]
+    """All periods that are missing, if there are complete ones before `begins_at`; otherwise empty."""
 
     ends_at: int | None
     """The time of the last record of a directory; None for a service, whose history reaches the present."""
@@ -79,6 +83,23 @@ def open_source(url: str, directory: LogLocation | None) -> Iterator[HistorySour
         yield source
 
 
+def missing_periods(source: HistorySource) -> list[tuple[int, int]]:
+    """The periods that the history lacks, including the time before it begins."""
+    return source.gaps or ([(0, source.begins_at)] if source.begins_at else [])
+
+
+def describe_extent(source: HistorySource) -> str:
+    """Where the history begins, or what it lacks, as the rest of a sentence about it."""
+    if not source.gaps:
+        return f"begins at {local_time(source.begins_at, dated=True)}"
+    return "lacks " + ", and ".join(
+        f"the time from {local_time(first, dated=True)} to {local_time(last, dated=True)}"
+        if first
+        else f"the time before {local_time(last, dated=True)}"
+        for first, last in source.gaps
+    )
+
+
 def find_run(source: HistorySource, name: str) -> Row:
     """The run `NAME/ID` or `ID`. Raises `CommandError` with 1 if the history does not have it."""
     job, _, run_id = name.rpartition("/")
@@ -87,7 +108,7 @@ def find_run(source: HistorySource, name: str) -> Row:
         return run
     if run is not None:
         raise CommandError(ExitCode.FAILED, f"there is no run {name}; did you mean {run['Job']}/{run_id}?")
-    begins = f"; it begins at {local_time(source.begins_at, dated=True)}" if source.begins_at else ""
+    begins = f"; it {describe_extent(source)}" if source.begins_at else ""
     raise CommandError(ExitCode.FAILED, f"the history at {source.location} has no run {name}{begins}")
 
 
@@ -104,6 +125,7 @@ class RemoteHistory:
     def __init__(self, client: Client) -> None:
         self._client, self.location = client, client.url
         self.begins_at, self.partial, self.truncated = 0, False, False
+        self.gaps: list[tuple[int, int]] = []
         self.ends_at: int | None = None
         self.kept_attempt: int | None = None
 
@@ -140,7 +162,12 @@ class RemoteHistory:
 
     def _read_headers(self, headers: Message) -> None:
         # The next page may come from another node, or after retention has dropped more.
-        self.begins_at = max(self.begins_at, int(headers.get("X-SlimFaas-History-From", 0)))
+        begins_at = int(headers.get("X-SlimFaas-History-From", 0))
+        periods = re.findall(r"(\d+)-(\d+)", headers.get("X-SlimFaas-History-Gaps", ""))
+        if periods or self.gaps:
+            missing = [(int(first), int(last)) for first, last in periods] or [(0, begins_at)]
+            self.gaps = sorted({gap for gap in (*missing_periods(self), *missing) if gap[1]})
+        self.begins_at = max(self.begins_at, begins_at)
         self.partial |= headers.get("X-SlimFaas-History-Partial") == "true"
         self.truncated = headers.get("X-SlimFaas-Truncated") == "true"
         self.kept_attempt = int(headers.get("X-SlimFaas-Attempt", 0)) or None

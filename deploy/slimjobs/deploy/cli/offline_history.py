@@ -32,6 +32,7 @@ from slimjobs.deploy.streams import progress
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.storage.errors import NewerFormat, NotALog
+from slimjobs.projections.history.gaps import gaps_of
 from slimjobs.projections.history.views import (
     ChangeFilter,
     ChangeSubject,
@@ -65,6 +66,7 @@ class OfflineHistory:
     def __init__(self, queries: HistoryQueries, location: str) -> None:
         self._queries, self.location = queries, location
         self.begins_at, self.partial, self.truncated = 0, False, False
+        self.gaps: list[tuple[int, int]] = []
         self.ends_at: int | None = None
         self.kept_attempt: int | None = None
 
@@ -134,4 +136,5 @@ class OfflineHistory:
 
     def _value(self, result: HistoryResult[_T]) -> _T:
         self.begins_at, self.partial, self.ends_at = result.start.at, result.start.partial, result.at
+        self.gaps = [(gap.from_ms, gap.to_ms) for gap in gaps_of(result.start)] if result.start.gaps else []
         return result.value

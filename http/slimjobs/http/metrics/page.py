@@ -14,7 +14,7 @@ from slimjobs.core.machine.requests.queries import ShowGauges
 from slimjobs.eventlog.storage.usage import Usage, usage_of
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.metrics.process import ProcessMetrics
-from slimjobs.http.metrics.samples import Durations, Sample, limit_samples, log_samples, node_samples
+from slimjobs.http.metrics.samples import Durations, Sample, history_samples, limit_samples, log_samples, node_samples
 from slimjobs.http.metrics.table import METRICS, PREFIX, Metric, MetricType
 from slimjobs.http.responses import HttpResponse
 from slimjobs.projections.metrics.gauges import Gauges
@@ -45,6 +45,7 @@ async def _page(api: ApiContext, context: RequestContext) -> bytes:
     samples = [
         *(log_samples(gauges, int(time.time() * 1000)) if gauges is not None else ()),
         *node_samples(api.service.raft_status, ready, usage, api.metrics),
+        *history_samples(api.service.history.health),
         *limit_samples(gauges, usage, api.metrics, api.settings),
     ]
     return await trio.to_thread.run_sync(format_samples, samples)

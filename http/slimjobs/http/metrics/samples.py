@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from slimjobs.core.decide.errors import QueueLimit
+from slimjobs.core.history.api import HistoryHealth
 from slimjobs.core.machine.cluster.status import RaftStatus
 from slimjobs.core.version import VERSION
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
@@ -16,6 +17,7 @@ from slimjobs.http.context import ApiSettings
 from slimjobs.http.metrics import process as limits
 from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.metrics.table import LIMITS
+from slimjobs.projections.history.views import HistoryCondition
 from slimjobs.projections.metrics.counters import OUTCOMES
 from slimjobs.projections.metrics.gauges import HOLDERS, DefinitionGauges, Gauges
 from slimjobs.projections.views import FireOutcome
@@ -107,6 +109,12 @@ def node_samples(raft: RaftStatus, ready: bool, usage: Usage | None, metrics: Pr
     for route, durations in metrics.durations.items():
         yield _durations("http_request_seconds", (route,), durations, US)
     yield Sample("build_info", (VERSION,), 1)
+
+
+def history_samples(health: HistoryHealth) -> Iterator[Sample]:
+    """The metrics of the node's history store."""
+    yield Sample("history_incomplete", (), health.condition in (HistoryCondition.COPYING, HistoryCondition.UNAVAILABLE))
+    yield Sample("history_gaps", (), health.gaps)
 
 
 def limit_samples(

@@ -13,6 +13,7 @@ import msgspec
 from slimjobs.core.decide.errors import OutcomeUnknown
 from slimjobs.core.history.rendering import (
     HISTORY_FROM,
+    HISTORY_GAPS,
     HISTORY_PARTIAL,
     OUTPUT_ATTEMPT,
     OUTPUT_SOURCE,
@@ -54,6 +55,11 @@ HEADERS: Final[Mapping[str, Schema]] = {
         "description": "The history is complete from this time on (Unix ms); 0 if nothing was ever dropped.",
         "schema": {"type": "integer"},
     },
+    HISTORY_GAPS: {
+        "description": f"Present if the history also has complete periods before `{HISTORY_FROM}`. It lists all "
+        "periods that are missing, oldest first, as `FROM-TO` in Unix ms.",
+        "schema": {"type": "string", "pattern": "^[0-9]+-[0-9]+(,[0-9]+-[0-9]+)*$"},
+    },
     HISTORY_PARTIAL: {
         "description": "Present if the oldest part of the history lacks details.",
         "schema": {"const": "true"},
@@ -89,7 +95,15 @@ LINK_PARAMETERS: Final = {"name": "$request.path.name", "id": "$response.body#/I
 
 # These headers may be absent from a response that lists them; all others are always present.
 OPTIONAL_HEADERS: Final = frozenset(
-    {"Link", "Idempotent-Replayed", "X-SlimFaas-Complete-From", HISTORY_PARTIAL, OUTPUT_ATTEMPT, OUTPUT_TRUNCATED}
+    {
+        "Link",
+        "Idempotent-Replayed",
+        "X-SlimFaas-Complete-From",
+        HISTORY_GAPS,
+        HISTORY_PARTIAL,
+        OUTPUT_ATTEMPT,
+        OUTPUT_TRUNCATED,
+    }
 )
 
 ERROR_HEADERS: Final[Mapping[str, frozenset[int]]] = {

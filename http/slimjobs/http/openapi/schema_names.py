@@ -64,7 +64,7 @@ from slimjobs.http.schemas.responses import (
     ScheduleJson,
     StatusJson,
 )
-from slimjobs.projections.history.views import ChangeSubject, HistoryStatus, HistoryWait, JobLoad
+from slimjobs.projections.history.views import ChangeSubject, HistoryCondition, HistoryStatus, HistoryWait, JobLoad
 from slimjobs.projections.views import Fire, FireOutcome, FollowUp, RunEvent, RunRow, RunStatus, Why, WhyKind
 
 SCHEMA_NAMES: Final[Mapping[type, str]] = {
@@ -101,6 +101,7 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     MemberRemovedJson: "MemberRemoved",
     MemberRole: "MemberRole",
     MemberRow: "MemberRow",
+    HistoryCondition: "HistoryCondition",
     NotifyOutcome: "NotifyOutcome",
     OutcomeJson: "Outcome",
     PausedJson: "Paused",

@@ -25,6 +25,7 @@ from slimjobs.core.history.filters import (
 )
 from slimjobs.core.history.rendering import (
     HISTORY_FROM,
+    HISTORY_GAPS,
     HISTORY_PARTIAL,
     OUTPUT_ATTEMPT,
     OUTPUT_SOURCE,
@@ -176,7 +177,7 @@ RUN_FILTERS: Final = (
     IDS,
 )
 
-START_HEADERS: Final = (HISTORY_FROM, HISTORY_PARTIAL)
+START_HEADERS: Final = (HISTORY_FROM, HISTORY_GAPS, HISTORY_PARTIAL)
 REFUSALS: Final = (*READ, 503)
 
 group: Final = RouteGroup("history")

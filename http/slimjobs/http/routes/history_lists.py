@@ -14,7 +14,7 @@ import msgspec
 
 from slimjobs.core.history.api import HistoryError, HistoryQueries, HistoryUnavailable
 from slimjobs.core.history.csv_export import csv_rows
-from slimjobs.core.history.rendering import HISTORY_FROM, HISTORY_PARTIAL
+from slimjobs.core.history.rendering import HISTORY_FROM, HISTORY_GAPS, HISTORY_PARTIAL
 from slimjobs.core.orchestrators.ports import OutputUnavailable
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.middleware.negotiation import preferred
@@ -23,6 +23,7 @@ from slimjobs.http.responses import NDJSON, Header, HttpResponse, StreamingRespo
 from slimjobs.http.routes.declaration import JSON_TYPE, NDJSON_TYPE
 from slimjobs.http.routes.parameters import CONTINUE, STALE, Parameter, RouteArguments, bad_request, integer, one_of
 from slimjobs.http.routes.runs import MAX_ROWS, NO_SNIFFING, next_link
+from slimjobs.projections.history.gaps import gaps_of, has_lost_rows
 from slimjobs.projections.history.views import HistoryResult, HistoryStart
 
 DEFAULT_ROWS: Final = 100
@@ -51,9 +52,15 @@ _Item = TypeVar("_Item")
 
 
 def start_headers(start: HistoryStart) -> tuple[Header, ...]:
-    """The headers that say where the history begins."""
-    begins = (HISTORY_FROM.encode(), b"%d" % start.at)
-    return (begins, (HISTORY_PARTIAL.encode(), b"true")) if start.partial else (begins,)
+    """The headers that say where the history begins, and what it lacks."""
+    headers = [(HISTORY_FROM.encode(), b"%d" % start.at)]
+    if start.gaps:
+        headers.append(
+            (HISTORY_GAPS.encode(), b",".join(b"%d-%d" % (gap.from_ms, gap.to_ms) for gap in gaps_of(start)))
+        )
+    if start.partial:
+        headers.append((HISTORY_PARTIAL.encode(), b"true"))
+    return tuple(headers)
 
 
 class HistoryList(msgspec.Struct, Generic[_Row, _Item], frozen=True):
@@ -108,14 +115,14 @@ class HistoryList(msgspec.Struct, Generic[_Row, _Item], frozen=True):
         self, api: ApiContext, context: RequestContext, page: HistoryResult[list[_Row]], remaining: int, *, as_csv: bool
     ) -> AsyncGenerator[bytes, None]:
         """This page and all further ones, with at most `remaining` rows together."""
-        encoder, is_first, complete_from = msgspec.json.Encoder(), True, max(page.start.at, self.from_ms)
+        encoder, is_first, first_start = msgspec.json.Encoder(), True, page.start
         api.exports[context.caller.internal] += 1  # counted here: a generator that never starts has no `finally`
         try:
             while True:
                 items = [self.to_json(row) for row in page.value]
                 yield self.to_csv(items, is_first) if as_csv else encoder.encode_lines(items)
                 remaining, is_first = remaining - len(items), False
-                if page.next is None and page.start.at > complete_from:
+                if page.next is None and has_lost_rows(first_start, page.start, self.from_ms):
                     raise HistoryUnavailable("Its oldest part was dropped meanwhile. Repeat it with a later 'from'.")
                 if page.next is None or not remaining:
                     return

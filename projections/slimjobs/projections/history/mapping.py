@@ -62,10 +62,14 @@ from slimjobs.eventlog.events.schedules import (
     ScheduleResumed,
     schedule_id_text,
 )
+from slimjobs.projections.history.gaps import without_times_after
 from slimjobs.projections.history.restrictions import as_dependency
 from slimjobs.projections.history.rows import (
     COMMON_CAUSES,
+    EVENTS_HEAD,
+    EVENTS_TAIL,
     NO_RUN,
+    OUTCOME_UNKNOWN,
     POSITION_BITS,
     HistoryProgress,
     QueueLoad,
@@ -87,9 +91,6 @@ SLICE_EVENTS: Final = 1000
 
 CHANGE_WEIGHT: Final = 50
 """A change counts as this many events, since its row has the previous value too, however large that is."""
-
-EVENTS_HEAD, EVENTS_TAIL = 8, 248
-"""A run with more events keeps its first and its last ones."""
 
 Located = tuple[int, int, Record, Event]
 """An event with the index of its record, its position in it, and the record."""
@@ -185,7 +186,8 @@ class RowMapper:
     def map(self, events: Sequence[Located]) -> NewRows:
         """The rows that these events add or change. Store them before the next call."""
         rows = self._rows = NewRows()
-        runs = rows.runs = {row.id: row for row in self._stored.runs(_earlier_runs(events))}
+        stored = self._stored.runs(_earlier_runs(events))
+        runs = rows.runs = {row.id: row for row in stored if row.reason != OUTCOME_UNKNOWN}
         for index, position, record, event in events:
             if type(event) is RunEnqueued:
                 self._enqueue(index, position, record, event)
@@ -229,7 +231,8 @@ class RowMapper:
             self.count(row, -1)
         if self._progress.last_ended.get(row.queue or row.job) == row.id:
             del self._progress.last_ended[row.queue or row.job]
-        self._load(row, queued=-(row.status is HistoryStatus.QUEUED), taken=-row.holds_slot)
+        if (row.queue or row.job) in self._progress.loads:  # the loads are void while a snapshot is being stored
+            self._load(row, queued=-(row.status is HistoryStatus.QUEUED), taken=-row.holds_slot)
 
     # Runs -----------------------------------------------------------------------------------------------------------
 
@@ -373,9 +376,8 @@ class RowMapper:
         elif isinstance(event, DefinitionRemoved):
             self._progress.last_ended.pop(name, None)
         elif isinstance(event, ClockReset):
-            start, dropped = self._progress.start, self._progress.dropped
-            self._progress.start = msgspec.structs.replace(start, at=min(start.at, event.to_ms))
-            self._progress.dropped = msgspec.structs.replace(dropped, at=min(dropped.at, event.to_ms))
+            self._progress.start = without_times_after(self._progress.start, event.to_ms)
+            self._progress.dropped = without_times_after(self._progress.dropped, event.to_ms)
         if kind is ChangeSubject.DEFINITION:
             private = is_unknown or any(_is_private(each) for each in (before, after) if each is not None)
         else:
@@ -458,9 +460,9 @@ def _append_event(row: StoredRun, index: int, position: int, record: Record, eve
     actor = record.actor_at(position) if type(event) in _WITH_ACTOR else None
     cause = _CAUSES.get(record.cause, record.cause)
     events = row.events
-    events.append(
-        StoredEvent(index - (row.seq >> POSITION_BITS), position, record.at - row.recorded_at, cause, event, actor)
-    )
+    stored = StoredEvent(index - (row.seq >> POSITION_BITS), position, record.at - row.recorded_at, cause, event, actor)
+    if row.listed or stored not in events:  # records are read again after a store has gone back to a snapshot
+        events.append(stored)
     if len(events) > EVENTS_HEAD + EVENTS_TAIL:
         del events[EVENTS_HEAD]
         row.partial = True

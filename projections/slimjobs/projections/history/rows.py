@@ -1,4 +1,4 @@
-"""The rows of the history, as they are stored. Changing any of them needs a new `SCHEMA_VERSION` of the store.
+"""The rows of the history, as they are stored. A change that older rows do not fit needs a migration of the store.
 
 Rows are ordered by `seq`, the position of an event in the log as one number. Times cannot order them, since the clock
 can be reset.
@@ -14,6 +14,7 @@ import msgspec
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import DependencyChanged
 from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
@@ -29,6 +30,12 @@ COMMON_CAUSES: Final = ("", "internal", "external", "orchestrator", "leader", "t
 """A stored event has the position of its cause in this tuple, if it is here."""
 
 NO_RUN: Final = RunId(b"")
+
+EVENTS_HEAD, EVENTS_TAIL = 8, 248
+"""A run with more events keeps its first and its last ones."""
+
+OUTCOME_UNKNOWN: Final = "OutcomeUnknown"
+"""The reason of a run that ended in a gap of the history. Its status is `Deleted`."""
 
 _KINDS: Final = {kind.lower(): kind for kind in ActorKind}
 
@@ -95,6 +102,11 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
     def index(self) -> int:
         """The index of the record that enqueued it."""
         return self.seq >> POSITION_BITS
+
+    @property
+    def is_from_snapshot(self) -> bool:
+        """Whether the record that enqueued it was never read, so that its caller and schedule are unknown."""
+        return bool(self.seq & UNKNOWN_POSITIONS)
 
     @property
     def end_index(self) -> int:
@@ -168,13 +180,15 @@ class QueueLoad(msgspec.Struct, array_like=True):
     admitted: dict[int, int] = {}
 
 
+@added(3, "revision", "lacks_space", "space_lost_at", optional=True)
 class HistoryProgress(msgspec.Struct):
     """The rows reflect the log up to `index`, at the time `at`, and `events_ahead` events of the next record.
 
     Up to `snapshot_index`, records precede the snapshot that the rows began with, so what they change may be unknown.
     `dropped` is where the history could begin at the earliest, after what was trimmed; with
     `dropped_unfinished`, that included runs which had not ended. `loads` and `last_ended` are by definition.
-    `backfill` is the position of an unfinished copy from a peer.
+    `backfill` is the position of an unfinished copy from a peer, and `revision` grows with all that copies add.
+    `lacks_space`: a full disk has cost rows that are not refilled yet. It last did so at the time `space_lost_at`.
     """
 
     index: int = 0
@@ -187,6 +201,9 @@ class HistoryProgress(msgspec.Struct):
     loads: dict[str, QueueLoad] = {}
     last_ended: dict[str, RunId] = {}
     backfill: bytes = b""
+    revision: int = 0
+    lacks_space: bool = False
+    space_lost_at: int = 0
 
 
 def kind_of_cause(cause: str) -> ActorKind | None:

@@ -9,6 +9,7 @@ import msgspec
 
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.definitions import Definition, Overrides
+from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
@@ -29,16 +30,50 @@ class HistoryStatus(enum.StrEnum):
     DELETED = "Deleted"
 
 
+class HistoryGap(msgspec.Struct, frozen=True, array_like=True):
+    """A period that the history lacks: from the index `first` and the time `from_ms` to before `end` and `to_ms`.
+
+    `oldest_run`: no run that was enqueued before this index has events in it. `partial`: as in `HistoryStart`.
+    """
+
+    first: int = 1
+    from_ms: int = 0
+    oldest_run: int = 0
+    end: int = 1
+    to_ms: int = 0
+    partial: bool = False
+
+
+@added(3, "gaps", optional=True)
 class HistoryStart(msgspec.Struct, frozen=True):
     """Where the history begins: it has every run that ended, and every change made, from this index and time on.
 
     `at` is 0 if nothing is missing. `partial`: its oldest runs lack details, or are incomplete around the start,
-    because they come from a snapshot or from records before the oldest snapshot.
+    because they come from a snapshot or from records before the oldest snapshot. `gaps` is empty unless there are
+    complete periods before the start as well. Read it with `gaps_of`.
     """
 
     index: int = 1
     at: int = 0
     partial: bool = False
+    gaps: tuple[HistoryGap, ...] = ()
+
+
+class HistoryCondition(enum.StrEnum):
+    """The history of a node.
+
+    - `Complete`: it has all that the connected members have, within its own limits
+    - `Gaps`: the same, but no member has some period within it
+    - `Copying`: it is still being read from the log, or copied from other members
+    - `Unavailable`: it cannot be written
+    - `Unknown`: the node has not reported it
+    """
+
+    UNKNOWN = "Unknown"
+    COMPLETE = "Complete"
+    GAPS = "Gaps"
+    COPYING = "Copying"
+    UNAVAILABLE = "Unavailable"
 
 
 class HistoryResult(msgspec.Struct, Generic[_T], frozen=True):

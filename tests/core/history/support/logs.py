@@ -5,7 +5,9 @@ from contextlib import closing, contextmanager
 
 from slimjobs.core.history.reader import HistoryReader
 from slimjobs.core.history.schema import STORE_NAME, open_for_reading, remove_store
-from slimjobs.core.history.writer import HistoryWriter, LogSource, StoreOutdated
+from slimjobs.core.history.transfer import PeerCopy, export_chunk
+from slimjobs.core.history.writer import HistoryWriter, LogSource
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.raft import Entry, EntryKind, HardState, Membership
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.pages import PageReader
@@ -23,27 +25,28 @@ class UnsyncedDirectory(DirectoryOnDisk):
 
 
 class Follower:
-    """Keeps a store up to date as a node does: it is opened when needed, and rebuilt when the log says so."""
+    """Keeps a store up to date as a node does: it is opened when needed, and continues at a snapshot if it must."""
 
-    def __init__(self, path, source, open_writer=HistoryWriter):
-        self.path, self._source, self._open = path, source, open_writer
+    def __init__(self, path, source):
+        self.path, self._source = path, source
         self.writer = None
-        self.rebuilds = 0
-        self._first_index = 1
 
     def advance(self, through, max_bytes=1 << 20):
-        try:
-            self.writer = self.writer or self._open(self.path, self._source(), first_index=self._first_index)
-            self.writer.advance(through, max_bytes)
-        except StoreOutdated as outdated:
-            self._first_index = max(self._first_index, outdated.first_index)
-            self.remove()
+        self.writer = self.writer or HistoryWriter(self.path, self._source())
+        self.writer.advance(through, max_bytes)
 
     def catch_up(self, through):
-        rebuilds = self.rebuilds
         while self.writer is None or self.writer.index < through:
             self.advance(through)
-            assert self.rebuilds < rebuilds + 5, "the store cannot be rebuilt"
+
+    def copy_from(self, peer, level=EVENT_LEVEL, chunks=10_000, copy=None):
+        """Fill the gaps from another `Follower`, with at most so many chunks. Returns their number."""
+        copy, count = copy or PeerCopy(), 0
+        request = copy.first_request(self.writer.progress, level)
+        while request is not None and count < chunks:
+            chunk, _ = export_chunk(peer.writer.tables, peer.writer.progress, request)
+            request, count = copy.take(self.writer, chunk), count + 1
+        return count
 
     def close(self):
         if self.writer is not None:
@@ -52,7 +55,6 @@ class Follower:
 
     def remove(self):
         self.close()
-        self.rebuilds += 1
         remove_store(self.path)
 
     @contextmanager
@@ -77,9 +79,15 @@ class LoggedDirectory:
     def records(self):
         return [(each.index, each.record) for each in self.builder.log]
 
-    def source(self):
-        pages = PageReader(self.files, bytes.fromhex(self.storage.incarnation), self.first)
+    def source(self, first=None):
+        pages = PageReader(self.files, bytes.fromhex(self.storage.incarnation), first or self.first)
         return LogSource(self.files, self.storage.incarnation, pages, self.storage.last_index)
+
+    def peer(self, first=1, name=""):
+        """The up-to-date store of another node, whose log begins at this index. The caller closes it."""
+        peer = Follower(self.directory / f"peer-{name or first}.sqlite", lambda: self.source(first))
+        peer.catch_up(self.write())
+        return peer
 
     def write(self):
         """Append the builder's new records. Returns the last index."""

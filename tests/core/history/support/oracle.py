@@ -5,6 +5,8 @@ from collections import Counter
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.runs import KeyUsed, RunDeleted, RunsExpired, run_id_text
 from slimjobs.projections.fold import apply_events, begin_record
+from slimjobs.projections.history.gaps import gaps_of
+from slimjobs.projections.history.rows import OUTCOME_UNKNOWN
 from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS
 from slimjobs.projections.history.views import ChangeFilter, ChangeSubject, RunFilter, StatsFilter
 from slimjobs.projections.runs.listing import detail_of_run
@@ -56,7 +58,17 @@ def assert_equals_fold(reader, records):
     ids = {row.id for row in stored}
     assert len(ids) == len(stored)
     assert [row.index for row in stored] == sorted((row.index for row in stored), reverse=True)
+    gaps = gaps_of(start)
+
+    def is_in_gap(index):
+        """Before the oldest snapshot of release 0.1.0, the log has records but no state."""
+        return (index <= progress.snapshot_index and start.partial) or any(gap.first <= index < gap.end for gap in gaps)
+
     for row in stored:
+        if row.reason == OUTCOME_UNKNOWN:
+            assert row.partial
+            assert is_in_gap(expected[row.id]["end"]), f"{run_id_text(row.id)} has no outcome, and {start} no such gap"
+            continue
         wanted = {key: value for key, value in expected[row.id].items() if key != "end"}
         if row.partial and reader.run(row.id).value.definition is None:
             del wanted["args"]
@@ -64,13 +76,14 @@ def assert_equals_fold(reader, records):
     for run, known in expected.items():
         is_in_range = known["end"] is None or known["end"] >= start.index or known["ended_at"] > start.at
         may_be_lost = progress.dropped_unfinished or (known["end"] or first.index + 1) <= progress.snapshot_index
+        if start.gaps and known["end"] is not None and not is_in_gap(known["end"]) and not progress.dropped_unfinished:
+            assert run in ids or known["index"] < gaps[0].end, f"{run_id_text(run)} is missing between gaps: {start}"
         if is_in_range and not (start.partial and known["index"] < start.index and may_be_lost):
             assert run in ids, f"{run_id_text(run)} is missing from a history that begins at {start}: {known}"
     assert start.index > 1 or (start.at, start.partial) == (0, False)
     shown = [(each.index, each.name) for each in all_pages(reader.changes, ChangeFilter(kind=ChangeSubject.DEFINITION))]
-    assert [each for each in shown[::-1] if each[0] >= start.index] == [
-        each for each in changes if each[0] >= start.index
-    ]
+    is_covered = {index: not any(gap.first <= index < gap.end for gap in gaps) for index, _ in (*shown, *changes)}
+    assert [each for each in shown[::-1] if is_covered[each[0]]] == [each for each in changes if is_covered[each[0]]]
     for step in (60_000, HOUR_MS, DAY_MS):
         counted = Counter(
             (row.ended_at // step * step, row.job, "Cancelled" if row.reason == "Cancelled" else row.status)

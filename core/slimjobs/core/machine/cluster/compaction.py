@@ -7,6 +7,7 @@ A snapshot is written before the previous one and the log are removed, so the st
   A leader appends a checkpoint. Any other node saves its state by itself, since its disk may fill at another rate.
 - When a snapshot would not help, the leader expires the oldest ended runs. That shrinks the state, and the runner
   removes their files.
+- When the log cannot go on even so, it demands space of the history store.
 
 On a disk with ample space none of this does anything.
 """
@@ -14,7 +15,7 @@ On a disk with ample space none of this does anything.
 from __future__ import annotations
 
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
 from slimjobs.core.decide.runs.deadlines import MAX_EXPIRIES_PER_RECORD
 from slimjobs.core.machine.cluster.checkpoints import Checkpoints
@@ -53,16 +54,27 @@ QUORUM_FULL_NS: Final = 5 * SECOND_NS
 SMALL_STATE_BYTES: Final = 1 << 20
 """A state of this size fits every supported volume, so it is not what fills the disks of other nodes."""
 
+REFUSAL_DEMANDED_NS: Final = 5 * SECOND_NS
 REFUSAL_REPORTED_NS: Final = 60 * SECOND_NS
 DOWNLOAD_FAILURE_REPORTED_NS: Final = 5 * SECOND_NS
 
 REMEDY: Final = "Let queued runs end or delete them, or enlarge the volume or SlimData__MaxBytes"
 
 
+class SpaceDemand(NamedTuple):
+    """`free_bytes`: the free space with which the log could go on; 0 while it can. `is_tight`: it is saving space."""
+
+    free_bytes: int = 0
+    is_tight: bool = False
+
+
+NO_DEMAND: Final = SpaceDemand()
+
+
 class Compaction:
     """`problems`: the full disks that this node knows of. `next_wake_ns`: when it has to be called without input.
 
-    `lacks_space_for_snapshot`: a snapshot would free space, but did not fit, and has not been taken since.
+    `can_history_shrink`: the history store may meet a `space_demand`, so records wait for that.
     """
 
     def __init__(
@@ -83,13 +95,14 @@ class Compaction:
         self._outbox = outbox
         self.problems: tuple[str, ...] = ()
         self.next_wake_ns: int | None = None
-        self.lacks_space_for_snapshot = False
+        self.space_demand = SpaceDemand()
+        self.can_history_shrink = False
         self._measured_index: Index | None = None
         self._grown_at_measure = self._grown_at_snapshot = 0
         self._measure_ns = self._snapshot_ns = self._expire_ns = self._poll_ns = self._member_checkpoint_ns = 0
         self._snapshot_retry_ns = STEP_NS
         self._member_checkpoints_left = 0
-        self._download_failed_until_ns = 0
+        self._download_failed_until_ns = self._download_bytes = 0
         self._full_since_ns: int | None = None
         self._quorum_full_since_ns: int | None = None
 
@@ -120,11 +133,8 @@ class Compaction:
         if self._is_measured or not self._is_tight(space):
             disk.is_out_of_space = disk.slack_after_snapshot < 0 or (disk.slack < 0 and not self._snapshot_fits(space))
         disk.is_out_of_space |= now.monotonic_ns < self._download_failed_until_ns
-        if not self._is_snapshot_useful(space):
-            self.lacks_space_for_snapshot = False
-        elif self._is_measured and not self._checkpoints.is_busy and not self._snapshot_fits(space):
-            self.lacks_space_for_snapshot = True
         resolved = self._resolve_demands(space, now)
+        self._update_space_demand(space, now)
         self._list_problems(space, now)
         is_waiting = disk.is_reclaiming or (self._is_tight(space) and bool(self._journal.state.finished))
         if not (is_waiting or self._is_tight(space) or self._full_since_ns is not None):
@@ -137,9 +147,9 @@ class Compaction:
             self._poll_ns = now.monotonic_ns + STEP_NS
         self.next_wake_ns = now.monotonic_ns + (0 if resolved else STEP_NS if is_waiting else SECOND_NS)
 
-    def on_download_failed(self, now: Now) -> None:
+    def on_download_failed(self, size: int, now: Now) -> None:
         """The disk refused the leader's snapshot. Reporting a full disk makes the leader write a newer one."""
-        self._download_failed_until_ns = now.monotonic_ns + DOWNLOAD_FAILURE_REPORTED_NS
+        self._download_failed_until_ns, self._download_bytes = now.monotonic_ns + DOWNLOAD_FAILURE_REPORTED_NS, size
 
     # The size of the state ------------------------------------------------------------------------------------------
 
@@ -268,11 +278,40 @@ class Compaction:
             or self._checkpoints.is_busy
             or (self._is_snapshot_useful(space) and self._snapshot_fits(space))
             or bool(self._journal.state.finished)
+            or self.can_history_shrink
             or now.monotonic_ns < self._expire_ns + STEP_NS
         )
         may_reserve = for_preallocation.size > disk.take_refused_reservation()
         resolved = for_space.resolve(disk.slack, may_free, now)
         return for_preallocation.resolve(disk.writable_bytes, may_reserve, now) or resolved
+
+    # Space of the history store -------------------------------------------------------------------------------------
+
+    def _update_space_demand(self, space: VolumeUsage, now: Now) -> None:
+        if not self._is_tight(space) and not self._disk.is_full:
+            self.space_demand = NO_DEMAND
+        elif self._checkpoints.is_busy or (self._is_snapshot_useful(space) and self._snapshot_fits(space)):
+            self.space_demand = SpaceDemand(is_tight=True)
+        elif self._is_measured or not self._is_tight(space):
+            lacking = int(self._lacking_bytes(space, now))
+            # The margins grow with the free space, and a little more keeps the next request from waiting again.
+            free_bytes = space.free + lacking + lacking // 4 + space.margin // 8 if lacking > 0 else 0
+            self.space_demand = SpaceDemand(free_bytes, is_tight=True)
+
+    # A leader needs space only when it has a record to write. Of other nodes, it needs to hear that they are not full.
+    def _lacking_bytes(self, space: VolumeUsage, now: Now) -> float:
+        """How much more free space the log needs for its next record."""
+        disk, is_leader = self._disk, self._raft.role is Role.LEADER
+        for_snapshot = self._snapshot_bytes - space.free if self._is_snapshot_useful(space) else 0
+        if now.monotonic_ns < self._download_failed_until_ns and self._download_bytes > space.free:
+            return self._download_bytes - space.free
+        record = _waiting_bytes(disk.preallocation_demand, space, now)
+        if record > disk.writable_bytes or (not is_leader and disk.writable_bytes < space.headroom):
+            return for_snapshot or max(record, space.margin // 2) - space.free
+        new_work = _waiting_bytes(disk.space_demand, space, now)
+        if not new_work and (is_leader or not disk.is_full):
+            return 0
+        return max(for_snapshot, new_work - (disk.slack_after_snapshot if for_snapshot else disk.slack))
 
     # Problems -------------------------------------------------------------------------------------------------------
 
@@ -294,6 +333,12 @@ class Compaction:
 
 def _could_fit(size: int, space: VolumeUsage) -> bool:
     return size <= space.total - 2 * space.margin
+
+
+def _waiting_bytes(demand: Demand, space: VolumeUsage, now: Now) -> int:
+    """The size of a reasonable record that waits for space, or was refused a moment ago; 0 if there is none."""
+    size = demand.size or (demand.refused if now.monotonic_ns < demand.refused_ns + REFUSAL_DEMANDED_NS else 0)
+    return size if _could_fit(size, space) else 0
 
 
 def _is_refused(demand: Demand, supply: float, space: VolumeUsage, now: Now) -> bool:

@@ -409,6 +409,7 @@ class Members:
             version=self._settings.version if is_own else peer_version,
             checkpoint_index=checkpoint.at if checkpoint.digest else -1,
             checkpoint_hash=checkpoint.digest.hex(),
+            history=self._reports.history_of(node),
         )
 
     def _role(self, node: NodeId) -> MemberRole:

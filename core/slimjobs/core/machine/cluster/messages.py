@@ -44,6 +44,7 @@ from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.eventlog.raft.messages import Append, Message
 from slimjobs.eventlog.raft.types import Index, Natural, NodeId, Term
+from slimjobs.projections.history.views import HistoryCondition
 from slimjobs.projections.schedules.backups import BackupSchedule
 
 
@@ -111,6 +112,7 @@ class SnapshotChunk(msgspec.Struct, frozen=True, array_like=True, tag=37, gc=Fal
     content: bytes
 
 
+@added(3, "history", optional=True)
 @added(2, "free_memory", "dropped", "drop_reason", optional=True)
 class MemberReport(msgspec.Struct, frozen=True, array_like=True, tag=38, gc=False):
     """A member's status, for its leader (see `reports`). `digest` is the hash of its state at `checkpoint`.
@@ -133,6 +135,7 @@ class MemberReport(msgspec.Struct, frozen=True, array_like=True, tag=38, gc=Fals
     free_memory: int | None = None
     dropped: Index = Index(0)
     drop_reason: DropReason | None = None
+    history: HistoryCondition = HistoryCondition.UNKNOWN
 
 
 @added(2)

@@ -20,6 +20,7 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.cluster import CheckpointAgreed
 from slimjobs.eventlog.raft import Index, NodeId, Raft, Role, Term
 from slimjobs.eventlog.storage.requests import LogStart
+from slimjobs.projections.history.views import HistoryCondition
 
 MEMORY_REPORT_ELECTIONS: Final = 3
 """A report of free memory counts for so many election timeouts. A member that has died must not stop new work."""
@@ -47,7 +48,7 @@ class CheckpointHash(NamedTuple):
 class MemberReports:
     """The latest report of every member. `own`: this node's last checkpoint, as of `now_ns`.
 
-    `log_start`: how much of its log this node has dropped.
+    `log_start`: how much of its log this node has dropped. `history`: the condition of its history store.
     `free_memory`: what the members with a memory budget have lately reported to this leader.
     """
 
@@ -62,6 +63,7 @@ class MemberReports:
         self._clock_ms = 0
         self.own = CheckpointHash()
         self.log_start = LogStart()
+        self.history = HistoryCondition.UNKNOWN
         self.now_ns = 0
         self.free_memory: dict[NodeId, int] = {}
 
@@ -100,7 +102,8 @@ class MemberReports:
             me, to, now.wall_ms, last_index, commit, *checkpoint, level, version, raft.term, is_full, free_memory
         )
         dropped, reason = self.log_start.dropped, self.log_start.reason
-        self._outbox.messages.append(msgspec.structs.replace(report, dropped=dropped, drop_reason=reason))
+        report = msgspec.structs.replace(report, dropped=dropped, drop_reason=reason, history=self.history)
+        self._outbox.messages.append(report)
 
     @property
     def _voter_reports(self) -> Sequence[ReceivedReport]:
@@ -156,6 +159,12 @@ class MemberReports:
             return self.log_start
         received = self.received.get(node)
         return LogStart() if received is None else LogStart(received.report.dropped, received.report.drop_reason)
+
+    def history_of(self, node: NodeId) -> HistoryCondition:
+        """The condition of that node's history store, as far as this one knows."""
+        if node == self._raft.id:
+            return self.history
+        return self.received[node].report.history if node in self.received else HistoryCondition.UNKNOWN
 
     def agreement(self, own: CheckpointHash) -> CheckpointAgreed | None:
         """A new checkpoint at which a majority of the voters had the same state; None if there is none."""

@@ -86,6 +86,11 @@ class SnapshotTransfer:
             download.busy = False
             self._request_chunk(download)
 
+    @property
+    def download_bytes(self) -> int:
+        """The size of the snapshot that is being downloaded; 0 if none is, or its size is still unknown."""
+        return 0 if self._download is None else self._download.size
+
     def is_downloading(self, index: Index) -> bool:
         """Whether this snapshot is being downloaded."""
         return self._download is not None and self._download.index == index

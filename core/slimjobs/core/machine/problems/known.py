@@ -14,7 +14,6 @@ from slimjobs.core.machine.inputs import (
     AccessTokenProblems,
     BackupStatus,
     ConfigurationRefused,
-    HistoryProblem,
     Now,
     WebhooksLoaded,
 )
@@ -48,21 +47,20 @@ class KnownProblems:
         self._memory_problems = memory_problems
         self._of_configuration: tuple[str, ...] = ()
         self._of_access_tokens: tuple[str, ...] = ()
-        self._of_backups = self._of_history = ""
+        self._of_backups = ""
+        self.of_history: tuple[str, ...] = ()
         self.of_disks: tuple[str, ...] = ()
         self._unknown_authors = UnknownAuthors()
         self.of_foreign_jobs: tuple[ForeignCluster, ...] = ()  # what the leader cannot record at event level 1
         self._is_log_ahead = False
         self.webhooks: WebhooksLoaded | None = None
 
-    def on_report(self, report: ConfigurationRefused | BackupStatus | HistoryProblem, _: Now) -> None:
+    def on_report(self, report: ConfigurationRefused | BackupStatus, _: Now) -> None:
         """Store or clear a problem that was found outside the machine."""
         if isinstance(report, ConfigurationRefused):
             self._of_configuration = report.problems
-        elif isinstance(report, BackupStatus):
-            self._of_backups = report.problem
         else:
-            self._of_history = report.problem
+            self._of_backups = report.problem
 
     def on_access_tokens(self, report: AccessTokenProblems, _: Now) -> None:
         """Store or clear the problems of the file of access tokens."""
@@ -92,7 +90,7 @@ class KnownProblems:
         yield from self._memory_problems()
         yield from self.stalled.problems(state)
         yield from describe_dropped_follow_ups(state, self.wall_ms)
-        yield from filter(None, (self._of_backups, self._of_history))
+        yield from filter(None, (self._of_backups, *self.of_history))
         if (ahead := time_ahead(state, self.wall_ms)) is not None:
             yield (
                 f"The log's time is ahead of this node's clock: {_format_time(ahead)}. Until then no schedule is due "

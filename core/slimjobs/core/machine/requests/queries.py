@@ -10,6 +10,7 @@ from slimjobs.core.decide.commands import Trigger
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.projections.history.views import HistoryCondition
 from slimjobs.projections.metrics.gauges import Gauges
 from slimjobs.projections.schedules.backups import BackupView
 from slimjobs.projections.views import DryRun, FireList, RunDetail, RunPage, RunStatus, ScheduleList, Status
@@ -98,6 +99,7 @@ class MemberRole(StrEnum):
     ABSENT = "Absent"
 
 
+@added(3, "history", optional=True)
 class MemberRow(msgspec.Struct, frozen=True, rename="pascal"):
     """One member. Unknown numbers are -1, unknown texts empty.
 
@@ -115,6 +117,7 @@ class MemberRow(msgspec.Struct, frozen=True, rename="pascal"):
     version: str
     checkpoint_index: int
     checkpoint_hash: str
+    history: HistoryCondition = HistoryCondition.UNKNOWN
 
 
 @added(3, "problems", optional=True)

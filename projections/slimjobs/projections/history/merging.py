@@ -1,0 +1,58 @@
+"""Combines what different sources know about one run.
+
+A row from the log has everything up to some index. A row from a snapshot has the later state, but no callers and no
+causes. Merging takes the best of both, and changes nothing when it is repeated.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from slimjobs.projections.history.rows import EVENTS_HEAD, EVENTS_TAIL, OUTCOME_UNKNOWN, StoredEvent, StoredRun
+from slimjobs.projections.history.views import HistoryStatus
+
+
+def closed_run(row: StoredRun, at: int) -> StoredRun:
+    """The row of a run that left the lists during a gap, which began at this time."""
+    closed = replace(row, listed=False, holds_slot=False)
+    if row.ended_at < 0:
+        closed.status, closed.reason = HistoryStatus.DELETED, OUTCOME_UNKNOWN
+        closed.ended_at = max(at, row.enqueued_at, row.admitted_at)
+    return closed
+
+
+def merged_run(own: StoredRun, other: StoredRun, through: int) -> StoredRun:
+    """The own row with what the other adds. Events after the index `through` are left out: the log will bring them."""
+    knows_more = other.reason != OUTCOME_UNKNOWN or other.end_index > own.end_index
+    if own.reason == OUTCOME_UNKNOWN and knows_more and other.ended_at >= 0:
+        row, rest = replace(other, listed=False, holds_slot=False), own
+    else:
+        row, rest = replace(own), other
+    if row.is_from_snapshot and not rest.is_from_snapshot:
+        row.seq, row.recorded_at, row.cause, row.actor = rest.seq, rest.recorded_at, rest.cause, rest.actor
+        row.schedule, row.instant, row.trusted = rest.schedule, rest.instant, rest.trusted
+        row.ahead, row.taken = -1 if row.delay_ms else rest.ahead, rest.taken
+        if row.admitted_at >= 0 and rest.admitted_at >= 0:
+            row.overtaken = rest.overtaken
+    row.parent = row.parent or rest.parent
+    records, others = _events_by_record(own, row), _events_by_record(other, row)
+    for index, events in others.items():
+        if row.index + index <= through and _detail(events) > _detail(records.get(index, [])):
+            records[index] = events
+    row.events = [event for index in sorted(records) for event in records[index]]
+    row.partial = (own.partial and other.partial) or len(row.events) >= EVENTS_HEAD + EVENTS_TAIL
+    del row.events[EVENTS_HEAD:-EVENTS_TAIL]
+    return row
+
+
+def _events_by_record(source: StoredRun, row: StoredRun) -> dict[int, list[StoredEvent]]:
+    """The events of `source` by their relative index, with times that are relative to `row`."""
+    records: dict[int, list[StoredEvent]] = {}
+    for event in source.events:
+        records.setdefault(event.index, []).append(replace(event, at=source.recorded_at + event.at - row.recorded_at))
+    return records
+
+
+def _detail(events: list[StoredEvent]) -> tuple[int, bool]:
+    """How well the events of one record are known. Those from a snapshot have no cause."""
+    return len(events), any(event.cause for event in events)

@@ -239,17 +239,12 @@ class CreatedJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=Tr
 
 
 class CountJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """The number of runs that an action was applied to, or in a dry run would be."""
+    """The number of runs that an action was applied to, or in a dry run would be.
 
-    count: int
-
-
-class RetryCountJson(CountJson, frozen=True):
-    """The number of runs that were retried, or in a dry run would be, and of the matching runs that were left out.
-
-    A replayed response has only `Count`.
+    A retry also counts the matching runs that it left out, unless its response is replayed.
     """
 
+    count: int
     skipped_retried: int | msgspec.UnsetType = msgspec.UNSET
     skipped_cancelled: int | msgspec.UnsetType = msgspec.UNSET
 

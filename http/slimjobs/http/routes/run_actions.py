@@ -45,7 +45,7 @@ from slimjobs.eventlog.events.runs import CANCELLED, RUN_ID_BYTES, RunId, parse_
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, BadRequest, RequestContext, acquire_slot, new_run_ids
 from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import CountJson, CreatedJson, RetryCountJson
+from slimjobs.http.openapi.wire import CountJson, CreatedJson
 from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response, unknown_outcome
 from slimjobs.http.responses import HttpResponse, json_response
 from slimjobs.http.routes.declaration import ENQUEUE, JSON_TYPE, WRITE, ResponseSpec, RouteGroup, json_spec
@@ -162,7 +162,7 @@ async def cancel_run(api: ApiContext, context: RequestContext, arguments: RouteA
     ResponseSpec(
         200,
         "The number of runs that were retried, and of those that were left out.",
-        {JSON_TYPE: (RetryCountJson, RetryCountJson(3, 2, 0))},
+        {JSON_TYPE: (CountJson, CountJson(3, 2, 0))},
         ("Idempotent-Replayed",),
     ),
     refusals=(*ENQUEUE, 503),
@@ -193,7 +193,7 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
     if not isinstance(reply.value, RunsAccepted):
         return api.refusal(_explained(reply, context), context)
     if reply.value.replayed:  # the key does not remember what was left out
-        return json_response(200, RetryCountJson(len(reply.value.runs)), reply.index, replayed(True))
+        return json_response(200, CountJson(len(reply.value.runs)), reply.index, replayed(True))
     return json_response(200, _retry_count_json(counts), reply.index)
 
 
@@ -228,8 +228,8 @@ async def _select_to_retry(api: ApiContext, requested: RunFilter, skips: RetrySk
     return found.value, found.index
 
 
-def _retry_count_json(counts: RetryCounts) -> RetryCountJson:
-    return RetryCountJson(counts.taken, skipped_retried=counts.retried, skipped_cancelled=counts.cancelled)
+def _retry_count_json(counts: RetryCounts) -> CountJson:
+    return CountJson(counts.taken, skipped_retried=counts.retried, skipped_cancelled=counts.cancelled)
 
 
 @bulk_group.add(

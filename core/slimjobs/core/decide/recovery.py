@@ -1,4 +1,4 @@
-"""The events that turn one surviving node into a new single-node cluster.
+"""The events that turn one surviving node, or a backup, into a new single-node cluster.
 
 The other nodes may still be running, with the jobs that they started. So the new cluster has another id, and gives
 up every object of the old one. Nodes of the old cluster can join it only with empty directories.
@@ -6,17 +6,30 @@ up every object of the old one. Nodes of the old cluster can join it only with e
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from typing import Final
+
 from slimjobs.core.decide.runs.follow_ups import due_follow_ups
+from slimjobs.core.decide.schedules.firing import blocked_instant
+from slimjobs.core.decide.schedules.management import Calendar, next_instant
+from slimjobs.core.decide.schedules.restore import skip_until_restore
 from slimjobs.eventlog.events.archives import ArchiveForgotten
-from slimjobs.eventlog.events.cluster import ClusterFounded, MemberDropped, MemberNamed
+from slimjobs.eventlog.events.cluster import ClusterFounded, LevelRaised, MemberDropped, MemberNamed
+from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.queues import QueuePaused
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import CANCELLED, FollowUpDropped, RunFailed, RunGone
+from slimjobs.eventlog.events.schedules import BackupRestored, ScheduleAdded, ScheduleRetimed
 from slimjobs.eventlog.raft.types import NodeId
+from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
 
 REASON = "ClusterRecovered"
 
-_DETAIL = "the cluster was recovered from one node; its Job or process, if any, belongs to the former cluster"
+PAUSE_NOTE: Final = "restored from a backup; the queued runs may have run after it was written"
+
+_PAUSE_LEVEL: Final = 2
+_DETAIL = "the cluster was recovered; its Job or process, if any, belongs to the former cluster"
 _OUTCOME_UNKNOWN = "the cluster was recovered, and the parent may still be running or may have succeeded"
 
 
@@ -32,3 +45,38 @@ def recover(state: State, cluster: str, name: str, node: NodeId) -> tuple[Event,
         ClusterFounded(cluster, state.checks_peer_addresses),
         MemberNamed(name, node),
     )
+
+
+def hold_back(state: State, calendar: Calendar, at: int) -> Iterator[Event]:
+    """The events that keep a cluster from repeating what the old one may have done after the backup with this state.
+
+    Queues with runs are paused, and instants up to the time `at` are skipped.
+    """
+    paused = _queues_to_pause(state)
+    if paused and state.level < _PAUSE_LEVEL:
+        yield LevelRaised(_PAUSE_LEVEL)
+    yield from (QueuePaused(name, None, PAUSE_NOTE) for name in paused)
+    for schedule in state.schedules.by_id.values():
+        if not schedule.is_paused:
+            yield from _past_instants(schedule, calendar, at)
+    added = sum(each.source is Source.API for each in state.schedules.by_id.values())
+    yield BackupRestored(state.cluster, state.index, added)
+
+
+# A pause with an end would let the runs start before anybody has looked at them, so it is replaced.
+def _queues_to_pause(state: State) -> list[str]:
+    """The queues that have runs, except those that an operator has paused until further notice."""
+    held = {name for name, pause in state.restrictions.pauses.items() if pause.until is None}
+    return sorted({queue.name for queue in state.waiting_queues()} - held)
+
+
+def _past_instants(schedule: Schedule, calendar: Calendar, at: int) -> Iterator[Event]:
+    timetable, due = calendar(schedule.plan), schedule.next_due
+    if schedule.needs_retiming:
+        due = next_instant(timetable, due - 1)
+        yield ScheduleRetimed(schedule.schedule, due, schedule.job)
+    if due != NEVER and due <= at:
+        yield skip_until_restore(schedule.schedule, schedule.job, timetable, due, at)
+    elif blocked_instant(schedule) is not None:  # adding it again makes it forget the instant that it would make up for
+        progress = schedule.last_fired, schedule.paused_since, tuple(schedule.unfinished), schedule.author
+        yield ScheduleAdded(schedule.schedule, schedule.job, schedule.source, schedule.plan, due, *progress)

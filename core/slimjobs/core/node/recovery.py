@@ -9,13 +9,17 @@ import os
 import pwd
 import secrets
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Final
 
 import msgspec
 
-from slimjobs.core.decide.recovery import recover
+from slimjobs.core.decide.recovery import hold_back, recover
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text, sole_actor
 from slimjobs.eventlog.events.levels import without_optional
+from slimjobs.eventlog.events.queues import QueuePaused
 from slimjobs.eventlog.events.record import Record, decode_record, encode_record
 from slimjobs.eventlog.raft import Entry, EntryKind, HardState, Index, Membership, Term, encode_membership
 from slimjobs.eventlog.storage.files import Files
@@ -25,6 +29,9 @@ from slimjobs.projections.fold import apply
 from slimjobs.projections.snapshot import restore
 from slimjobs.projections.state import State
 
+EVENTS_PER_RECORD: Final = 500
+"""There may be an event for each of 10,000 schedules. One record with all would take much memory on every node."""
+
 _NO_CLUSTER: Final = "this directory does not belong to a cluster yet; start a node with it to join or form one"
 
 
@@ -33,8 +40,8 @@ class NothingToRecover(Exception):
 
 
 class Recovered(msgspec.Struct, frozen=True):
-    """The new cluster and its node, the previous cluster, the last index of the log, and the number of runs that are
-    still queued or have failed.
+    """The new cluster and its node, the previous cluster, the last index of the log, the number of runs that are still
+    queued or have failed, and the queues that the recovery has paused.
     """
 
     cluster: str
@@ -43,49 +50,55 @@ class Recovered(msgspec.Struct, frozen=True):
     index: Index
     queued: int
     failed: int
+    paused: tuple[str, ...]
 
 
-def recover_directory(files: Files, options: StorageOptions, name: str) -> Recovered:
+def recover_directory(files: Files, options: StorageOptions, name: str, *, is_backup: bool = False) -> Recovered:
     """Make the node of this directory the only member of a new cluster. It keeps its name in the log, or gets `name`.
+
+    `is_backup`: the old cluster went on after the end of this log, so whatever was due may have been done.
 
     Raises `NothingToRecover`, and the errors of opening: `DirectoryLocked`, `NewerFormat`, `Damage`, `BrokenLog`.
     """
     if IDENTITY not in files.names():
         raise NothingToRecover(_NO_CLUSTER)
+    with opened_storage(files, options) as storage:
+        return _recover(storage, name, is_backup)
+
+
+@contextmanager
+def opened_storage(files: Files, options: StorageOptions) -> Iterator[Storage]:
+    """Lock the directory during the block. What a block that succeeds has written is durable."""
     storage = Storage.open(files, secrets.token_hex(16), options)
     try:
-        recovered = _recover(storage, name)
+        yield storage
         storage.sync()
     except BaseException:
         storage.abandon()
         raise
     storage.close()
-    return recovered
 
 
-def _recover(storage: Storage, name: str) -> Recovered:
+def _recover(storage: Storage, name: str, is_backup: bool) -> Recovered:
     state, last_term = _fold_log(storage)
     if not state.cluster:
         raise NothingToRecover(_NO_CLUSTER)
-    before, cluster, node = state.cluster, secrets.token_hex(8), node_id(storage.incarnation)
+    cluster, node = secrets.token_hex(8), node_id(storage.incarnation)
     name = next((known for known, member in state.members.items() if member == node), name)
     term = Term(max(storage.hard_state.term, last_term) + 1)
-    at, actors = (
-        max(state.at, time.time_ns() // 1_000_000),
-        sole_actor(Actor(ActorKind.OFFLINE, user=_user(), node=name)),
-    )
-    record = without_optional(Record(at, "recover", recover(state, cluster, name, node), actors), state.level)
-    first = storage.last_index + 1
-    failed = len(state.active)
+    at = max(state.at, time.time_ns() // 1_000_000)
+    actors = sole_actor(Actor(ActorKind.OFFLINE, user=_user(), node=name))
+    held = tuple(hold_back(state, TimetableCache(), at)) if is_backup else ()
+    batches = [held[start : start + EVENTS_PER_RECORD] for start in range(0, len(held), EVENTS_PER_RECORD)]
+    payloads = [(EntryKind.CONFIGURATION, encode_membership(Membership((node,))))]
+    for events in (*batches, recover(state, cluster, name, node)):
+        record = without_optional(Record(at, "recover", events, actors), state.level)
+        payloads.append((EntryKind.RECORD, encode_record(record)))
     storage.write_hard_state(HardState(term, node))
-    storage.append(
-        None,
-        [
-            Entry(Index(first), term, EntryKind.CONFIGURATION, encode_membership(Membership((node,)))),
-            Entry(Index(first + 1), term, EntryKind.RECORD, encode_record(record)),
-        ],
-    )
-    return Recovered(cluster, name, before, Index(first + 1), len(state.queued), failed)
+    numbered = enumerate(payloads, storage.last_index + 1)
+    storage.append(None, [Entry(Index(index), term, kind, payload) for index, (kind, payload) in numbered])
+    paused = tuple(event.job for event in held if isinstance(event, QueuePaused))
+    return Recovered(cluster, name, state.cluster, storage.last_index, len(state.queued), len(state.active), paused)
 
 
 def _user() -> str:

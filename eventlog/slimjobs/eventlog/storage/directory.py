@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.eventlog.storage.errors import Damage
+from slimjobs.eventlog.storage.errors import Damage, UnfinishedRecovery
 from slimjobs.eventlog.storage.files import LOCK, Files
 from slimjobs.eventlog.storage.identity import IDENTITY, TEMPORARY, Identity, write_identity
 from slimjobs.eventlog.storage.log_start import log_start_names
@@ -23,15 +23,20 @@ from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.slots import HARD_STATE, MARKER, HardStateFile, MarkerFile, create_slots
 from slimjobs.eventlog.storage.snapshots import mark_damaged, snapshot_indices, snapshot_name
 
+UNFINISHED_RECOVERY: Final = "unfinished-recovery"
+"""The folder in which a directory is built from a backup. While it exists, the directory may be incomplete."""
+
 _DAMAGED_FOLDER: Final = re.compile(r"damaged-(\d+)")
 
 
 @contextlib.contextmanager
 def locked(files: Files) -> Iterator[int]:
-    """Locks the directory, and unlocks it only if the block fails. Raises `DirectoryLocked`."""
+    """Locks the directory, and unlocks it only if the block fails. Raises `DirectoryLocked`, `UnfinishedRecovery`."""
     files.prepare()
     lock = files.lock()
     try:
+        if UNFINISHED_RECOVERY in files.folders():
+            raise UnfinishedRecovery(files.location)
         yield lock
     except BaseException:
         files.unlock(lock)

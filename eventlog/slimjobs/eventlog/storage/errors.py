@@ -51,6 +51,15 @@ class NewerFormat(StorageError):
         self.known = known
 
 
+class UnfinishedRecovery(StorageError):
+    """The directory has only a part of a backup."""
+
+    def __init__(self, directory: str) -> None:
+        super().__init__(
+            f"the recovery of {directory} from a backup was interrupted: repeat `slimjobs cluster recover --from FILE`"
+        )
+
+
 class NotALog(StorageError):
     """The directory has no event log."""
 

@@ -1,0 +1,98 @@
+"""A cluster that is recovered from a backup repeats nothing that the old one may have done after that backup."""
+
+import pytest
+
+from slimjobs.core.decide.recovery import PAUSE_NOTE, hold_back
+from slimjobs.core.decide.schedules.firing import blocked_instant
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.eventlog.events.cluster import ClockReset, ClusterFounded, DefinitionDeclared, LevelRaised
+from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
+from slimjobs.eventlog.events.queues import QueuePaused
+from slimjobs.eventlog.events.record import Record, encode_record
+from slimjobs.eventlog.events.runs import RunEnqueued
+from slimjobs.eventlog.events.schedules import (
+    BackupRestored,
+    ConcurrencyPolicy,
+    Plan,
+    ScheduleAdded,
+    SchedulePaused,
+    ScheduleSkipped,
+    SkipReason,
+)
+from slimjobs.projections.fold import apply
+from slimjobs.projections.state import State
+
+HOUR = 3_600_000
+NOON = 500_000 * HOUR
+ID = b"schedule-1"
+HOURLY = Plan("0 * * * *", "UTC")
+JOBS = ("idle", "queued", "delayed", "held", "held-briefly")
+
+
+def write(state, at, *events):
+    record = Record(at, "test", events)
+    apply(state, state.index + 1, encode_record(record), record)
+    return state
+
+
+def cluster(*events, level=3):
+    declared = (DefinitionDeclared(n, job, Source.CONFIGURATION, Definition()) for n, job in enumerate(JOBS, 1))
+    return write(State(), NOON, ClusterFounded("old"), LevelRaised(level), *declared, *events)
+
+
+def enqueued(job, **overrides):
+    return RunEnqueued(b"%010d" % JOBS.index(job), job, JOBS.index(job) + 1, Overrides(**overrides))
+
+
+def recover_at(state, at):
+    events = tuple(hold_back(state, TimetableCache(), at))
+    write(state, at, *events)
+    return events
+
+
+def test_queues_with_runs_are_paused_until_further_notice():
+    runs = enqueued("queued"), enqueued("delayed", not_before=NOON + HOUR), enqueued("held"), enqueued("held-briefly")
+    state = cluster(*runs, QueuePaused("held", None, "why"), QueuePaused("held-briefly", NOON + HOUR))
+    assert recover_at(state, NOON + 1)[-1] == BackupRestored("old", 1, 0)
+    assert {job: (each.until, each.note) for job, each in state.restrictions.pauses.items()} == {
+        **dict.fromkeys(("queued", "delayed", "held-briefly"), (None, PAUSE_NOTE)),
+        "held": (None, "why"),
+    }
+
+
+def test_first_event_level_rises_only_for_a_pause():
+    idle, busy = cluster(level=1), cluster(enqueued("queued"), level=1)
+    recover_at(idle, NOON)
+    recover_at(busy, NOON)
+    assert (idle.level, busy.level, busy.queues["queued"].is_paused) == (1, 2, True)
+
+
+@pytest.mark.parametrize("source", [Source.API, Source.CONFIGURATION])
+def test_instants_up_to_the_recovery_are_skipped(source):
+    state = cluster(ScheduleAdded(ID, "idle", source, HOURLY, NOON + HOUR))
+    skipped, _ = recover_at(state, NOON + 3 * HOUR)
+    assert (skipped.first, skipped.last, skipped.count) == (NOON + HOUR, NOON + 3 * HOUR, 3)
+    assert state.schedules.next_due() == (NOON + 4 * HOUR, ID)
+
+
+@pytest.mark.parametrize(("events", "at"), [((), NOON + HOUR - 1), ((SchedulePaused(ID),), NOON + 3 * HOUR)])
+def test_schedule_that_is_not_due_is_unchanged(events, at):
+    state = cluster(ScheduleAdded(ID, "idle", Source.API, HOURLY, NOON + HOUR), *events)
+    assert recover_at(state, at) == (BackupRestored("old", 1, 1),)
+
+
+def test_only_real_instants_are_skipped_after_a_clock_reset():
+    state = cluster(ScheduleAdded(ID, "idle", Source.API, HOURLY, NOON + HOUR))
+    write(state, NOON - 5 * HOUR + 7, ClockReset(NOON, NOON - 5 * HOUR + 7))
+    _, skipped, _ = recover_at(state, NOON - 4 * HOUR)
+    assert (skipped.first, skipped.count, skipped.next_due) == (NOON - 4 * HOUR, 1, NOON - 3 * HOUR)
+
+
+def test_blocked_instant_is_not_made_up_for():
+    plan = Plan("0 * * * *", "UTC", concurrency=ConcurrencyPolicy.FORBID, catches_up=True)
+    added = ScheduleAdded(ID, "idle", Source.ANNOTATION, plan, NOON, NOON - HOUR)
+    state = cluster(added, ScheduleSkipped(ID, NOON, NOON, 1, SkipReason.OVERLAP, NOON + HOUR))
+    assert blocked_instant(state.schedules.by_id[ID]) == NOON
+    recover_at(state, NOON + 1)
+    schedule = state.schedules.by_id[ID]
+    assert (blocked_instant(schedule), schedule.next_due, schedule.last_fired) == (None, NOON + HOUR, NOON - HOUR)

@@ -23,6 +23,7 @@ from hypercorn.typing import (
 )
 
 from slimjobs.core.addresses import host_of
+from slimjobs.core.backups.api import BackupService
 from slimjobs.core.decide.errors import Forbidden
 from slimjobs.core.machine.memory_gauge import REQUEST_REFUSED
 from slimjobs.core.node.service import NodeService
@@ -63,6 +64,7 @@ def create_app(
     metrics: ProcessMetrics | None = None,
     authenticator: Authenticator | None = None,
     awaits_pods: Callable[[], bool] = lambda: False,
+    backups: BackupService | None = None,
 ) -> ASGIFramework:
     """The REST API of a node, as an ASGI application for `server.serve`.
 
@@ -70,7 +72,7 @@ def create_app(
     networks. While `awaits_pods` holds, `/ready` is 200 although the node cannot serve.
     """
     api = ApiContext(service, settings, trio.Event() if stop is None else stop, metrics or ProcessMetrics())
-    api.awaits_pods = awaits_pods
+    api.awaits_pods, api.backups = awaits_pods, backups or api.backups
     return Application(api, authenticator or NullAuthenticator())
 
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 import msgspec
 import trio
 
+from slimjobs.core.backups.api import BackupService, NoBackups
 from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.configuration.stateful_set import parse_pod_name
@@ -144,6 +145,7 @@ class ApiContext:
         self.metrics = metrics
         self._stop = stop
         self.awaits_pods: Callable[[], bool] = lambda: False
+        self.backups: BackupService = NoBackups()
         self.newest_index = 0
         self.counted_until = 0
         self.metrics_lock = trio.Lock()

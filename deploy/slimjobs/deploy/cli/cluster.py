@@ -11,7 +11,8 @@ import click
 
 from slimjobs.client.transport import quote_segment
 from slimjobs.deploy.cli.client import Row, connect
-from slimjobs.deploy.cli.options import client_options, load_settings
+from slimjobs.deploy.cli.main import LazyCommand
+from slimjobs.deploy.cli.options import client_options
 from slimjobs.deploy.cli.tables import print_table
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
@@ -39,7 +40,12 @@ COLUMNS: Final = (
 )
 
 
-@click.group()
+@click.group(
+    commands=[
+        LazyCommand("backup", "cli.full_backup:back_up_cluster", "Back up the state and the history to a file."),
+        LazyCommand("recover", "cli.recover:recover_cluster", "Make a new cluster from one node or from a backup."),
+    ]
+)
 def cluster() -> None:
     """Inspect and change a running cluster."""
 
@@ -187,26 +193,3 @@ def remove_member(url: str, name: str, as_json: bool) -> None:
             f"{removed} was removed from the cluster and no longer votes. It can rejoin only with an empty data "
             "directory"
         )
-
-
-@cluster.command("recover")
-@click.option("--yes", is_flag=True, help="Confirm that the other nodes are lost for good.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-@click.option("--directory", metavar="SlimData__Directory", help="The data directory [./data].")
-@click.option(
-    "--name",
-    "--node-name",
-    "node_name",
-    metavar="SlimData__Name",
-    help="This node's name among the peers [the host name].",
-)
-def cluster_recover(yes: bool, as_json: bool, directory: str | None, node_name: str | None) -> None:
-    """Continue with one node after the majority is lost for good.
-
-    Stop the node first: its directory becomes a new cluster of one node. Acknowledged runs that only the other nodes
-    had are lost. Queued runs stay queued; runs that had started fail with the reason ClusterRecovered. The other nodes
-    can rejoin only with empty data directories.
-    """
-    from slimjobs.deploy.cli.recover import recover_cluster
-
-    recover_cluster(load_settings({"directory": directory, "node_name": node_name}), yes=yes, as_json=as_json)

@@ -28,6 +28,7 @@ from slimjobs.core.node.backup_task import back_up_forever, restorable_backup
 from slimjobs.core.node.clock import SystemClock
 from slimjobs.core.node.configuration_task import propose_forever
 from slimjobs.core.node.declared_services import Declaration, DeclaredServices
+from slimjobs.core.node.full_backup import FullBackups
 from slimjobs.core.node.problem_log import log_problems_forever
 from slimjobs.core.node.program import Node
 from slimjobs.core.node.startup import OpenedNode, open_machine
@@ -128,6 +129,7 @@ async def run_node(
         node.history = history = LiveHistory(
             node, opened.machine, opened.log_source(files), storage_options(settings).retention
         )
+        backups = FullBackups(node, opened.machine, opened.log_source(files))
         stateful_set = _stateful_set_peers(pod, settings, backend.api)
         watches_peers = pod is not None and pod.stateful_set.namespace == settings.namespace
         if peer_listeners:
@@ -159,7 +161,7 @@ async def run_node(
             machine_options.limits, opened.syncs, backend.calls, settings.directory, volume, memory
         )
         awaits_pods = partial(_awaits_pods, opened, stateful_set if watches_peers else None, backend.authenticator)
-        app = create_app(node, api_options, closing, metrics, backend.authenticator, awaits_pods)
+        app = create_app(node, api_options, closing, metrics, backend.authenticator, awaits_pods, backups)
         await serve(app, listeners, api_options.connections, closing, metrics, certificate)
         nursery.cancel_scope.cancel()
     running.ended.set()

@@ -8,6 +8,7 @@ from typing import Final
 
 from slimjobs.http.routes import (
     archives,
+    backup,
     cluster,
     dashboard,
     events,
@@ -39,6 +40,7 @@ ROUTES: Final = tuple(
         events,
         archives,
         cluster,
+        backup,
         node,
         identity,
         dashboard,

@@ -23,6 +23,7 @@ from tests.core.orchestrators.process.support.world import (
     TIMEOUT_SECONDS,
     World,
     alive,
+    is_sleeping,
     open_world,
     parent,
     pid_in,
@@ -64,10 +65,6 @@ def _is_free(fd: int) -> bool:
     except BlockingIOError:
         return False
     return True
-
-
-def is_sleeping(pid: int) -> bool:
-    return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "S"
 
 
 async def only_job(world: World) -> ObservedJob:

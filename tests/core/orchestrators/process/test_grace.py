@@ -15,6 +15,7 @@ from tests.core.orchestrators.process.support.service_world import free_port, se
 from tests.core.orchestrators.process.support.world import (
     TIMEOUT_SECONDS,
     alive,
+    is_sleeping,
     open_world,
     parent,
     pid_in,
@@ -48,6 +49,8 @@ class Worker:
     async def outlived_its_shell(self):
         shell = await pid_in(self.directory / "shell")
         await until(lambda: not os.path.exists(f"/proc/{shell}") and (self.directory / "cleaning").exists())
+        keeper = parent(await self.started())  # it has adopted the worker, and sleeps once it has decided to wait
+        await until(lambda: is_sleeping(keeper))
 
     async def finish(self, clock=None):
         await self.outlived_its_shell()

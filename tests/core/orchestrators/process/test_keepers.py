@@ -12,6 +12,7 @@ from slimjobs.core.orchestrators.ports import Phase
 from slimjobs.core.orchestrators.process import attempts, guard
 from tests.core.orchestrators.process.support.world import (
     alive,
+    is_sleeping,
     make_job,
     open_world,
     parent,
@@ -19,7 +20,6 @@ from tests.core.orchestrators.process.support.world import (
     script_job,
     until,
 )
-from tests.core.orchestrators.process.test_crashes import is_sleeping
 
 
 @pytest.fixture(autouse=True)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import errno
 import socket
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from heapq import nsmallest
 from typing import Final
 
@@ -30,6 +31,8 @@ GRACE_SECONDS: Final = 2.0  # the whole node has five, and its jobs need two of 
 MAX_CONCURRENT_REFUSALS: Final = 64  # connections above a limit that get a 503; others are closed without a response
 EVICTION_GRACE_SECONDS: Final = 1.0  # a connection that was active this recently is not evicted for another of its host
 TLS_HANDSHAKE: Final = b"\x16"  # the first byte of every TLS connection
+TCP_NOTSENT_LOWAT: Final = 25  # from linux/tcp.h; some builds of Python, such as conda's, lack the name
+UNSENT_BYTES: Final = 16 * 1024
 OUT_OF_FILES_SECONDS: Final = 0.1
 OUT_OF_FILES: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS})
 TOO_MANY: Final = "Too many connections are open (SlimFaas__MaxConnections). Try again later."
@@ -148,6 +151,9 @@ class Server:
             for option, value in ((socket.TCP_KEEPIDLE, 60), (socket.TCP_KEEPINTVL, 15), (socket.TCP_KEEPCNT, 4)):
                 stream.setsockopt(socket.IPPROTO_TCP, option, value)
             stream.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            # Otherwise the kernel takes megabytes for a client that does not read, and no budget counts them.
+            with suppress(OSError):  # a sandbox may not have the option
+                stream.setsockopt(socket.IPPROTO_TCP, TCP_NOTSENT_LOWAT, UNSENT_BYTES)
         except OSError:  # the client has already gone
             stream.socket.close()
             return

@@ -10,6 +10,7 @@ import inspect
 import json
 import re
 import tempfile
+import time
 from pathlib import Path
 
 import pytest
@@ -25,7 +26,6 @@ STOPPED = Archive(FIRST_RELEASE, "stopped.tar.gz")
 OLD_RUN = "greet/h7ymikj5eoprilm4"
 SIGNED_RUN = "fail/fmo33vruqjpv3gva"
 FAR = "2090-01-01T00:00Z"
-FAR_MS = 3786912000000
 JOBS = {
     "Configurations": {
         **FIRST_RELEASE.load("expected.json")["backups"][BACKUP.name]["configuration"]["Configurations"],
@@ -260,9 +260,10 @@ def retry(command, node):
 @exercise("queue pause", "queue limit")
 def queue_pause_or_limit(command, node):
     key, slots = ("Limit", [2]) if command.words[-1] == "limit" else ("Pause", [])
-    restricted = command.json("restricted", *slots, "--until", FAR, "--reason", "repairs", "--url", node.url)
-    assert differences({"Until": FAR_MS, "Reason": "repairs"}, restricted[key]) == []
-    assert 0 < command.json("restricted", *slots, "--for", "1h", "--url", node.url)[key]["Until"] < FAR_MS
+    tomorrow_ms = int(time.time() + 86_400) * 1000
+    restricted = command.json("restricted", *slots, "--until", tomorrow_ms, "--reason", "repairs", "--url", node.url)
+    assert differences({"Until": tomorrow_ms, "Reason": "repairs"}, restricted[key]) == []
+    assert 0 < command.json("restricted", *slots, "--for", "1h", "--url", node.url)[key]["Until"] < tomorrow_ms
     if slots:
         assert command.json("restricted", "--remove", "--url", node.url)["Limit"] is None
 

@@ -263,7 +263,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "peer-of-other-cluster-is-accepted",
         "core/machine/cluster/members.py",
-        "if own and hello.cluster and own != hello.cluster:",
+        "if reason := self.other_clusters.check(own, hello, wall_ms):",
         "if False:",
         ("core/node/test_startup.py::test_peer_of_other_cluster_is_rejected",),
     ),

@@ -146,5 +146,15 @@ archive:
       memory: 128Mi
       cpu: 50m
 
+# Runs `slimjobs cluster backup` as a CronJob (docs/helm.md), if there is a schedule. It shares the nodes' image,
+# resources, security contexts, priorityClassName, nodeSelector and tolerations.
+backup:
+  schedule: "" # in UTC, for example "0 * * * *"
+  claim: "" # name of a PersistentVolumeClaim, which is mounted at /backups
+  url: "" # as under `archive`
+  caSecret: "" # as under `archive`
+  environmentSecret: "" # name of a Secret with variables, such as SLIMJOBS_TOKEN
+  podAnnotations: {}
+
 # Do not set this. It is missing after an upgrade from 0.1.0 with --reuse-values, which then keeps the security contexts.
 valuesVersion: 2

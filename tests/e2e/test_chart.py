@@ -110,6 +110,7 @@ CHOSEN: Final[Mapping[str, Any]] = {
         "caSecret": "ca",
         "args": ["--interval=10m"],
     },
+    "backup": {"schedule": "0 * * * *", "claim": "backups", "caSecret": "ca", "environmentSecret": "token"},
     "prometheusRule": {"enabled": True, "labels": {"release": "prometheus"}, "job": "slimjobs"},
 }
 
@@ -251,12 +252,31 @@ def test_archiver_runs_on_the_machines_of_the_nodes() -> None:
     }
 
 
+def test_backups_add_only_a_cron_job() -> None:
+    objects = release("jobs", "ops", backup=CHOSEN["backup"], httpsSecret="certificate")
+    cron_job = one(objects, "CronJob", "jobs-slimfaas-backup")
+    assert [each for each in objects if each is not cron_job] == release("jobs", "ops", httpsSecret="certificate")
+    pod = cron_job["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+    [container] = pod["containers"]
+    assert (cron_job["spec"]["schedule"], cron_job["spec"]["concurrencyPolicy"]) == ("0 * * * *", "Forbid")
+    assert container["args"] == ["cluster", "backup", "/backups/jobs-slimfaas.backup"]
+    assert container["env"][0] == {"name": "SLIMJOBS_URL", "value": "https://jobs-slimfaas.ops.svc:5000"}
+    assert container["volumeMounts"][0] == {"name": "backups", "mountPath": "/backups"}
+    assert pod["volumes"][0] == {"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}}
+
+
+def test_backups_need_a_claim_and_a_short_name() -> None:
+    assert "backup.claim must name" in helm("jobs", "ops", {"backup": {"schedule": "@daily"}}).stderr
+    assert "too long for backups" in helm("x" * 40, "ops", {"backup": CHOSEN["backup"]}).stderr
+
+
 def test_names_that_look_like_numbers_stay_text() -> None:
     def named(name: str) -> str:
         archive = dict.fromkeys(("keySecret", "claim", "environmentSecret", "serviceAccount", "caSecret"), name)
         values: dict[str, Any] = {
             **dict.fromkeys(("accessTokensSecret", "httpsSecret", "peersTlsSecret"), name),
             "archive": {"destination": "/archive", **archive},
+            "backup": {"schedule": "@daily", **dict.fromkeys(("claim", "environmentSecret", "caSecret"), name)},
             "image": {"pullSecrets": [name]},
             "storage": {"className": name},
             "settings": {name: "value"},

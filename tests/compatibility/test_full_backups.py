@@ -1,0 +1,51 @@
+"""The full backups in full_backups/ are restored whole. Never change one: its users have such files.
+
+format-1.backup is from a node at event level 3. Before its snapshot, a run failed and expired, one started, and a
+schedule and a limit were added. After the snapshot, a run was queued with an idempotency key.
+"""
+
+import io
+from pathlib import Path
+
+import pytest
+
+from slimjobs.core.backups.blocks import FORMAT, BlockKind, BlockReader, BlockWriter
+from slimjobs.core.history.offline import open_history
+from slimjobs.core.node.restoration import restore_directory
+from slimjobs.deploy.cli.log import open_replayer
+from slimjobs.projections.history.views import ChangeFilter, RunFilter
+
+BACKUPS = Path(__file__).with_name("full_backups")
+
+
+def test_present_format_is_written_as_before():
+    content = (BACKUPS / f"format-{FORMAT}.backup").read_bytes()
+    reader = BlockReader(io.BytesIO(content).read)
+    writer, blocks = BlockWriter(reader.begin), list(reader.blocks())
+    assert {block.kind for block in blocks} == {BlockKind.SNAPSHOT, BlockKind.HISTORY, BlockKind.ENTRIES}
+    written = writer.first, *(writer.block(*block) for block in blocks), writer.value(BlockKind.END, reader.finish())
+    assert b"".join(written) == content
+
+
+@pytest.mark.parametrize("file", sorted(BACKUPS.iterdir()), ids=lambda file: file.name)
+def test_backup_is_restored_whole(file, tmp_path):
+    with file.open("rb") as content:
+        result = restore_directory(BlockReader(content.read), tmp_path, "a")
+    assert (result.queued, result.failed, result.paused) == (1, 1, ("long",))
+
+    log = open_replayer(tmp_path)
+    for _ in log:
+        pass
+    assert (log.state.cluster, set(log.state.current)) == (result.cluster, {"default", "fail", "long", "report"})
+    assert [each.plan.expression for each in log.state.schedules.by_id.values()] == ["@yearly"]
+    assert (log.state.queues["report"].cap, len(log.state.keys)) == (2, 1)
+
+    with open_history(tmp_path) as history:
+        runs = history.runs(RunFilter(), 10)
+        assert [(run.job, run.status, run.reason) for run in runs.value] == [
+            ("long", "Queued", ""),
+            ("long", "Failed", "ClusterRecovered"),
+            ("fail", "Failed", "BackoffLimitExceeded"),
+        ]
+        assert (runs.start.at, history.output(runs.value[-1].id).value.output) == (0, b"it broke\n")
+        assert len(history.changes(ChangeFilter(job="report"), 10).value) == 3

@@ -14,7 +14,6 @@ from typing import Final
 
 from slimjobs.core.addresses import parse_address
 from slimjobs.core.configuration.earlier_variables import EARLIER_DIRECTORY
-from slimjobs.core.configuration.host import detect_environment
 from slimjobs.http.middleware.sidecars import LOCAL_TOKEN_HEADER
 
 FILE_NAME: Final = "local-token"
@@ -47,8 +46,8 @@ def local_token_headers(connection: socket.socket) -> dict[str, str]:
     if not is_local(connection):
         return {}
     directory = node_setting("SlimData__Directory")
-    if not directory and EARLIER_DIRECTORY in os.environ and not detect_environment(os.environ).default_directory_used:
-        directory = os.environ[EARLIER_DIRECTORY]
+    if not directory and not os.path.exists("data/identity"):  # a node keeps ./data if that has a log
+        directory = os.environ.get(EARLIER_DIRECTORY, "")
     try:
         token = (Path(directory or "data") / FILE_NAME).read_text("ascii")
     except (OSError, UnicodeDecodeError):

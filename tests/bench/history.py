@@ -12,11 +12,12 @@ from pathlib import Path
 
 import trio
 
+from slimjobs.core.history.limits import BoundedWriter, NodeState
 from slimjobs.core.history.reader import HistoryReader
 from slimjobs.core.history.schema import STORE_NAME, open_for_reading, store_bytes
-from slimjobs.core.history.trimming import BoundedWriter
 from slimjobs.core.history.writer import LogSource
 from slimjobs.deploy.server.assembly import SWITCH_INTERVAL_SECONDS
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import Storage
@@ -37,7 +38,7 @@ def rebuild(directory):
         log = LogSource(files, storage.incarnation, storage.pages(), storage.last_index)
         began = time.perf_counter()
         with closing(BoundedWriter(directory / STORE_NAME, log, Retention(bytes=1 << 40))) as writer:
-            while writer.step(log.last_index, time.time_ns() // 1_000_000):
+            while writer.step(NodeState(log.last_index, time.time_ns() // 1_000_000, EVENT_LEVEL)):
                 pass
         return time.perf_counter() - began
 

@@ -5,6 +5,7 @@ from contextlib import closing
 import pytest
 
 from slimjobs.core.history import transfer
+from slimjobs.core.history.api import HistoryIncomplete
 from slimjobs.projections.history.views import HistoryStart, RetrySkips, RunFilter
 from tests.core.decide.support.log_builder import CONFIGURATIONS, LogBuilder
 from tests.core.history.support.logs import LoggedDirectory
@@ -94,3 +95,56 @@ def test_copy_tells_who_wrote_the_overrides_of_a_run_from_a_snapshot(tmp_path):
         with log.history() as reader:
             selection = reader.retry_sources(RunFilter(), RetrySkips(), 1, 0).value
             assert [each.trusted for each in selection.sources] == [True]
+
+
+def test_peer_passes_on_an_unfinished_copy(log):
+    own_first, from_unfinished = log.first, transfer.PeerCopy()
+    with peer_from(log, 1) as whole, closing(log.peer(own_first, "unfinished")) as unfinished:
+        log.store.copy_from(unfinished, copy=from_unfinished)
+        assert (from_unfinished.is_exhausted, checked(log)[1]) == (True, 0)
+        unfinished.copy_from(whole, chunks=6)
+        copied = unfinished.writer.tables.number("SELECT count(*) FROM runs")
+        assert 0 < copied < RUNS
+
+        assert log.store.copy_from(unfinished, level=2) == 1
+        assert checked(log)[1] == 0
+        log.store.copy_from(unfinished, copy=from_unfinished)
+        start, runs = checked(log)
+        assert (start.index, runs) == (own_first, copied)
+        assert log.store.copy_from(unfinished, copy=from_unfinished) == 1, "nothing is sent twice"
+
+        unfinished.copy_from(whole)
+        log.store.copy_from(unfinished, copy=from_unfinished)
+    assert checked(log) == (HistoryStart(), RUNS)
+
+
+def test_copy_of_a_gap_leaves_out_what_is_long_before_it(log):
+    job = log.builder.runs[0][0]
+    with peer_from(log, 1) as peer:
+        whole = copy(log, peer)
+    log.builder.delete(job, log.builder.enqueue(job))
+    log.drop_before(log.snapshot() + 1)
+    start, runs = checked(log)
+    assert (len(start.gaps), runs) == (1, RUNS)
+    with peer_from(log, 1) as peer:
+        assert copy(log, peer) < whole / 2
+    assert checked(log) == (HistoryStart(), RUNS + 1)
+
+
+def test_selection_for_an_action_is_refused_if_the_copy_may_change_it(log):
+    job = log.builder.runs[0][0]
+    log.builder.enqueue(job)
+    log.drop_before(log.snapshot() + 1)
+    log.builder.wait(1)
+    after_gap, since = log.builder.enqueue(job), log.builder.now
+    skips = RetrySkips()
+    with log.history(is_copying=True) as reader:
+        for refused in (
+            lambda: reader.retry_counts(RunFilter(job), skips),
+            lambda: reader.retry_sources(RunFilter(ids=(log.builder.runs[0][1],)), skips, 1, 0),
+            lambda: reader.listed_ids(RunFilter(caller="alice"), 10),
+        ):
+            with pytest.raises(HistoryIncomplete):
+                refused()
+        assert len(reader.retry_sources(RunFilter(ids=(after_gap,)), skips, 1, 0).value.sources) == 1
+        assert not reader.listed_ids(RunFilter(caller="alice", from_ms=since, strict_from=True), 10).value

@@ -12,6 +12,7 @@ from random import Random
 from typing import Final
 
 import trio
+from msgspec.structs import replace
 
 from slimjobs.core.configuration.host import Environment
 from slimjobs.core.configuration.settings import Settings, read_settings
@@ -22,10 +23,12 @@ from slimjobs.core.node.program import Node
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.raft import NodeId, Role, Term
 from slimjobs.eventlog.storage.errors import DiskFailed
+from slimjobs.eventlog.storage.retention import Retention
 from tests.core.machine.support.client_checker import ClientChecker
 from tests.core.machine.support.consistency_checker import ConsistencyChecker, raft_of
-from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
-from tests.simulation.programs.histories import Histories
+from tests.core.machine.support.stored_disk import OPTIONS
+from tests.eventlog.storage.support.simulated_files import PowerLost
+from tests.simulation.programs.histories import AgingFiles, Histories
 from tests.simulation.programs.network import SimulatedNetwork
 from tests.simulation.programs.process import NodeProcess
 from tests.simulation.programs.server import Objects, OrchestratorServer
@@ -36,6 +39,7 @@ CAPS: Final = {"fib": 2, "web": 1}
 FAST: Final = (0.0001, 0.001)
 
 KEPT_SECONDS: Final = 10**6
+RETENTION_SECONDS: Final = (30 * 86_400, 30 * 86_400, 30, 8)
 
 
 def configuration(version: int) -> bytes:
@@ -65,7 +69,8 @@ class ProgramHost:
 
     def __init__(self, name: str, settings: Settings) -> None:
         self.name, self.settings = name, settings
-        self.files = SimulatedFiles()
+        self.files = AgingFiles()
+        self.was_full = False
         self.configuration = configuration(0)
         self.disk_seconds = FAST
         self.skew_ms = 0
@@ -80,7 +85,6 @@ class ProgramCluster:
     """
 
     def __init__(self, seed: int, nursery: trio.Nursery) -> None:
-        self.histories = Histories(seed)
         self.random = Random(seed)
         self.trace = ProgramTrace()
         self.nursery = nursery
@@ -96,7 +100,10 @@ class ProgramCluster:
         self._process_count = 0
         interval = self.random.choice([7, 30, 50_000])
         election = self.random.choice([1000, 1000, 400])
-        self.hosts = {name: ProgramHost(name, settings_of(name, interval, election)) for name in NAMES}
+        days = self.random.choice(RETENTION_SECONDS) / 86_400
+        self.options = replace(OPTIONS, retention=Retention(days, OPTIONS.retention.bytes))
+        self.histories = Histories(self.options.retention)
+        self.hosts = {name: ProgramHost(name, settings_of(name, interval, election, days)) for name in NAMES}
 
     # Processes --------------------------------------------------------------------------------------------------------
 
@@ -225,7 +232,7 @@ class ProgramCluster:
         return reply
 
 
-def settings_of(name: str, snapshot_interval_entries: int, election_milliseconds: int) -> Settings:
+def settings_of(name: str, snapshot_interval_entries: int, election_milliseconds: int, days: float) -> Settings:
     """The settings of one of the three nodes, read from environment variables as in production."""
     environment = {
         "SlimData__Name": name,
@@ -233,6 +240,7 @@ def settings_of(name: str, snapshot_interval_entries: int, election_milliseconds
         "SlimData__CheckPeerAddresses": "false",  # the simulated connections have no source addresses
         "SlimData__SnapshotIntervalEntries": str(snapshot_interval_entries),
         "SlimData__ElectionMilliseconds": str(election_milliseconds),
+        "SlimData__RetentionDays": f"{days:.9f}",
         "SlimFaas__Runner": "127.0.0.1:1",
     }
     reading = read_settings(environment, {}, Environment(name))

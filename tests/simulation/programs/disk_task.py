@@ -105,7 +105,6 @@ class DiskTask:
             await trio.sleep(random.uniform(*host.disk_seconds))
             await self._process.until_awake()
             self._work.serve(self._take(random.choice((1, 2, MAX_BATCH))))
-            self._process.cluster.histories.follow(self._process)
 
     async def _wait(self) -> None:
         if self._waiting:

@@ -12,8 +12,8 @@ import trio
 
 from slimjobs.core.decide.commands import TransferLeadership
 from tests.core.machine.support.consistency_checker import raft_of
-from tests.eventlog.storage.support.simulated_files import SimulatedFiles
 from tests.simulation.programs.cluster import FAST, NAMES, ProgramCluster, configuration
+from tests.simulation.programs.histories import AgingFiles
 from tests.simulation.programs.network import HEALTHY
 from tests.simulation.programs.process import NodeProcess
 
@@ -91,7 +91,7 @@ async def wipe(injector: FaultInjector) -> None:
     if injector.can_lose_disk and (process := injector.any_process()) is not None:
         injector.cluster.kill(process)
         injector.cluster.trace.record(process.name, "has lost its disk")
-        process.host.files = SimulatedFiles()
+        process.host.files = AgingFiles()
 
 
 async def stop(injector: FaultInjector) -> None:
@@ -172,7 +172,7 @@ async def full_disk(injector: FaultInjector) -> None:
     host = injector.cluster.hosts[injector.random.choice(NAMES)]
     left = injector.random.choice([0, 500, 20_000, 200_000])
     injector.cluster.trace.record("the disk of", host.name, "has only", left, "bytes left")
-    host.files.capacity = host.files.used + left
+    host.files.capacity, host.was_full = host.files.used + left, True
     await injector.pause(0.5, 6)
     host.files.capacity = None
 

@@ -1,71 +1,137 @@
-"""The history store of each host, written from its simulated log while snapshots, retention and faults change that.
+"""The history of each host: the real store, with its copy from peers, beside a simulated log.
 
-The real writer fills a real SQLite file. It runs between two batches of the disk, often late, and with its own random
-stream.
+The store is a real SQLite file in a folder that belongs to the log's incarnation, so it is lost with the disk.
 """
 
 from pathlib import Path
-from random import Random
 from tempfile import TemporaryDirectory
 
-from slimjobs.core.history.writer import HistoryWriter, LogSource
+import trio
+
+from slimjobs.core.history.limits import NoSpace, StoreDisplaced
+from slimjobs.core.history.live import LiveHistory
+from slimjobs.core.history.reader import HistoryReader
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.raft import EntryKind
 from slimjobs.eventlog.storage.errors import StorageError
-from tests.core.history.support.logs import Follower
-from tests.core.history.support.oracle import assert_equals_fold
+from slimjobs.projections.history.statistics import DAY_MS
+from slimjobs.projections.history.views import HistoryCondition
+from tests.core.history.support.oracle import assert_equals_fold, fold_runs
 from tests.core.machine.support.invariants import Invariant
+from tests.eventlog.storage.support.simulated_files import SimulatedFiles
 
-TURN_SHARE = 0.03
+
+class AgingFiles(SimulatedFiles):
+    """Files that grow old in simulated time, so that timed retention drops them."""
+
+    def __init__(self):
+        super().__init__()
+        self._created_at = {}
+
+    def open_writable(self, name):
+        self._created_at.setdefault(name, trio.current_time())
+        return super().open_writable(name)
+
+    def rename(self, name, to):
+        super().rename(name, to)
+        self._created_at[to] = trio.current_time()
+
+    def age_seconds(self, name):
+        return trio.current_time() - self._created_at.get(name, trio.current_time())
+
+
+class StoreFiles:
+    """The simulated files, at the location of a real folder."""
+
+    def __init__(self, files, folder):
+        self._files, self.location = files, str(folder)
+
+    def __getattr__(self, name):
+        return getattr(self._files, name)
+
+
+class CheckedHistory(LiveHistory):
+    """Notes which runs its store has had since the disk was last full, and errors that no simulated fault explains."""
+
+    def __init__(self, histories, process, node, log, retention):
+        super().__init__(node, process.checked_machine, log, retention)
+        self._histories, self._process = histories, process
+        self.had = histories.had.setdefault(log.incarnation, set())
+
+    @property
+    def is_settled(self):
+        is_done = self.health.condition in (HistoryCondition.COMPLETE, HistoryCondition.GAPS)
+        return is_done and not self._facts.lacks_space and self._index == self._machine.settled
+
+    @property
+    def reader(self):
+        return HistoryReader(self._writer.tables.connection)
+
+    def _open(self, node):
+        writer = super()._open(node)
+        writer.tables.connection.execute("PRAGMA synchronous = OFF")
+        return writer
+
+    def _step(self, node):
+        self._histories.latest_ms = max(self._histories.latest_ms, node.now_ms)
+        try:
+            return super()._step(node)
+        except (OSError, StorageError, NoSpace, StoreDisplaced):
+            raise
+        except Exception as error:
+            self._histories.errors.append(error)
+            raise
+        finally:
+            if node.demanded_bytes:
+                assert self._process.host.was_full, f"{self._process.name} demands space, and its disk was never full"
+                self.had.clear()
+
+    def _note_facts(self, writer):
+        super()._note_facts(writer)
+        if self._writer is not None:
+            self.had.update(stored_runs(writer.tables.connection))
+
+    def _finish(self, node):
+        """A store that is behind continues at the next start. The real one depends on the speed of the machine."""
+        self._close()
+
+
+def stored_runs(connection):
+    return {run for (run,) in connection.execute("SELECT id FROM runs")}
 
 
 class Histories:
-    def __init__(self, seed):
-        self._random, self._folder = Random(seed), TemporaryDirectory()
-        self._stores = {}
+    """`had`: for each incarnation of a disk, the runs that its store has had. `latest_ms`: the furthest clock."""
 
-    def follow(self, process):
-        """Now and then, add some committed records to the store of this process's host."""
-        if self._random.random() < TURN_SHARE and process.node is not None and process.node.settled:
-            store = self._store_of(process)
-            try:
-                store.advance(process.node.settled, self._random.choice((200, 20_000)))
-            except (OSError, StorageError):
-                store.close()
+    def __init__(self, retention):
+        self.had, self.errors, self.latest_ms = {}, [], 0
+        self._retention, self._folder = retention, TemporaryDirectory()
 
-    def check(self, process):
-        """After the faults, the store must be the fold of the common log."""
-        store, consistency = self._store_of(process), process.cluster.consistency
-        consistency.checked.count(Invariant.HISTORY)
-        store.catch_up(process.node.settled)
-        records = [
-            (each.index, decode_record(each.payload)) for each in consistency.entries if each.kind is EntryKind.RECORD
-        ]
-        with store.reading() as reader:
+    def open(self, process, node, opened):
+        """The history of a process that has opened its directory."""
+        folder = Path(self._folder.name, opened.incarnation)
+        folder.mkdir(exist_ok=True)
+        return CheckedHistory(
+            self, process, node, opened.log_source(StoreFiles(process.files, folder)), self._retention
+        )
+
+    def check(self, processes):
+        """After the faults, each store must be the fold of the common log, and have all that any disk has kept."""
+        if self.errors:
+            raise self.errors[0]
+        consistency = processes[0].cluster.consistency
+        entries = (each for each in consistency.entries if each.kind is EntryKind.RECORD)
+        records = [(each.index, decode_record(each.payload)) for each in entries]
+        since_ms = max(self.latest_ms, consistency.state.at) - self._retention.days * DAY_MS
+        retained = {run for run, known in fold_runs(records)[0].items() if known["enqueued_at"] > since_ms}
+        kept = retained & set().union(*(process.history.had for process in processes))
+        for process in processes:
+            reader = process.history.reader
+            consistency.checked.count(Invariant.HISTORY)
             assert_equals_fold(reader, records)
+            consistency.checked.count(Invariant.HISTORY_KEPT)
+            lost = kept - stored_runs(reader.tables.connection)
+            assert not lost, f"{process.name} lacks {sorted(lost)[:3]}, and begins at {reader.progress.start}"
 
     def close(self):
-        for _, store in self._stores.values():
-            store.close()
         self._folder.cleanup()
-
-    def _store_of(self, process):
-        """A new process finds the file of the one before, even if its log is another one by now."""
-        owner, store = self._stores.get(process.name, (None, None))
-        if owner is not process:
-            if store is not None:
-                store.close()
-            storage = process.disk.storage
-            pages = storage.pages()
-            path = Path(self._folder.name, process.name)
-            store = Follower(
-                path, lambda: LogSource(process.files, storage.incarnation, pages, storage.last_index), _open
-            )
-            self._stores[process.name] = process, store
-        return store
-
-
-def _open(path, log, first_index):
-    writer = HistoryWriter(path, log, first_index)
-    writer.tables.connection.execute("PRAGMA synchronous = OFF")
-    return writer

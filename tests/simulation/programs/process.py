@@ -13,19 +13,20 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 import trio
 
 from slimjobs.core.configuration.source import ConfigurationSource
+from slimjobs.core.history.backfill import Backfill
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.node.configuration_task import propose_forever
 from slimjobs.core.node.program import Node
 from slimjobs.core.node.startup import open_machine
 from slimjobs.deploy.server.assembly import machine_settings
 from slimjobs.deploy.server.peering import create_transport
-from tests.core.machine.support.stored_disk import OPTIONS
 from tests.eventlog.storage.support.simulated_files import SimulatedFiles
 
 if TYPE_CHECKING:
     from tests.simulation.programs.checked_machine import CheckedMachine
     from tests.simulation.programs.cluster import ProgramCluster, ProgramHost
     from tests.simulation.programs.disk_task import DiskTask
+    from tests.simulation.programs.histories import CheckedHistory
     from tests.simulation.programs.network import SimulatedNetwork
 
 T = TypeVar("T")
@@ -77,6 +78,7 @@ class NodeProcess:
         self.machine: CheckedMachine | None = None
         self.disk: DiskTask | None = None
         self.node: Node | None = None
+        self.history: CheckedHistory | None = None
         self.calls: list[Call[Any]] = []
         self.scope = trio.CancelScope()
         self.ended = trio.Event()
@@ -123,14 +125,24 @@ class NodeProcess:
         with self.scope:
             settings = self.host.settings
             async with (
-                open_machine(self.files, OPTIONS, machine_settings(settings), one_of_several=True) as opened,
+                open_machine(
+                    self.files, self.cluster.options, machine_settings(settings), one_of_several=True
+                ) as opened,
                 trio.open_nursery() as self._nursery,
             ):
                 orchestrator = self.cluster.server.client_of(self)
                 node = Node(opened.machine, opened.start_disk, orchestrator, self)
                 endpoint = self.network.listen(self.name)
-                await self._nursery.start(create_transport(node, settings, pods=None).run, [endpoint])
+                node.history = self.history = self.cluster.histories.open(self, node, opened)
+                transport = create_transport(node, settings, pods=None)
+                await self._nursery.start(transport.run, [endpoint])
+                backfill = Backfill(
+                    self.history, node.hello.node, lambda: opened.machine.backfill_peers, transport.send
+                )
+                node.on_backfill = backfill.receive
+                self._nursery.start_soon(backfill.run)
                 await self._nursery.start(self._run_node, node)
+                await self._nursery.start(self.history.run)
                 self._nursery.start_soon(propose_forever, node, source)
                 self.node = node
                 try:

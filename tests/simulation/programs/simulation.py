@@ -157,12 +157,14 @@ def _unsettled(cluster: ProgramCluster, clients: Clients, followers: Sequence[Ev
             yield f"{process.name} waits for a commit"
         elif reason := process.checked_machine.not_ready:
             yield f"{process.name} is not ready: {reason}"
+        elif not process.history.is_settled:
+            yield f"the history of {process.name} is not complete: {process.history.health}"
 
 
 async def _check(cluster: ProgramCluster) -> None:
     for process in cluster.serving:
         cluster.consistency.assert_matches(process.checked_machine)
-        cluster.histories.check(process)
+    cluster.histories.check(cluster.serving)
     cluster.consistency.log_checker.assert_matches(cluster.consistency.state)
     for run_id, job in cluster.clients.acknowledged.items():
         if run_id not in cluster.clients.deletion_requested:

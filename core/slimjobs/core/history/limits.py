@@ -124,8 +124,9 @@ class BoundedWriter(HistoryWriter):
         self.advance(node.through, min(BATCH_BYTES, min(self._limit, volume.free) // 32))
         if self.index < node.through:
             return True
+        if not node.demanded_bytes:
+            self._keep_ballast(volume)
         if not node.is_tight and _spare_bytes(volume) > 0:
-            self._keep_ballast()
             if self._migrator.step(node.level):
                 return True
             if self.progress.lacks_space and _spare_bytes(volume, 1.5) > 0:
@@ -243,10 +244,8 @@ class BoundedWriter(HistoryWriter):
             self.progress.lacks_space, self.progress.space_lost_at = before
         return has_dropped
 
-    def _keep_ballast(self) -> None:
-        if _size_of(self._ballast_path) or _size_of(self._path) < EMPTY_STORE_BYTES:
-            return
-        if _spare_bytes(self._log.files.volume()) > BALLAST_BYTES:
+    def _keep_ballast(self, volume: Volume) -> None:
+        if _spare_bytes(volume) > BALLAST_BYTES and not _size_of(self._ballast_path) and self.has_rows_to_drop:
             descriptor = os.open(self._ballast_path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, PRIVATE_FILE_MODE)
             try:
                 os.posix_fallocate(descriptor, 0, BALLAST_BYTES)

@@ -458,7 +458,7 @@ class HistoryReader:
         attempts = attempts_of(events, {attempt for (attempt,) in outputs})
         delay, due = split_at_delay(row, shown.overrides.not_before)
         waits = tuple(rebased(wait, resets) for wait in delay)
-        if definition is not None and due is not None:
+        if definition is not None and due is not None and (due.events or row.reason != OUTCOME_UNKNOWN):
             waits += (*self._waits(due, definition, resets), *overtaking_of(due))
         return self._result(
             HistoryRunDetail(shown, uid, definition, events, attempts, waits, retries=self._retries(run), parent=parent)
@@ -473,7 +473,8 @@ class HistoryReader:
 
     def _clock_resets(self, row: StoredRun) -> list[HistoryRunEvent]:
         """The resets while a run was in the lists. They explain why its times go backwards."""
-        end = LAST_SEQ if row.listed else row.index + row.events[-1].index << POSITION_BITS
+        last_index = row.index + (row.events[-1].index if row.events else 0)
+        end = LAST_SEQ if row.listed else last_index << POSITION_BITS
         select = "SELECT body FROM changes WHERE seq BETWEEN ? AND ? AND kind = ?"
         return [
             HistoryRunEvent(each.seq >> POSITION_BITS, 0, each.at, each.cause, each.after, each.actor)

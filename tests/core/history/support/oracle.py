@@ -66,7 +66,7 @@ def assert_equals_fold(reader, records):
 
     for row in stored:
         if row.reason == OUTCOME_UNKNOWN:
-            assert row.partial
+            assert reader.run(row.id).value.run.partial
             assert is_in_gap(expected[row.id]["end"]), f"{run_id_text(row.id)} has no outcome, and {start} no such gap"
             continue
         wanted = {key: value for key, value in expected[row.id].items() if key != "end"}

@@ -33,6 +33,7 @@ class Invariant(enum.StrEnum):
     DECLARED = "the active definitions equal those of the configuration and the annotated CronJobs"
     EVENTS = "a client of the event feed gets each committed event once and in order, from any node"
     HISTORY = "the history store of every node equals the fold of the log, from its first index on"
+    HISTORY_KEPT = "a run within retention leaves the history only if every disk that had it was lost or full"
     GIVEN_UP = "only runs that wait for their image are given up"
     SPACE = "on small volumes, new work is accepted again once the queue has drained"
     ACTOR = "each trigger, deletion, cancellation and fire names its own actor"

@@ -244,6 +244,12 @@ def test_unusable_file_is_refused(backup, tmp_path, fault):
 
 
 @pytest.mark.slow
+def test_missing_file_is_named(tmp_path):
+    done = recover(tmp_path / "none", tmp_path / "data")
+    assert (done.returncode, "none: No such file" in done.stderr, os.listdir(tmp_path)) == (2, True, [])
+
+
+@pytest.mark.slow
 def test_directory_with_data_is_refused(backup, tmp_path):
     assert recover(backup, tmp_path).returncode == 0
     before = contents(tmp_path)

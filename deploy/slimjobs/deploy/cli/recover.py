@@ -38,6 +38,9 @@ _EXIT_CODES: ExitCodes = {
 
 _RESTORE_EXIT_CODES: ExitCodes = {
     DirectoryNotEmpty: ExitCode.USAGE,
+    FileNotFoundError: ExitCode.USAGE,
+    NotADirectoryError: ExitCode.USAGE,
+    PermissionError: ExitCode.USAGE,
     NewerBackup: ExitCode.USAGE,
     BrokenBackup: ExitCode.DAMAGE,
     HistoryError: ExitCode.FAILED,
@@ -123,7 +126,8 @@ def _from_backup(settings: Settings, backup: Path) -> Recovered:
             return restore_directory(BlockReader(file.read), settings.directory, settings.node_name)
     except tuple(_RESTORE_EXIT_CODES) as error:
         code = _exit_code(error, _RESTORE_EXIT_CODES)
-        raise CommandError(code, f"{backup} cannot be restored: {error}", "Nothing was changed.") from None
+        reason = f"{error.filename}: {error.strerror}" if isinstance(error, OSError) and error.filename else error
+        raise CommandError(code, f"the backup cannot be restored: {reason}", "Nothing was changed.") from None
 
 
 def _exit_code(error: BaseException, codes: ExitCodes) -> ExitCode:

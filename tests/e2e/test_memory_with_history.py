@@ -1,13 +1,14 @@
-"""A node rebuilds its history and exports all of it within the memory of its pod."""
+"""A node rebuilds its history, exports all of it and backs it up within the memory of its pod."""
 
 import csv
 import io
 import json
+import subprocess
 import urllib.error
 import urllib.request
 
 from tests.core.history.support.month import JOBS, NODE, write_month
-from tests.deploy.support.nodes import SLIMJOBS, Node, configuration, until
+from tests.deploy.support.nodes import SLIMJOBS, Node, configuration, environment, until
 from tests.e2e.support.cgroups import POD_MIB, memory_group
 
 RUNS = 100_000
@@ -23,10 +24,11 @@ def is_rebuilt(node):
         return False
 
 
-def test_rebuild_and_csv_export_fit_the_pod(tmp_path, record_property):
-    write_month(tmp_path, RUNS)
+def test_rebuild_export_and_backup_fit_the_pod(tmp_path, record_property):
+    directory, backup = tmp_path / "data", tmp_path / "all.backup"
+    write_month(directory, RUNS)
     settings = {
-        "SlimData__Directory": str(tmp_path),
+        "SlimData__Directory": str(directory),
         "SlimData__Name": NODE,
         "SlimFaas__JobsConfiguration": configuration({JOBS[0]: {"Command": ["/bin/true"]}}),
         "MALLOC_ARENA_MAX": "2",
@@ -43,8 +45,12 @@ def test_rebuild_and_csv_export_fit_the_pod(tmp_path, record_property):
             with urllib.request.urlopen(request, timeout=60) as response:
                 ids = [row["Id"] for row in csv.DictReader(io.TextIOWrapper(response, "utf-8-sig", newline=""))]
             record_property("MiB in the export", in_export := pod.take_peak_mib())
+            command = [*pod.launcher, *SLIMJOBS, "cluster", "backup", backup, "--url", node.url]
+            subprocess.run(command, env=environment(settings), check=True, timeout=120)
+            record_property("MiB in the backup, with its command", pod.take_peak_mib())
             assert (pod.oom_kills, node.process.poll()) == (0, None)
         finally:
             node.kill()
     assert (ids[0], len(ids), len(set(ids))) == (during_rebuild, RUNS + 1, RUNS + 1)
+    assert backup.stat().st_size > 100 * RUNS
     assert in_export - at_start < 12, "an export takes constant memory"

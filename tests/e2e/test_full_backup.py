@@ -1,0 +1,192 @@
+"""Three nodes are backed up under load, lose all volumes, and give the same answers after a recovery."""
+
+import json
+import shutil
+import threading
+import time
+import urllib.error
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+from slimjobs.http.routes.table import ROUTES
+from tests.deploy.cluster.support.machines import cluster
+from tests.deploy.support.nodes import slimjobs, until
+
+LOAD = "load"
+JOBS = {
+    "fail": {"Command": ["/bin/sh", "-c", "echo it broke; exit 3"], "BackoffLimit": 0, "TtlSecondsAfterFinished": 0},
+    "report": {"Command": ["/bin/true"], "NumberParallelJob": 3, "TtlSecondsAfterFinished": 3600},
+    "held": {"Command": ["/bin/true"]},
+    LOAD: {"Command": ["/bin/true"], "NumberParallelJob": 2, "TtlSecondsAfterFinished": 0},
+}
+
+NOT_COMPARED = {
+    "/cluster": "the cluster has a new id",
+    "/cluster/backup": "the same",
+    "/metrics": "it is about a process",
+    "/job/{name}/{id}/logs": "live output stays with the runner; `/runs/{id}/logs` has what the history keeps",
+}
+
+LOG_ROUTES = ("/events", "/log/records")
+"""The restored log begins at the backup's snapshot, so these are compared from there on."""
+
+
+def send(machine, method, path, body=None):
+    status, result, _ = machine.request(method, path, body)
+    assert status < 300, (path, result)
+    return result
+
+
+def fetch(machine, path):
+    """The status and the body, which is parsed if it is JSON."""
+    try:
+        response = urllib.request.urlopen(f"http://127.0.0.1:{machine.port}{path}", timeout=30)
+    except urllib.error.HTTPError as refusal:
+        response = refusal
+    with response:
+        body = response.read()
+        return response.status, json.loads(body) if response.headers.get_content_subtype() == "json" else body
+
+
+def fill(machine):
+    """Give the quiet jobs runs in every state that lasts. Returns paths for the routes, by the routes' patterns."""
+    send(machine, "POST", "/queues/held/pause", {"Reason": "maintenance"})
+    send(machine, "PUT", "/queues/report/limit", {"Limit": 2})
+    schedule = send(machine, "POST", "/job-schedules/report", {"Schedule": "@yearly", "Args": ["--all"]})["Id"]
+    listed = [
+        ("report", send(machine, "POST", f"/job-schedules/report/{schedule}/run")["Id"]),
+        ("held", send(machine, "POST", "/job/held", {"Args": ["first"], "Priority": 3})["Id"]),
+        ("held", send(machine, "POST", "/job/held", {"NotBefore": int(time.time() + 86_400) * 1000})["Id"]),
+    ]
+    failed, deleted = send(machine, "POST", "/job/fail")["Id"], send(machine, "POST", "/job/held")["Id"]
+    send(machine, "DELETE", f"/job/held/{deleted}")
+    until(lambda: send(machine, "GET", "/job/fail") == [], "the failed run has expired")
+    until(lambda: send(machine, "GET", "/job/report")[0]["Status"] == "Succeeded", "the report has ended")
+    now = time.time_ns() // 1_000_000
+    hour = now // 3_600_000 * 3_600_000
+    return {
+        "/job/{name}": ["/job/report", "/job/held", "/job/fail"],
+        "/job/{name}/{id}": [f"/job/{job}/{run}" for job, run in listed],
+        "/job-schedules/{name}": ["/job-schedules/report"],
+        "/job-schedules/{name}/{id}": [f"/job-schedules/report/{schedule}"],
+        "/job-schedules/{name}/{id}/fires": [f"/job-schedules/report/{schedule}/fires"],
+        "/schedule-preview": [f"/schedule-preview?schedule=@daily&from={now}"],
+        "/runs": [f"/runs?job={job}" for job in JOBS if job != LOAD],
+        "/runs/{id}": [f"/runs/{run}" for run in (failed, deleted, *dict(listed).values())],
+        "/runs/{id}/logs": [f"/runs/{failed}/logs"],
+        "/stats": [f"/stats?from={hour - 3_600_000}&to={hour + 3_600_000}"],
+        "/changes": [f"/changes?to={now}"],
+        "/jobs/at": [f"/jobs/at?time={now}"],
+        "/static/{file}": ["/static/none.js"],
+        "/static/{folder}/{file}": ["/static/none/none.js"],
+    }
+
+
+def without_load(value):
+    """The answer without its parts about the job of the load, and without what changes with the time of day."""
+    if isinstance(value, list):
+        return [without_load(each) for each in value if not is_about_load(each)]
+    if isinstance(value, dict):
+        return {key: without_load(each) for key, each in value.items() if key not in (LOAD, "WaitMilliseconds")}
+    return value
+
+
+def is_about_load(item):
+    return isinstance(item, dict) and LOAD in (item.get("Job"), item.get("Name"))
+
+
+def answers(machine, paths):
+    patterns = {route.path for route in ROUTES if route.method == "GET"} - {*NOT_COMPARED, *LOG_ROUTES}
+    found = {path: fetch(machine, path) for pattern in patterns for path in paths.get(pattern, [pattern])}
+    assert {path for path, (status, _) in found.items() if status != 200 and "none" not in path} == set()
+    return {path: without_load(body) for path, (_, body) in found.items() if "none" not in path}
+
+
+def index_of(item):
+    """The index of a record, or that of an event, which is written as 7.0."""
+    return int(float(item["Index"]))
+
+
+def log_between(machine, first, last):
+    """What the routes of the log have between two indices."""
+    lines = fetch(machine, f"/events?from={first}")[1].splitlines()
+    records = send(machine, "GET", f"/log/records?from={first}")["Records"]
+    return [[each for each in items if index_of(each) <= last] for items in (map(json.loads, lines), records)]
+
+
+def events_of_load(machine, runs, last):
+    details = {run: fetch(machine, f"/runs/{run}") for run in runs}
+    return {
+        run: [each for each in body["LogEvents"] if index_of(each) <= last]
+        for run, (status, body) in details.items()
+        if status == 200
+    }
+
+
+def has_complete_backup(machine):
+    """Whether the node sends a backup now. It must not send one that lacks the oldest output."""
+    status, body = fetch(machine, "/cluster/backup") if machine.is_ready else (503, b"")
+    assert status == 503 or b"it broke" in body.replace(b"echo it broke", b"")
+    return status == 200
+
+
+@contextmanager
+def load_on(machines):
+    """Trigger runs during the block. Yields those that were accepted, with the index of the response."""
+    accepted, stop = {}, threading.Event()
+
+    def trigger(machine):
+        while not stop.wait(0.02):
+            status, body, headers = machine.request("POST", f"/job/{LOAD}")
+            if status == 202:
+                accepted[body["Id"]] = int(headers["x-slimfaas-index"])
+
+    with ThreadPoolExecutor() as pool:
+        callers = [pool.submit(trigger, machine) for machine in machines]
+        try:
+            yield accepted
+        finally:
+            stop.set()
+    for caller in callers:
+        caller.result()
+
+
+def test_answers_are_equal_after_the_loss_of_all_volumes(tmp_path):
+    file = tmp_path / "all.backup"
+    with cluster(tmp_path, JOBS, SlimData__SnapshotIntervalEntries="100") as nodes:
+        leader, first = nodes.until_ready(), nodes.machines[0]
+        paths, source = fill(leader), nodes.followers()[0]
+        with load_on(nodes.machines) as accepted:
+            until(lambda: len(accepted) > 100 and any(source.directory.glob("*.snap")), "there is a snapshot")
+            before_backup = set(accepted)
+            done = slimjobs("cluster", "backup", str(file), "--json", "--url", f"http://127.0.0.1:{source.port}")
+            assert done.returncode == 0, done.stderr
+            last = json.loads(done.stdout)["Index"]
+            until(lambda: max(accepted.copy().values()) > last, "the cluster goes on after the backup")
+        expected = answers(leader, paths)
+        load = {run: events for run, events in events_of_load(leader, accepted, last).items() if events}
+        assert before_backup <= load.keys() < accepted.keys()
+        old_log = log_between(leader, 1, last)
+
+        for machine in nodes.machines:
+            machine.kill()
+            shutil.rmtree(machine.directory)
+        arguments = "--from", str(file), "--directory", str(first.directory), "--name", first.name
+        done = slimjobs("cluster", "recover", *arguments)
+        assert done.returncode == 0, done.stderr
+        [snapshot] = (int(each.stem.removeprefix("snapshot-")) for each in first.directory.glob("*.snap"))
+        for machine in nodes.machines:
+            machine.start()
+        until(lambda: has_complete_backup(nodes.machines[1]), "a node that has just joined sends a backup")
+        nodes.until_ready()
+
+        url = f"http://127.0.0.1:{first.port}"
+        until(lambda: slimjobs("cluster", "status", "--url", url).returncode == 0, "all nodes have the history")
+        assert log_between(first, snapshot + 1, last) == [
+            [each for each in items if index_of(each) > snapshot] for items in old_log
+        ]
+        for machine in nodes.machines:
+            found = answers(machine, paths)
+            assert {path: (body, expected[path]) for path, body in found.items() if body != expected[path]} == {}
+            assert events_of_load(machine, accepted, last) == load

@@ -21,7 +21,7 @@ from slimjobs.core.history.migrations import Migrator
 from slimjobs.core.history.schema import PAGE_BYTES, store_bytes, wal_of
 from slimjobs.core.history.trimming import trim_by_age, trim_by_size
 from slimjobs.core.history.writer import BATCH_BYTES, HistoryWriter, LogSource
-from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE, Volume
+from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume, open_file
 from slimjobs.eventlog.storage.retention import UNCOUNTED_STORE_BYTES, Retention
 from slimjobs.eventlog.storage.writer import SEGMENT_BYTES
 from slimjobs.projections.history.statistics import DAY_MS
@@ -246,11 +246,12 @@ class BoundedWriter(HistoryWriter):
 
     def _keep_ballast(self, volume: Volume) -> None:
         if _spare_bytes(volume) > BALLAST_BYTES and not _size_of(self._ballast_path) and self.has_rows_to_drop:
-            descriptor = os.open(self._ballast_path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, PRIVATE_FILE_MODE)
-            try:
-                os.posix_fallocate(descriptor, 0, BALLAST_BYTES)
-            finally:
-                os.close(descriptor)
+            # A quota may refuse it although the volume shows space. The store works without it.
+            with (
+                suppress(OSError),
+                open_file(DirectoryOnDisk(self._path.parent), self._ballast_path.name, writable=True) as file,
+            ):
+                os.posix_fallocate(file, 0, BALLAST_BYTES)
 
     def _begin_refill(self) -> None:
         """Want all that was dropped again. What the other limits forbid is then trimmed anew."""

@@ -256,11 +256,9 @@ class LiveHistory:
 
     def _report(self) -> None:
         """Tell the machine what has changed."""
-        facts, is_copying = self._facts, self._is_copying
-        problems = self._losses.describe(facts, is_copying, self._node.wall_ms)
-        report = HistoryReport(
-            self.health.condition, (*filter(None, [self._failure]), *problems), facts.has_rows_to_drop
-        )
+        losses = self._losses.describe(self._facts, self._is_copying, self._node.wall_ms)
+        problems = tuple(filter(None, (self._failure, *losses)))
+        report = HistoryReport(self.health.condition, problems, self._facts.has_rows_to_drop)
         if report != self._reported:
             self._reported = report
             self._node.report_history(report)
@@ -417,7 +415,7 @@ class LiveHistory:
 
     def _close_after_error(self, dispose: Callable[[Path], None] | None) -> None:
         self._close()
-        self._facts = self._facts._replace(has_rows_to_drop=False)
+        self._facts = self._facts._replace(has_rows_to_drop=False) if dispose is None else StoreFacts()
         with suppress(OSError):  # it shows again when the store is opened
             ballast_of(self._path).unlink(missing_ok=True)  # the cause may be a full disk
             if dispose is not None and self._path.exists():

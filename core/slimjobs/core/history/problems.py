@@ -54,11 +54,10 @@ class Losses:
             yield f"The history of this node has a gap that it cannot fill from other nodes: {describe_gaps(recent)}"
         lost_at = max(store.space_lost_at, self.displaced_at)
         if lost_at and now_ms - lost_at < LOSS_REPORTED_MS:
-            complete = f" from {iso_time(store.start.at)} on" if store.start.at else " again"
-            yield (
-                f"This node dropped its oldest history at {iso_time(lost_at)}, because the disk was full. The history "
-                f"is now complete{complete}"
-            )
+            rest = f". It is now complete from {iso_time(store.start.at)} on" if store.start.at else ""
+            yield f"This node dropped its oldest history at {iso_time(lost_at)}, because the disk was full{rest}"
+        elif store.lacks_space and not lost_at:
+            yield "The history of this node is incomplete: its disk lacks the space to copy the rest from other nodes"
         for folder in store.set_aside:
             yield (
                 f"This node could not use its history store, and moved it to the folder {folder} of its data "

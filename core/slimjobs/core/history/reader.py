@@ -272,10 +272,8 @@ class HistoryReader:
             return
         since = max(selected.from_ms or 0, selected.active_at or 0, selected.queued_at or 0)
         if selected.ids:
-            rows = self.tables.runs(selected.ids)
-            is_known = len(rows) == len(set(selected.ids)) and all(
-                row.index >= self.progress.start.index for row in rows
-            )
+            rows = map(self._find, selected.ids)
+            is_known = all(row is not None and row.index >= self.progress.start.index for row in rows)
         else:
             is_known = since > self.progress.start.at
         if not is_known:

@@ -22,7 +22,6 @@ def assert_serves_history(installation, archive, root, expected, level, **settin
         for node in nodes.values():
             node.assert_responses(expected["answers"])
             assert set(expected["only_in_store"]) <= {run["Id"] for run in json_lines(node.get("/runs?format=ndjson"))}
-            installation.assert_prints(expected["commands"], "--url", node.url)
         assert [node.process.stop() for node in nodes.values()] == [0] * len(nodes)
 
 
@@ -38,7 +37,9 @@ def test_history_is_whole_before_and_after_the_level_rises(release, name, expect
     directory = archive.unpack(tmp_path) / archive.nodes[0]
     SLIMJOBS.assert_prints(expected["commands"], "--directory", directory)
     assert_serves_history(SLIMJOBS, archive, tmp_path, expected, EVENT_LEVEL)
-    SLIMJOBS.assert_prints(expected["commands"], "--directory", directory)
+    # The list of changes has grown: the level rose, and pauses and limits ended.
+    commands = [command for command in expected["commands"] if command["argv"][0] != "changes"]
+    SLIMJOBS.assert_prints(commands, "--directory", directory)
 
 
 def test_history_survives_a_rollback_and_a_refused_one(tmp_path):

@@ -145,15 +145,17 @@ def callers(launcher):
         SlimFaas__JobsConfiguration=JOBS,
         SlimFaas__AccessTokenFile=launcher.root / "tokens",
         SlimFaas__TrustedProxies="127.0.0.1/32",
+        SlimFaas__TrustedNetworks="198.51.100.0/24",
         SlimFaas__TrustedProxyUserHeader="X-User",
         SlimFaas__CorsAllowOrigin=origin,
     ) as node:
-        outside = {"X-Forwarded-For": "192.0.2.1", "X-User": "alice"}
-        assert node.request("GET", "/cluster", headers=outside).status == 403
-        inside = {**outside, "Authorization": f"Bearer {token}"}
-        run_id = node.wait_until_ready().request("POST", "/job/blocked", {}, inside).body["Id"]
-        caller = node.request("GET", f"/runs/{run_id}", headers=inside).body["Caller"]
-        assert (caller["Name"], caller["User"]) == ("deployer", "alice")
+        outside = {"X-Forwarded-For": "192.0.2.1"}
+        assert node.wait_until_ready().request("GET", "/cluster", headers=outside).status == 403
+        with_token = {**outside, "Authorization": f"Bearer {token}"}
+        with_user = {"X-Forwarded-For": "198.51.100.1", "X-User": "alice"}
+        for user, headers in [("deployer", with_token), ("alice", with_user)]:
+            run_id = node.request("POST", "/job/blocked", {}, headers).body["Id"]
+            assert node.request("GET", f"/runs/{run_id}", headers=headers).body["Caller"]["User"] == user
         response = node.request("GET", "/jobs/status", headers={"Origin": origin})
         assert response.headers["Access-Control-Allow-Origin"] == origin
 

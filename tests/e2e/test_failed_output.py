@@ -53,6 +53,7 @@ def test_ignored_eviction_keeps_numbers_and_outputs(plane, tmp_path):
 
     with world(plane, tmp_path, ["node-0"]) as service:
         run = service.trigger("preemptible", str(tmp_path / "fail"))
+        service.until_status("Running", run)
         until(lambda: output("/job/preemptible", 1), "the first attempt writes", SECONDS)
         first, name = output("/job/preemptible", 1), service.pods(run)[0]["metadata"]["name"]
         eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}

@@ -49,7 +49,7 @@ DEFINITIONS: Final[Mapping[str, Mapping[str, Any]]] = {
     },
     "preemptible": {
         **COMMON,
-        "Command": ["sh", "-c", 'echo "process $$"; until [ -e "$0" ]; do sleep 0.125; done; exit 3'],
+        "Command": ["sh", "-c", 'head -c 8 /dev/urandom | od -x; until [ -e "$0" ]; do sleep 0.125; done; exit 3'],
         "BackoffLimit": 0,
         "TtlSecondsAfterFinished": 0,
         "PodFailurePolicy": {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]},

@@ -263,7 +263,7 @@ def _add_rows(tables: Tables, chunk: _Chunk, since: int) -> None:
         (RUN_BYTES, f"(listed OR coalesce(ended_at >= {since}, 1))") if table == "runs" else ("length(body)", "1")
     )
     select = f"SELECT rowid FROM {table} WHERE rowid < {before} ORDER BY rowid DESC LIMIT 1 OFFSET {SCAN_ROWS}"
-    low = tables.number(f"SELECT coalesce(({select}), 0)")
+    low = tables.number(f"SELECT coalesce(({select}), 0)") if since else 0  # without `since`, no row is passed over
     select = f"""SELECT rowid AS key, {size} AS size FROM {table}
         WHERE rowid >= ? AND rowid < ? AND {condition} ORDER BY rowid DESC LIMIT 500"""
     seqs = within(sorted(tables.tuples(tuple[int, int], "key, size", select, (low, before)), reverse=True), CHUNK_BYTES)

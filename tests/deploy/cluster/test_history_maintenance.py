@@ -131,3 +131,6 @@ def test_node_that_gets_a_snapshot_keeps_its_rows_and_shares_them(tmp_path):
             listed = slimjobs("history", "--since", "1h", *source)
             assert (listed.returncode, "the history lacks the time from" in listed.stderr) == (1, True)
             assert min(old) in listed.stdout
+
+        remove_store(others[0].directory / STORE_NAME)
+        until(lambda: (runs_of(others[0]) or set()) >= old, "a running node asks its peers again for a new store")

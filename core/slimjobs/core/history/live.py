@@ -340,6 +340,7 @@ class LiveHistory:
         """Close the store. Set it aside if it is unusable, and remove it if the log needs all its space."""
         self._index, self._is_rebuilding = -1, True
         self._generation += 1
+        self._copies.clear()
         if self._source.budget is not None:  # a store that cannot be trimmed must not let the log grow
             self._source.budget.store_start = None
         is_unusable = isinstance(error, StoreUnusable | LookupError) or is_damage(error)

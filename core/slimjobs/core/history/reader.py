@@ -165,7 +165,7 @@ class HistoryReader:
             if getattr(error, "sqlite_errorcode", None) == sqlite3.SQLITE_INTERRUPT:
                 raise HistoryTimeout(TOO_SLOW) from None
             if is_damage(error):
-                raise HistoryDamaged(f"The history is damaged, and is being rebuilt from the log: {error}.") from error
+                raise HistoryDamaged(f"The history is damaged, and a new one is being built: {error}.") from error
             if isinstance(error, sqlite3.Error):
                 raise HistoryUnavailable(f"The history cannot be read: {error}.") from error
             raise

@@ -20,7 +20,7 @@ from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.routes import history_lists
-from slimjobs.projections.history.views import HistoryStart
+from slimjobs.projections.history.views import HistoryGap, HistoryStart
 from slimjobs.projections.runs import tables
 from tests.http.support.client import Client, running, until_closed
 from tests.http.support.live_node import FakeOrchestrator, node_with_history
@@ -341,6 +341,18 @@ async def test_unknown_run_says_where_history_begins(client, node):
         assert each.headers["x-slimfaas-history-from"] == "1772330400000"
         assert each.headers["x-slimfaas-history-partial"] == "true"
     assert "16 characters" in (await client.get("/runs/none")).json["detail"]
+
+
+@pytest.mark.parametrize("query", ["", "&dryRun=true"])
+async def test_bulk_retry_says_what_the_history_lacks(client, node, query):
+    start = HistoryStart(9, 7000, gaps=(HistoryGap(end=3, to_ms=2000), HistoryGap(5, 4000, end=9, to_ms=7000)))
+
+    async def with_gaps(number, result):
+        return msgspec.structs.replace(result, start=start)
+
+    node.history = FaultyHistory(node.history, with_gaps)
+    headers = (await client.post(f"/runs/retry?status=Failed{query}")).headers
+    assert (headers["x-slimfaas-history-from"], headers["x-slimfaas-history-gaps"]) == ("7000", "0-2000,4000-7000")
 
 
 async def test_output_is_live_then_kept(client, orchestrator):

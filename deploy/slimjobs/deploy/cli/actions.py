@@ -196,7 +196,7 @@ def _confirm_and_act(client: Client, verb: str, act: Callable[..., int], where: 
 # The bound comes from the service, whose clock may differ from this machine's.
 def _without_later_runs(client: Client, where: HistoryFilter) -> RunFilters | None:
     """The filters, narrowed to the runs that have been triggered by now; None if there is no such run."""
-    newest = next(client.runs(limit=1, **where.for_client()), None)
+    newest = next(client.runs(limit=1, on_gap=lambda *_: None, **where.for_client()), None)
     if newest is None:
         return None
     until = max(newest.raw["InQueueTimestamp"], where.since or 0) + 1

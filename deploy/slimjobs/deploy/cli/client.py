@@ -6,6 +6,7 @@ import os
 import socket
 import ssl
 from collections.abc import Mapping
+from functools import cache
 from pathlib import Path
 from typing import Final
 
@@ -44,7 +45,7 @@ def connect(url: str) -> Client:
         retry_seconds=0,
         generate_keys=False,
         on_retry=lambda error: print_stderr(printable(f"slimjobs: {command_error(error)}; retrying")),
-        on_warning=_print_warning,
+        on_warning=cache(_print_warning),  # once, although a preview and its request have the same warnings
         connector=_LocalConnector(os.environ.get(TOKEN_VARIABLE), os.environ.get(CA_FILE_VARIABLE)),
     )
 

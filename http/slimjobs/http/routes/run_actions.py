@@ -49,12 +49,15 @@ from slimjobs.http.openapi.wire import CountJson, CreatedJson
 from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response, unknown_outcome
 from slimjobs.http.responses import HttpResponse, json_response
 from slimjobs.http.routes.declaration import ENQUEUE, JSON_TYPE, WRITE, ResponseSpec, RouteGroup, json_spec
-from slimjobs.http.routes.history import RUN_FILTERS, check_period, invalid_id, no_such_run, run_filter
+from slimjobs.http.routes.history import RUN_FILTERS, START_HEADERS, check_period, invalid_id, no_such_run, run_filter
+from slimjobs.http.routes.history_lists import start_headers
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
 from slimjobs.http.routes.parameters import KEY, RUN, RouteArguments, bad_request, switch
 from slimjobs.http.routes.triggers import QUEUE_TIMEOUT_SECONDS, REPLAYABLE, created, not_created
 from slimjobs.http.schemas.requests import MAX_BATCH, problems_of_unexpected_body
 from slimjobs.projections.history.views import (
+    HistoryResult,
+    HistoryStart,
     HistoryStatus,
     RetryCounts,
     RetrySelection,
@@ -163,7 +166,7 @@ async def cancel_run(api: ApiContext, context: RequestContext, arguments: RouteA
         200,
         "The number of runs that were retried, and of those that were left out.",
         {JSON_TYPE: (CountJson, CountJson(3, 2, 0))},
-        ("Idempotent-Replayed",),
+        ("Idempotent-Replayed", *START_HEADERS),
     ),
     refusals=(*ENQUEUE, 503),
     parameters=(*RUN_FILTERS, INCLUDE_RETRIED, DRY_RUN, KEY),
@@ -184,48 +187,49 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
         if not acquired:
             return refusal_response(NoLeader("other large batches are ahead of it"), context.path)
         if arguments[DRY_RUN]:
-            selection, index = await _select_to_retry(api, requested, skips)
-            return json_response(200, _retry_count_json(selection.counts), index)
-        reply, counts = await _select_and_retry(api, context, requested, skips, key)
+            found = await _select_to_retry(api, requested, skips)
+            return json_response(200, _retry_count_json(found.value.counts), found.index, start_headers(found.start))
+        reply, counts, start = await _select_and_retry(api, context, requested, skips, key)
         for _ in range(MAX_SELECTIONS - 1):
             if reply.value == SELECTION_OUTDATED:
-                reply, counts = await _select_and_retry(api, context, requested, skips, key)
+                reply, counts, start = await _select_and_retry(api, context, requested, skips, key)
     if not isinstance(reply.value, RunsAccepted):
         return api.refusal(_explained(reply, context), context)
     if reply.value.replayed:  # the key does not remember what was left out
-        return json_response(200, CountJson(len(reply.value.runs)), reply.index, replayed(True))
-    return json_response(200, _retry_count_json(counts), reply.index)
+        return json_response(200, CountJson(len(reply.value.runs)), reply.index, replayed(True) + start_headers(start))
+    return json_response(200, _retry_count_json(counts), reply.index, start_headers(start))
 
 
 async def _select_and_retry(
     api: ApiContext, context: RequestContext, requested: RunFilter, skips: RetrySkips, key: IdempotencyKey | None
-) -> tuple[Reply, RetryCounts]:
-    """Retry the runs that match now. Raises `HistoryError`."""
+) -> tuple[Reply, RetryCounts, HistoryStart]:
+    """Retry the runs that match now. The start says what the history lacked. Raises `HistoryError`."""
     try:
-        selection, index = await _select_to_retry(api, requested, skips)
+        found = await _select_to_retry(api, requested, skips)
     except HistoryTooLarge as error:
         if key is None:
             raise
         # The key may have been used while fewer runs matched.
-        return await api.command(Trigger((), True, key, (FieldError("", str(error)),)), context), RetryCounts()
+        reply = await api.command(Trigger((), True, key, (FieldError("", str(error)),)), context)
+        return reply, RetryCounts(), HistoryStart()
+    selection = found.value
     if not (selection.sources or key):
-        return Reply(Index(index), RunsAccepted(())), selection.counts
+        return Reply(Index(found.index), RunsAccepted(())), selection.counts, found.start
     runs = zip(selection.sources, new_run_ids(len(selection.sources)), strict=True)
     requests = tuple(_retry_request(source, new, f"/{run_id_text(source.id)}") for source, new in runs)
-    trigger = Trigger(requests, True, key, selected_at=index if skips.retried and requests else None)
-    return await api.command(trigger, context), selection.counts
+    trigger = Trigger(requests, True, key, selected_at=found.index if skips.retried and requests else None)
+    return await api.command(trigger, context), selection.counts, found.start
 
 
-async def _select_to_retry(api: ApiContext, requested: RunFilter, skips: RetrySkips) -> tuple[RetrySelection, int]:
-    """The ended runs to retry, if there is memory for them all, and the log index. Raises `HistoryError`."""
+async def _select_to_retry(api: ApiContext, requested: RunFilter, skips: RetrySkips) -> HistoryResult[RetrySelection]:
+    """The ended runs to retry, if there is memory for them all. Raises `HistoryError`."""
     if (where := _narrowed(requested, ENDED)) is None:
-        return RetrySelection([], RetryCounts()), api.newest_index
+        return HistoryResult(RetrySelection([], RetryCounts()), HistoryStart(), api.newest_index)
     read, max_bytes = api.service.history.read, api.settings.max_batch_bytes
     taken = (await read(lambda history: history.retry_counts(where, skips), internal=True)).value.taken
     if taken <= MAX_BATCH and not api.metrics.memory.allows(taken * RETRY_BYTES):
         raise HistoryUnavailable("This node is short of memory for so many runs; nothing was done. Narrow the filter.")
-    found = await read(lambda history: history.retry_sources(where, skips, MAX_BATCH, max_bytes), internal=True)
-    return found.value, found.index
+    return await read(lambda history: history.retry_sources(where, skips, MAX_BATCH, max_bytes), internal=True)
 
 
 def _retry_count_json(counts: RetryCounts) -> CountJson:

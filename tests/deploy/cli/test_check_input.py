@@ -33,11 +33,11 @@ def test_orchestrator_adds_its_warnings(text):
     assert (code, "report: Command is missing" in output, "report: Image is ignored" in output) == (1, True, True)
 
 
-def test_environment_may_name_the_orchestrator():
-    assert check(None, SlimFaas__JobsConfiguration=JOBS)[0] == 0
+def test_only_the_option_names_the_orchestrator():
+    """A strict check in the environment of a running service must keep passing."""
     environment = {"SlimFaas__JobsConfiguration": JOBS, "SlimFaas__Orchestrator": "Process"}
-    assert "report: Command is missing" in check(None, **environment)[1]
-    assert check(None, "--orchestrator", "Kubernetes", **environment)[0] == 0
+    assert check(None, **environment)[0] == 0
+    assert "report: Command is missing" in check(None, "--orchestrator", "Process", **environment)[1]
 
 
 def test_earlier_variable_is_checked_and_named():

@@ -25,7 +25,6 @@ from slimjobs.core.configuration.source import MAX_BYTES, ConfigurationSource
 from slimjobs.deploy.cli.check_warnings import warnings_about
 from slimjobs.deploy.cli.options import FileName
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.deploy.local_token import node_setting
 from slimjobs.deploy.streams import print_stderr
 
 _YAML_MANIFEST: Final = re.compile(r"""(?m)^(?:[ \t]*|["'])(apiVersion|kind)["']?\s*:""")
@@ -99,8 +98,6 @@ def _check_environment(orchestrator: OrchestratorKind | None) -> _Findings:
     settings = read_settings(os.environ, {}, detect_environment(os.environ))
     if settings.settings is None:
         return _Findings(list(settings.problems), list(settings.warnings))
-    if orchestrator is None and node_setting("SlimFaas__Orchestrator"):
-        orchestrator = settings.settings.orchestrator
     source = ConfigurationSource.of(settings.settings)
     if source.is_absent:
         print_stderr("slimjobs: no FILE given and none set in the environment: checking the empty configuration")

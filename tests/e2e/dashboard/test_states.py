@@ -7,6 +7,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from playwright.sync_api import expect
 
+from slimjobs.projections.history.rows import OUTCOME_UNKNOWN
+from slimjobs.projections.history.views import HistoryCondition, HistoryStatus
 from tests.deploy.support.nodes import configuration, node, until
 from tests.e2e.dashboard.support.browser import card, confirm, fact, press, row, visit
 from tests.e2e.dashboard.support.jobs import FAILS, SUCCEEDS, WAITS, ended, get, post, runs_of
@@ -16,6 +18,7 @@ JOBS = {
     "waits": WAITS,
     "backs-off": {**FAILS, "BackoffLimit": 1},
     "pasted": SUCCEEDS,
+    "stubborn": {"Command": ["/bin/sh", "-c", 'trap "" TERM; echo started; until [ -e "$0" ]; do sleep 0.1; done']},
     "imaged": {**SUCCEEDS, "Image": "app:1"},
     "bulk": {**FAILS, "NumberParallelJob": 8},
 }
@@ -35,6 +38,7 @@ def served(tmp_path_factory, jobs_file):
         "SlimFaas__JobsConfiguration": "",
         "SlimFaas__JobsConfigurationFile": str(jobs_file),
         "SlimFaas__BackoffSeconds": "300",
+        "SlimFaas__GraceSeconds": "60",
     }
     with node(tmp_path_factory.mktemp("node"), **settings) as running:
         yield running
@@ -66,6 +70,50 @@ def test_pause_between_attempts_counts_down(page, served):
     reason = page.locator(".notice li")
     expect(reason).to_have_text(re.compile(r"^attempt 1: Error with exit code 3; retrying in \d min"))
     expect(reason).not_to_have_text(reason.inner_text())
+
+
+def test_cancelled_run_is_stopping_until_its_process_ends(page, served, tmp_path):
+    run = served.client.trigger("stubborn", [tmp_path / "end"])
+    next(served.client.follow_logs(run))
+    served.client.cancel(run)
+    visit(page, f"{served.url}/#/{run}")
+    expect(page.locator(".page-header .status")).to_have_text("Stopping")
+    (tmp_path / "end").touch()
+    expect(page.locator(".page-header .status")).to_have_text("Cancelled")
+
+
+def change_responses(page, pattern, change):
+    """Change the JSON that the page gets, for states that are brief or need several nodes."""
+
+    def fulfill(route):
+        response = route.fetch()
+        route.fulfill(response=response, json=change(response.json()))
+
+    page.route(re.compile(pattern), fulfill)
+
+
+@pytest.mark.parametrize(
+    ("status", "reason", "word"),
+    [(HistoryStatus.PENDING, "Completed", "Finishing"), (HistoryStatus.DELETED, OUTCOME_UNKNOWN, "Unknown")],
+)
+def test_misleading_status_gets_another_word(page, served, status, reason, word):
+    run = ended(served, "imaged")
+    change_responses(page, r"/runs\?", lambda runs: [{**each, "Status": status, "Reason": reason} for each in runs])
+    visit(page, f"{served.url}/#runs?job=imaged")
+    expect(row(page, run).locator("[data-label=Status]")).to_have_text(word)
+    page.unroute_all(behavior="ignoreErrors")
+
+
+def test_node_that_copies_the_history_says_so(page, served):
+    def copying(cluster):
+        [member] = cluster["Members"]
+        assert member["History"] in set(HistoryCondition)
+        return {**cluster, "Members": [{**member, "History": HistoryCondition.COPYING}]}
+
+    change_responses(page, r"/cluster(\?|$)", copying)
+    visit(page, f"{served.url}/#/")
+    expect(page.locator("#nodes li")).to_contain_text("leader, copying the history")
+    page.unroute_all(behavior="ignoreErrors")
 
 
 PASTED = {

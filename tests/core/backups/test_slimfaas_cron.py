@@ -30,8 +30,8 @@ def test_file_that_memory_pack_wrote():
     assert backup.schedules[3].plan.overrides.args[1] == "é€😀"
     [changed] = (each for each in backup.schedules if each.plan.expression == "0 0 * * 1-7")
     assert warnings_of(head) == [
-        f"fibonacci/{schedule_id_text(changed.schedule)} '0 0 * * 1-7': it now fires on Sundays, but in SlimFaas the "
-        "weekday 7 matched no day"
+        f"fibonacci/{schedule_id_text(changed.schedule)} '0 0 * * 1-7': it fires on Sundays, but in SlimFaas before "
+        "0.85.0 the weekday 7 matched no day"
     ]
     assert warnings_of(head_of(backup)) == []
 
@@ -39,10 +39,10 @@ def test_file_that_memory_pack_wrote():
 @pytest.mark.parametrize(
     ("expression", "words"),
     [
-        ("0 0 * * 6,7", "now fires on Sundays"),
-        ("0 0 1 * 7", "now fires on Sundays"),
-        ("0 0 * * 6-0", "the days 6-0, which SlimFaas read as an empty range"),
-        ("5/15 * * * *", "5/15 now repeats, but SlimFaas read it as only 5"),
+        ("0 0 * * 6,7", "fires on Sundays"),
+        ("0 0 1 * 7", "fires on Sundays"),
+        ("0 0 * * 6-0", "the days 6-0, a range that matched no day in SlimFaas"),
+        ("5/15 * * * *", "5/15 repeats, but SlimFaas before 0.85.0 read it as only 5"),
         ("0 0 */1 * 1", "*/1 now means *"),
         ("0 0 15 * */1", "*/1 now means *"),
     ],
@@ -60,6 +60,7 @@ def test_expressions_with_the_same_times():
         "0 0 */1 * */1",
         "0 0 */2 * 1",
         "5-50/15 * * * *",
+        "0/2 0/6 * * *",
         "@daily",
     )
     assert warnings_of(converted(*same)) == []

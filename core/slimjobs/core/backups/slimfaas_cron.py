@@ -1,7 +1,11 @@
-"""Warnings about restored schedules of SlimFaas that are due at other times here, since it reads cron differently."""
+"""Warnings about restored schedules of SlimFaas that may be due at other times here, since it reads cron differently.
+
+A backup does not say which version wrote it, so a warning names the version if that matters.
+"""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from itertools import islice
 from typing import Final
@@ -15,6 +19,9 @@ from slimjobs.core.configuration.cron import FIELDS, CronExpression, parse_cron
 MAX_WARNINGS: Final = 100
 
 _WEEKDAY: Final = FIELDS[-1]
+
+_STEP_AFTER_NUMBER: Final = re.compile("(?!0/)[0-9]+/")
+"""SlimFaas reads `0/15` as `*/15`, so that needs no warning."""
 
 
 class _Entry(msgspec.Struct, rename="pascal"):
@@ -42,11 +49,11 @@ def _differences(expression: CronExpression) -> Iterator[str]:
         if field is _WEEKDAY:
             weekdays.update(item.numbers)
         if item.ends_on_sunday:
-            yield f"it now fires on the days {item.text}, which SlimFaas read as an empty range"
-        elif len(item.numbers) > 1 and not item.starred and "-" not in item.text:
-            yield f"{item.text} now repeats, but SlimFaas read it as only {item.numbers[0]}"
+            yield f"it now fires on the days {item.text}, a range that matched no day in SlimFaas"
+        elif len(item.numbers) > 1 and _STEP_AFTER_NUMBER.match(item.text):
+            yield f"{item.text} repeats, but SlimFaas before 0.85.0 read it as only {item.numbers[0]}"
     if 7 in weekdays and 0 not in weekdays and not expression.range_to_sunday:
-        yield "it now fires on Sundays, but in SlimFaas the weekday 7 matched no day"
+        yield "it fires on Sundays, but in SlimFaas before 0.85.0 the weekday 7 matched no day"
     # SlimFaas takes only a plain `*` as unrestricted, and one of two restricted day fields is enough.
     day_words = expression.text.split()[2::2]
     if day_words and "*" not in day_words and expression.days.wildcard != expression.weekdays.wildcard:

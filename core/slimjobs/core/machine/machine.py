@@ -175,9 +175,8 @@ class Machine:
         if (known := self.state.left_queue(run)) is not None:
             events = (each.event for each in known.history)
             return {event.attempt: event.started_at_ms for event in events if type(event) is AttemptStarted}
-        job = self._parts.supervisor.cache.get(
-            run
-        ).job  # the run has expired, but its last output may still have to be kept
+        # The run has expired, but its last output may still have to be kept.
+        job = self._parts.supervisor.cache.get(run).job
         return {} if job is None else {each.number: each.started_at_ms for each in job.attempts}
 
     @property

@@ -62,6 +62,16 @@ def test_new_leader_refuses_earlier_selection_but_repeats_its_results():
     assert isinstance(world.request(survivor, retry(4, now(world), OTHER)), RunsAccepted)
 
 
+def test_requests_in_flight_during_a_change_of_leader_select_again():
+    world = cluster()
+    index, former = now(world), world.leader.name
+    world.request(former, retry(1, index))
+    tokens = [world.call(name, retry(number, index)) for number, name in enumerate(followers(world), 2)]
+    world.crash(former)
+    world.run_for(5)
+    assert [world.value_of(token) for token in tokens] == [SELECTION_OUTDATED] * 2
+
+
 def test_below_level_3_only_requests_at_the_leader_are_checked():
     world = cluster(level=2)
     index = now(world)

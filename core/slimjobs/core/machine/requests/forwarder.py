@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 import msgspec
 
 from slimjobs.core.decide.commands import TransferLeadership
-from slimjobs.core.decide.errors import NoLeader, NotPossible, OutcomeUnknown
+from slimjobs.core.decide.errors import SELECTION_OUTDATED, NoLeader, NotPossible, OutcomeUnknown
 from slimjobs.core.machine.cluster.level_gate import LevelGate
 from slimjobs.core.machine.cluster.members import NO_NODE, Members
 from slimjobs.core.machine.cluster.messages import ForwardedRequest, ForwardedResponse, NotLeader, RequestCancelled
@@ -203,7 +203,8 @@ class Forwarder:
         if in_flight is None:
             return
         value, request = message.value, in_flight.request
-        if isinstance(value, NoLeader | NotPossible) and request.was_forwarded:
+        # The leader calls a selection outdated only after it has found that no earlier copy was applied.
+        if isinstance(value, NoLeader | NotPossible) and request.was_forwarded and value != SELECTION_OUTDATED:
             value = timeout_error(request, value.detail)
         self._outbox.respond(request.token, message.index, value)
 

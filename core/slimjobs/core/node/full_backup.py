@@ -51,16 +51,18 @@ class FullBackups:
         with trio.move_on_after(CATCH_UP_SECONDS):
             while self._machine.settled < committed:
                 await self._node.next_turn()
-        if self._machine.settled < committed:
+        # While the node reloads its state or installs a snapshot, nothing is settled. So both are read before any wait.
+        settled, state = self._machine.settled, self._machine.state
+        if settled < committed:
             raise BackupUnavailable("This node is behind, or its disk is slow.")
         try:
-            snapshot = await trio.to_thread.run_sync(self._newest_snapshot, self._machine.settled)
+            snapshot = await trio.to_thread.run_sync(self._newest_snapshot, settled)
         except (Damage, OSError) as error:
             raise BackupUnavailable(_reason(error)) from error
         if snapshot:  # a history that is incomplete refuses its first chunk, and the client can try another node
             async with aclosing(self._node.history.export_before(snapshot + 1)) as chunks:
                 await anext(chunks, None)
-        return self._stream(BackupBegin(self._machine.state.cluster, self._machine.state.level, snapshot))
+        return self._stream(BackupBegin(state.cluster, state.level, snapshot), settled)
 
     def _check_idle(self) -> None:
         if self._is_running:
@@ -73,14 +75,14 @@ class FullBackups:
         return index
 
     # A generator that is never started does not run its `finally`, so the backup counts only from here on.
-    async def _stream(self, begin: BackupBegin) -> AsyncGenerator[bytes, None]:
+    async def _stream(self, begin: BackupBegin, settled: Index) -> AsyncGenerator[bytes, None]:
         writer = BlockWriter(begin)
         yield writer.first
         try:
             self._check_idle()
             self._is_running = True
             try:
-                async with aclosing(self._blocks(writer, Index(begin.snapshot_index))) as blocks:
+                async with aclosing(self._blocks(writer, Index(begin.snapshot_index), settled)) as blocks:
                     async for block in blocks:
                         yield block
             finally:
@@ -89,7 +91,7 @@ class FullBackups:
             _log.warning("a backup could not be finished", reason=_reason(error))
             yield writer.value(BlockKind.FAILURE, _reason(error))
 
-    async def _blocks(self, writer: BlockWriter, snapshot: Index) -> AsyncGenerator[bytes, None]:
+    async def _blocks(self, writer: BlockWriter, snapshot: Index, settled: Index) -> AsyncGenerator[bytes, None]:
         if snapshot:
             offset, size = 0, 1
             while offset < size:
@@ -101,7 +103,7 @@ class FullBackups:
             async with aclosing(self._node.history.export_before(snapshot + 1)) as chunks:
                 async for chunk in chunks:
                     yield writer.block(BlockKind.HISTORY, chunk)
-        index, last, at = snapshot, self._machine.settled, time.time_ns() // 1_000_000
+        index, last, at = snapshot, max(settled, self._machine.settled), time.time_ns() // 1_000_000
         near: BatchPosition | None = None
         while index < last:
             page = await trio.to_thread.run_sync(self._log.pages.read, Index(index + 1), near, last, BLOCK_BYTES)

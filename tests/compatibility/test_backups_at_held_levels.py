@@ -1,0 +1,33 @@
+"""A cluster that is held at the event level of a release can be backed up and restored."""
+
+import pytest
+
+from tests.compatibility.public_surface import SLIMJOBS, json_lines
+from tests.compatibility.releases import FIRST_RELEASE, SECOND_RELEASE, Archive
+
+HOLD = {"SlimData__HoldEventLevel": "true"}
+
+
+def runs_of(node):
+    return {run["Id"]: run["Status"] for run in json_lines(node.get("/runs?format=ndjson"))}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("release", "level"), [(FIRST_RELEASE, 1), (SECOND_RELEASE, 2)], ids=["level 1", "level 2"])
+def test_backup_is_restored_without_a_needless_rise_of_the_level(release, level, tmp_path):
+    archive, file = Archive(release, "stopped.tar.gz"), tmp_path / "all.backup"
+    root, [name] = archive.unpack(tmp_path / "data"), archive.nodes
+    with SLIMJOBS.open_archive(archive, root, **HOLD) as nodes:
+        before = runs_of(nodes[name])
+        assert nodes[name].get("/cluster")["EventLevel"] == level
+        SLIMJOBS.json("cluster", "backup", file, "--url", nodes[name].url)
+    (root / name).rename(tmp_path / "lost")
+
+    result = SLIMJOBS.json("cluster", "recover", "--from", file, "--directory", root / name, "--name", name)
+    with SLIMJOBS.open_archive(archive, root, **HOLD) as nodes:
+        cluster, after = nodes[name].get("/cluster"), runs_of(nodes[name])
+    assert (cluster["ClusterId"], cluster["EventLevel"]) == (result["cluster"], 2 if result["paused"] else level)
+    ended = {run: status for run, status in before.items() if status in {"Succeeded", "Failed"}}
+    assert ended
+    assert ended.items() <= after.items()
+    assert before.keys() <= after.keys()

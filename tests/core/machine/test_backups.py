@@ -6,7 +6,9 @@ import msgspec
 import pytest
 
 from slimjobs.core.decide.commands import AddSchedule, RestoreBackup, Restored, ScheduleCreated
+from slimjobs.core.machine.leader.leader import BACKUP_WAIT_NS
 from slimjobs.core.machine.requests.queries import ListSchedules, ShowBackup, ShowStatus
+from slimjobs.eventlog.events.queues import QueuePaused
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored, Plan, ScheduleId
 from slimjobs.eventlog.raft import EntryKind
@@ -113,6 +115,32 @@ def test_restored_schedule_never_fires_twice(backups: tuple[Backup, Backup]) -> 
     fired = sorted(instant for _, instant in world.consistency.schedule_checker.fired)
     assert len(fired) >= 2
     assert fired[0] > max(at, newer.schedules[0].last_fired)
+
+
+def with_due_schedule(backup: Backup) -> ClusterWorld:
+    """A new cluster that waits for this backup, with another schedule whose first instant has just passed."""
+    world = new_world(8, node_1=backup)
+    world.run_until(lambda: is_ready(world))
+    created = world.request("node-0", AddSchedule(ScheduleId(b"schedule-2"), "fib", MINUTELY, internal=True))
+    assert isinstance(created, ScheduleCreated)
+    world.run_for(15)
+    return world
+
+
+def test_no_schedule_fires_before_the_pauses_are_restored(backups: tuple[Backup, Backup]) -> None:
+    backup = msgspec.structs.replace(backups[0], schedules=(), restrictions=(QueuePaused("fib"),))
+    world = with_due_schedule(backup)
+    assert not world.consistency.schedule_checker.fired
+    world.request("node-1", RestoreBackup(backup, view(world, "node-1").expected))
+    world.run_for(1)
+    state = world.consistency.state
+    assert (len(state.queued), len(state.active)) == (1, 0)
+
+
+def test_schedules_fire_if_the_backup_never_comes(backups: tuple[Backup, Backup]) -> None:
+    world = with_due_schedule(backups[0])
+    world.run_for(BACKUP_WAIT_NS / 1e9 - 14)
+    assert len(world.consistency.schedule_checker.fired) == 1
 
 
 def test_late_older_backup_is_ignored(backups: tuple[Backup, Backup]) -> None:

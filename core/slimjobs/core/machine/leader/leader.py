@@ -52,6 +52,9 @@ REASON_MIN_AGE_MS = 10_000
 
 MAX_REASON_LENGTH = 500
 
+BACKUP_WAIT_NS = 30_000_000_000
+"""How long a leader holds schedules back for the backup that a new cluster expects. It may never be restored."""
+
 INTENDED_SKIPS = frozenset({SkipReason.PAUSED, SkipReason.OVERLAP})
 
 NOT_LEADING = Term(0)
@@ -202,7 +205,7 @@ class Leader:
             self._reconciler.fail_overdue_starts(self.services.observed, now)
             if self._reconciler.is_synced:  # otherwise an image may have been pulled unnoticed
                 self._journal.record(give_up_overdue_pulls(self._journal.state, now.wall_ms), "time", now.wall_ms)
-            if self._has_enough_voters:
+            if self._has_enough_voters and not self._awaits_backup(now):
                 self._scheduler.fire(self.services.observed, now)
             self.services.scale(now)
             self.notifier.run(now)
@@ -232,6 +235,11 @@ class Leader:
         if not self._members.all_connected or self._members.peer_has_cluster:
             return False
         return self._journal.record(self._members.founding_events(self._founding_id), "founding", now.wall_ms)
+
+    # The backup may pause a queue. A declared schedule of that queue must not start a run before the pause is back.
+    def _awaits_backup(self, now: Now) -> bool:
+        is_expected = self._journal.state.schedules.expected is not None
+        return is_expected and now.monotonic_ns - self._elected_ns < BACKUP_WAIT_NS
 
     # A Job that is missing from a list is gone only if it existed when the list began. So the leader starts a new list
     # once it knows every Job that the log has bound.

@@ -129,6 +129,9 @@ class DiskTask:
         self._deliver(responses)
 
     def _check_snapshot(self, index: Index) -> None:
+        present = snapshot_indices(self._process.files)
+        if index not in present and max(present) > index:
+            return  # the same batch has installed a later one
         reader = SnapshotReader(self._process.files, index)
         machine = self._process.machine
         assert machine is not None

@@ -133,7 +133,7 @@ class LiveHistory:
             await self._advanced.park()
 
     async def _query(self, query: Callable[[HistoryReader], _T], public: PublicJobs | None, index: int) -> _T:
-        generation, is_copying, is_cancelled = self._generation, self._is_copying, [False]
+        generation, is_copying, is_cancelled = self._generation, self._awaits_rows, [False]
 
         def in_thread() -> _T:
             try:
@@ -245,12 +245,17 @@ class LiveHistory:
         return bool(self._facts.wanted) and not all(map(self.is_exhausted, self._machine.backfill_peers))
 
     @property
+    def _awaits_rows(self) -> bool:
+        """Whether peers may have rows that the store is copying, or will copy once its disk has space again."""
+        return self._is_copying or (self._facts.lacks_space and bool(self._machine.backfill_peers))
+
+    @property
     def health(self) -> HistoryHealth:
         """See `HistoryService`."""
         gaps = len(self._facts.inner_gaps)
         if self._failure:
             return HistoryHealth(HistoryCondition.UNAVAILABLE, gaps)
-        if self._is_starting or self._is_rebuilding or self._is_copying:
+        if self._is_starting or self._is_rebuilding or self._awaits_rows:
             return HistoryHealth(HistoryCondition.COPYING, gaps)
         return HistoryHealth(HistoryCondition.GAPS if gaps else HistoryCondition.COMPLETE, gaps)
 

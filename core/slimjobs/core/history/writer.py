@@ -69,6 +69,7 @@ class HistoryWriter:
             self.close()
             raise
         self.progress = self._meta.progress
+        self._is_half_seeded = self._meta.seeding is not None
         if self._meta.seeding is not None:
             self.progress.index, self._meta.seeding = self._meta.seeding, None
             self._seeding = self._seed(self.progress.index + 1)
@@ -89,7 +90,7 @@ class HistoryWriter:
         self.tables.connection.execute("BEGIN IMMEDIATE")
         yield mapper
         self.tables.add_sums(mapper.sums.values())
-        if self._seeding is not None:
+        if self._is_half_seeded:
             meta = Meta(meta.incarnation, b"", msgspec.structs.replace(self.progress, index=0), self.progress.index)
         self.tables.save_meta(meta)
         self.tables.connection.execute("COMMIT")
@@ -108,7 +109,7 @@ class HistoryWriter:
             for size in self._seeding:
                 if (max_bytes := max_bytes - size) <= 0:
                     return
-            self._seeding, self._near, self._meta.entry = None, None, b""
+            self._seeding, self._is_half_seeded, self._near, self._meta.entry = None, False, None, b""
             with self.transaction():
                 return
         following = Index(self.progress.index + 1)
@@ -161,6 +162,7 @@ class HistoryWriter:
         """Continue at the first index from `earliest` on for which there is a snapshot. Yields the work done."""
         files, first = self._log.files, self.log_first_index()
         if first == earliest == 1:
+            self._is_half_seeded = True
             yield from seed(self.tables, self.transaction, self.progress, State(), (), 1)
             return
         error: Exception = FileNotFoundError(f"there is no snapshot for the log from index {max(first, earliest)} on")
@@ -172,7 +174,7 @@ class HistoryWriter:
             except (FileNotFoundError, Damage) as unreadable:  # a running node removes snapshots at any time
                 error, earliest = unreadable, index + 2
                 continue
-            first = first if earliest <= first else index + 1
+            first, self._is_half_seeded = first if earliest <= first else index + 1, True
             steps = seed(self.tables, self.transaction, self.progress, state, runs, first)
             del state
             yield from steps

@@ -152,10 +152,11 @@ def test_released_directories_have_a_history(archive, tmp_path):
         entries = list(read_log(directory).entries())
         records = [(each.index, decode_record(each.payload)) for each in entries if each.kind is EntryKind.RECORD]
         enqueued = {event.run for _, record in records for event in record.events if isinstance(event, RunEnqueued)}
+        has_store = (directory / STORE_NAME).exists()  # the released stores are complete, whatever their logs lack
         with open_history(directory) as history:
             stored = {row.id for row in all_pages(history.runs, RunFilter(), 1000)}
             assert stored >= enqueued
             assert stored
-            assert history.progress.start.index == entries[0].index
+            assert history.progress.start.index == (1 if has_store else entries[0].index)
             if entries[0].index == 1:
                 assert_equals_fold(history, records)

@@ -46,6 +46,7 @@ from slimjobs.projections.views import RunStatus
 from tests.http.conftest import LOOPBACK
 from tests.http.support.client import Client, Response, exchange, running, until_closed
 from tests.http.support.memory_service import MemoryService
+from tests.timing import until
 
 UNKNOWN = "a" * 16
 
@@ -286,6 +287,12 @@ async def test_unread_bodies_use_no_budget(service: MemoryService, internal_clie
 # Batches ------------------------------------------------------------------------------------------------------------
 
 
+async def assert_commands_settle_at(service: MemoryService, count: int) -> None:
+    await until(lambda: len(service.commands) >= count)  # a large batch is read in a thread
+    await trio.testing.wait_all_tasks_blocked(0.05)
+    assert len(service.commands) == count
+
+
 # Ten thousand runs block the event loop for 100 ms, without heartbeats; a dozen such batches would depose a leader.
 async def test_large_batch_does_not_block_the_event_loop(service: MemoryService, internal_client: Client) -> None:
     body = json.dumps([{"Name": "fib", "Args": ["42"]}] * MAX_BATCH).encode()
@@ -307,11 +314,9 @@ async def test_large_batches_are_serialized(service: MemoryService, internal_cli
     async with trio.open_nursery() as nursery:
         for _ in range(3):
             nursery.start_soon(internal_client.post, "/jobs", LONG_BATCH)
-        await trio.testing.wait_all_tasks_blocked(0.05)
-        assert len(service.commands) == 1
+        await assert_commands_settle_at(service, 1)
         nursery.start_soon(internal_client.post, "/jobs", [{"Name": "fib"}])
-        await trio.testing.wait_all_tasks_blocked(0.05)
-        assert len(service.commands) == 2
+        await assert_commands_settle_at(service, 2)
         service.gate.set()
     assert len(service.commands) == 4
 
@@ -324,14 +329,12 @@ async def test_large_batches_do_not_queue_without_leader(
     async with trio.open_nursery() as nursery:
         for _ in range(3):
             nursery.start_soon(internal_client.post, "/jobs", LONG_BATCH)
-        await trio.testing.wait_all_tasks_blocked(0.05)
-        assert len(service.commands) == 1
+        await assert_commands_settle_at(service, 1)
         service.gate, service.not_ready = without_leader, not_ready
         service.leads = service.knows_leader = leads
         first.set()
         nursery.start_soon(internal_client.post, "/jobs", LONG_BATCH)
-        await trio.testing.wait_all_tasks_blocked(0.05)
-        assert len(service.commands) == 4
+        await assert_commands_settle_at(service, 4)
         without_leader.set()
 
 
@@ -341,7 +344,7 @@ async def test_large_batch_queue_times_out(
     service.gate = trio.Event()
     async with trio.open_nursery() as nursery:
         nursery.start_soon(internal_client.post, "/jobs", LONG_BATCH)
-        await trio.testing.wait_all_tasks_blocked(0.05)
+        await assert_commands_settle_at(service, 1)
         refused = await internal_client.post("/jobs", LONG_BATCH)
         assert is_problem(refused, 503, "/jobs")
         assert refused.headers["retry-after"] == "1"

@@ -1,6 +1,7 @@
 # Needs only Python 3.11+, pip, make and a C library. Everything else is installed from the lock files, by hash.
 # `make e2e` also needs Debian or a derivative, root, podman, runc, chromium, npm and promtool (package prometheus).
-# It, `make e2e-oldest` and `make test-newest` need micromamba. `make e2e-kubelet` needs that too, root, and the packages that it names.
+# It, `make e2e-oldest` and `make test-newest` need micromamba. `make e2e-kubelet` needs that too, root, and the
+# packages that it names.
 # `make bench` needs wrk and the git history; its section `nomad` also needs micromamba, root and iproute2.
 #
 #   make demo             run three nodes and kill the leader

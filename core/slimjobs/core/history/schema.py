@@ -18,7 +18,7 @@ import msgspec
 
 from slimjobs.core.history.migrations import FIRST_VERSION
 from slimjobs.eventlog.events.runs import CANCELLED
-from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE, DirectoryOnDisk
+from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE, TEMPORARY_SUFFIX, DirectoryOnDisk
 from slimjobs.projections.history.views import HistoryStatus
 
 STORE_NAME: Final = "history.sqlite"
@@ -78,6 +78,7 @@ _DAMAGE_TEXTS: Final = ("no such table", "no such column", "no such index", "uns
 def open_for_writing(path: Path) -> sqlite3.Connection:
     """Open the file, and create it if it is missing or empty. The connection may move between threads."""
     if not path.exists():  # closing a descriptor of a file in use would release SQLite's locks on it
+        _resume_set_aside(path)
         remove_store(path)
         os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, PRIVATE_FILE_MODE))
     connection = _connect(path, "mode=rw")
@@ -153,9 +154,27 @@ def set_aside_folders(directory: Path) -> list[str]:
 
 
 def set_aside_store(path: Path) -> None:
-    """Move the store's files into a new folder beside them. No connection of this process may be open."""
+    """Move the store's files into a new folder beside them. No connection of this process may be open.
+
+    The folder has a temporary name until it has all files. The main file moves first, so after a crash the store is
+    either untouched, or it is missing and `open_for_writing` moves the rest.
+    """
     taken = set_aside_folders(path.parent)
-    folder = next(name for number in count(1) if (name := f"{SET_ASIDE_PREFIX}{number}") not in taken)
+    names = (name for number in count(1) if (name := f"{SET_ASIDE_PREFIX}{number}") not in taken)
+    folders = (f"{name}{TEMPORARY_SUFFIX}" for name in names)
+    _move_files(path, next(folder for folder in folders if not (path.parent / folder / path.name).exists()))
+
+
+def _resume_set_aside(path: Path) -> None:
+    for folder in set_aside_folders(path.parent):
+        if folder.endswith(TEMPORARY_SUFFIX):
+            _move_files(path, folder)
+
+
+def _move_files(path: Path, temporary_folder: str) -> None:
+    directory = DirectoryOnDisk(path.parent)
     for file in map(Path, _files(path)):
         if file.exists():
-            DirectoryOnDisk(path.parent).move_into(folder, file.name)
+            directory.move_into(temporary_folder, file.name)
+    directory.rename(temporary_folder, temporary_folder.removesuffix(TEMPORARY_SUFFIX))
+    directory.sync_names()

@@ -88,7 +88,7 @@ def _recover(storage: Storage, name: str, is_backup: bool) -> Recovered:
     term = Term(max(storage.hard_state.term, last_term) + 1)
     at = max(state.at, time.time_ns() // 1_000_000)
     actors = sole_actor(Actor(ActorKind.OFFLINE, user=_user(), node=name))
-    held = tuple(hold_back(state, TimetableCache(), at)) if is_backup else ()
+    held = tuple(hold_back(state, TimetableCache(lambda: state.level), at)) if is_backup else ()
     batches = [held[start : start + EVENTS_PER_RECORD] for start in range(0, len(held), EVENTS_PER_RECORD)]
     payloads = [(EntryKind.CONFIGURATION, encode_membership(Membership((node,))))]
     for events in (*batches, recover(state, cluster, name, node)):

@@ -18,6 +18,7 @@ from slimjobs.core.backups.blocks import BackupBegin, BackupEnd, BlockKind, Bloc
 from slimjobs.core.backups.folder import NAME
 from slimjobs.core.decide.recovery import PAUSE_NOTE
 from slimjobs.eventlog.storage.directory import UNFINISHED_RECOVERY
+from slimjobs.projections.history.views import HistoryGap, HistoryStart
 from tests.deploy.support.nodes import SLIMJOBS, environment, node, slimjobs, started, until
 
 JOBS = {
@@ -67,7 +68,7 @@ def original(tmp_path_factory):
 def backup(original, tmp_path_factory):
     file = tmp_path_factory.mktemp("backup") / "all.backup"
     done = back_up(file, original.url, "--json")
-    assert done.returncode == 0, done.stderr
+    assert (done.returncode, done.stderr) == (0, "")
     cluster = get(original, "/cluster")["ClusterId"]
     assert json.loads(done.stdout) == {"Cluster": cluster, "Index": index_of(file), "Bytes": file.stat().st_size}
     return file
@@ -196,6 +197,21 @@ def test_failed_backup_keeps_the_previous_file(backup, tmp_path, fault):
         done = back_up(shutil.copy(backup, tmp_path), url)
     assert (done.returncode, reason in done.stderr) == (1, True), done.stderr
     assert contents(tmp_path) == {backup.name: good}
+
+
+@pytest.mark.slow
+def test_periods_that_the_backup_lacks_are_named(tmp_path):
+    writer, hour = BlockWriter(BackupBegin("c1", 3, 50)), 3_600_000
+    start = HistoryStart(40, 5 * hour, gaps=(HistoryGap(end=10, to_ms=hour), HistoryGap(20, 3 * hour)))
+    history = [writer.value(BlockKind.HISTORY, {"start": each}) for each in (HistoryStart(), start)]
+    content = b"".join((writer.first, *history, writer.value(BlockKind.END, BackupEnd(50, 0))))
+    with service_that_sends(content) as url:
+        done = back_up(tmp_path / "all.backup", url, "--json")
+    assert (done.returncode, json.loads(done.stdout)["Index"], contents(tmp_path)) == (0, 50, {"all.backup": content})
+    assert [line.partition("lacks the runs that ended ")[2] for line in done.stderr.splitlines()] == [
+        "before 1970-01-01T01:00:00+00:00",
+        "between 1970-01-01T03:00:00+00:00 and 1970-01-01T05:00:00+00:00",
+    ]
 
 
 @pytest.mark.slow

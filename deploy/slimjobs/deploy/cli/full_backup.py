@@ -8,22 +8,34 @@ import os
 import sys
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
+from datetime import timedelta
 from pathlib import Path
 from typing import BinaryIO, Final
 
 import click
+import msgspec
 
-from slimjobs.core.backups.blocks import BlockReader, BrokenBackup
+from slimjobs.client.gaps import describe_gap
+from slimjobs.client.results import EPOCH
+from slimjobs.core.backups.blocks import BlockKind, BlockReader, BrokenBackup
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.options import FileName, client_options
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE, TEMPORARY_SUFFIX, sync_directory
+from slimjobs.projections.history.gaps import gaps_of
+from slimjobs.projections.history.views import HistoryStart
 
 IDLE_SECONDS: Final = 60.0
 
 SYNC_BYTES: Final = 4 * 1024 * 1024
 """Pages that are not on the disk yet count towards the memory limit of a pod, and cannot be reclaimed."""
+
+
+class _HistoryChunk(msgspec.Struct):
+    """The part of a block HISTORY that says what this and all earlier ones lack."""
+
+    start: HistoryStart
 
 
 @click.command("backup")
@@ -41,9 +53,9 @@ def back_up_cluster(url: str, file: Path, as_json: bool) -> None:
     unchanged = "" if is_stdout else f"; {file} was not changed"
     try:
         if is_stdout:
-            backup = _download(url, sys.stdout.buffer)
+            backup, start = _download(url, sys.stdout.buffer)
         else:
-            backup = _save(url, file.resolve())
+            backup, start = _save(url, file.resolve())
     except BrokenBackup as error:
         raise CommandError(ExitCode.FAILED, f"the backup failed{unchanged}: {error}") from None
     except OSError as error:  # also a closed pipe, which must not look like success here
@@ -53,15 +65,18 @@ def back_up_cluster(url: str, file: Path, as_json: bool) -> None:
         click.echo(json.dumps({"Cluster": cluster, "Index": index, "Bytes": backup.size}))
     else:
         print_stderr(f"slimjobs: backed up the cluster {cluster} up to index {index}, in {backup.size:,} bytes")
+    for gap in gaps_of(start):
+        period = (EPOCH + timedelta(milliseconds=each) for each in (gap.from_ms, gap.to_ms))
+        print_stderr(f"slimjobs: in this backup, {describe_gap(*period)}")
 
 
-def _save(url: str, file: Path) -> BlockReader:
+def _save(url: str, file: Path) -> tuple[BlockReader, HistoryStart]:
     if file.exists() and not file.is_file():
         raise CommandError(ExitCode.USAGE, f"{file} is not a regular file; to write into a pipe, use '-'")
     temporary = file.with_name(f".{file.name}{TEMPORARY_SUFFIX}")
     with _exclusive(temporary) as target:
         previous = _cluster_of(file)
-        backup = _download(url, target, SYNC_BYTES)
+        backup, start = _download(url, target, SYNC_BYTES)
         os.fdatasync(target.fileno())
         # A scheduled backup also runs after all volumes were lost. Then the existing file is all that is left.
         if previous not in (None, backup.begin.cluster):
@@ -69,7 +84,7 @@ def _save(url: str, file: Path) -> BlockReader:
             print_stderr(f"slimjobs: the previous backup is of the cluster {previous}; it is kept as {kept}")
         temporary.rename(file)
     sync_directory(file.parent)
-    return backup
+    return backup, start
 
 
 @contextmanager
@@ -105,8 +120,8 @@ def _cluster_of(file: Path) -> str | None:
         raise CommandError(ExitCode.FAILED, f"{file} is not replaced, since {error}; write to another file") from None
 
 
-def _download(url: str, target: BinaryIO, sync_bytes: int | None = None) -> BlockReader:
-    """Copy a backup from the service to `target`. Raises `BrokenBackup` unless it is complete."""
+def _download(url: str, target: BinaryIO, sync_bytes: int | None = None) -> tuple[BlockReader, HistoryStart]:
+    """Copy a backup to `target`. Also returns where its history begins. Raises `BrokenBackup` if it is incomplete."""
     received, unsynced = bytearray(), 0
 
     def read(length: int) -> bytes:
@@ -123,7 +138,9 @@ def _download(url: str, target: BinaryIO, sync_bytes: int | None = None) -> Bloc
         return content
 
     with closing(connect(url).stream("/cluster/backup", timeout=IDLE_SECONDS)) as parts:
-        backup = BlockReader(read)
-        backup.finish()
+        backup, start = BlockReader(read), HistoryStart()
+        for block in backup.blocks():
+            if block.kind is BlockKind.HISTORY:
+                start = block.decode(_HistoryChunk).start
     target.flush()
-    return backup
+    return backup, start

@@ -1,7 +1,9 @@
 """The limits of a node's store."""
 
+import os
 import time
 from contextlib import closing, contextmanager
+from pathlib import Path
 
 import pytest
 
@@ -11,6 +13,7 @@ from slimjobs.core.history.reader import HistoryReader
 from slimjobs.core.history.schema import STORE_NAME, open_for_reading, store_bytes
 from slimjobs.core.history.transfer import wanted_gaps
 from slimjobs.core.history.writer import LogSource
+from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.raft import EntryKind, HardState, Membership
@@ -167,6 +170,51 @@ def test_huge_record_stays_within_limit(tmp_path):
         with logged.store.reading() as reader:
             newest = reader.runs(RunFilter(), 1)
             assert (newest.value[0].id, newest.start.partial) == (builder.runs[-1][1], True)
+
+
+@contextmanager
+def starting_at_snapshot(directory, runs):
+    """A new store on a volume of 10 MiB, whose log begins after a snapshot with queued runs."""
+    builder = LogBuilder()
+    builder.configure({"fib": FIB})
+    builder.trigger(*["fib"] * runs, overrides=Overrides(args=("x" * 300,)))
+    with closing(LoggedDirectory(directory, builder)) as logged:
+        log = logged.source(logged.snapshot() + 1)._replace(files=SmallVolume(directory), last_index=logged.write())
+        log.files.total = log.files.spare = 10 * MIB
+        with closing(BoundedWriter(directory / STORE_NAME, log, Retention())) as writer:
+            yield writer, log
+
+
+def has_open_snapshot(directory):
+    files = (Path(os.path.realpath(each)) for each in Path("/proc/self/fd").iterdir())
+    return any(each.parent == directory and each.suffix == ".snap" for each in files)
+
+
+@pytest.mark.slow
+def test_large_snapshot_stays_within_limit(tmp_path):
+    with starting_at_snapshot(tmp_path, 5000) as (writer, log):
+        assert settle(writer, log, tmp_path) <= 1.25 * size_limit(log.files.volume(), 0)
+        assert writer.index == log.last_index
+
+
+def test_store_that_stops_holds_no_snapshot_open(tmp_path):
+    """The log may remove the snapshot, and gets its space only once the file is closed."""
+    with starting_at_snapshot(tmp_path, 500) as (writer, log):
+        writer.advance(log.last_index, 1)
+        assert has_open_snapshot(tmp_path)
+        log.files.spare = 0
+        with pytest.raises(NoSpace):
+            settle(writer, log, tmp_path)
+        assert not has_open_snapshot(tmp_path)
+
+        log.files.spare = log.files.total
+        settle(writer, log, tmp_path)
+        assert (writer.index, writer.tables.number("SELECT count(*) FROM runs")) == (log.last_index, 500)
+
+        writer.go_back_to_snapshot()
+        writer.advance(log.last_index, 1)
+        assert has_open_snapshot(tmp_path)
+    assert not has_open_snapshot(tmp_path)
 
 
 def test_huge_retention_period_drops_nothing(tmp_path):

@@ -210,12 +210,12 @@ class BoundedWriter(HistoryWriter):
 
     def _find_space(self, node: NodeState) -> bool:
         """Take one step towards the space for new records. Returns False if there is enough. Raises `NoSpace`."""
-        if self._log.files.volume().free >= WRITE_FREE_BYTES:
+        if self._log.files.volume().free >= WRITE_FREE_BYTES:  # what was freed for the log is not used again
             if self._release is None or self._release.from_bytes <= self._lasting_bytes():
                 return False
-            raise NoSpace  # what was freed is for the log
-        if self._free_without_loss() or (not node.demanded_bytes and self._shrink(PAGE_BYTES, node.now_ms)):
+        elif self._free_without_loss() or (not node.demanded_bytes and self._shrink(PAGE_BYTES, node.now_ms)):
             return True
+        self.release_snapshot()
         raise NoSpace
 
     def _lasting_bytes(self) -> int:

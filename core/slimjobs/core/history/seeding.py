@@ -64,11 +64,11 @@ def seed(
     for condition in ("listed", _MAY_HOLD_SLOT):
         yield from _close_runs(tables, transaction, condition, ended_at)
     progress.loads.clear()
-    for events in slices_before(runs, first):
+    for events, override_bytes in slices_before(runs, first):
         with transaction() as mapper:
             save_snapshot_runs(tables, mapper, events, first - 1)
             progress.start = replace(progress.start, partial=progress.start.partial or progress.start.index == first)
-        yield EVENT_BYTES * len(events)
+        yield EVENT_BYTES * len(events) + override_bytes
     if is_before_snapshot:
         progress.at = 0
 

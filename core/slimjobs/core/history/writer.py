@@ -7,8 +7,8 @@ used by one thread at a time. After any error it must be closed, since its progr
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
 from itertools import islice
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -58,7 +58,7 @@ class HistoryWriter:
     def __init__(self, path: Path, log: LogSource) -> None:
         self._log = log
         self._near: BatchPosition | None = None
-        self._seeding: Iterator[int] | None = None
+        self._seeding: Generator[int, None, None] | None = None
         self.tables = Tables(open_for_writing(path))
         try:
             if not is_known(version := self.tables.number("PRAGMA user_version")):
@@ -81,7 +81,15 @@ class HistoryWriter:
 
     def close(self) -> None:
         """Close the file. Without other connections, this also removes the write-ahead log."""
+        if self._seeding is not None:
+            self._seeding.close()
         self.tables.connection.close()
+
+    def release_snapshot(self) -> None:
+        """Close the snapshot that is being stored, and start over later. An open file takes space even if removed."""
+        if self._seeding is not None and self._is_half_seeded:
+            self._seeding.close()
+            self._seeding = self._seed(self.progress.index + 1)
 
     @contextmanager
     def transaction(self) -> Iterator[RowMapper]:
@@ -158,7 +166,7 @@ class HistoryWriter:
                 progress.at = record.at
                 yield entry.index, record
 
-    def _seed(self, earliest: int) -> Iterator[int]:
+    def _seed(self, earliest: int) -> Generator[int, None, None]:
         """Continue at the first index from `earliest` on for which there is a snapshot. Yields the work done."""
         files, first = self._log.files, self.log_first_index()
         if first == earliest == 1:
@@ -169,15 +177,16 @@ class HistoryWriter:
         for index in sorted(index for index in snapshot_indices(files) if index + 1 >= max(first, earliest)):
             try:
                 snapshot = SnapshotReader(files, index)
-                runs = run_histories(snapshot.frames())
+                frames = snapshot.frames()
                 state = restore(snapshot.frames(), with_runs=False)
             except (FileNotFoundError, Damage) as unreadable:  # a running node removes snapshots at any time
                 error, earliest = unreadable, index + 2
                 continue
             first, self._is_half_seeded = first if earliest <= first else index + 1, True
-            steps = seed(self.tables, self.transaction, self.progress, state, runs, first)
+            steps = seed(self.tables, self.transaction, self.progress, state, run_histories(frames), first)
             del state
-            yield from steps
+            with closing(frames):
+                yield from steps
             return
         raise error
 

@@ -163,10 +163,10 @@ class SnapshotReader:
         finally:
             frames.close()
 
-    def frames(self) -> Iterator[bytes]:
+    def frames(self) -> Generator[bytes, None, None]:
         """All frames of the state. The snapshot is known to be valid only after the last one.
 
-        The file is open from now on, until the iterator is exhausted or dropped. So the file may be removed meanwhile,
+        The file is open from now on, until the iterator is exhausted or closed. So the file may be removed meanwhile,
         and another thread may read the frames.
         """
         frames = self._frames()

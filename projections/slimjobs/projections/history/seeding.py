@@ -12,14 +12,15 @@ from slimjobs.eventlog.events.cluster import DefinitionDeclared, DependencyChang
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.schedules import ScheduleAdded, schedule_id_text
-from slimjobs.projections.history.mapping import SLICE_EVENTS, Located, NewRows
+from slimjobs.projections.history.mapping import Located, NewRows
 from slimjobs.projections.history.restrictions import as_dependency
 from slimjobs.projections.history.rows import POSITION_BITS, UNKNOWN_POSITIONS, StoredDependency, Subject, subject_key
 from slimjobs.projections.history.views import ChangeSubject
 from slimjobs.projections.runs.restrictions import event_of
 from slimjobs.projections.state import DEFAULT_DEFINITION, HistoryEvent, State, caller_bytes
 
-SLICE_BYTES = 256 * 1024
+SLICE_EVENTS, SLICE_BYTES = 250, 32 * 1024
+"""A slice is one transaction, which must fit the smallest volume."""
 
 
 def rows_of_state(state: State, first_index: int) -> Iterator[NewRows]:
@@ -55,8 +56,11 @@ def rows_of_state(state: State, first_index: int) -> Iterator[NewRows]:
     yield rows
 
 
-def slices_before(runs: Iterable[list[HistoryEvent]], first_index: int) -> Iterator[list[Located]]:
-    """The events that the runs of a snapshot had before the log's first index, in slices for `RowMapper`."""
+def slices_before(runs: Iterable[list[HistoryEvent]], first_index: int) -> Iterator[tuple[list[Located], int]]:
+    """The events that the runs of a snapshot had before the log's first index, in slices for `RowMapper`.
+
+    Each comes with the size of its runs' overrides.
+    """
     events: list[Located] = []
     size = 0
     for number, history in enumerate(runs):
@@ -68,7 +72,7 @@ def slices_before(runs: Iterable[list[HistoryEvent]], first_index: int) -> Itera
         if (overrides := getattr(history[0].event, "overrides", None)) is not None:
             size += caller_bytes(overrides, "")
         if len(events) >= SLICE_EVENTS or size >= SLICE_BYTES:
-            yield events
+            yield events, size
             events, size = [], 0
     if events:
-        yield events
+        yield events, size

@@ -23,7 +23,7 @@ MAX_CONTACT_AGE_MS: Final = 5000
 
 HISTORY_PROBLEMS: Final = {
     "Copying": "is incomplete: it is still being built or copied; replace no other volume until then",
-    "Unavailable": "cannot be written; 'slimjobs status' against that node says why",
+    "Unavailable": "cannot be written; 'slimjobs list' against that node says why",
 }
 
 COLUMNS: Final = (

@@ -34,6 +34,7 @@ JOBS = {
         "noisy": {"Command": ["sh", "-c", "echo $0; exit 1"], "BackoffLimit": 0, "TtlSecondsAfterFinished": 3600},
         "restricted": {"Command": ["true"], "NumberParallelJob": 4},
         "blocked": {"Command": ["true"], "DependsOn": ["absent"]},
+        "listed": {"Command": ["true"], "DependsOn": ["absent"]},  # only for `list`, which compares all its runs
     }
 }
 COMMANDS = sorted({name for release in RELEASES for name in release.load("commands.json")})
@@ -203,10 +204,10 @@ def run(command, node):
 
 @exercise("list")
 def list_runs(command, node):
-    run_id = node.trigger("blocked")
-    assert run_id in [row["Id"] for row in command.json("blocked", "--status", "Queued", "--url", node.url)]
-    assert command.json("blocked", "--status", "Failed", "--url", node.url) == []
-    assert "blocked" in command.run("--url", node.url)
+    run_id = node.trigger("listed")
+    assert run_id in [row["Id"] for row in command.json("listed", "--status", "Queued", "--url", node.url)]
+    assert command.json("listed", "--status", "Failed", "--url", node.url) == []
+    assert "listed" in command.run("--url", node.url)
 
 
 @exercise("show")

@@ -23,7 +23,7 @@ from tests.bench.served import served_node
 from tests.bench.table import Row, at_least, print_table
 from tests.bench.three_nodes import HOST, SLIMJOBS
 from tests.compatibility.mixed_versions.builds import CURRENT, FIRST_CODE, Build, extract_release
-from tests.core.history.support.month import RECORDS_PER_RUN, write_month
+from tests.core.node.history.support.month import RECORDS_PER_RUN, write_month
 
 TITLE: Final = f"Beside release {FIRST_CODE.version}"
 ROUNDS: Final = 3

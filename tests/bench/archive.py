@@ -13,7 +13,7 @@ from pathlib import Path
 
 from slimjobs.eventlog.events.runs import run_id_text
 from tests.bench.table import Row, print_table
-from tests.core.history.support.month import write_month
+from tests.core.node.history.support.month import write_month
 
 SIZES = (100_000, 1_000_000)
 

@@ -15,10 +15,10 @@ import trio
 from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Limits
-from slimjobs.core.history.live import LiveHistory
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.clock import Clock, SystemClock
 from slimjobs.core.node.configuration_task import proposal
+from slimjobs.core.node.history.live import LiveHistory
 from slimjobs.core.node.program import Node
 from slimjobs.core.node.startup import open_machine
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner

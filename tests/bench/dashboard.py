@@ -12,7 +12,7 @@ from pathlib import Path
 from tests.bench.cpu_time import processor_seconds
 from tests.bench.history import rebuild
 from tests.bench.table import Row, print_table
-from tests.core.history.support.month import JOBS, NODE, write_month
+from tests.core.node.history.support.month import JOBS, NODE, write_month
 from tests.deploy.support.nodes import node
 
 TABS, LOADS = 10, 5

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from slimjobs.client import RequestRefused
 from tests.bench.table import Row, print_table
-from tests.core.history.support.month import JOBS, NODE, write_month
+from tests.core.node.history.support.month import JOBS, NODE, write_month
 from tests.deploy.support.nodes import SLIMJOBS, environment, node, started, until
 
 RUNS = 1_000_000

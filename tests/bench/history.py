@@ -12,10 +12,10 @@ from pathlib import Path
 
 import trio
 
-from slimjobs.core.history.limits import BoundedWriter, NodeState
-from slimjobs.core.history.reader import HistoryReader
-from slimjobs.core.history.schema import STORE_NAME, open_for_reading, store_bytes
-from slimjobs.core.history.writer import LogSource
+from slimjobs.core.node.history.limits import BoundedWriter, NodeState
+from slimjobs.core.node.history.reader import HistoryReader
+from slimjobs.core.node.history.schema import STORE_NAME, open_for_reading, store_bytes
+from slimjobs.core.node.history.writer import LogSource
 from slimjobs.deploy.server.assembly import SWITCH_INTERVAL_SECONDS
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
@@ -25,7 +25,7 @@ from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS
 from slimjobs.projections.history.views import HistoryStatus, RunFilter, StatsFilter
 from tests.bench import callers
 from tests.bench.table import Row, print_table
-from tests.core.history.support.month import JOBS, write_month
+from tests.core.node.history.support.month import JOBS, write_month
 
 SIZES = (100_000, 1_000_000)
 ROUNDS = 5

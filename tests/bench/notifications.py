@@ -11,7 +11,7 @@ from pathlib import Path
 
 from slimjobs.core.machine.settings import MachineSettings
 from tests.bench.table import Row
-from tests.core.notifications.support.receiver import SECRET, receiver
+from tests.core.node.notifications.support.receiver import SECRET, receiver
 from tests.deploy.support.nodes import node, until
 from tests.eventlog.transport.support.certificates import Authority
 

@@ -20,7 +20,7 @@ from tests.bench.slimjobs_contender import Slimjobs
 from tests.bench.table import Row, at_most, print_table
 from tests.bench.three_nodes import SLIMJOBS
 from tests.bench.wrk import require_wrk, wrk
-from tests.core.history.support.month import RECORDS_PER_RUN, write_month
+from tests.core.node.history.support.month import RECORDS_PER_RUN, write_month
 
 TITLE: Final = "Processor time at ten times the size"
 TRIGGERS: Final = 10_000

@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 
 from tests.bench.table import Row, print_table
-from tests.core.history.support.month import JOBS, write_month
+from tests.core.node.history.support.month import JOBS, write_month
 
 SIZES = (100_000, 1_000_000)
 

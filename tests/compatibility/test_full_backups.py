@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from slimjobs.core.backups.blocks import FORMAT, BlockKind, BlockReader, BlockWriter
-from slimjobs.core.history.offline import open_history
+from slimjobs.core.node.backups.blocks import FORMAT, BlockKind, BlockReader, BlockWriter
+from slimjobs.core.node.history.offline import open_history
 from slimjobs.core.node.restoration import restore_directory
 from slimjobs.deploy.cli.log import open_replayer
 from slimjobs.projections.history.views import ChangeFilter, RunFilter

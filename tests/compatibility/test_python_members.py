@@ -9,8 +9,8 @@ from pathlib import Path
 import trio
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.orchestrators.ports import ObservedService, ServicesListed
 from slimjobs.core.orchestrators.shared import open_remote
+from slimjobs.core.ports import ObservedService, ServicesListed
 from tests.compatibility.python_members import accepts_released_calls, members
 from tests.compatibility.releases import FIRST_RELEASE
 from tests.core.orchestrators.shared.support.shared_world import free_address, served

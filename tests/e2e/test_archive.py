@@ -11,18 +11,18 @@ import msgspec
 import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
-from slimjobs.core.archive import archiver
-from slimjobs.core.archive.errors import ArchiveAltered, ArchiveUnavailable
-from slimjobs.core.archive.keys import generate_key
-from slimjobs.core.archive.parts import EVENTS, part_name
-from slimjobs.core.archive.proofs import prove_run
-from slimjobs.core.archive.reader import read_records
-from slimjobs.core.archive.stores import DirectoryStore, open_store
-from slimjobs.core.archive.verification import verify_archive
+from slimjobs.core.audit.archive import archiver
+from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveUnavailable
+from slimjobs.core.audit.archive.keys import generate_key
+from slimjobs.core.audit.archive.parts import EVENTS, part_name
+from slimjobs.core.audit.archive.proofs import prove_run
+from slimjobs.core.audit.archive.reader import read_records
+from slimjobs.core.audit.archive.stores import DirectoryStore, open_store
+from slimjobs.core.audit.archive.verification import verify_archive
 from slimjobs.eventlog.events.runs import run_id_text
 from tests.cluster.binary import built
-from tests.core.archive.support.archives import KEY, MemoryLog, archive, lines_of, run_id
-from tests.core.archive.support.s3_mock import use_only_endpoint
+from tests.core.audit.archive.support.archives import KEY, MemoryLog, archive, lines_of, run_id
+from tests.core.audit.archive.support.s3_mock import use_only_endpoint
 from tests.deploy.cluster.support.machines import free_ports
 from tests.deploy.support.nodes import until
 

@@ -95,7 +95,7 @@ def test_startup_compiles_nothing(image: Image) -> None:
 
 def test_archiver_has_its_libraries(image: Image) -> None:
     program = (
-        "import boto3, slimjobs.core.archive.keys as keys, slimjobs.core.archive.s3;"
+        "import boto3, slimjobs.core.audit.archive.keys as keys, slimjobs.core.audit.archive.s3;"
         "client = boto3.client('s3', 'us-east-1', endpoint_url='http://127.0.0.1:1', aws_access_key_id='a',"
         " aws_secret_access_key='b');"
         "print(client.can_paginate('list_objects_v2'), keys.generate_key().public.name)"

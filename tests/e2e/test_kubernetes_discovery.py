@@ -14,7 +14,7 @@ import trio
 from slimjobs.core.orchestrators.kubernetes.access import find_access
 from slimjobs.core.orchestrators.kubernetes.api import open_api
 from slimjobs.core.orchestrators.kubernetes.discovery import KubernetesDiscovery, open_discovery
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Accepted,
     DefinitionsFound,
     DiscoveryEvent,

@@ -12,7 +12,7 @@ import pytest
 import trio
 
 from slimjobs.core.orchestrators.kubernetes.objects import MAX_TTL_SECONDS
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Accepted,
     AlreadyExists,
     Create,

@@ -7,7 +7,7 @@ import subprocess
 import urllib.error
 import urllib.request
 
-from tests.core.history.support.month import JOBS, NODE, write_month
+from tests.core.node.history.support.month import JOBS, NODE, write_month
 from tests.deploy.support.nodes import SLIMJOBS, Node, configuration, environment, until
 from tests.e2e.support.cgroups import POD_MIB, memory_group
 

@@ -4,9 +4,9 @@ import sqlite3
 from contextlib import ExitStack, closing, suppress
 
 from slimjobs.client import ClientError
-from slimjobs.core.history.migrations import FIRST_VERSION
-from slimjobs.core.history.schema import STORE_NAME, open_for_reading
-from tests.core.history.support.month import JOBS, NODE, write_month
+from slimjobs.core.node.history.migrations import FIRST_VERSION
+from slimjobs.core.node.history.schema import STORE_NAME, open_for_reading
+from tests.core.node.history.support.month import JOBS, NODE, write_month
 from tests.deploy.cluster.support.machines import free_ports
 from tests.deploy.support.nodes import SLIMJOBS, Node, configuration, until
 from tests.e2e.support.cgroups import POD_MIB, memory_group

@@ -9,7 +9,7 @@ import trio
 
 from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.node.configuration_task import proposal
-from slimjobs.core.orchestrators.ports import Create, OutputMissing, Rejected, Unavailable
+from slimjobs.core.ports import Create, OutputMissing, Rejected, Unavailable
 from slimjobs.http.context import ApiSettings
 from tests.http.support.client import Client, running
 from tests.http.support.live_node import live_node

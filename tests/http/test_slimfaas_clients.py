@@ -6,11 +6,11 @@ from ipaddress import ip_network
 
 import pytest
 
-from slimjobs.core.configuration.access_tokens import AccessTokens
 from slimjobs.core.configuration.job_fields import DEFINITION_FIELDS, DEFINITION_KEYS, read_fields
 from slimjobs.core.configuration.readers import JsonObject
-from slimjobs.core.configuration.relaxed_json import RelaxedDocument
 from slimjobs.core.configuration.setting_types import ORIGINS
+from slimjobs.core.json.relaxed import RelaxedDocument
+from slimjobs.core.node.access_tokens import AccessTokens
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, RestartPolicy, Visibility
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.schemas.requests import BadBody, read_trigger

@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 import pytest
 import trio
 
-from slimjobs.core.orchestrators.ports import NullAuthenticator
+from slimjobs.core.ports import NullAuthenticator
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Visibility
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.middleware.origins import OPEN_TO_OTHER_ORIGINS

@@ -10,8 +10,8 @@ from tests.mutants.mutant import Mutant
 NEIGHBOURS: Final = "core/orchestrators/kubernetes/test_namespace_pods.py"
 TOKENS: Final = "core/orchestrators/kubernetes/test_tokens.py"
 HISTORY: Final = f"{NEIGHBOURS}::test_trust_is_at_most_30_seconds_stale"
-WHOSE: Final = "core/event_feed/test_filter.py"
-WORDS: Final = "core/event_feed/test_rendering.py"
+WHOSE: Final = "core/node/event_feed/test_filter.py"
+WORDS: Final = "core/node/event_feed/test_rendering.py"
 SMUGGLING: Final = "http/hostile/test_smuggling.py"
 MISREAD: Final = f"{SMUGGLING}::test_ambiguous_request_is_rejected_and_closes"
 
@@ -137,24 +137,24 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "removed-private-job-is-revealed",
-        "core/event_feed/filter.py",
+        "core/node/event_feed/filter.py",
         "(self._resolver.is_public(owner.job) and not owner.private)",
         "self._resolver.is_public(owner.job)",
         (f"{WHOSE}::test_removed_private_job_stays_hidden",),
     ),
     Mutant(
         "external-callers-see-values-in-events",
-        "core/event_feed/rendering.py",
+        "core/node/event_feed/rendering.py",
         "_add_fields(fields, visible, internal)",
         "_add_fields(fields, value, internal)",
         (f"{WORDS}::test_external_form_hides_values_and_causes",),
     ),
     Mutant(
         "event-filter-uses-uncommitted-state",
-        "core/event_feed/feed.py",
+        "core/node/event_feed/feed.py",
         "(query.internal or await self._is_committed(state, state_index))",
         "True",
-        ("core/event_feed/test_feed.py::test_visibility_uses_committed_state",),
+        ("core/node/event_feed/test_feed.py::test_visibility_uses_committed_state",),
     ),
     Mutant(
         "two-content-lengths-are-accepted",
@@ -207,7 +207,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "external-callers-see-actors",
-        "core/event_feed/rendering.py",
+        "core/node/event_feed/rendering.py",
         "if internal and type(event) is not RunAdmitted",
         "if type(event) is not RunAdmitted",
         ("http/middleware/test_actors.py::test_external_callers_see_no_actors",),

@@ -9,7 +9,7 @@ from tests.mutants.mutant import Mutant
 
 FIRING: Final = "core/decide/schedules/test_firing.py"
 INSTANTS: Final = "core/configuration/cron/test_instants.py"
-FOLDER: Final = "core/backups/test_folder.py"
+FOLDER: Final = "core/node/backups/test_folder.py"
 RESTORING: Final = "core/decide/schedules/test_restore.py"
 
 MUTANTS: Final[Sequence[Mutant]] = (
@@ -113,24 +113,24 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "empty-log-overwrites-backup",
-        "core/backups/policy.py",
+        "core/node/backups/policy.py",
         "BackupAction.SET_ASIDE if own.count else BackupAction.REFUSE",
         "BackupAction.SET_ASIDE if own.count else BackupAction.WRITE",
         (f"{FOLDER}::test_unreadable_file_is_never_overwritten",),
     ),
     Mutant(
         "lagging-node-overwrites-newer-backup",
-        "core/backups/policy.py",
+        "core/node/backups/policy.py",
         "(found.index > own.index or is_current)",
         "is_current",
         (f"{FOLDER}::test_next_action_table",),
     ),
     Mutant(
         "damaged-backup-is-restored",
-        "core/backups/document.py",
+        "core/node/backups/document.py",
         "and not edited and not _is_only_reformatted(head):",
         "and False:",
-        ("core/backups/test_document.py::test_edited_backup_needs_the_edited_flag",),
+        ("core/node/backups/test_document.py::test_edited_backup_needs_the_edited_flag",),
     ),
     Mutant(
         "restore-fires-instant-again",

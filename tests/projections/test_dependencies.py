@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from slimjobs.core.orchestrators.ports import Phase
+from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.projections.fold import apply
 from slimjobs.projections.snapshot import restore, snapshot_frames, state_hash

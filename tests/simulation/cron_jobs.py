@@ -10,7 +10,7 @@ import msgspec
 from slimjobs.core.configuration.cron.grammar import parse_cron
 from slimjobs.core.configuration.schedules import DeclaredSchedule
 from slimjobs.core.decide.definitions import HIDDEN
-from slimjobs.core.orchestrators.ports import FoundDefinition
+from slimjobs.core.ports import FoundDefinition
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.record import Record

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from slimjobs.core.machine.inputs import ConfigurationRefused, HandOver
-from slimjobs.core.orchestrators.ports import Outcome, Phase, Rejected, Unavailable
+from slimjobs.core.ports import Outcome, Phase, Rejected, Unavailable
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import job_object_name
 from slimjobs.eventlog.raft import Index, NodeId, Raft, Role, Term

@@ -6,7 +6,7 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Final
 
-from slimjobs.core.orchestrators.ports import Phase
+from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.runs import RunId, job_object_name
 from tests.core.machine.support.invariants import Invariant
 from tests.core.machine.support.orchestrator import FINAL

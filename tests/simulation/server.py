@@ -11,7 +11,7 @@ from random import Random
 
 import msgspec
 
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Accepted,
     Changed,
     Effect,

@@ -8,7 +8,7 @@ import sys
 import msgspec
 import pytest
 
-from slimjobs.core.orchestrators.ports import Effect, Outcome
+from slimjobs.core.ports import Effect, Outcome
 from tests.simulation import run
 from tests.simulation.faults import NAMES, TABLE
 from tests.simulation.minimise import minimised

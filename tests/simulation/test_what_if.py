@@ -4,7 +4,7 @@ import pytest
 
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.raft import EntryKind
-from tests.core.what_if.support.reproduction import check_reproduced
+from tests.core.audit.what_if.support.reproduction import check_reproduced
 from tests.simulation.scenario import Scenario
 from tests.simulation.simulation import Simulation
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from slimjobs.core.machine.cluster.messages import PeerMessage
 from slimjobs.core.machine.outputs import Output, StartDelivery
-from slimjobs.core.orchestrators.ports import Scaling
+from slimjobs.core.ports import Scaling
 from slimjobs.eventlog.events.definitions import Definition
 from tests.core.machine.support.cluster_world import ClusterWorld, Host
 from tests.core.machine.support.discovery import SLEEPS

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from slimjobs.core.orchestrators.ports import ObservedAttempt
+from slimjobs.core.ports import ObservedAttempt
 
 BACKOFF_LIMIT_EXCEEDED: Final = "BackoffLimitExceeded"
 """The failure reason of a run that has no retries left."""

@@ -23,11 +23,11 @@ from hypercorn.typing import (
 )
 
 from slimjobs.core.addresses import host_of
-from slimjobs.core.backups.api import BackupService
 from slimjobs.core.decide.errors import Forbidden
 from slimjobs.core.machine.memory_gauge import REQUEST_REFUSED
+from slimjobs.core.node.backups.api import BackupService
 from slimjobs.core.node.service import NodeService
-from slimjobs.core.orchestrators.ports import Authenticator, NullAuthenticator
+from slimjobs.core.ports import Authenticator, NullAuthenticator
 from slimjobs.core.rate_limit import KeyedRateLimiter
 from slimjobs.http.context import ApiContext, ApiSettings, RequestContext
 from slimjobs.http.framework import BODY_SECONDS, REQUEST_CONTEXT, QuartApp

@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING, Final, TypeVar
 import msgspec
 import trio
 
-from slimjobs.core.backups.api import BackupService, NoBackups
-from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.configuration.stateful_set import parse_pod_name
 from slimjobs.core.decide.commands import Command
 from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, Refusal
+from slimjobs.core.json.tree import printable
 from slimjobs.core.machine.requests.queries import CheckTrigger, ListFires, ListRuns, ListSchedules, ShowRun, ShowStatus
+from slimjobs.core.node.backups.api import BackupService, NoBackups
 from slimjobs.core.node.service import NodeService, Reply
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, ids_of_batch
@@ -32,7 +32,7 @@ from slimjobs.http.server import ConnectionLimits
 from slimjobs.projections.views import RunDetail
 
 if TYPE_CHECKING:
-    from slimjobs.core.configuration.access_tokens import AccessTokens
+    from slimjobs.core.node.access_tokens import AccessTokens
 
 MAX_CONCURRENT_VIEWS: Final = 4
 """How many queries with a potentially large result run at once for internal callers; the same for external ones."""

@@ -27,7 +27,7 @@ from slimjobs.core.decide.errors import (
     UnknownSchedule,
     WrongState,
 )
-from slimjobs.core.history.api import HistoryError, HistoryRefused, HistoryTooLarge
+from slimjobs.core.node.history.api import HistoryError, HistoryRefused, HistoryTooLarge
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.http.responses import Header, HttpResponse, StreamingResponse
 

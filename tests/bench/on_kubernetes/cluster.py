@@ -18,7 +18,7 @@ import trio
 from slimjobs.core.orchestrators.kubernetes.access import KubeconfigAccess
 from slimjobs.core.orchestrators.kubernetes.api import Api, open_api
 from slimjobs.core.orchestrators.kubernetes.manifest import JsonObject, manifest
-from slimjobs.core.orchestrators.ports import Job
+from slimjobs.core.ports import Job
 from slimjobs.eventlog.events.definitions import Definition, Resources
 from slimjobs.eventlog.events.runs import RunId
 from tests.bench.on_kubernetes.observer import JobObserver

@@ -5,7 +5,26 @@ from msgspec.structs import replace
 from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.configuration.schedules import DeclaredSchedule
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.orchestrators.process.states import Program, RunObject, Stage
+from slimjobs.core.orchestrators.shared.protocol import (
+    DeclareServices,
+    EffectRequest,
+    EffectResponse,
+    ForEffects,
+    ForObservations,
+    ForOutput,
+    ForServices,
+    HelloAccepted,
+    HelloRejected,
+    KeepAlive,
+    ListPart,
+    Next,
+    NoOutput,
+    OutputChunk,
+    OutputEnd,
+    RunnerHello,
+)
+from slimjobs.core.ports import (
     Accepted,
     AlreadyExists,
     Changed,
@@ -35,25 +54,6 @@ from slimjobs.core.orchestrators.ports import (
     Unavailable,
     Unobserved,
     Vanished,
-)
-from slimjobs.core.orchestrators.process.states import Program, RunObject, Stage
-from slimjobs.core.orchestrators.shared.protocol import (
-    DeclareServices,
-    EffectRequest,
-    EffectResponse,
-    ForEffects,
-    ForObservations,
-    ForOutput,
-    ForServices,
-    HelloAccepted,
-    HelloRejected,
-    KeepAlive,
-    ListPart,
-    Next,
-    NoOutput,
-    OutputChunk,
-    OutputEnd,
-    RunnerHello,
 )
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy

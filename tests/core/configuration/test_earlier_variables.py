@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from slimjobs.core.configuration.host import detect_environment
 from slimjobs.core.configuration.settings import read_settings
+from slimjobs.core.node.host import detect_environment
 from slimjobs.deploy.local_token import local_token_headers, write_local_token
 
 EARLIER = {"SLIMFAAS_JOBS_CONFIGURATION": "{}", "SLIMDATA_DIRECTORY": "/database"}

@@ -5,7 +5,6 @@ import json
 import msgspec
 import pytest
 
-from slimjobs.core.backups.document import document, head_of, read, read_head
 from slimjobs.core.configuration.definitions import read_definition
 from slimjobs.core.configuration.job_fields import (
     DEFINITION_FIELDS,
@@ -14,11 +13,12 @@ from slimjobs.core.configuration.job_fields import (
     RECURRING_FIELDS,
     read_overrides,
 )
-from slimjobs.core.configuration.json_tree import JsonLocation
 from slimjobs.core.configuration.readers import JsonObject
-from slimjobs.core.configuration.relaxed_json import RelaxedDocument
 from slimjobs.core.configuration.rendering import render_definition, render_overrides
-from slimjobs.core.configuration.strict_json import BodyDocument, parse_body
+from slimjobs.core.json.relaxed import RelaxedDocument
+from slimjobs.core.json.strict import BodyDocument, parse_body
+from slimjobs.core.json.tree import JsonLocation
+from slimjobs.core.node.backups.document import document, head_of, read, read_head
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, addition_of
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from slimjobs.core.configuration.host import Environment, detect_environment
+from slimjobs.core.configuration.host import Environment
 from slimjobs.core.configuration.setting_types import LoopbackAddress, Peer, UnixAddress
 from slimjobs.core.configuration.settings import (
     SETTINGS,
@@ -18,6 +18,7 @@ from slimjobs.core.configuration.settings import (
     SettingsResult,
     read_settings,
 )
+from slimjobs.core.node.host import detect_environment
 
 LAPTOP = Environment(host_name="laptop", on_terminal=True)
 POD = Environment(host_name="slimfaas-0", in_pod=True, namespace="slimfaas-demo")

@@ -6,7 +6,7 @@ import msgspec
 
 from slimjobs.core.decide.commands import Configured
 from slimjobs.core.decide.decision import Decision
-from slimjobs.core.orchestrators.ports import Phase
+from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import RunAdmitted

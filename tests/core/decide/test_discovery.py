@@ -18,7 +18,7 @@ from slimjobs.core.decide.definitions import (
 )
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.orchestrators.kubernetes.cron_jobs import found_definition
-from slimjobs.core.orchestrators.ports import FoundDefinition
+from slimjobs.core.ports import FoundDefinition
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved, DiscoveryRefused, LevelRaised
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.record import Event

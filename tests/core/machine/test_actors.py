@@ -9,7 +9,7 @@ from slimjobs.core.decide.commands import RemoveMember, RunRequest, TransferLead
 from slimjobs.core.machine.cluster.messages import ForwardedRequest, validate_message
 from slimjobs.core.machine.inputs import CommandRequest, DiscoveryObserved, Token
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.ports import DefinitionsFound, FoundDefinition
+from slimjobs.core.ports import DefinitionsFound, FoundDefinition
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, LeaderTransferRequested, MemberDropped
 from slimjobs.eventlog.events.record import decode_record

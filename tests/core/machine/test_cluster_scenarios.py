@@ -37,7 +37,7 @@ from slimjobs.core.machine.machine import MAX_READY_LAG
 from slimjobs.core.machine.outputs import StopReason
 from slimjobs.core.machine.requests.queries import ListRuns, ShowRun
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.ports import Create, Job
+from slimjobs.core.ports import Create, Job
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId

@@ -10,7 +10,7 @@ from slimjobs.core.decide.commands import Deleted, DeleteRun, IdempotencyKey, Ru
 from slimjobs.core.machine.inputs import Token
 from slimjobs.core.machine.requests.queries import ListRuns, ShowRun
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.ports import Unavailable
+from slimjobs.core.ports import Unavailable
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.storage.requests import Persist
 from tests.core.machine.support.world import World, definition, runs_in

@@ -4,7 +4,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from slimjobs.core.backups.document import head_of, read
 from slimjobs.core.decide.commands import (
     AddSchedule,
     Configure,
@@ -18,13 +17,14 @@ from slimjobs.core.decide.commands import (
     Trigger,
 )
 from slimjobs.core.decide.errors import Forbidden, Invalid, NotPossible
-from slimjobs.core.event_feed.redaction import WITHHELD, redacted
 from slimjobs.core.machine.inputs import DiscoveryObserved
 from slimjobs.core.machine.leader.reconciler import lookup_in
 from slimjobs.core.machine.requests.queries import ListRuns, ShowGauges, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.node.backups.document import head_of, read
+from slimjobs.core.node.event_feed.redaction import WITHHELD, redacted
 from slimjobs.core.orchestrators.kubernetes.cron_jobs import found_definition
-from slimjobs.core.orchestrators.ports import DefinitionsFound, FoundDefinition
+from slimjobs.core.ports import DefinitionsFound, FoundDefinition
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule

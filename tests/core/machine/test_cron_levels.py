@@ -14,7 +14,7 @@ from slimjobs.core.decide.commands import AddSchedule, Configure, RestoreBackup,
 from slimjobs.core.decide.definitions import decide_discovery
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.ports import FoundDefinition
+from slimjobs.core.ports import FoundDefinition
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.record import decode_record

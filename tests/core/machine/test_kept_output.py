@@ -7,7 +7,7 @@ import pytest
 
 from slimjobs.core.decide.commands import CancelRun, DeleteRun, RunRequest, Trigger
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.ports import Phase
+from slimjobs.core.ports import Phase
 from slimjobs.core.supervisor.output_reads import (
     MAX_CONCURRENT_READS,
     MAX_READ_ATTEMPTS,

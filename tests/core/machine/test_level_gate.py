@@ -9,7 +9,7 @@ from slimjobs.core.decide.commands import AddSchedule, RemoveMember, RestoreBack
 from slimjobs.core.decide.errors import NotPossible
 from slimjobs.core.machine.cluster.messages import ForwardedRequest
 from slimjobs.core.machine.requests.queries import ShowCluster, ShowStatus
-from slimjobs.core.orchestrators.ports import FoundDefinition
+from slimjobs.core.ports import FoundDefinition
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Visibility
 from slimjobs.eventlog.events.levels import EVENT_LEVEL, added
 from slimjobs.eventlog.events.schedules import Author, Plan, ScheduleAdded, ScheduleId

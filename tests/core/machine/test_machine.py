@@ -16,7 +16,7 @@ from slimjobs.core.machine.outputs import Response
 from slimjobs.core.machine.requests.dispatcher import MAX_WAITING
 from slimjobs.core.machine.requests.queries import ListRuns, ShowRun, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Changed,
     Create,
     Delete,

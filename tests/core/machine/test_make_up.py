@@ -4,7 +4,6 @@ import msgspec
 import pytest
 
 from slimjobs.core.audit.schedules import ScheduleAudit
-from slimjobs.core.backups.document import head_of, read
 from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.configuration.schedules import DeclaredSchedule
 from slimjobs.core.decide.commands import (
@@ -23,7 +22,8 @@ from slimjobs.core.machine.cluster.messages import validate_request
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.requests.queries import ListFires
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.ports import FoundDefinition
+from slimjobs.core.node.backups.document import head_of, read
+from slimjobs.core.ports import FoundDefinition
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import Plan

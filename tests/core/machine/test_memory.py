@@ -21,7 +21,7 @@ from slimjobs.core.orchestrators.kubernetes.object_cache import ObjectCache
 from slimjobs.core.orchestrators.kubernetes.objects import JobObject, PodObject
 from slimjobs.core.orchestrators.kubernetes.outcomes import create_outcome
 from slimjobs.core.orchestrators.kubernetes.phases import summarize_job, summarize_pod
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Accepted,
     Create,
     Effect,

@@ -13,11 +13,11 @@ from slimjobs.core.decide.commands import (
     RunRequest,
     Trigger,
 )
-from slimjobs.core.event_feed.cursor import EventQuery
-from slimjobs.core.event_feed.filter import EventFilter, StateResolver
 from slimjobs.core.machine.inputs import DeliveryEnded, Now, WebhooksLoaded
 from slimjobs.core.machine.leader.notifier import REQUESTS_PER_WEBHOOK, SHARED_REQUESTS
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.node.event_feed.cursor import EventQuery
+from slimjobs.core.node.event_feed.filter import EventFilter, StateResolver
 from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
 from slimjobs.eventlog.events.notifications import (
     GiveUpReason,

@@ -9,7 +9,7 @@ from slimjobs.core.decide.commands import Configure, DeclaredDefinition, RunRequ
 from slimjobs.core.machine.inputs import JobObserved
 from slimjobs.core.machine.requests.queries import ShowRun, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.ports import Expire, Phase, Unavailable, Unobserved
+from slimjobs.core.ports import Expire, Phase, Unavailable, Unobserved
 from slimjobs.core.supervisor.foreign_jobs import ABANDONED_TTL_SECONDS
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunId

@@ -7,7 +7,7 @@ from slimjobs.core.decide.commands import Configure, DeclaredDefinition, QueueRe
 from slimjobs.core.decide.errors import Invalid, NotPossible, OutcomeUnknown, UnknownQueue
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.requests.queries import CheckTrigger, ShowGauges
-from slimjobs.core.orchestrators.ports import Unavailable
+from slimjobs.core.ports import Unavailable
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.runs import run_id_text

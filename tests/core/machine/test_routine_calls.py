@@ -22,7 +22,7 @@ from slimjobs.core.machine.raft_driver import APPLY_BATCH_BYTES
 from slimjobs.core.machine.requests.dispatcher import MAX_RUNS_PER_BATCH
 from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.ports import Delete, Phase
+from slimjobs.core.ports import Delete, Phase
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.raft import Index, NodeId
 from slimjobs.eventlog.raft.messages import Append, AppendResponse, CommitNotice

@@ -5,7 +5,6 @@ import json
 import msgspec
 import pytest
 
-from slimjobs.core.backups.document import document, head_of, read, read_head
 from slimjobs.core.decide.commands import (
     AddSchedule,
     Configure,
@@ -21,6 +20,7 @@ from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.errors import Forbidden
 from slimjobs.core.machine.requests.queries import ListFires, ShowBackup, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.node.backups.document import document, head_of, read, read_head
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Source, Visibility
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import (

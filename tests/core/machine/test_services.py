@@ -10,7 +10,7 @@ from slimjobs.core.machine.inputs import DiscoveryObserved, JobObserved, Scaling
 from slimjobs.core.machine.leader.leader import REASON_MIN_AGE_MS
 from slimjobs.core.machine.requests.queries import ShowRun, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Accepted,
     Changed,
     DefinitionsFound,

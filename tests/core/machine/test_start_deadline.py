@@ -6,7 +6,7 @@ import pytest
 from slimjobs.core.machine.inputs import JobObserved
 from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     SIDECARS_TO_STOP,
     Changed,
     Listed,

@@ -6,7 +6,7 @@ import pytest
 
 from slimjobs.core.machine.inputs import JobObserved, Now
 from slimjobs.core.machine.leader.transfer import INITIAL_TIMEOUT_SECONDS, MAX_TIMEOUT_SECONDS, WatchFailureTimer
-from slimjobs.core.orchestrators.ports import Unobserved
+from slimjobs.core.ports import Unobserved
 from tests.core.machine.support.cluster_world import ClusterWorld
 from tests.core.machine.test_cluster_scenarios import three_nodes
 

@@ -6,12 +6,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from slimjobs.core.backups.blocks import BlockKind, BlockReader, BrokenBackup
+from slimjobs.core.node.backups.blocks import BlockKind, BlockReader, BrokenBackup
 from slimjobs.core.node.full_backup import FullBackups
 from slimjobs.eventlog.raft import Entry
 from slimjobs.eventlog.storage.segments import segment_names
 from tests.core.decide.support.log_builder import CONFIGURATIONS, LogBuilder
-from tests.core.history.support.logs import LoggedDirectory
+from tests.core.node.history.support.logs import LoggedDirectory
 
 
 @pytest.fixture

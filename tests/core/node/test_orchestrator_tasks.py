@@ -9,7 +9,7 @@ from trio.testing import wait_all_tasks_blocked
 
 from slimjobs.core.machine.inputs import Input, JobObserved
 from slimjobs.core.node.orchestrator_tasks import MAX_DELETIONS_PER_TURN, OrchestratorTasks
-from slimjobs.core.orchestrators.ports import Changed, Listed, Observation, ObservedJob, Phase, Unobserved, Vanished
+from slimjobs.core.ports import Changed, Listed, Observation, ObservedJob, Phase, Unobserved, Vanished
 from slimjobs.eventlog.events.runs import RunId
 from tests.http.support.live_node import FakeOrchestrator
 

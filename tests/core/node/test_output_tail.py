@@ -6,7 +6,7 @@ import pytest
 import trio
 
 from slimjobs.core.node.output_tail import READ_SECONDS, read_output_tail
-from slimjobs.core.orchestrators.ports import OutputMissing, OutputUnavailable
+from slimjobs.core.ports import OutputMissing, OutputUnavailable
 from slimjobs.core.supervisor.output_reads import ReadOutput
 from slimjobs.eventlog.events.runs import RunId
 

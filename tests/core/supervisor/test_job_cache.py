@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from slimjobs.core.orchestrators.ports import Changed, Listed, ObservedJob, Phase, Unobserved, Vanished
+from slimjobs.core.ports import Changed, Listed, ObservedJob, Phase, Unobserved, Vanished
 from slimjobs.core.supervisor.job_cache import JobCache
 from slimjobs.eventlog.events.runs import RunId
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from slimjobs.core.decide.runs.observation import ObjectState
-from slimjobs.core.orchestrators.ports import ObservedJob, Phase
+from slimjobs.core.ports import ObservedJob, Phase
 from slimjobs.core.supervisor.plan import Step, plan
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.runs.desired import DesiredPhase, DesiredRun

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from slimjobs.core.orchestrators.kubernetes.api import MAX_CONCURRENT_CALLS
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Accepted,
     AlreadyExists,
     Changed,

@@ -12,7 +12,7 @@ from slimjobs.eventlog.raft import Entry, EntryKind
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
-from tests.core.archive.support.archives import MemoryLog, archive, files_of, lines_of
+from tests.core.audit.archive.support.archives import MemoryLog, archive, files_of, lines_of
 from tests.deploy.support.nodes import node, slimjobs, until
 
 pytestmark = pytest.mark.slow

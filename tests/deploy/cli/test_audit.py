@@ -22,7 +22,7 @@ from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from slimjobs.projections.fold import apply
 from slimjobs.projections.snapshot import snapshot_frames
 from slimjobs.projections.state import State
-from tests.core.archive.support.archives import MemoryLog, archive
+from tests.core.audit.archive.support.archives import MemoryLog, archive
 
 START_MS, STEP_MS, FIRES = 1_700_000_100_000, 300_000, 100
 ACTIVE, PAUSED = b"ticking---", b"paused----"

@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 
 from slimjobs.client import RequestRefused
-from slimjobs.core.backups.document import document, head_of
-from slimjobs.core.backups.folder import NAME
+from slimjobs.core.node.backups.document import document, head_of
+from slimjobs.core.node.backups.folder import NAME
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule

@@ -14,9 +14,9 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 
 from slimjobs.client import RequestRefused
-from slimjobs.core.backups.blocks import BackupBegin, BackupEnd, BlockKind, BlockReader, BlockWriter
-from slimjobs.core.backups.folder import NAME
 from slimjobs.core.decide.recovery import PAUSE_NOTE
+from slimjobs.core.node.backups.blocks import BackupBegin, BackupEnd, BlockKind, BlockReader, BlockWriter
+from slimjobs.core.node.backups.folder import NAME
 from slimjobs.eventlog.storage.directory import UNFINISHED_RECOVERY
 from slimjobs.projections.history.views import HistoryGap, HistoryStart
 from tests.deploy.support.nodes import SLIMJOBS, environment, node, slimjobs, started, until

@@ -4,14 +4,14 @@ from contextlib import closing
 
 import pytest
 
-from slimjobs.core.orchestrators.ports import ObservedAttempt, Phase
+from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.events.runs import OutputKept, run_id_text
 from slimjobs.eventlog.storage.log_start import write_log_start
 from slimjobs.eventlog.storage.requests import LogStart
 from tests.core.decide.support.log_builder import FIB, LogBuilder
-from tests.core.history.support.logs import LoggedDirectory
+from tests.core.node.history.support.logs import LoggedDirectory
 from tests.deploy.support.nodes import node, slimjobs, until
 
 pytestmark = pytest.mark.slow

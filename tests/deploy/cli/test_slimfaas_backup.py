@@ -5,8 +5,17 @@ import shutil
 
 import pytest
 
-from slimjobs.core.backups.folder import NAME
-from tests.core.backups.support.slimfaas import DAILY, NULL, NULL_OBJECT, backup_file, integer, items, members, text
+from slimjobs.core.node.backups.folder import NAME
+from tests.core.node.backups.support.slimfaas import (
+    DAILY,
+    NULL,
+    NULL_OBJECT,
+    backup_file,
+    integer,
+    items,
+    members,
+    text,
+)
 from tests.deploy.cli.test_backups import REPORT, backed_up, problems, schedules
 from tests.deploy.cluster.support.machines import cluster
 from tests.deploy.support.nodes import node, slimjobs, until

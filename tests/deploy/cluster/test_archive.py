@@ -6,13 +6,13 @@ from contextlib import ExitStack
 
 import pytest
 
-from slimjobs.core.archive.lines import record_lines
-from slimjobs.core.archive.sources import DirectorySource
+from slimjobs.core.audit.archive.lines import record_lines
+from slimjobs.core.audit.archive.sources import DirectorySource
 from slimjobs.eventlog.events.archives import ArchiveAdvanced
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.raft import EntryKind
 from slimjobs.eventlog.storage.log_reader import read_log
-from tests.core.archive.support.archives import KEY, lines_of, verify
+from tests.core.audit.archive.support.archives import KEY, lines_of, verify
 from tests.deploy.cluster.support.committed_log import CommittedLog
 from tests.deploy.cluster.support.machines import cluster
 from tests.deploy.support.nodes import SLIMJOBS, slimjobs, started, until

@@ -6,9 +6,9 @@ from contextlib import closing, suppress
 
 import pytest
 
-from slimjobs.core.history.api import HistoryError
-from slimjobs.core.history.reader import HistoryReader
-from slimjobs.core.history.schema import STORE_NAME, open_for_reading, remove_store
+from slimjobs.core.node.history.api import HistoryError
+from slimjobs.core.node.history.reader import HistoryReader
+from slimjobs.core.node.history.schema import STORE_NAME, open_for_reading, remove_store
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.projections.history.views import ChangeFilter, RunFilter

@@ -7,7 +7,7 @@ import urllib.request
 
 import pytest
 
-from slimjobs.core.history.schema import STORE_NAME, remove_store
+from slimjobs.core.node.history.schema import STORE_NAME, remove_store
 from slimjobs.eventlog.storage.log_reader import read_log
 from tests.deploy.cluster.support.machines import cluster
 from tests.deploy.support.nodes import slimjobs, until
@@ -19,7 +19,7 @@ SHORT_LOG = {"SlimData__SnapshotIntervalEntries": "10", "SlimData__RetentionByte
 NEVER_COPYING = (
     sys.executable,
     "-c",
-    "from slimjobs.core.history import backfill; backfill.POLL_SECONDS = 1e6;"
+    "from slimjobs.core.node.history import backfill; backfill.POLL_SECONDS = 1e6;"
     "from slimjobs.deploy.entry import main; main()",
 )
 

@@ -5,8 +5,8 @@ from contextlib import suppress
 import pytest
 
 from slimjobs.client import RequestRefused
-from slimjobs.core.history.limits import ballast_of
-from slimjobs.core.history.schema import STORE_NAME
+from slimjobs.core.node.history.limits import ballast_of
+from slimjobs.core.node.history.schema import STORE_NAME
 from tests.deploy.cluster.support.machines import NAMES, cluster
 from tests.deploy.support.nodes import SLIMJOBS, slimjobs, until
 from tests.deploy.support.volumes import VOLUME_BYTES, tmpfs

@@ -5,7 +5,7 @@ import urllib.request
 
 import pytest
 
-from tests.core.notifications.support.receiver import OK, OTHER_SECRET, SECRET, TOKEN, receiver, status
+from tests.core.node.notifications.support.receiver import OK, OTHER_SECRET, SECRET, TOKEN, receiver, status
 from tests.deploy.cluster.support.machines import cluster
 from tests.deploy.support.nodes import node, slimjobs, until
 

@@ -6,9 +6,9 @@ from contextlib import contextmanager, suppress
 import pytest
 
 from slimjobs.client import RequestRefused
-from slimjobs.core.history.limits import ballast_of
-from slimjobs.core.history.schema import STORE_NAME
-from tests.core.history.support.month import JOBS, NODE, write_month
+from slimjobs.core.node.history.limits import ballast_of
+from slimjobs.core.node.history.schema import STORE_NAME
+from tests.core.node.history.support.month import JOBS, NODE, write_month
 from tests.deploy.support.nodes import SLIMJOBS, Node, configuration, until
 from tests.deploy.support.volumes import VOLUME_BYTES, tmpfs
 

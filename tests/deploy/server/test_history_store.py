@@ -2,7 +2,7 @@
 
 import pytest
 
-from slimjobs.core.history.offline import open_history
+from slimjobs.core.node.history.offline import open_history
 from slimjobs.projections.history.views import RunFilter
 from tests.deploy.support.nodes import Node, configuration, slimjobs
 

@@ -7,11 +7,11 @@ import math
 import msgspec
 import pytest
 
-from slimjobs.core.configuration.host import detect_environment
 from slimjobs.core.configuration.settings import read_settings
 from slimjobs.core.decide.commands import Command, DeleteRun, RunRequest, Trigger
 from slimjobs.core.machine.cluster.messages import ForwardedRequest, PeerMessage, encode_message
 from slimjobs.core.machine.requests.queries import Query, ShowRun
+from slimjobs.core.node.host import detect_environment
 from slimjobs.deploy.server.peering import MessageCodec, PortUnavailable, listen_for_peers
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import Entry, EntryKind, Index, NodeId, Term

@@ -19,7 +19,7 @@ from schemathesis.core.failures import AcceptedNegativeData
 from schemathesis.openapi.checks import RejectedPositiveData
 
 from slimjobs.core.configuration.readers import MAX_INSTANT_MS, MAX_INTEGER, MIN_INSTANT_MS
-from slimjobs.core.history.filters import parse_time
+from slimjobs.core.node.history.filters import parse_time
 from slimjobs.eventlog.events.names import is_basic_name, job_name
 from slimjobs.http.routes.history_lists import LIMIT
 from slimjobs.http.routes.runs import MAX_ROWS, MAX_WAIT_SECONDS

@@ -14,7 +14,7 @@ import trio
 from slimjobs.core.orchestrators.kubernetes import api as kubernetes
 from slimjobs.core.orchestrators.kubernetes.access import find_access
 from slimjobs.core.orchestrators.kubernetes.jobs import KubernetesJobs, open_jobs
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Accepted,
     Changed,
     Create,

@@ -9,7 +9,7 @@ import structlog
 import trio
 import trio.testing
 
-from slimjobs.core.orchestrators.ports import UNKNOWN_IDENTITY, CallerIdentity, NullAuthenticator
+from slimjobs.core.ports import UNKNOWN_IDENTITY, CallerIdentity, NullAuthenticator
 from slimjobs.http.context import ApiSettings, RequestContext
 from slimjobs.http.middleware.request_log import ADDRESS_LINES_BURST, LINES_BURST, RequestLog
 from slimjobs.http.middleware.tracing import Trace

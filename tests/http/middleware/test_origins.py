@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from slimjobs.core.configuration.access_tokens import AccessTokens
-from slimjobs.core.orchestrators.ports import NullAuthenticator
+from slimjobs.core.node.access_tokens import AccessTokens
+from slimjobs.core.ports import NullAuthenticator
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.middleware.origins import OPEN_TO_OTHER_ORIGINS, is_cross_origin

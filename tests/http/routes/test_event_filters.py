@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 import trio
 
-from slimjobs.core.event_feed import feed
+from slimjobs.core.node.event_feed import feed
 from slimjobs.eventlog.storage.pages import PageReader
 from tests.http.routes.test_events import client, events_of, external, node, trigger, types
 from tests.http.support.event_client import open_event_stream

@@ -305,7 +305,7 @@ async def test_lagging_disk_ends_at_written_index(service: MemoryService, extern
 
 
 async def test_compacted_cursor_reports_oldest_index(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("slimjobs.core.event_feed.feed.CACHE_SECONDS", 0)  # or the first page may still be served
+    monkeypatch.setattr("slimjobs.core.node.event_feed.feed.CACHE_SECONDS", 0)  # or the first page may still be served
     settings = MachineSettings(snapshot_interval_entries=20)
     options = StorageOptions(Retention(bytes=0), segment_bytes=1_500_000)
     async with (

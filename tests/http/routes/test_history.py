@@ -12,10 +12,10 @@ import pytest
 import trio
 
 from slimjobs.core.decide.errors import NoLeader
-from slimjobs.core.history import live
-from slimjobs.core.history.api import HistoryRefused, HistoryTimeout, HistoryUnavailable, NoHistory
-from slimjobs.core.history.reader import TOO_SLOW, HistoryReader
-from slimjobs.core.orchestrators.ports import OutputUnavailable
+from slimjobs.core.node.history import live
+from slimjobs.core.node.history.api import HistoryRefused, HistoryTimeout, HistoryUnavailable, NoHistory
+from slimjobs.core.node.history.reader import TOO_SLOW, HistoryReader
+from slimjobs.core.ports import OutputUnavailable
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiSettings

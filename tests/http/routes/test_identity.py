@@ -6,9 +6,9 @@ import h11
 import pytest
 import trio
 
-from slimjobs.core.configuration import access_tokens
-from slimjobs.core.configuration.access_tokens import AccessTokens
-from slimjobs.core.orchestrators.ports import CallerIdentity, NullAuthenticator
+from slimjobs.core.node import access_tokens
+from slimjobs.core.node.access_tokens import AccessTokens
+from slimjobs.core.ports import CallerIdentity, NullAuthenticator
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.middleware import trust

@@ -9,7 +9,7 @@ import pytest
 
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.node.clock import SystemClock
-from slimjobs.core.orchestrators.ports import ObservedAttempt, Phase
+from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiSettings

@@ -11,8 +11,8 @@ import trio
 
 from slimjobs.core.decide.commands import Configure, DeclaredDefinition, EndRuns, Trigger
 from slimjobs.core.decide.errors import SELECTION_OUTDATED, DiskFull, OutcomeUnknown
-from slimjobs.core.history.api import NoHistory
 from slimjobs.core.node import selection
+from slimjobs.core.node.history.api import NoHistory
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id

@@ -31,7 +31,7 @@ from slimjobs.core.decide.errors import (
 )
 from slimjobs.core.machine.requests.queries import ListRuns, Query, ShowRun
 from slimjobs.core.node.service import Reply
-from slimjobs.core.orchestrators.ports import OutputUnavailable
+from slimjobs.core.ports import OutputUnavailable
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import MAX_CONCURRENT_VIEWS, ApiSettings, api_settings

@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from slimjobs.core.decide.decision import Limits
-from slimjobs.core.orchestrators.ports import ObservedAttempt, Phase
+from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Resources, Visibility
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.http.context import ApiSettings

@@ -11,7 +11,7 @@ import trio
 import trio.testing
 
 from slimjobs.core.machine.inputs import Now
-from slimjobs.core.orchestrators.ports import ObservedAttempt, Phase
+from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.http.context import ApiSettings

@@ -8,11 +8,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from slimjobs.core.backups.document import UnusableBackup, document, head_of, read_head
-from slimjobs.core.backups.document import read as read_backup
-from slimjobs.core.configuration.json_tree import to_builtins
-from slimjobs.core.configuration.relaxed_json import RelaxedDocument
-from slimjobs.core.configuration.strict_json import MAX_VALUES, JsonSyntaxError, parse_body
+from slimjobs.core.json.relaxed import RelaxedDocument
+from slimjobs.core.json.strict import MAX_VALUES, JsonSyntaxError, parse_body
+from slimjobs.core.json.tree import to_builtins
+from slimjobs.core.node.backups.document import UnusableBackup, document, head_of, read_head
+from slimjobs.core.node.backups.document import read as read_backup
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.http.schemas import requests

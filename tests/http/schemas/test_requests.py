@@ -11,13 +11,13 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from slimjobs.core.backups.document import document, head_of, read_head
-from slimjobs.core.backups.document import read as read_backup
 from slimjobs.core.configuration.environments import REFERENCES
 from slimjobs.core.configuration.job_fields import OVERRIDE_KEYS
 from slimjobs.core.configuration.readers import MAX_TEXT_BYTES
-from slimjobs.core.configuration.strict_json import MAX_VALUES
 from slimjobs.core.decide.errors import FieldError
+from slimjobs.core.json.strict import MAX_VALUES
+from slimjobs.core.node.backups.document import document, head_of, read_head
+from slimjobs.core.node.backups.document import read as read_backup
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Resources, RestartPolicy
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleId
 from slimjobs.http.schemas.requests import MAX_BATCH, BadBody, NamedTrigger, read_batch, read_schedule, read_trigger

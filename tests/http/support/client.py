@@ -12,7 +12,7 @@ import h11
 import trio
 
 from slimjobs.core.node.service import NodeService
-from slimjobs.core.orchestrators.ports import Authenticator
+from slimjobs.core.ports import Authenticator
 from slimjobs.http.application import create_app
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.metrics.process import ProcessMetrics

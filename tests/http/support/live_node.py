@@ -11,13 +11,13 @@ import trio
 
 from slimjobs.core.decide.commands import Configure, Configured, DeclaredDefinition
 from slimjobs.core.decide.decision import Limits
-from slimjobs.core.history.live import LiveHistory
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.clock import Clock, SystemClock
+from slimjobs.core.node.history.live import LiveHistory
 from slimjobs.core.node.program import Node
 from slimjobs.core.node.startup import open_machine
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Accepted,
     Changed,
     Create,

@@ -24,9 +24,6 @@ from slimjobs.core.decide.commands import (
     Trigger,
 )
 from slimjobs.core.decide.errors import EventsGone, Forbidden, Invalid, Refusal, UnknownRun
-from slimjobs.core.event_feed.cursor import Cursor, EventPage, EventQuery, RenderedEvent
-from slimjobs.core.event_feed.records import RecordPage
-from slimjobs.core.history.api import NoHistory
 from slimjobs.core.machine.cluster.status import RaftStatus
 from slimjobs.core.machine.requests.queries import (
     ClusterView,
@@ -38,8 +35,11 @@ from slimjobs.core.machine.requests.queries import (
     ShowGauges,
     ShowRun,
 )
+from slimjobs.core.node.event_feed.cursor import Cursor, EventPage, EventQuery, RenderedEvent
+from slimjobs.core.node.event_feed.records import RecordPage
+from slimjobs.core.node.history.api import NoHistory
 from slimjobs.core.node.service import Reply
-from slimjobs.core.orchestrators.ports import OutputMissing
+from slimjobs.core.ports import OutputMissing
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Source, Visibility
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text

@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from slimjobs.core.decide.decision import Limits
-from slimjobs.core.orchestrators.ports import ObservedAttempt, Phase
+from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.runs import RunFailed
 from slimjobs.eventlog.events.schedules import (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from slimjobs.core.orchestrators.ports import ObservedAttempt, Phase
+from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.projections.metrics.gauges import Gauges, gauges_of
 from tests.core.decide.support.log_builder import FIB, LogBuilder

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from slimjobs.core.decide.runs.restrictions import end_due_restrictions
-from slimjobs.core.orchestrators.ports import Phase
+from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused

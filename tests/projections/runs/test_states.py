@@ -7,7 +7,7 @@ from typing import get_args
 
 import pytest
 
-from slimjobs.core.orchestrators.ports import Phase
+from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.cluster import DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Event, Record, encode_record

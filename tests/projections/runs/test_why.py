@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from slimjobs.core.orchestrators.ports import Phase
+from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.projections.runs.why import why_queued

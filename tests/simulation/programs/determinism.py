@@ -16,8 +16,7 @@ import trio
 import trio._core._run as run_of_trio
 from trio.testing import MockClock
 
-from slimjobs.core.configuration import source
-from slimjobs.core.node import startup
+from slimjobs.core.node import configuration_source, startup
 from slimjobs.eventlog.transport import outgoing
 from tests.simulation.programs.checked_machine import CheckedMachine
 from tests.simulation.programs.disk_task import DiskTask
@@ -74,7 +73,7 @@ def seeded(seed: int) -> Iterator[None]:
         stack.enter_context(patch.object(startup, "secrets", Secrets(random)))
         stack.enter_context(patch.object(startup, "DiskThread", DiskTask))
         stack.enter_context(patch.object(startup, "Machine", CheckedMachine))
-        stack.enter_context(patch.object(source, "_content", current_configuration))
+        stack.enter_context(patch.object(configuration_source, "_content", current_configuration))
         stack.enter_context(patch.object(outgoing, "random", random))
         stack.enter_context(patch.object(outgoing, "dial", dial))
         yield

@@ -13,10 +13,10 @@ from typing import Final
 import trio
 
 from slimjobs.core.decide.errors import EventsGone
-from slimjobs.core.event_feed.cursor import Cursor, EventPage, EventQuery, RenderedEvent, cursor_after
-from slimjobs.core.event_feed.filter import EventFilter, LogResolver
-from slimjobs.core.event_feed.rendering import render_event
-from slimjobs.core.event_feed.text import format_event
+from slimjobs.core.node.event_feed.cursor import Cursor, EventPage, EventQuery, RenderedEvent, cursor_after
+from slimjobs.core.node.event_feed.filter import EventFilter, LogResolver
+from slimjobs.core.node.event_feed.rendering import render_event
+from slimjobs.core.node.event_feed.text import format_event
 from slimjobs.core.node.program import Node
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.raft import EntryKind, Index

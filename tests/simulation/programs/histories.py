@@ -8,16 +8,16 @@ from tempfile import TemporaryDirectory
 
 import trio
 
-from slimjobs.core.history.limits import NoSpace, StoreDisplaced
-from slimjobs.core.history.live import LiveHistory
-from slimjobs.core.history.reader import HistoryReader
+from slimjobs.core.node.history.limits import NoSpace, StoreDisplaced
+from slimjobs.core.node.history.live import LiveHistory
+from slimjobs.core.node.history.reader import HistoryReader
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.raft import EntryKind
 from slimjobs.eventlog.storage.errors import StorageError
 from slimjobs.projections.history.statistics import DAY_MS
 from slimjobs.projections.history.views import HistoryCondition
-from tests.core.history.support.oracle import assert_equals_fold, fold_runs
 from tests.core.machine.support.invariants import Invariant
+from tests.core.node.history.support.oracle import assert_equals_fold, fold_runs
 from tests.eventlog.storage.support.simulated_files import SimulatedFiles
 
 

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import trio
 
-from slimjobs.core.configuration.source import ConfigurationSource
-from slimjobs.core.history.backfill import Backfill
 from slimjobs.core.machine.inputs import Now
+from slimjobs.core.node.configuration_source import ConfigurationSource
 from slimjobs.core.node.configuration_task import propose_forever
+from slimjobs.core.node.history.backfill import Backfill
 from slimjobs.core.node.program import Node
 from slimjobs.core.node.startup import open_machine
 from slimjobs.deploy.server.assembly import machine_settings

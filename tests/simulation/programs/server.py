@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Effect,
     Listed,
     Observation,

@@ -17,8 +17,8 @@ from time import process_time
 
 import trio
 
-from slimjobs.core.event_feed.cursor import EventQuery
 from slimjobs.core.machine.requests.queries import ShowRun
+from slimjobs.core.node.event_feed.cursor import EventQuery
 from slimjobs.eventlog.raft import Index
 from slimjobs.eventlog.storage.store import Storage
 from slimjobs.projections.views import RunDetail

@@ -7,7 +7,7 @@ import re
 import shlex
 from typing import Final
 
-from slimjobs.core.configuration.characters import visible
+from slimjobs.core.json.characters import visible
 
 MAX_CHARACTERS: Final = 200
 

@@ -8,9 +8,9 @@ import msgspec
 
 from slimjobs.core.configuration.job_fields import DEFINITION_FIELDS, DEFINITION_KEYS, read_fields
 from slimjobs.core.configuration.job_template import pod_failure_policy_error
-from slimjobs.core.configuration.json_tree import JsonLocation
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.configuration.readers import JsonObject
+from slimjobs.core.json.tree import JsonLocation
 from slimjobs.eventlog.events.definitions import Definition, Resources
 
 _Arguments = tuple[Annotated[str, msgspec.Meta(pattern=r"^[^\0]*$")], ...]  # no argument can contain a NUL character

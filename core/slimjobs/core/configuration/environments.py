@@ -7,7 +7,6 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.json_tree import JsonLocation, printable
 from slimjobs.core.configuration.readers import (
     JsonObject,
     Reader,
@@ -19,6 +18,7 @@ from slimjobs.core.configuration.readers import (
     read_text,
 )
 from slimjobs.core.configuration.resources import read_quantity
+from slimjobs.core.json.tree import JsonLocation, printable
 from slimjobs.eventlog.events.definitions import EnvironmentVariable
 
 KEYS: Final = known_keys("name", "value", "valueFrom")

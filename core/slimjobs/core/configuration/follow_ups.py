@@ -6,9 +6,9 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
-from slimjobs.core.configuration.json_tree import JsonLocation, printable
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.configuration.readers import checked_string, read_array
+from slimjobs.core.json.tree import JsonLocation, printable
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
 

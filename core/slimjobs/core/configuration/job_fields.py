@@ -17,7 +17,6 @@ import msgspec
 from slimjobs.core.configuration.environments import read_environments
 from slimjobs.core.configuration.follow_ups import read_follow_ups
 from slimjobs.core.configuration.job_template import read_job_metadata, read_pod_failure_policy
-from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers, printable, to_builtins
 from slimjobs.core.configuration.names import DEPENDENCY_NAME, DEPENDENCY_NAME_RULE
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.configuration.readers import (
@@ -37,6 +36,7 @@ from slimjobs.core.configuration.readers import (
 )
 from slimjobs.core.configuration.resources import read_resources
 from slimjobs.core.configuration.webhooks import read_notify
+from slimjobs.core.json.tree import JsonLocation, JsonMembers, printable, to_builtins
 from slimjobs.eventlog.events.definitions import (
     MAX_PRIORITY,
     MIN_PRIORITY,

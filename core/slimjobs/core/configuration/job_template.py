@@ -7,7 +7,6 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers, printable, to_builtins
 from slimjobs.core.configuration.readers import (
     MAX_TEXT_BYTES,
     JsonObject,
@@ -15,6 +14,7 @@ from slimjobs.core.configuration.readers import (
     read_string,
     report_large_numbers,
 )
+from slimjobs.core.json.tree import JsonLocation, JsonMembers, printable, to_builtins
 from slimjobs.eventlog.events.definitions import Definition, RestartPolicy
 
 KUEUE_QUEUE: Final = "kueue.x-k8s.io/queue-name"

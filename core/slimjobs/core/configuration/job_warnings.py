@@ -11,14 +11,14 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from slimjobs.core.configuration.characters import visible
 from slimjobs.core.configuration.cron import CronExpression
 from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
 from slimjobs.core.configuration.job_fields import JOB_FIELDS
 from slimjobs.core.configuration.jobs import Configuration
 from slimjobs.core.configuration.names import DEFAULT
-from slimjobs.core.configuration.relaxed_json import shortened
 from slimjobs.core.configuration.settings import OrchestratorKind
+from slimjobs.core.json.characters import visible
+from slimjobs.core.json.relaxed import shortened
 from slimjobs.eventlog.events.definitions import Definition, RestartPolicy
 from slimjobs.projections.runs.effective import effective
 

@@ -9,13 +9,13 @@ import msgspec
 
 from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT, read_definition
 from slimjobs.core.configuration.follow_ups import follow_up_errors
-from slimjobs.core.configuration.json_tree import JsonLocation
 from slimjobs.core.configuration.names import DEFAULT, dependency_name_error, job_name_error
 from slimjobs.core.configuration.readers import JsonObject, Reader, known_keys
-from slimjobs.core.configuration.relaxed_json import ConfigurationProblem, RelaxedDocument
 from slimjobs.core.configuration.schedules import DeclaredSchedule, read_schedules
 from slimjobs.core.configuration.services import Service, read_service
 from slimjobs.core.configuration.webhooks import Webhook, read_webhooks, report_unknown_webhooks
+from slimjobs.core.json.relaxed import ConfigurationProblem, RelaxedDocument
+from slimjobs.core.json.tree import JsonLocation
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.names import lower_case
 

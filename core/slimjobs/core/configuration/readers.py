@@ -15,8 +15,8 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers, JsonNumber, printable
 from slimjobs.core.configuration.nearest import did_you_mean
+from slimjobs.core.json.tree import JsonLocation, JsonMembers, JsonNumber, printable
 
 MAX_INTEGER: Final = 2**31 - 1  # Kubernetes stores counts and seconds as int32
 MAX_TEXT_BYTES: Final = 128 * 1024 - 1  # the longest argument or variable that Linux accepts (MAX_ARG_STRLEN)

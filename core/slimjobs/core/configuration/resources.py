@@ -6,9 +6,9 @@ import re
 from functools import lru_cache
 from typing import Final
 
-from slimjobs.core.configuration.json_tree import JsonLocation, printable
 from slimjobs.core.configuration.quantities import EXPECTED, QuantityError, parse_quantity
 from slimjobs.core.configuration.readers import UNSAFE_CHARACTER, JsonObject, known_keys, report_unknown
+from slimjobs.core.json.tree import JsonLocation, printable
 from slimjobs.eventlog.events.definitions import Resources
 
 KEYS: Final = known_keys("Requests", "Limits")

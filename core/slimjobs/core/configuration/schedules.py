@@ -8,7 +8,6 @@ import msgspec
 
 from slimjobs.core.configuration.cron import CronError, CronExpression, parse_cron, time_zone_complaint
 from slimjobs.core.configuration.job_fields import RECURRING_FIELDS, read_overrides
-from slimjobs.core.configuration.json_tree import JsonLocation
 from slimjobs.core.configuration.readers import (
     IntegerReader,
     JsonObject,
@@ -18,6 +17,7 @@ from slimjobs.core.configuration.readers import (
     one_of,
     read_string,
 )
+from slimjobs.core.json.tree import JsonLocation
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan

@@ -10,8 +10,8 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.job_fields import read_command
-from slimjobs.core.configuration.json_tree import JsonLocation
 from slimjobs.core.configuration.readers import IntegerReader, JsonObject, known_keys
+from slimjobs.core.json.tree import JsonLocation
 
 KEYS: Final = known_keys("Command", "ReadyPort", "ReplicasAtStart", "TimeoutSecondBeforeSetReplicasMin")
 

@@ -15,12 +15,12 @@ from pathlib import Path
 from typing import Any, Final
 
 from slimjobs.core.configuration import setting_types as kinds
-from slimjobs.core.configuration.characters import visible
 from slimjobs.core.configuration.earlier_variables import read_earlier_variables
 from slimjobs.core.configuration.host import Environment
 from slimjobs.core.configuration.nearest import nearest
-from slimjobs.core.configuration.relaxed_json import shortened
 from slimjobs.core.configuration.setting_types import Network, Peer, RunnerAddress, SettingType, T
+from slimjobs.core.json.characters import visible
+from slimjobs.core.json.relaxed import shortened
 
 RECORD_BYTES: Final = 4 << 20
 """One request becomes one record, which must fit into half a segment of the log."""

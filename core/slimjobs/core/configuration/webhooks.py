@@ -15,7 +15,6 @@ from urllib.parse import SplitResult, urlsplit
 
 import msgspec
 
-from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.configuration.readers import (
     JsonObject,
@@ -25,6 +24,7 @@ from slimjobs.core.configuration.readers import (
     one_of,
     read_array,
 )
+from slimjobs.core.json.tree import JsonLocation, JsonMembers
 from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
 
 MAX_WEBHOOKS: Final = 16

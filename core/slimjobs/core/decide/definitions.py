@@ -21,7 +21,7 @@ from slimjobs.core.decide.commands import Configure, Configured
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.runs.admission import admit_next
 from slimjobs.core.decide.schedules.management import Calendar, decide_declared
-from slimjobs.core.orchestrators.ports import NOTE_SUFFIX, FoundDefinition
+from slimjobs.core.ports import NOTE_SUFFIX, FoundDefinition
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved, DiscoveryRefused
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.levels import blocking, needs_level

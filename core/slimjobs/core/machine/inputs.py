@@ -9,7 +9,7 @@ import msgspec
 from slimjobs.core.decide.commands import Command
 from slimjobs.core.machine.cluster.messages import PeerMessage
 from slimjobs.core.machine.requests.queries import Query
-from slimjobs.core.orchestrators.ports import DiscoveryEvent, Observation, Outcome
+from slimjobs.core.ports import DiscoveryEvent, Observation, Outcome
 from slimjobs.core.supervisor.output_reads import OutputRead
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.notifications import NotificationId

@@ -12,7 +12,7 @@ from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.machine.cluster.messages import BackfillMessage, PeerMessage
 from slimjobs.core.machine.inputs import Token
 from slimjobs.core.machine.requests.queries import View
-from slimjobs.core.orchestrators.ports import Effect, Scale
+from slimjobs.core.ports import Effect, Scale
 from slimjobs.core.supervisor.output_reads import ReadOutput
 from slimjobs.eventlog.events.notifications import NotificationId
 from slimjobs.eventlog.raft.types import Index

@@ -16,12 +16,12 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.backups.document import BackupHead, UnusableBackup, errors_of, head_of, read, split
-from slimjobs.core.backups.folder import BackupFolder
-from slimjobs.core.backups.slimfaas_cron import warnings_of
 from slimjobs.core.decide.commands import RestoreBackup, Restored
 from slimjobs.core.decide.errors import NotPossible
 from slimjobs.core.machine.requests.queries import ShowBackup
+from slimjobs.core.node.backups.document import BackupHead, UnusableBackup, errors_of, head_of, read, split
+from slimjobs.core.node.backups.folder import BackupFolder
+from slimjobs.core.node.backups.slimfaas_cron import warnings_of
 from slimjobs.core.node.program import Node
 from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
 from slimjobs.eventlog.events.schedules import BackupExpected

@@ -12,7 +12,7 @@ from weakref import WeakSet
 import trio
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.orchestrators.ports import DiscoveryEvent, Outcome, Scale, ServiceHost, ServiceWatch
+from slimjobs.core.ports import DiscoveryEvent, Outcome, Scale, ServiceHost, ServiceWatch
 
 
 class Declaration:

@@ -19,11 +19,11 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.backups.api import BackupUnavailable
-from slimjobs.core.backups.blocks import BackupBegin, BackupEnd, BlockKind, BlockWriter
-from slimjobs.core.history.api import HistoryError
-from slimjobs.core.history.writer import LogSource
 from slimjobs.core.machine.machine import Machine
+from slimjobs.core.node.backups.api import BackupUnavailable
+from slimjobs.core.node.backups.blocks import BackupBegin, BackupEnd, BlockKind, BlockWriter
+from slimjobs.core.node.history.api import HistoryError
+from slimjobs.core.node.history.writer import LogSource
 from slimjobs.core.node.program import Node
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.errors import Damage

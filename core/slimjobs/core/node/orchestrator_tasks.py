@@ -13,7 +13,7 @@ import trio
 from slimjobs.core.machine.inputs import DiscoveryObserved, EffectEnded, Input, JobObserved, ScalingEnded, Tick
 from slimjobs.core.machine.outputs import StartEffect, StartScaling
 from slimjobs.core.node.output_tail import read_output_tail
-from slimjobs.core.orchestrators.ports import Changed, Discovery, Orchestrator, ServicesListed, Vanished
+from slimjobs.core.ports import Changed, Discovery, Orchestrator, ServicesListed, Vanished
 from slimjobs.core.supervisor.output_reads import ReadOutput
 from slimjobs.eventlog.events.runs import RunId
 

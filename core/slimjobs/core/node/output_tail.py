@@ -11,7 +11,7 @@ from typing import Final
 
 import trio
 
-from slimjobs.core.orchestrators.ports import Orchestrator, OutputMissing, OutputUnavailable
+from slimjobs.core.ports import Orchestrator, OutputMissing, OutputUnavailable
 from slimjobs.core.supervisor.output_reads import OutputRead, ReadOutput
 
 READ_SECONDS: Final = 10.0

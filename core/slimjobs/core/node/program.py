@@ -20,10 +20,6 @@ import trio
 
 from slimjobs.core.decide.commands import Command
 from slimjobs.core.decide.errors import EventsGone, NoLeader, Refusal
-from slimjobs.core.event_feed.cursor import Cursor, EventPage, EventQuery
-from slimjobs.core.event_feed.feed import EventFeed, ReadPage
-from slimjobs.core.event_feed.records import RecordPage
-from slimjobs.core.history.api import HistoryService, NoHistory
 from slimjobs.core.machine.cluster.messages import BackfillMessage, BackfillRequest, BackfillResponse, PeerMessage
 from slimjobs.core.machine.cluster.status import RaftStatus
 from slimjobs.core.machine.inputs import (
@@ -61,11 +57,15 @@ from slimjobs.core.machine.outputs import (
 )
 from slimjobs.core.machine.requests.queries import Query
 from slimjobs.core.node.clock import Clock
+from slimjobs.core.node.event_feed.cursor import Cursor, EventPage, EventQuery
+from slimjobs.core.node.event_feed.feed import EventFeed, ReadPage
+from slimjobs.core.node.event_feed.records import RecordPage
+from slimjobs.core.node.history.api import HistoryService, NoHistory
 from slimjobs.core.node.memory_budget import MemoryBudget
 from slimjobs.core.node.orchestrator_tasks import OrchestratorTasks
 from slimjobs.core.node.selection import select_runs
 from slimjobs.core.node.service import Reply, SelectedRuns
-from slimjobs.core.orchestrators.ports import Discovery, Orchestrator
+from slimjobs.core.ports import Discovery, Orchestrator
 from slimjobs.core.supervisor.output_reads import ReadOutput
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.runs import RunId

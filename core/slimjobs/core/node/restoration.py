@@ -13,8 +13,8 @@ from itertools import groupby
 from pathlib import Path
 from typing import Final
 
-from slimjobs.core.backups.blocks import Block, BlockKind, BlockReader, BrokenBackup, NewerBackup
-from slimjobs.core.history.offline import restore_history
+from slimjobs.core.node.backups.blocks import Block, BlockKind, BlockReader, BrokenBackup, NewerBackup
+from slimjobs.core.node.history.offline import restore_history
 from slimjobs.core.node.recovery import Recovered, opened_storage, recover_directory
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.raft import Entry, HardState, Index

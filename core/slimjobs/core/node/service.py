@@ -9,11 +9,11 @@ import msgspec
 
 from slimjobs.core.decide.commands import Command, Result
 from slimjobs.core.decide.errors import EventsGone, NoLeader, Refusal
-from slimjobs.core.event_feed.cursor import Cursor, EventPage, EventQuery
-from slimjobs.core.event_feed.records import RecordPage
-from slimjobs.core.history.api import HistoryService
 from slimjobs.core.machine.cluster.status import RaftStatus
 from slimjobs.core.machine.requests.queries import Query, View
+from slimjobs.core.node.event_feed.cursor import Cursor, EventPage, EventQuery
+from slimjobs.core.node.event_feed.records import RecordPage
+from slimjobs.core.node.history.api import HistoryService
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index

@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from slimjobs.core.configuration.source import ConfigurationSource
 from slimjobs.core.configuration.webhooks import Webhook, WebhookFormat
 from slimjobs.core.machine.inputs import DeliveryEnded, WebhooksLoaded
 from slimjobs.core.machine.outputs import StartDelivery
+from slimjobs.core.node.configuration_source import ConfigurationSource
 from slimjobs.core.node.program import Node
 
 if TYPE_CHECKING:
-    from slimjobs.core.notifications.sender import WebhookSender
+    from slimjobs.core.node.notifications.sender import WebhookSender
 
 POLL_SECONDS: Final = 1.0
 
@@ -58,7 +58,7 @@ class WebhookTask:
         async with self._lock:
             webhooks = self._configured
             if webhooks and self._sender is None:
-                from slimjobs.core.notifications.sender import WebhookSender  # most nodes never need it
+                from slimjobs.core.node.notifications.sender import WebhookSender  # most nodes never need it
 
                 self._sender = WebhookSender()
             problems = () if self._sender is None else await self._sender.reload(webhooks)

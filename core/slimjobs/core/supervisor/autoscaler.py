@@ -20,7 +20,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Accepted,
     Missing,
     ObservedService,

@@ -17,7 +17,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Accepted,
     Changed,
     Expire,

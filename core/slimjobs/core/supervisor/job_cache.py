@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from slimjobs.core.decide.runs.observation import ObjectState
-from slimjobs.core.orchestrators.ports import Changed, Listed, Observation, ObservedJob, Unobserved, Vanished
+from slimjobs.core.ports import Changed, Listed, Observation, ObservedJob, Unobserved, Vanished
 from slimjobs.eventlog.events.runs import RunId
 
 _NOT_SEEN = ObjectState(None, gone=False)

@@ -24,7 +24,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from slimjobs.core.decide.runs.observation import ObjectState
-from slimjobs.core.orchestrators.ports import SIDECARS_TO_STOP, Phase
+from slimjobs.core.ports import SIDECARS_TO_STOP, Phase
 from slimjobs.projections.runs.desired import DesiredPhase, DesiredRun
 
 

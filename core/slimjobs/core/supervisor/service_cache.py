@@ -5,7 +5,7 @@ While the watch is down, the cache keeps its last contents.
 
 from __future__ import annotations
 
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     DiscoveryEvent,
     DiscoveryUnavailable,
     ObservedService,

@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.decide.runs.observation import ObjectState
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Accepted,
     AlreadyExists,
     Create,

@@ -16,13 +16,13 @@ import msgspec
 
 from slimjobs.client import ClientError, RequestRefused
 from slimjobs.client.transport import with_query
-from slimjobs.core.archive.archiver import Archiver, ArchiverOptions
-from slimjobs.core.archive.errors import ArchiveAltered, ArchiveError, ArchiveMismatch, ArchiveUnavailable
-from slimjobs.core.archive.keys import read_signing_key
-from slimjobs.core.archive.parts import ArchiveGap
-from slimjobs.core.archive.sources import DirectorySource, RecordSource
-from slimjobs.core.archive.stores import open_store
-from slimjobs.core.event_feed.records import RecordPage
+from slimjobs.core.audit.archive.archiver import Archiver, ArchiverOptions
+from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveError, ArchiveMismatch, ArchiveUnavailable
+from slimjobs.core.audit.archive.keys import read_signing_key
+from slimjobs.core.audit.archive.parts import ArchiveGap
+from slimjobs.core.audit.archive.sources import DirectorySource, RecordSource
+from slimjobs.core.audit.archive.stores import open_store
+from slimjobs.core.node.event_feed.records import RecordPage
 from slimjobs.deploy.cli.client import command_error, connect
 from slimjobs.deploy.cli.log import LOG_ERRORS
 from slimjobs.deploy.cli.options import DurationParameter, FileName, url_or_directory_options

@@ -13,13 +13,13 @@ from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
-from slimjobs.core.archive.history import build_history
-from slimjobs.core.archive.parts import ArchiveGap
-from slimjobs.core.archive.reader import read_records
-from slimjobs.core.archive.stores import open_store
-from slimjobs.core.history.api import HistoryError
-from slimjobs.core.history.reader import HistoryReader
-from slimjobs.core.history.schema import STORE_NAME
+from slimjobs.core.audit.archive.history import build_history
+from slimjobs.core.audit.archive.parts import ArchiveGap
+from slimjobs.core.audit.archive.reader import read_records
+from slimjobs.core.audit.archive.stores import open_store
+from slimjobs.core.node.history.api import HistoryError
+from slimjobs.core.node.history.reader import HistoryReader
+from slimjobs.core.node.history.schema import STORE_NAME
 from slimjobs.deploy.cli.archive import archive_errors
 from slimjobs.deploy.cli.offline_history import OfflineHistory
 from slimjobs.deploy.cli.options import MAX_MS, MIN_TIME_MS, ArchiveLocation

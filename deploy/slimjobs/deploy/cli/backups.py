@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 
 from slimjobs.client import Client
-from slimjobs.core.backups.document import (
+from slimjobs.core.node.backups.document import (
     BackupHead,
     UnusableBackup,
     document,
@@ -22,9 +22,9 @@ from slimjobs.core.backups.document import (
     read_any,
     split,
 )
-from slimjobs.core.backups.policy import BackupAction, next_action
-from slimjobs.core.backups.slimfaas_cron import warnings_of
-from slimjobs.core.backups.summary import read_summary
+from slimjobs.core.node.backups.policy import BackupAction, next_action
+from slimjobs.core.node.backups.slimfaas_cron import warnings_of
+from slimjobs.core.node.backups.summary import read_summary
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.log import LOG_ERRORS, open_replayer, retry_if_compacted
 from slimjobs.deploy.cli.options import FileName, client_options, directory_options

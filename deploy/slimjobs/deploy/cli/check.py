@@ -14,14 +14,14 @@ from typing import Final
 import click
 import msgspec
 
-from slimjobs.core.configuration.characters import EncodingError, to_utf8
-from slimjobs.core.configuration.host import detect_environment
 from slimjobs.core.configuration.jobs import Configuration, read_configuration
-from slimjobs.core.configuration.json_tree import JsonMembers
 from slimjobs.core.configuration.names import DEFAULT
-from slimjobs.core.configuration.relaxed_json import RelaxedDocument
 from slimjobs.core.configuration.settings import OrchestratorKind, read_settings
-from slimjobs.core.configuration.source import MAX_BYTES, ConfigurationSource
+from slimjobs.core.json.characters import EncodingError, to_utf8
+from slimjobs.core.json.relaxed import RelaxedDocument
+from slimjobs.core.json.tree import JsonMembers
+from slimjobs.core.node.configuration_source import MAX_BYTES, ConfigurationSource
+from slimjobs.core.node.host import detect_environment
 from slimjobs.deploy.cli.check_warnings import warnings_about
 from slimjobs.deploy.cli.options import FileName
 from slimjobs.deploy.exits import CommandError, ExitCode

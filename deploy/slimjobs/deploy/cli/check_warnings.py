@@ -16,7 +16,7 @@ from slimjobs.core.configuration.webhooks import WebhookFormat
 from slimjobs.core.decide.commands import RunRequest
 from slimjobs.core.decide.overrides.references import defined_variables, first_container, is_confidential
 from slimjobs.core.decide.runs.trigger import validate_runs
-from slimjobs.core.notifications.endpoints import WebhookError, load_endpoint
+from slimjobs.core.node.notifications.endpoints import WebhookError, load_endpoint
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.state import Version

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from slimjobs.core.event_feed.text import format_event
+from slimjobs.core.node.event_feed.text import format_event
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.options import TimeParameter, client_options
 from slimjobs.deploy.cli.tables import print_line

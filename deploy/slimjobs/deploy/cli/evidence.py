@@ -9,8 +9,8 @@ from pathlib import Path
 import click
 import msgspec
 
-from slimjobs.core.archive.errors import ArchiveError, ArchiveMismatch
-from slimjobs.core.archive.keys import (
+from slimjobs.core.audit.archive.errors import ArchiveError, ArchiveMismatch
+from slimjobs.core.audit.archive.keys import (
     DEFAULT_KEY_NAME,
     VerifierKey,
     generate_key,
@@ -18,10 +18,10 @@ from slimjobs.core.archive.keys import (
     read_keys,
     read_signing_key,
 )
-from slimjobs.core.archive.parts import open_checkpoint
-from slimjobs.core.archive.proofs import job_of, prove_run, verify_proof
-from slimjobs.core.archive.stores import MAX_FILE_BYTES, open_store
-from slimjobs.core.archive.verification import LogComparison, verify_archive
+from slimjobs.core.audit.archive.parts import open_checkpoint
+from slimjobs.core.audit.archive.proofs import job_of, prove_run, verify_proof
+from slimjobs.core.audit.archive.stores import MAX_FILE_BYTES, open_store
+from slimjobs.core.audit.archive.verification import LogComparison, verify_archive
 from slimjobs.deploy.cli.archive import archive_errors
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.options import FileName, client_options, split_name_and_id

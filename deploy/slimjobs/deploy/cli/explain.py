@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 import click
 from click.core import ParameterSource
 
-from slimjobs.core.event_feed.text import format_event
+from slimjobs.core.node.event_feed.text import format_event
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.history_source import find_run, open_source
 from slimjobs.deploy.cli.options import LogLocation, data_directory, history_options, run_argument

@@ -17,7 +17,7 @@ import msgspec
 
 from slimjobs.client.gaps import describe_gap
 from slimjobs.client.results import EPOCH
-from slimjobs.core.backups.blocks import BlockKind, BlockReader, BrokenBackup
+from slimjobs.core.node.backups.blocks import BlockKind, BlockReader, BrokenBackup
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.options import FileName, client_options
 from slimjobs.deploy.exits import CommandError, ExitCode

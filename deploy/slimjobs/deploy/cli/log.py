@@ -13,10 +13,10 @@ from typing import Final, TypeVar
 
 import click
 
-from slimjobs.core.event_feed.cursor import OLDEST, Cursor, EventQuery, parse_cursor
-from slimjobs.core.event_feed.filter import EventFilter, LogResolver
-from slimjobs.core.event_feed.rendering import render_event
-from slimjobs.core.event_feed.text import format_event
+from slimjobs.core.node.event_feed.cursor import OLDEST, Cursor, EventQuery, parse_cursor
+from slimjobs.core.node.event_feed.filter import EventFilter, LogResolver
+from slimjobs.core.node.event_feed.rendering import render_event
+from slimjobs.core.node.event_feed.text import format_event
 from slimjobs.deploy.cli.options import MAX_MS, MIN_TIME_MS, directory_options
 from slimjobs.deploy.cli.tables import print_line
 from slimjobs.deploy.exits import CommandError, ExitCode

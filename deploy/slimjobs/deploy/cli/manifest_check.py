@@ -10,15 +10,15 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.characters import visible
 from slimjobs.core.configuration.earlier_variables import EARLIER_CONFIGURATION, read_earlier_variables
-from slimjobs.core.configuration.host import detect_environment
 from slimjobs.core.configuration.job_fields import ANNOTATION_PREFIX
 from slimjobs.core.configuration.jobs import Configuration, read_configuration
 from slimjobs.core.configuration.nearest import is_typo, nearest
 from slimjobs.core.configuration.settings import PREFIXES, read_settings
+from slimjobs.core.json.characters import visible
+from slimjobs.core.node.host import detect_environment
 from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, found_definition
-from slimjobs.core.orchestrators.ports import FoundDefinition
+from slimjobs.core.ports import FoundDefinition
 from slimjobs.deploy.cli.manifests import ManifestError, ManifestValue, read_manifest
 
 VARIABLE: Final = "SlimFaas__JobsConfiguration"

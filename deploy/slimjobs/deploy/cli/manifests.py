@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 
 import yaml
 
-from slimjobs.core.configuration.characters import visible
+from slimjobs.core.json.characters import visible
 
 MAX_VALUES: Final = 1_000_000
 """Per document, with its aliases expanded: ten lines of them can stand for billions of values."""

@@ -10,10 +10,10 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from slimjobs.core.history.api import HistoryError, HistoryQueries
-from slimjobs.core.history.csv_export import change_csv, run_csv
-from slimjobs.core.history.offline import open_history
-from slimjobs.core.history.rendering import (
+from slimjobs.core.node.history.api import HistoryError, HistoryQueries
+from slimjobs.core.node.history.csv_export import change_csv, run_csv
+from slimjobs.core.node.history.offline import open_history
+from slimjobs.core.node.history.rendering import (
     ChangeJson,
     HistoryRunJson,
     change_json,

@@ -107,8 +107,8 @@ def load_settings(flags: Mapping[str, str | None], *, is_node: bool = True) -> S
 
     Commands that run no node ignore the peers, which the nodes' settings may have put into the environment.
     """
-    from slimjobs.core.configuration.host import detect_environment
     from slimjobs.core.configuration.settings import SETTINGS, read_settings
+    from slimjobs.core.node.host import detect_environment
 
     given = {each.flag: value for each in SETTINGS if (value := flags.get(each.field)) is not None}
     environment = {key: value for key, value in os.environ.items() if is_node or key.casefold() != PEERS_VARIABLE}

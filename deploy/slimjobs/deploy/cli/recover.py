@@ -10,9 +10,9 @@ from pathlib import Path
 import click
 import msgspec
 
-from slimjobs.core.backups.blocks import BlockReader, BrokenBackup, NewerBackup
 from slimjobs.core.configuration.settings import Settings
-from slimjobs.core.history.api import HistoryError
+from slimjobs.core.node.backups.blocks import BlockReader, BrokenBackup, NewerBackup
+from slimjobs.core.node.history.api import HistoryError
 from slimjobs.core.node.recovery import NothingToRecover, Recovered, recover_directory
 from slimjobs.core.node.restoration import DirectoryNotEmpty, restore_directory
 from slimjobs.deploy.cli.options import FileName, load_settings

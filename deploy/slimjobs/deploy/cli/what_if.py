@@ -10,12 +10,12 @@ from typing import Final
 import click
 import msgspec
 
+from slimjobs.core.audit.what_if.comparison import WhatIfReport, compare_period, format_instant
+from slimjobs.core.audit.what_if.figures import JobFigures
 from slimjobs.core.configuration.jobs import Configuration, read_configuration
-from slimjobs.core.configuration.source import MAX_BYTES
 from slimjobs.core.decide.decision import Limits
+from slimjobs.core.node.configuration_source import MAX_BYTES
 from slimjobs.core.node.configuration_task import proposal
-from slimjobs.core.what_if.comparison import WhatIfReport, compare_period, format_instant
-from slimjobs.core.what_if.figures import JobFigures
 from slimjobs.deploy.cli.log import LOG_ERRORS, records_after, retry_if_compacted
 from slimjobs.deploy.cli.options import MIN_TIME_MS, ArchiveLocation, LogLocation, load_settings
 from slimjobs.deploy.cli.tables import print_line, print_table

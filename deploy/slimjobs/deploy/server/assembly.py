@@ -15,27 +15,27 @@ import msgspec
 import structlog
 import trio
 
-from slimjobs.core.backups.folder import BackupFolder
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
-from slimjobs.core.configuration.source import ConfigurationSource
 from slimjobs.core.decide.decision import Limits
-from slimjobs.core.history.backfill import Backfill
-from slimjobs.core.history.live import LiveHistory
 from slimjobs.core.job_context import Variables
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.backup_task import back_up_forever, restorable_backup
+from slimjobs.core.node.backups.folder import BackupFolder
 from slimjobs.core.node.clock import SystemClock
+from slimjobs.core.node.configuration_source import ConfigurationSource
 from slimjobs.core.node.configuration_task import propose_forever
 from slimjobs.core.node.declared_services import Declaration, DeclaredServices
 from slimjobs.core.node.full_backup import FullBackups
+from slimjobs.core.node.history.backfill import Backfill
+from slimjobs.core.node.history.live import LiveHistory
 from slimjobs.core.node.problem_log import log_problems_forever
 from slimjobs.core.node.program import Node
 from slimjobs.core.node.startup import OpenedNode, open_machine
 from slimjobs.core.node.webhook_task import WebhookTask
 from slimjobs.core.orchestrators.kubernetes.access import Access
-from slimjobs.core.orchestrators.ports import Authenticator, Discovery, NullAuthenticator
-from slimjobs.core.orchestrators.ports import Orchestrator as JobsOrchestrator
+from slimjobs.core.ports import Authenticator, Discovery, NullAuthenticator
+from slimjobs.core.ports import Orchestrator as JobsOrchestrator
 from slimjobs.core.version import VERSION
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.local_token import write_local_token
@@ -54,7 +54,7 @@ from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.server import ServerCertificate, listen, port_of, serve
 
 if TYPE_CHECKING:
-    from slimjobs.core.configuration.access_tokens import AccessTokens
+    from slimjobs.core.node.access_tokens import AccessTokens
     from slimjobs.core.orchestrators.kubernetes.api import Api
     from slimjobs.deploy.server.scaling import StatefulSetPeers
 
@@ -171,7 +171,7 @@ def _access_tokens(settings: Settings) -> AccessTokens | None:
     """The named tokens, if the settings have any. Raises `CommandError` with the problems of their file."""
     if settings.access_token_file is None:
         return None
-    from slimjobs.core.configuration.access_tokens import AccessTokens  # most nodes do not need it
+    from slimjobs.core.node.access_tokens import AccessTokens  # most nodes do not need it
 
     tokens = AccessTokens(settings.access_token_file)
     if tokens.problems:

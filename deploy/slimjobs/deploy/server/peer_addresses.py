@@ -17,7 +17,7 @@ import structlog
 import trio
 
 from slimjobs.core.addresses import IpAddress, parse_address
-from slimjobs.core.orchestrators.ports import Authenticator
+from slimjobs.core.ports import Authenticator
 from slimjobs.eventlog.transport.sockets import PeerAddress
 
 CACHE_SECONDS: Final = 1.0

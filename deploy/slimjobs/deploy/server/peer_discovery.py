@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import structlog
 
-from slimjobs.core.configuration.host import detect_environment
 from slimjobs.core.configuration.setting_types import Peer
 from slimjobs.core.configuration.settings import Settings, conflicts
 from slimjobs.core.configuration.stateful_set import StatefulSet, parse_pod_name, peers_of, why_no_peers
+from slimjobs.core.node.host import detect_environment
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.peering import RAFT_PORT
 

@@ -12,7 +12,7 @@ from slimjobs.core.configuration.setting_types import Peer
 from slimjobs.core.configuration.settings import Settings
 from slimjobs.core.machine.cluster.messages import PeerMessage, decode_message, encode_message, validate_message
 from slimjobs.core.node.program import Node
-from slimjobs.core.orchestrators.ports import Authenticator
+from slimjobs.core.ports import Authenticator
 from slimjobs.deploy.server.peer_addresses import PeerAddressCheck
 from slimjobs.eventlog.transport.hello import Hello
 from slimjobs.eventlog.transport.sockets import PeerAddress, listen

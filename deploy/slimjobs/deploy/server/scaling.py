@@ -24,7 +24,7 @@ from slimjobs.core.orchestrators.kubernetes.stateful_sets import (
     find_stateful_set,
     follow_stateful_set,
 )
-from slimjobs.core.orchestrators.ports import Authenticator
+from slimjobs.core.ports import Authenticator
 from slimjobs.deploy.server.peer_discovery import OwnPod, peers_in
 
 REMOVAL_TIMEOUT_SECONDS: Final = 3.0

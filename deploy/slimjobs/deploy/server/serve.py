@@ -10,9 +10,9 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.configuration.host import SERVICE_ACCOUNT, detect_environment
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
-from slimjobs.core.configuration.source import ConfigurationSource
+from slimjobs.core.node.configuration_source import ConfigurationSource
+from slimjobs.core.node.host import SERVICE_ACCOUNT, detect_environment
 from slimjobs.core.node.program import StateDiverged, VersionTooOld
 from slimjobs.core.orchestrators.errors import AddressTaken, DamagedObject
 from slimjobs.core.orchestrators.kubernetes.access import Access, AccessUnusable, PodAccess, find_access

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from slimjobs.core.decide.errors import QueueLimit
-from slimjobs.core.history.api import HistoryHealth
 from slimjobs.core.machine.cluster.status import RaftStatus
+from slimjobs.core.node.history.api import HistoryHealth
 from slimjobs.core.version import VERSION
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.schedules import SkipReason

@@ -33,13 +33,13 @@ import msgspec
 import structlog
 
 from slimjobs.core.addresses import IpAddress, parse_address
-from slimjobs.core.orchestrators.ports import UNKNOWN_IDENTITY, Authenticator, CallerIdentity
+from slimjobs.core.ports import UNKNOWN_IDENTITY, Authenticator, CallerIdentity
 from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
 from slimjobs.http.middleware.origins import is_cross_origin
 from slimjobs.http.middleware.sidecars import LOCAL_TOKEN_HEADER, may_be_sidecar
 
 if TYPE_CHECKING:
-    from slimjobs.core.configuration.access_tokens import AccessTokens, NamedToken
+    from slimjobs.core.node.access_tokens import AccessTokens, NamedToken
 
 Network = IPv4Network | IPv6Network
 Headers = Mapping[bytes, bytes]

@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from slimjobs.core.decide.errors import OutcomeUnknown
-from slimjobs.core.history.rendering import (
+from slimjobs.core.node.history.rendering import (
     HISTORY_FROM,
     HISTORY_GAPS,
     HISTORY_PARTIAL,

@@ -6,8 +6,9 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.backups.document import BackupHead, checksum
-from slimjobs.core.history.rendering import (
+from slimjobs.core.machine.requests.queries import MemberRole, MemberRow
+from slimjobs.core.node.backups.document import BackupHead, checksum
+from slimjobs.core.node.history.rendering import (
     AttemptJson,
     CallerJson,
     ChangeJson,
@@ -18,7 +19,6 @@ from slimjobs.core.history.rendering import (
     PercentilesJson,
     StatsJson,
 )
-from slimjobs.core.machine.requests.queries import MemberRole, MemberRow
 from slimjobs.eventlog.events.actors import ActorKind
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Resources, Source, Visibility
 from slimjobs.eventlog.events.runs import RunEnqueued

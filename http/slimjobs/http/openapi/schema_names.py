@@ -8,10 +8,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from slimjobs.core.backups.document import BackupHead
 from slimjobs.core.configuration.rendering import ResourcesJson, SubscriptionJson, VariableJson
-from slimjobs.core.event_feed.records import RecordPage, StoredRecord
-from slimjobs.core.history.rendering import (
+from slimjobs.core.machine.requests.queries import MemberRole, MemberRow
+from slimjobs.core.node.backups.document import BackupHead
+from slimjobs.core.node.event_feed.records import RecordPage, StoredRecord
+from slimjobs.core.node.history.rendering import (
     AttemptJson,
     CallerJson,
     ChangeJson,
@@ -22,7 +23,6 @@ from slimjobs.core.history.rendering import (
     PercentilesJson,
     StatsJson,
 )
-from slimjobs.core.machine.requests.queries import MemberRole, MemberRow
 from slimjobs.eventlog.events.actors import ActorKind
 from slimjobs.eventlog.events.definitions import NotifyOutcome, RestartPolicy, Source, Visibility
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy

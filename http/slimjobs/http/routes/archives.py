@@ -13,8 +13,8 @@ import trio
 
 from slimjobs.core.decide.commands import ArchiveUpdated, UpdateArchive
 from slimjobs.core.decide.errors import Invalid, NoLeader, NotPossible
-from slimjobs.core.event_feed.records import RecordPage
 from slimjobs.core.machine.requests.queries import ListRuns
+from slimjobs.core.node.event_feed.records import RecordPage
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.archives import ARCHIVE_ID, ArchiveAdvanced, ArchiveForgotten, is_archive_id
 from slimjobs.eventlog.raft.types import Index

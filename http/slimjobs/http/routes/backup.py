@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from slimjobs.core.backups.api import BackupUnavailable
 from slimjobs.core.machine.requests.queries import ListRuns
+from slimjobs.core.node.backups.api import BackupUnavailable
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import plain_problem
 from slimjobs.http.responses import HttpResponse, StreamingResponse

@@ -19,7 +19,7 @@ from slimjobs.core.decide.errors import (
     Refusal,
     TooManyKeys,
 )
-from slimjobs.core.history.api import HistoryError
+from slimjobs.core.node.history.api import HistoryError
 from slimjobs.eventlog.events.names import job_name
 from slimjobs.http.context import ApiContext, ApiSettings, BadRequest, RequestContext
 from slimjobs.http.middleware.negotiation import not_acceptable

@@ -13,9 +13,10 @@ from typing import Final
 import msgspec
 import trio
 
-from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.decide.errors import EventsGone
-from slimjobs.core.event_feed.cursor import (
+from slimjobs.core.json.tree import printable
+from slimjobs.core.machine.requests.queries import ListRuns
+from slimjobs.core.node.event_feed.cursor import (
     COMPLETE_FROM,
     OLDEST,
     Cursor,
@@ -26,7 +27,6 @@ from slimjobs.core.event_feed.cursor import (
     id_before,
     parse_cursor,
 )
-from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.events.type_names import TYPE_NAMES

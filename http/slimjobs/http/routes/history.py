@@ -11,11 +11,11 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.decide.errors import Forbidden, UnknownRun
-from slimjobs.core.history.api import HistoryQueries
-from slimjobs.core.history.csv_export import change_csv, run_csv
-from slimjobs.core.history.filters import (
+from slimjobs.core.json.tree import printable
+from slimjobs.core.node.history.api import HistoryQueries
+from slimjobs.core.node.history.csv_export import change_csv, run_csv
+from slimjobs.core.node.history.filters import (
     DURATION_FORMS,
     MAX_TIME_MS,
     STATUS_FORMS,
@@ -23,7 +23,7 @@ from slimjobs.core.history.filters import (
     parse_duration,
     parse_statuses,
 )
-from slimjobs.core.history.rendering import (
+from slimjobs.core.node.history.rendering import (
     HISTORY_FROM,
     HISTORY_GAPS,
     HISTORY_PARTIAL,
@@ -42,7 +42,7 @@ from slimjobs.core.history.rendering import (
     why_no_output,
     why_no_run,
 )
-from slimjobs.core.orchestrators.ports import OutputMissing, OutputUnavailable
+from slimjobs.core.ports import OutputMissing, OutputUnavailable
 from slimjobs.eventlog.events.runs import RunId, job_object_name, parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.http.context import ApiContext, RequestContext

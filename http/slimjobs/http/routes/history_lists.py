@@ -12,10 +12,10 @@ from typing import Final, Generic, TypeVar
 
 import msgspec
 
-from slimjobs.core.history.api import HistoryError, HistoryQueries, HistoryUnavailable
-from slimjobs.core.history.csv_export import csv_rows
-from slimjobs.core.history.rendering import HISTORY_FROM, HISTORY_GAPS, HISTORY_PARTIAL
-from slimjobs.core.orchestrators.ports import OutputUnavailable
+from slimjobs.core.node.history.api import HistoryError, HistoryQueries, HistoryUnavailable
+from slimjobs.core.node.history.csv_export import csv_rows
+from slimjobs.core.node.history.rendering import HISTORY_FROM, HISTORY_GAPS, HISTORY_PARTIAL
+from slimjobs.core.ports import OutputUnavailable
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.middleware.negotiation import preferred
 from slimjobs.http.problems import plain_problem

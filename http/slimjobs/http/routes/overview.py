@@ -7,8 +7,8 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.history.api import HistoryQueries
-from slimjobs.core.history.filters import TIME_FORMS
+from slimjobs.core.node.history.api import HistoryQueries
+from slimjobs.core.node.history.filters import TIME_FORMS
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.openapi import examples

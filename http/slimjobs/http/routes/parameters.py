@@ -8,10 +8,10 @@ from typing import Any, Final, Generic, Literal, TypeVar, cast
 
 import msgspec
 
-from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.decide.errors import FieldError, Invalid
-from slimjobs.core.history.filters import TIME_FORMS, parse_time
+from slimjobs.core.json.tree import printable
+from slimjobs.core.node.history.filters import TIME_FORMS, parse_time
 from slimjobs.eventlog.events.names import BASIC_NAME_RULE, MAX_JOB_NAME, job_name
 from slimjobs.http.context import BadRequest, parse_job_name
 from slimjobs.http.openapi.examples import ID as EXAMPLE_ID

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.configuration.nearest import did_you_mean
+from slimjobs.core.json.tree import printable
 from slimjobs.http.routes.parameters import MAX_UNKNOWN
 
 

@@ -39,7 +39,7 @@ from slimjobs.core.decide.errors import (
     WrongState,
 )
 from slimjobs.core.decide.runs.cancellation import CANCEL_RULE
-from slimjobs.core.history.api import HistoryTooLarge, HistoryUnavailable
+from slimjobs.core.node.history.api import HistoryTooLarge, HistoryUnavailable
 from slimjobs.core.node.service import Reply, SelectedRuns
 from slimjobs.eventlog.events.runs import CANCELLED, RUN_ID_BYTES, RunId, parse_run_id, run_id_text
 from slimjobs.eventlog.raft.types import Index

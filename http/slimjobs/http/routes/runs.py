@@ -12,16 +12,16 @@ from urllib.parse import urlencode
 import msgspec
 import trio
 
-from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.decide.commands import Deleted, DeleteRun
 from slimjobs.core.decide.errors import OutcomeUnknown, UnknownRun
-from slimjobs.core.event_feed.redaction import redacted
-from slimjobs.core.history.api import HistoryError, HistoryQueries
-from slimjobs.core.history.rendering import OUTPUT_SOURCE, last_lines
+from slimjobs.core.json.tree import printable
 from slimjobs.core.machine.requests.queries import ListRuns, ShowRun, ShowStatus
+from slimjobs.core.node.event_feed.redaction import redacted
+from slimjobs.core.node.history.api import HistoryError, HistoryQueries
+from slimjobs.core.node.history.rendering import OUTPUT_SOURCE, last_lines
 from slimjobs.core.node.service import Reply
-from slimjobs.core.orchestrators.ports import OutputMissing, OutputUnavailable
+from slimjobs.core.ports import OutputMissing, OutputUnavailable
 from slimjobs.eventlog.events.runs import CANCELLED, RunFailed, job_object_name, parse_run_id, run_id_text
 from slimjobs.eventlog.events.type_names import TYPE_NAMES
 from slimjobs.http.context import ApiContext, RequestContext

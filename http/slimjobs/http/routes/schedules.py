@@ -7,7 +7,6 @@ from typing import Final
 
 from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.configuration.job_warnings import step_warnings
-from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.decide.commands import (
     AddSchedule,
     PauseSchedule,
@@ -25,6 +24,7 @@ from slimjobs.core.decide.errors import (
     TooManyKeys,
     UnknownSchedule,
 )
+from slimjobs.core.json.tree import printable
 from slimjobs.core.machine.requests.queries import ListFires, ListSchedules
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.runs import parse_run_id

@@ -12,9 +12,9 @@ from typing import Final
 import trio
 
 from slimjobs.core.decide.errors import UnknownRun
-from slimjobs.core.history.api import HistoryError
 from slimjobs.core.machine.cluster.messages import MAX_WAIT_SECONDS
 from slimjobs.core.machine.requests.queries import ShowRun
+from slimjobs.core.node.history.api import HistoryError
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.http.context import ApiContext
 from slimjobs.http.openapi.wire import CreatedJson

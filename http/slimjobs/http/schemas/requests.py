@@ -16,8 +16,6 @@ import msgspec
 
 from slimjobs.core.configuration import schedules
 from slimjobs.core.configuration.job_fields import OVERRIDE_KEYS, read_overrides
-from slimjobs.core.configuration.json_comments import without_comments
-from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers, JsonValue, printable
 from slimjobs.core.configuration.readers import (
     IntegerReader,
     JsonObject,
@@ -27,7 +25,9 @@ from slimjobs.core.configuration.readers import (
     read_instant,
 )
 from slimjobs.core.configuration.setting_types import NAME, NODE_NAME
-from slimjobs.core.configuration.strict_json import (
+from slimjobs.core.decide.errors import FieldError
+from slimjobs.core.json.comments import without_comments
+from slimjobs.core.json.strict import (
     JOINED_LINES,
     BodyDocument,
     JsonSyntaxError,
@@ -35,7 +35,7 @@ from slimjobs.core.configuration.strict_json import (
     type_name,
     utf8_body,
 )
-from slimjobs.core.decide.errors import FieldError
+from slimjobs.core.json.tree import JsonLocation, JsonMembers, JsonValue, printable
 from slimjobs.eventlog.events.archives import ArchiveAdvanced
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name

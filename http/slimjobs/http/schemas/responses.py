@@ -14,9 +14,9 @@ from slimjobs.core.configuration.rendering import (
     render_overrides,
     rendered_type,
 )
-from slimjobs.core.event_feed.redaction import redacted
-from slimjobs.core.history.rendering import wait_detail
 from slimjobs.core.machine.requests.queries import ClusterView, MemberRow
+from slimjobs.core.node.event_feed.redaction import redacted
+from slimjobs.core.node.history.rendering import wait_detail
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.levels import addition_of
 from slimjobs.eventlog.events.runs import FollowUpDropped, FollowUpEnqueued

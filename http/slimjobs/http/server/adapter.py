@@ -35,7 +35,7 @@ from hypercorn.typing import (
     Scope,
 )
 
-from slimjobs.core.orchestrators.ports import OutputMissing
+from slimjobs.core.ports import OutputMissing
 from slimjobs.http.problems import DETAILS
 from slimjobs.http.server.budgets import ResponseBudget
 from slimjobs.http.server.client_stream import WRITE_BYTES, ClientStream

@@ -8,7 +8,7 @@ from slimjobs.core.decide.commands import Deleted, EndRuns, RunsEnded
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import WrongState
 from slimjobs.core.decide.recovery import REASON, recover
-from slimjobs.core.orchestrators.ports import Phase
+from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import CANCELLED, RunAdmitted, RunFailed

@@ -10,7 +10,7 @@ from slimjobs.core.decide.commands import Deleted
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import Forbidden, UnknownRun
 from slimjobs.core.decide.runs.deadlines import next_expiry
-from slimjobs.core.orchestrators.ports import Phase
+from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.runs import RunAdmitted, RunDeleted, RunGone, RunId
 from slimjobs.projections.runs.states import RunState

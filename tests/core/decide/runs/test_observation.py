@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from slimjobs.core.decide.runs.observation import ObjectState, events_for_observation
-from slimjobs.core.orchestrators.ports import ObservedAttempt, ObservedJob, Phase
+from slimjobs.core.ports import ObservedAttempt, ObservedJob, Phase
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,

@@ -10,7 +10,7 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import Forbidden, Invalid, QueueFull
 from slimjobs.core.decide.runs import delays
 from slimjobs.core.decide.runs.trigger import MAX_LANES, decide_trigger
-from slimjobs.core.orchestrators.ports import Phase
+from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.cluster import ClockReset, LevelRaised
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Record, encode_record

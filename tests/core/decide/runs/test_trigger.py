@@ -27,7 +27,7 @@ from slimjobs.core.decide.runs.trigger import (
     decide_trigger,
     forbid_if_private,
 )
-from slimjobs.core.orchestrators.ports import Phase
+from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Visibility
 from slimjobs.eventlog.events.runs import DEFAULT_KEY_LIFETIME_MS, KeyUsed, RunAdmitted, RunEnqueued
 from slimjobs.projections.runs import tables

@@ -45,7 +45,7 @@ from slimjobs.core.decide.schedules.management import (
     trigger_of,
 )
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
-from slimjobs.core.orchestrators.ports import Phase
+from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import (

@@ -38,7 +38,7 @@ from slimjobs.core.decide.runs.deletion import decide_deletion
 from slimjobs.core.decide.runs.observation import ObjectState, events_for_observation
 from slimjobs.core.decide.runs.trigger import decide_trigger
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
-from slimjobs.core.orchestrators.ports import ObservedAttempt, ObservedJob, Phase
+from slimjobs.core.ports import ObservedAttempt, ObservedJob, Phase
 from slimjobs.eventlog.events.cluster import ClusterFounded
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.record import Event, Record, encode_record

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from slimjobs.core.decide.commands import CancelRun, Command, DeleteRun, EndRuns, RunSchedule, Trigger
-from slimjobs.core.orchestrators.ports import ObservedJob
+from slimjobs.core.ports import ObservedJob
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import ClusterFounded, LevelRaised
 from slimjobs.eventlog.events.levels import FIRST_LEVEL

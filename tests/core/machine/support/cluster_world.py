@@ -49,7 +49,7 @@ from slimjobs.core.machine.outputs import (
 )
 from slimjobs.core.machine.requests.queries import Query, ShowRun
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.ports import Changed, Effect, Outcome, Rejected, Scale, Unavailable
+from slimjobs.core.ports import Changed, Effect, Outcome, Rejected, Scale, Unavailable
 from slimjobs.core.supervisor.output_reads import OutputRead, ReadOutput
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.schedules import Plan

@@ -9,7 +9,7 @@ from collections import deque
 
 import msgspec
 
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Accepted,
     DefinitionsFound,
     DiscoveryEvent,

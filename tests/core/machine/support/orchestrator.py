@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection
 
 import msgspec
 
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Accepted,
     AlreadyExists,
     Changed,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from slimjobs.core.orchestrators.ports import Observation
+from slimjobs.core.ports import Observation
 from tests.core.machine.support.orchestrator import SimulatedOrchestrator, SimulatedWatch
 
 

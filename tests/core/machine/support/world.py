@@ -49,7 +49,7 @@ from slimjobs.core.machine.outputs import (
 )
 from slimjobs.core.machine.requests.queries import ListRuns, Query, ShowRun
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.ports import Effect, ObservedService, Outcome, ServicesListed, Unavailable
+from slimjobs.core.ports import Effect, ObservedService, Outcome, ServicesListed, Unavailable
 from slimjobs.core.supervisor.output_reads import ReadOutput
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.record import decode_record

@@ -6,7 +6,7 @@ import pytest
 from slimjobs.core.configuration.readers import MAX_INTEGER
 from slimjobs.core.orchestrators.kubernetes.cron_jobs import found_definition
 from slimjobs.core.orchestrators.kubernetes.manifest import manifest
-from slimjobs.core.orchestrators.ports import Job
+from slimjobs.core.ports import Job
 from slimjobs.eventlog.events.runs import RunId, job_object_name
 from tests.core.orchestrators.kubernetes.support.cron_jobs import ADOPT, FAIL_ON_2, KUEUE_LABELS, TOKYO, cron_job
 from tests.core.orchestrators.kubernetes.test_cron_jobs import read

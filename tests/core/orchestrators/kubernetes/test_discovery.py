@@ -4,7 +4,7 @@ import trio
 
 from slimjobs.core.orchestrators.kubernetes.discovery import open_discovery
 from slimjobs.core.orchestrators.kubernetes.workloads import deployments_path, stateful_sets_path
-from slimjobs.core.orchestrators.ports import DiscoveryUnavailable, ServicesListed
+from slimjobs.core.ports import DiscoveryUnavailable, ServicesListed
 from tests.core.orchestrators.kubernetes.support.fake_api import FakeApi, connected_to, listing
 
 

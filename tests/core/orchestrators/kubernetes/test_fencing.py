@@ -11,7 +11,7 @@ import trio
 
 from slimjobs.core.orchestrators.kubernetes import fencing
 from slimjobs.core.orchestrators.kubernetes.jobs import KubernetesJobs
-from slimjobs.core.orchestrators.ports import Accepted, Delete, Unavailable
+from slimjobs.core.ports import Accepted, Delete, Unavailable
 from tests.core.orchestrators.kubernetes.support.fake_api import (
     JOBS,
     SECONDS,

@@ -6,7 +6,7 @@ import pytest
 from slimjobs.core.orchestrators.kubernetes.objects import Container
 from slimjobs.core.orchestrators.kubernetes.outputs import ContainerRef, find_container
 from slimjobs.core.orchestrators.kubernetes.phases import observed, summarize_pod
-from slimjobs.core.orchestrators.ports import ObservedAttempt, Phase
+from slimjobs.core.ports import ObservedAttempt, Phase
 from tests.core.orchestrators.kubernetes.support.objects import (
     NAME,
     container,

@@ -12,7 +12,7 @@ from slimjobs.core.orchestrators.kubernetes.object_cache import ObjectCache
 from slimjobs.core.orchestrators.kubernetes.objects import INSTALLATION, OWNER_NAME, OWNER_UID, JobObject
 from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
 from slimjobs.core.orchestrators.kubernetes.phases import summarize_job
-from slimjobs.core.orchestrators.ports import Job, Listed, Phase, Vanished
+from slimjobs.core.ports import Job, Listed, Phase, Vanished
 from slimjobs.core.supervisor.foreign_jobs import ForeignJobs
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster

@@ -15,7 +15,7 @@ from slimjobs.core.orchestrators.kubernetes import observer
 from slimjobs.core.orchestrators.kubernetes.jobs import KubernetesJobs
 from slimjobs.core.orchestrators.kubernetes.observer import GATHER_FROM_RUNS, gather_seconds
 from slimjobs.core.orchestrators.kubernetes.outputs import MAX_CONCURRENT_STREAMS
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Accepted,
     Changed,
     Create,

@@ -10,7 +10,7 @@ import pytest
 
 from slimjobs.core.orchestrators.kubernetes.manifest import TemplateUnusable, manifest
 from slimjobs.core.orchestrators.kubernetes.objects import OWN_CONTAINER, TRUST
-from slimjobs.core.orchestrators.ports import Job
+from slimjobs.core.ports import Job
 from slimjobs.eventlog.events.definitions import (
     Definition,
     EnvironmentVariable,

@@ -9,7 +9,7 @@ from slimjobs.core.orchestrators.kubernetes.object_cache import ObjectCache
 from slimjobs.core.orchestrators.kubernetes.objects import JobObject
 from slimjobs.core.orchestrators.kubernetes.outputs import find_container
 from slimjobs.core.orchestrators.kubernetes.phases import observed, summarize_job, summarize_pod
-from slimjobs.core.orchestrators.ports import OutputMissing
+from slimjobs.core.ports import OutputMissing
 from tests.core.orchestrators.kubernetes.support.objects import (
     NAME,
     RUN,

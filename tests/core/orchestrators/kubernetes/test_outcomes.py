@@ -11,7 +11,7 @@ from slimjobs.core.orchestrators.kubernetes.outcomes import (
     rejection_message,
     update_outcome,
 )
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Accepted,
     AlreadyExists,
     Created,

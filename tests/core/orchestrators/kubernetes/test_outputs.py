@@ -9,7 +9,7 @@ import pytest
 
 from slimjobs.core.orchestrators.kubernetes.objects import Annotations, PodObject
 from slimjobs.core.orchestrators.kubernetes.outputs import ContainerRef, OutputRequest, find_container, log_path
-from slimjobs.core.orchestrators.ports import OutputMissing
+from slimjobs.core.ports import OutputMissing
 from tests.core.orchestrators.kubernetes.support.objects import (
     NAME,
     UID,

@@ -18,7 +18,7 @@ from slimjobs.core.orchestrators.kubernetes.phases import (
     summarize_job,
     summarize_pod,
 )
-from slimjobs.core.orchestrators.ports import ObservedAttempt, ObservedJob, Phase
+from slimjobs.core.ports import ObservedAttempt, ObservedJob, Phase
 from tests.core.orchestrators.kubernetes.support.objects import (
     CLUSTER,
     NAME,

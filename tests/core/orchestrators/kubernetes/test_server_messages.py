@@ -11,7 +11,7 @@ from slimjobs.core.orchestrators.kubernetes.objects import WarningEvent
 from slimjobs.core.orchestrators.kubernetes.outcomes import create_outcome
 from slimjobs.core.orchestrators.kubernetes.phases import observed
 from slimjobs.core.orchestrators.kubernetes.workloads import WorkloadCondition
-from slimjobs.core.orchestrators.ports import Rejected, Unavailable
+from slimjobs.core.ports import Rejected, Unavailable
 from tests.core.orchestrators.kubernetes.support.objects import NAME, condition, container, job, pod, waiting
 from tests.core.orchestrators.kubernetes.test_outcomes import status
 

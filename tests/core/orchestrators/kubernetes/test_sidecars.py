@@ -6,7 +6,7 @@ import pytest
 from slimjobs.core.orchestrators.kubernetes.objects import JobObject, PodObject
 from slimjobs.core.orchestrators.kubernetes.phases import observed, summarize_job, summarize_pod
 from slimjobs.core.orchestrators.kubernetes.sidecars import sidecar_patches
-from slimjobs.core.orchestrators.ports import SIDECARS_TO_STOP, Phase
+from slimjobs.core.ports import SIDECARS_TO_STOP, Phase
 from tests.core.orchestrators.kubernetes.support.objects import condition, container, ended, job_json, pod_json, running
 
 FAILED = condition("Failed", "BackoffLimitExceeded")

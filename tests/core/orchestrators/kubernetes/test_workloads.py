@@ -18,7 +18,7 @@ from slimjobs.core.orchestrators.kubernetes.workloads import (
     WorkloadTemplate,
     observed_service,
 )
-from slimjobs.core.orchestrators.ports import ObservedService, Scaling
+from slimjobs.core.ports import ObservedService, Scaling
 
 
 def workload(

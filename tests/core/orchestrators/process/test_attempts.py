@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 import trio
 
-from slimjobs.core.orchestrators.ports import Accepted, Phase
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from slimjobs.core.orchestrators.process.runner import wall_clock_ms
+from slimjobs.core.ports import Accepted, Phase
 from slimjobs.eventlog.events.runs import run_id_text
 from tests.core.orchestrators.process.support.world import (
     alive,

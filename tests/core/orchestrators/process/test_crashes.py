@@ -16,7 +16,7 @@ import pytest
 import trio
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.orchestrators.ports import ObservedJob, Phase
+from slimjobs.core.ports import ObservedJob, Phase
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from tests.core.orchestrators.process.support.service_world import free_port, serving
 from tests.core.orchestrators.process.support.world import (

@@ -10,8 +10,8 @@ import pytest
 import trio
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.orchestrators.ports import Accepted, Delete, Missing, Phase, Stop, Unavailable
 from slimjobs.core.orchestrators.process import RunnerSettings, run_drivers
+from slimjobs.core.ports import Accepted, Delete, Missing, Phase, Stop, Unavailable
 from tests.core.orchestrators.process.support.service_world import free_port, serving
 from tests.core.orchestrators.process.support.world import (
     TIMEOUT_SECONDS,

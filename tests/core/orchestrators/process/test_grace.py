@@ -9,8 +9,8 @@ import pytest
 import trio
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.orchestrators.ports import Delete, Phase, Stop
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
+from slimjobs.core.ports import Delete, Phase, Stop
 from tests.core.orchestrators.process.support.service_world import free_port, serving
 from tests.core.orchestrators.process.support.world import (
     TIMEOUT_SECONDS,

@@ -8,8 +8,8 @@ import signal
 import pytest
 import trio
 
-from slimjobs.core.orchestrators.ports import Phase
 from slimjobs.core.orchestrators.process import attempts, guard
+from slimjobs.core.ports import Phase
 from tests.core.orchestrators.process.support.world import (
     alive,
     is_sleeping,

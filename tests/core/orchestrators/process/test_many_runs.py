@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from slimjobs.core.orchestrators.ports import Phase
+from slimjobs.core.ports import Phase
 from tests.core.orchestrators.process.support.world import descriptors, make_job, open_world, until
 
 RUNS = 200

@@ -8,7 +8,8 @@ import msgspec
 import pytest
 import trio
 
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.orchestrators.process import DamagedObject, watch
+from slimjobs.core.ports import (
     Accepted,
     AlreadyExists,
     Changed,
@@ -24,7 +25,6 @@ from slimjobs.core.orchestrators.ports import (
     Unobserved,
     Vanished,
 )
-from slimjobs.core.orchestrators.process import DamagedObject, watch
 from slimjobs.eventlog.events.definitions import EnvironmentVariable
 from tests.core.orchestrators.process.support.world import World, make_job, open_world, script_job, until
 

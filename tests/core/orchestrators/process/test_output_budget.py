@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import threading
 
-from slimjobs.core.orchestrators.ports import Accepted, Phase, Stop
 from slimjobs.core.orchestrators.process import open_runner
 from slimjobs.core.orchestrators.process.output_budget import MEASUREMENT_SECONDS, MIN_OUTPUT_BYTES, OutputBudget
+from slimjobs.core.ports import Accepted, Phase, Stop
 from slimjobs.eventlog.storage.files import Volume
 from tests.core.orchestrators.process.support.world import QUICK, TIMEOUT_SECONDS, make_job, watched
 

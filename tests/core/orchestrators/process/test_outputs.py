@@ -9,11 +9,11 @@ import trio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from slimjobs.core.orchestrators.ports import OutputMissing, Phase
 from slimjobs.core.orchestrators.process import RunnerSettings, outputs
 from slimjobs.core.orchestrators.process.attempts import Attempt
 from slimjobs.core.orchestrators.process.guard import OutputRing
 from slimjobs.core.orchestrators.process.outputs import OutputFile
+from slimjobs.core.ports import OutputMissing, Phase
 from tests.core.orchestrators.process.support.world import make_job, open_world, script_job, until
 
 

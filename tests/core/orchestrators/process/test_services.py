@@ -11,7 +11,8 @@ import pytest
 import trio
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.orchestrators.process import RunnerSettings, service_manager
+from slimjobs.core.ports import (
     Accepted,
     DefinitionsFound,
     Missing,
@@ -20,7 +21,6 @@ from slimjobs.core.orchestrators.ports import (
     Scaling,
     ServicesListed,
 )
-from slimjobs.core.orchestrators.process import RunnerSettings, service_manager
 from tests.core.orchestrators.process.support.service_world import (
     free_port,
     gone,

@@ -5,7 +5,6 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from slimjobs.core.orchestrators.ports import Phase
 from slimjobs.core.orchestrators.process.states import (
     KEPT_ATTEMPTS,
     NODE_LOST,
@@ -23,6 +22,7 @@ from slimjobs.core.orchestrators.process.states import (
     observed,
     released,
 )
+from slimjobs.core.ports import Phase
 from slimjobs.core.retries import backoff
 from slimjobs.eventlog.events.runs import RunId
 

@@ -9,7 +9,11 @@ import pytest
 import trio
 
 from slimjobs.core.configuration.setting_types import LoopbackAddress
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.orchestrators.process import open_runner, watch
+from slimjobs.core.orchestrators.shared import calls, handlers, protocol, server, streams
+from slimjobs.core.orchestrators.shared.protocol import list_parts
+from slimjobs.core.orchestrators.shared.remote import open_remote
+from slimjobs.core.ports import (
     Accepted,
     Changed,
     Create,
@@ -24,10 +28,6 @@ from slimjobs.core.orchestrators.ports import (
     Unavailable,
     Unobserved,
 )
-from slimjobs.core.orchestrators.process import open_runner, watch
-from slimjobs.core.orchestrators.shared import calls, handlers, protocol, server, streams
-from slimjobs.core.orchestrators.shared.protocol import list_parts
-from slimjobs.core.orchestrators.shared.remote import open_remote
 from tests.core.orchestrators.process.support.world import QUICK, World, make_job, script_job, until
 from tests.core.orchestrators.shared.support.shared_world import (
     WithoutServices,

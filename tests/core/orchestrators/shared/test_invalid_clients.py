@@ -15,17 +15,6 @@ import pytest
 import trio
 
 from slimjobs.core.configuration.setting_types import LoopbackAddress, UnixAddress
-from slimjobs.core.orchestrators.ports import (
-    Accepted,
-    Effect,
-    Listed,
-    Observation,
-    ObservedJob,
-    Outcome,
-    OutputMissing,
-    Phase,
-    Unobserved,
-)
 from slimjobs.core.orchestrators.process import open_runner
 from slimjobs.core.orchestrators.shared import AddressTaken, connection, listening, server
 from slimjobs.core.orchestrators.shared.protocol import (
@@ -38,6 +27,17 @@ from slimjobs.core.orchestrators.shared.protocol import (
     RunnerHello,
     decode_reply,
     framed,
+)
+from slimjobs.core.ports import (
+    Accepted,
+    Effect,
+    Listed,
+    Observation,
+    ObservedJob,
+    Outcome,
+    OutputMissing,
+    Phase,
+    Unobserved,
 )
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.transport.frames import FrameReader, frame

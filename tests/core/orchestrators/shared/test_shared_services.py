@@ -13,7 +13,9 @@ import pytest
 import trio
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
+from slimjobs.core.orchestrators.shared import open_remote, protocol
+from slimjobs.core.ports import (
     Accepted,
     DefinitionsFound,
     DiscoveryUnavailable,
@@ -21,8 +23,6 @@ from slimjobs.core.orchestrators.ports import (
     ServicesListed,
     Unavailable,
 )
-from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
-from slimjobs.core.orchestrators.shared import open_remote, protocol
 from tests.core.orchestrators.process import test_services
 from tests.core.orchestrators.process.support.service_world import (
     ServiceWorld,

@@ -15,8 +15,8 @@ from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
-from slimjobs.core.configuration.characters import visible
 from slimjobs.core.configuration.nearest import is_typo
+from slimjobs.core.json.characters import visible
 
 MAX_CHARACTERS: Final = 256
 

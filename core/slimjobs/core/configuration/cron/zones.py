@@ -6,8 +6,8 @@ import functools
 import re
 import zoneinfo
 
-from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.configuration.nearest import is_typo
+from slimjobs.core.json.tree import printable
 
 
 def is_time_zone(name: str) -> bool:

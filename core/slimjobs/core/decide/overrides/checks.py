@@ -21,7 +21,6 @@ import msgspec
 from slimjobs.core.configuration.job_fields import MAX_DELAY_SECONDS, OVERRIDE_FIELDS
 from slimjobs.core.configuration.quantities import parse_quantity
 from slimjobs.core.configuration.readers import IntegerReader
-from slimjobs.core.configuration.strict_json import pointer_token
 from slimjobs.core.decide.overrides.external import external_violations
 from slimjobs.core.decide.overrides.images import allowed_images, image_allowed
 from slimjobs.core.decide.overrides.references import OPEN_REFERENCES
@@ -40,6 +39,7 @@ from slimjobs.core.decide.overrides.violations import (
     UnknownResource,
     Violation,
 )
+from slimjobs.core.json.strict import pointer_token
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Resources, RestartPolicy
 from slimjobs.projections.runs.effective import merged_resources
 

@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.orchestrators.ports import ObservedJob, Phase
+from slimjobs.core.ports import ObservedJob, Phase
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,

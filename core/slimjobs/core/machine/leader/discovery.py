@@ -9,7 +9,7 @@ from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.ports import DefinitionsFound, DiscoveryEvent, DiscoveryUnavailable, FoundDefinition
+from slimjobs.core.ports import DefinitionsFound, DiscoveryEvent, DiscoveryUnavailable, FoundDefinition
 from slimjobs.eventlog.events.actors import Actor, ActorKind, RecordActors, actor_text
 from slimjobs.eventlog.events.record import Event
 

@@ -14,7 +14,7 @@ from typing import Final
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.outbox import Outbox
-from slimjobs.core.orchestrators.ports import ObservedJob, Phase
+from slimjobs.core.ports import ObservedJob, Phase
 from slimjobs.core.supervisor.output_reads import ReadOutput
 from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events.levels import FIRST_LEVEL

@@ -19,7 +19,7 @@ from slimjobs.core.machine.outputs import StartEffect
 from slimjobs.core.machine.problems.known import KnownProblems
 from slimjobs.core.machine.requests.responses import PendingResponses
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.ports import SIDECARS_TO_STOP, Job, Phase
+from slimjobs.core.ports import SIDECARS_TO_STOP, Job, Phase
 from slimjobs.core.supervisor.plan import Step
 from slimjobs.core.supervisor.supervisor import RunLookup, Supervisor
 from slimjobs.eventlog.events.definitions import Overrides

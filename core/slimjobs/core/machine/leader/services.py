@@ -11,7 +11,7 @@ from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.outputs import StartScaling
-from slimjobs.core.orchestrators.ports import DiscoveryEvent, Outcome
+from slimjobs.core.ports import DiscoveryEvent, Outcome
 from slimjobs.core.supervisor.autoscaler import Autoscaler
 from slimjobs.core.supervisor.service_cache import ServiceCache
 from slimjobs.eventlog.events.cluster import DependencyReleased, DependencyWoken

@@ -20,7 +20,7 @@ from slimjobs.core.machine.requests.queries import (
     ShowStatus,
     View,
 )
-from slimjobs.core.orchestrators.ports import NOTE_SUFFIX
+from slimjobs.core.ports import NOTE_SUFFIX
 from slimjobs.eventlog.events.names import is_basic_name
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.projections.metrics.gauges import gauges_of

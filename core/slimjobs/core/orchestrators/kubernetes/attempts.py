@@ -22,7 +22,7 @@ from slimjobs.core.orchestrators.kubernetes.objects import (
     JobObject,
     PodObject,
 )
-from slimjobs.core.orchestrators.ports import ObservedAttempt
+from slimjobs.core.ports import ObservedAttempt
 
 TERMINAL_PHASES: Final = frozenset({"Succeeded", "Failed"})
 """The phases of a pod of which nothing runs, or ever will."""

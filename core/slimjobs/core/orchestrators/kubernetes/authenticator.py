@@ -21,7 +21,7 @@ from slimjobs.core.orchestrators.kubernetes.watch import (
     ResourceKind,
     list_and_watch_reduced,
 )
-from slimjobs.core.orchestrators.ports import UNKNOWN_IDENTITY, CallerIdentity
+from slimjobs.core.ports import UNKNOWN_IDENTITY, CallerIdentity
 
 PAGE_SIZE: Final = 100
 """Every node lists all pods. Small pages keep its peak low."""

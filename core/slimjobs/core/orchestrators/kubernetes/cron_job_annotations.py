@@ -8,8 +8,8 @@ from difflib import SequenceMatcher
 from typing import Final
 
 from slimjobs.core.configuration.job_fields import ANNOTATION_PREFIX, DEFINITION_FIELDS, JOB_METADATA, JOB_SPEC
-from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.configuration.nearest import nearest
+from slimjobs.core.json.tree import printable
 from slimjobs.core.orchestrators.kubernetes.objects import OWN_CONTAINER, TRUST
 
 DECLARES: Final = "SlimFaas/Job"

@@ -15,12 +15,12 @@ import msgspec
 from msgspec.structs import replace
 
 from slimjobs.core.configuration.cron import CronError, NeverDue, parse_cron, time_zone_complaint
-from slimjobs.core.configuration.json_tree import JsonLocation
 from slimjobs.core.configuration.readers import MAX_INTEGER, JsonObject, read_array
-from slimjobs.core.configuration.relaxed_json import RelaxedDocument
 from slimjobs.core.configuration.schedules import KEYS, DeclaredSchedule, due_times, read_schedule
+from slimjobs.core.json.relaxed import RelaxedDocument
+from slimjobs.core.json.tree import JsonLocation
 from slimjobs.core.orchestrators.kubernetes.cron_job_annotations import ADOPTS, SCHEDULES
-from slimjobs.core.orchestrators.ports import NOTE_SUFFIX
+from slimjobs.core.ports import NOTE_SUFFIX
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 

@@ -25,10 +25,10 @@ from slimjobs.core.configuration.job_fields import (
     JobField,
 )
 from slimjobs.core.configuration.job_template import metadata_error
-from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.configuration.names import job_name_error
 from slimjobs.core.configuration.readers import MAX_INTEGER
-from slimjobs.core.configuration.relaxed_json import RelaxedDocument
+from slimjobs.core.json.relaxed import RelaxedDocument
+from slimjobs.core.json.tree import printable
 from slimjobs.core.orchestrators.kubernetes.annotations import parse_integer
 from slimjobs.core.orchestrators.kubernetes.cron_job_annotations import (
     ADOPTS,
@@ -44,7 +44,7 @@ from slimjobs.core.orchestrators.kubernetes.cron_job_schedules import (
     annotated_schedules,
     ignored_timing,
 )
-from slimjobs.core.orchestrators.ports import NOTE_SUFFIX, FoundDefinition
+from slimjobs.core.ports import NOTE_SUFFIX, FoundDefinition
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 
 KUBERNETES_BACKOFF_LIMIT: Final = 6

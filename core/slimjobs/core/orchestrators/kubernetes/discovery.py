@@ -22,7 +22,7 @@ from slimjobs.core.orchestrators.kubernetes.workloads import (
     observed_service,
     stateful_sets_path,
 )
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Accepted,
     DefinitionsFound,
     DiscoveryEvent,

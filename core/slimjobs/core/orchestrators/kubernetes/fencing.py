@@ -18,7 +18,7 @@ from slimjobs.core.orchestrators.kubernetes.api import MERGE_PATCH, Api, ApiResp
 from slimjobs.core.orchestrators.kubernetes.objects import JOB_CONTROLLER, JobObject, jobs_path
 from slimjobs.core.orchestrators.kubernetes.outcomes import PERMANENT_STATUSES, update_outcome
 from slimjobs.core.orchestrators.kubernetes.watch import FullList, Put, Relisting, Removal, ResourceKind, list_and_watch
-from slimjobs.core.orchestrators.ports import Missing, Unavailable
+from slimjobs.core.ports import Missing, Unavailable
 
 CONFIRMATION_SECONDS: Final = 5.0
 """How long one try waits for the controller."""

@@ -38,7 +38,7 @@ from slimjobs.core.orchestrators.kubernetes.outcomes import (
 from slimjobs.core.orchestrators.kubernetes.outputs import MAX_CONCURRENT_STREAMS, OutputRequest, PodOutput
 from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
 from slimjobs.core.orchestrators.kubernetes.sidecars import sidecar_patches
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Accepted,
     Create,
     Delete,

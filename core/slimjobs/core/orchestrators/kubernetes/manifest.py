@@ -23,7 +23,7 @@ from slimjobs.core.orchestrators.kubernetes.objects import (
     STOP_SIDECARS,
     TRUST,
 )
-from slimjobs.core.orchestrators.ports import Job
+from slimjobs.core.ports import Job
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, RestartPolicy, Visibility
 from slimjobs.eventlog.events.names import object_prefix
 from slimjobs.eventlog.events.runs import run_id_text

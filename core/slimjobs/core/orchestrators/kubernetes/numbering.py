@@ -17,7 +17,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.orchestrators.kubernetes.attempts import PodAttempts
-from slimjobs.core.orchestrators.ports import ObservedAttempt
+from slimjobs.core.ports import ObservedAttempt
 from slimjobs.eventlog.events.runs import RunId
 
 KEPT_ATTEMPTS: Final = 10

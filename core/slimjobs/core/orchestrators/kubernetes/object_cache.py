@@ -15,7 +15,7 @@ import msgspec
 
 from slimjobs.core.orchestrators.kubernetes.numbering import AttemptLookup, AttemptStarts, without_log
 from slimjobs.core.orchestrators.kubernetes.phases import FINAL, PENDING, JobSummary, PodSummary, observed, removed
-from slimjobs.core.orchestrators.ports import Changed, Listed, ObservedJob, Unobserved, Vanished
+from slimjobs.core.ports import Changed, Listed, ObservedJob, Unobserved, Vanished
 
 Update = Changed | Vanished | Unobserved | None
 """The result of a change. `Unobserved`: only new lists can tell whether an object is gone, because its Job or one

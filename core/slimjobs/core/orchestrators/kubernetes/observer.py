@@ -47,7 +47,7 @@ from slimjobs.core.orchestrators.kubernetes.watch import (
     list_and_watch,
     list_and_watch_reduced,
 )
-from slimjobs.core.orchestrators.ports import Changed, Listed, Observation, ObservedJob, Unobserved
+from slimjobs.core.ports import Changed, Listed, Observation, ObservedJob, Unobserved
 
 INITIAL_BACKOFF_SECONDS: Final = 0.1
 MAX_BACKOFF_SECONDS: Final = 10.0

@@ -16,7 +16,7 @@ import msgspec
 from slimjobs.core.orchestrators.kubernetes.objects import JobObject
 from slimjobs.core.orchestrators.kubernetes.phases import observed, summarize_job
 from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Accepted,
     AlreadyExists,
     Created,

@@ -31,7 +31,7 @@ from slimjobs.core.orchestrators.kubernetes.objects import (
     pods_path,
 )
 from slimjobs.core.orchestrators.kubernetes.pump import Pump, Send
-from slimjobs.core.orchestrators.ports import OutputMissing, OutputUnavailable
+from slimjobs.core.ports import OutputMissing, OutputUnavailable
 
 IDLE_SECONDS: Final = 30.0
 """The longest silence while an output is read that is not followed."""

@@ -19,7 +19,7 @@ from slimjobs.core.orchestrators.kubernetes.phases import (
     summarize_job,
     summarize_pod,
 )
-from slimjobs.core.orchestrators.ports import ObservedJob
+from slimjobs.core.ports import ObservedJob
 
 
 class Ownership(NamedTuple):

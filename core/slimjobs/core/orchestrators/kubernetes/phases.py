@@ -37,7 +37,7 @@ from slimjobs.core.orchestrators.kubernetes.objects import (
     PodObject,
     StatusCondition,
 )
-from slimjobs.core.orchestrators.ports import SIDECARS_TO_STOP, ObservedAttempt, ObservedJob, Phase
+from slimjobs.core.ports import SIDECARS_TO_STOP, ObservedAttempt, ObservedJob, Phase
 from slimjobs.core.retries import (
     BACKOFF_LIMIT_EXCEEDED,
     FIRST_BACKOFF_SECONDS,

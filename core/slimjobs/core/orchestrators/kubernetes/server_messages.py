@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.relaxed_json import shortened
+from slimjobs.core.json.relaxed import shortened
 
 MAX_MESSAGE_LENGTH: Final = 1000
 """In characters. A Pod Security violation of a plain pod takes 600."""

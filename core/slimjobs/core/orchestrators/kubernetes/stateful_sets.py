@@ -13,8 +13,8 @@ import msgspec
 import structlog
 import trio
 
-from slimjobs.core.configuration.relaxed_json import shortened
 from slimjobs.core.configuration.stateful_set import StatefulSet
+from slimjobs.core.json.relaxed import shortened
 from slimjobs.core.orchestrators.kubernetes.api import Api, ApiResponse, NoResponse
 from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
 from slimjobs.core.orchestrators.kubernetes.watch import FullList, Put, Relisting, ResourceKind, list_and_watch

@@ -11,7 +11,7 @@ import msgspec
 from slimjobs.core.orchestrators.kubernetes.annotations import parse_integer
 from slimjobs.core.orchestrators.kubernetes.objects import object_path
 from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
-from slimjobs.core.orchestrators.ports import ObservedService, Scaling
+from slimjobs.core.ports import ObservedService, Scaling
 
 FUNCTION: Final = "SlimFaas/Function"
 REPLICAS_MIN: Final = "SlimFaas/ReplicasMin"

@@ -13,9 +13,9 @@ from typing import Final, NamedTuple
 
 import trio
 
-from slimjobs.core.orchestrators.ports import OutputMissing
 from slimjobs.core.orchestrators.process.attempts import Attempt
 from slimjobs.core.orchestrators.process.guard import OUTPUT_HEADER_BYTES
+from slimjobs.core.ports import OutputMissing
 
 _CHUNK_BYTES: Final = 65536
 

@@ -11,8 +11,8 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from slimjobs.core.job_context import ATTEMPT_VARIABLE
-from slimjobs.core.orchestrators.ports import Job
 from slimjobs.core.orchestrators.process.states import Program, RunObject
+from slimjobs.core.ports import Job
 from slimjobs.eventlog.events.definitions import EnvironmentVariable
 from slimjobs.eventlog.events.runs import run_id_text
 

@@ -20,7 +20,25 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.orchestrators.process.attempts import Guard
+from slimjobs.core.orchestrators.process.collector import Collector
+from slimjobs.core.orchestrators.process.output_budget import OutputBudget
+from slimjobs.core.orchestrators.process.outputs import Outputs, OutputStream
+from slimjobs.core.orchestrators.process.programs import problems, program
+from slimjobs.core.orchestrators.process.run_drivers import RunDriver, RunnerContext, RunnerSettings
+from slimjobs.core.orchestrators.process.service_manager import LocalServiceWatch, ServiceManager, prepare
+from slimjobs.core.orchestrators.process.states import (
+    ACTIVE,
+    RunObject,
+    deleted,
+    expiring,
+    first_attempt_started,
+    observed,
+    released,
+    stopped,
+)
+from slimjobs.core.orchestrators.process.store import Step, open_store
+from slimjobs.core.ports import (
     Accepted,
     AlreadyExists,
     Create,
@@ -41,24 +59,6 @@ from slimjobs.core.orchestrators.ports import (
     StopSidecars,
     Unavailable,
 )
-from slimjobs.core.orchestrators.process.attempts import Guard
-from slimjobs.core.orchestrators.process.collector import Collector
-from slimjobs.core.orchestrators.process.output_budget import OutputBudget
-from slimjobs.core.orchestrators.process.outputs import Outputs, OutputStream
-from slimjobs.core.orchestrators.process.programs import problems, program
-from slimjobs.core.orchestrators.process.run_drivers import RunDriver, RunnerContext, RunnerSettings
-from slimjobs.core.orchestrators.process.service_manager import LocalServiceWatch, ServiceManager, prepare
-from slimjobs.core.orchestrators.process.states import (
-    ACTIVE,
-    RunObject,
-    deleted,
-    expiring,
-    first_attempt_started,
-    observed,
-    released,
-    stopped,
-)
-from slimjobs.core.orchestrators.process.store import Step, open_store
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume
 
 _log = structlog.get_logger("slimjobs.runner")

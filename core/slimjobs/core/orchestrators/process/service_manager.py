@@ -15,7 +15,13 @@ import structlog
 import trio
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.orchestrators.process.orphans import kill_orphans, services_mark
+from slimjobs.core.orchestrators.process.port_probe import ProbeBackoff, is_listening
+from slimjobs.core.orchestrators.process.replicas import Replica, Step
+from slimjobs.core.orchestrators.process.run_drivers import RunnerContext
+from slimjobs.core.orchestrators.process.services import ServiceState, observed, probed, redeclared, scaled
+from slimjobs.core.orchestrators.process.watch import Watchers
+from slimjobs.core.ports import (
     Accepted,
     DefinitionsFound,
     DiscoveryEvent,
@@ -27,12 +33,6 @@ from slimjobs.core.orchestrators.ports import (
     ServiceVanished,
     Unavailable,
 )
-from slimjobs.core.orchestrators.process.orphans import kill_orphans, services_mark
-from slimjobs.core.orchestrators.process.port_probe import ProbeBackoff, is_listening
-from slimjobs.core.orchestrators.process.replicas import Replica, Step
-from slimjobs.core.orchestrators.process.run_drivers import RunnerContext
-from slimjobs.core.orchestrators.process.services import ServiceState, observed, probed, redeclared, scaled
-from slimjobs.core.orchestrators.process.watch import Watchers
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.runner")
 

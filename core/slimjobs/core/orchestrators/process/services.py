@@ -13,8 +13,8 @@ from __future__ import annotations
 import msgspec
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.orchestrators.ports import ObservedService, Scaling
 from slimjobs.core.orchestrators.process.states import Exit
+from slimjobs.core.ports import ObservedService, Scaling
 
 
 class ServiceState(msgspec.Struct, frozen=True):

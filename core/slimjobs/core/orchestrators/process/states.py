@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.orchestrators.ports import ObservedAttempt, ObservedJob, Phase
+from slimjobs.core.ports import ObservedAttempt, ObservedJob, Phase
 from slimjobs.core.retries import BACKOFF_LIMIT_EXCEEDED, backoff, describe_backoff, describe_exhausted
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import RunId

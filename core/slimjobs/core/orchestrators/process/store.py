@@ -13,10 +13,10 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.orchestrators.ports import Changed, Listed, Observation, Unobserved, Vanished
 from slimjobs.core.orchestrators.process.files import ObjectFiles
 from slimjobs.core.orchestrators.process.states import RunObject, observed
 from slimjobs.core.orchestrators.process.watch import Watch, Watchers
+from slimjobs.core.ports import Changed, Listed, Observation, Unobserved, Vanished
 
 _log = structlog.get_logger(__name__)
 

@@ -13,11 +13,11 @@ import structlog
 import trio
 
 from slimjobs.core.configuration.setting_types import RunnerAddress
-from slimjobs.core.orchestrators.ports import Effect, Outcome, Rejected, Scale, Unavailable
 from slimjobs.core.orchestrators.shared.address import shown
 from slimjobs.core.orchestrators.shared.backoff import ReconnectBackoff
 from slimjobs.core.orchestrators.shared.connection import ClientConnection, ConnectionLost, SendQueue, dial
 from slimjobs.core.orchestrators.shared.protocol import EffectRequest, EffectResponse, ForEffects, FrameTooLong, framed
+from slimjobs.core.ports import Effect, Outcome, Rejected, Scale, Unavailable
 
 CONNECT_TIMEOUT_SECONDS: Final = 2.0
 """How long an effect waits for a connection. A restarted runner is back within that time."""

@@ -13,7 +13,6 @@ from typing import Final, TypeVar
 
 import trio
 
-from slimjobs.core.orchestrators.ports import Listed, OutputMissing, OutputUnavailable, Runner, Scale, ServiceWatch
 from slimjobs.core.orchestrators.shared.connection import RunnerConnection, SendQueue
 from slimjobs.core.orchestrators.shared.protocol import (
     HEARTBEAT_SECONDS,
@@ -31,6 +30,7 @@ from slimjobs.core.orchestrators.shared.protocol import (
     framed,
     list_parts,
 )
+from slimjobs.core.ports import Listed, OutputMissing, OutputUnavailable, Runner, Scale, ServiceWatch
 
 MAX_CONCURRENT_EFFECTS: Final = 64
 """The limit for each connection. Further requests wait unread. A node sends fewer."""

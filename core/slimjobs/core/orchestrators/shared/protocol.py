@@ -20,7 +20,7 @@ from typing import Final, TypeVar
 import msgspec
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.ports import (
     Changed,
     DiscoveryEvent,
     Effect,

@@ -12,10 +12,10 @@ from contextlib import asynccontextmanager
 import trio
 
 from slimjobs.core.configuration.setting_types import RunnerAddress
-from slimjobs.core.orchestrators.ports import Delete, Effect, GiveUp, Observation, Outcome, Rejected, Scale, Stop
 from slimjobs.core.orchestrators.shared.calls import EffectClient
 from slimjobs.core.orchestrators.shared.protocol import ForOutput
 from slimjobs.core.orchestrators.shared.streams import RemoteObservations, RemoteOutput, RemoteServiceWatch
+from slimjobs.core.ports import Delete, Effect, GiveUp, Observation, Outcome, Rejected, Scale, Stop
 
 
 class RemoteRunner:

@@ -10,7 +10,6 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.orchestrators.ports import Runner
 from slimjobs.core.orchestrators.shared.address import Listening
 from slimjobs.core.orchestrators.shared.connection import CONNECT_SECONDS, ConnectionLost, RunnerConnection
 from slimjobs.core.orchestrators.shared.handlers import serve_effects, serve_observations, serve_output, serve_services
@@ -27,6 +26,7 @@ from slimjobs.core.orchestrators.shared.protocol import (
     RunnerHello,
     decode_request,
 )
+from slimjobs.core.ports import Runner
 
 MAX_CONNECTIONS: Final = 320
 """The limit of connections at once. Further ones are closed unread."""

@@ -7,22 +7,6 @@ from typing import Final
 
 from slimjobs.core.configuration.services import Service
 from slimjobs.core.configuration.setting_types import RunnerAddress
-from slimjobs.core.orchestrators.ports import (
-    Changed,
-    DefinitionsFound,
-    DiscoveryEvent,
-    DiscoveryUnavailable,
-    Listed,
-    Observation,
-    ObservedJob,
-    OutputMissing,
-    OutputUnavailable,
-    ServiceChanged,
-    ServicesListed,
-    ServiceVanished,
-    Unobserved,
-    Vanished,
-)
 from slimjobs.core.orchestrators.shared.backoff import ReconnectBackoff
 from slimjobs.core.orchestrators.shared.connection import ClientConnection, ConnectionLost, dial
 from slimjobs.core.orchestrators.shared.protocol import (
@@ -41,6 +25,22 @@ from slimjobs.core.orchestrators.shared.protocol import (
     OutputEnd,
     Reply,
     framed,
+)
+from slimjobs.core.ports import (
+    Changed,
+    DefinitionsFound,
+    DiscoveryEvent,
+    DiscoveryUnavailable,
+    Listed,
+    Observation,
+    ObservedJob,
+    OutputMissing,
+    OutputUnavailable,
+    ServiceChanged,
+    ServicesListed,
+    ServiceVanished,
+    Unobserved,
+    Vanished,
 )
 
 NEXT: Final = Next()

@@ -15,8 +15,8 @@ from pathlib import Path
 import trio
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.orchestrators.ports import Create, Created, Job, Release, Runner, Scale, ServicesListed
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
+from slimjobs.core.ports import Create, Created, Job, Release, Runner, Scale, ServicesListed
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import job_object_name, parse_run_id
 

@@ -14,7 +14,8 @@ import trio
 
 from slimjobs.core.configuration.services import Service
 from slimjobs.core.node.declared_services import Declaration, DeclaredServices
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
+from slimjobs.core.ports import (
     Accepted,
     DiscoveryEvent,
     ObservedService,
@@ -25,7 +26,6 @@ from slimjobs.core.orchestrators.ports import (
     ServicesListed,
     ServiceVanished,
 )
-from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from tests.core.orchestrators.process.support.world import QUICK, TIMEOUT_SECONDS, until
 
 # Writes its pid once it listens, and accepts connections for ever. All replicas share the port (SO_REUSEPORT).

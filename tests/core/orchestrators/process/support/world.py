@@ -10,7 +10,8 @@ from pathlib import Path
 
 import trio
 
-from slimjobs.core.orchestrators.ports import (
+from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
+from slimjobs.core.ports import (
     Changed,
     Create,
     Created,
@@ -26,7 +27,6 @@ from slimjobs.core.orchestrators.ports import (
     Release,
     Vanished,
 )
-from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
 from slimjobs.eventlog.events.runs import RunId, job_object_name
 from tests.timing import HANG_SECONDS

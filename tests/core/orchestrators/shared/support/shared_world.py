@@ -10,9 +10,9 @@ from pathlib import Path
 import trio
 
 from slimjobs.core.configuration.setting_types import RunnerAddress, UnixAddress
-from slimjobs.core.orchestrators.ports import Missing, Outcome, Runner, Scale, ServiceWatch
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from slimjobs.core.orchestrators.shared import listening, open_remote, serve_runner
+from slimjobs.core.ports import Missing, Outcome, Runner, Scale, ServiceWatch
 from tests.core.orchestrators.process.support.world import QUICK, World, watched
 
 

@@ -1,0 +1,300 @@
+"""The files of an archive. It grows by parts, numbered from 0, each of which has three files:
+
+    events/000000/000000007.ndjson.gz    the lines; the gzip header also holds the signed checkpoint after them
+    manifests/000000/000000007.txt       signed: the file's hash, a fingerprint of each line, and where to continue
+    checkpoints/000000/000000007.txt     the signed checkpoint
+
+Creating the first file commits the part. Of two archivers only one succeeds, whatever their zlib produces. The other
+two files follow from the first, so any archiver can add them after a crash, and can tell that it is not forged.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import struct
+import zlib
+from collections.abc import Sequence
+from typing import Final, Literal, NamedTuple
+
+import msgspec
+
+from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveError, ArchiveMismatch
+from slimjobs.core.audit.archive.keys import OpenedNote, VerifierKey, from_base64, open_note, to_base64
+from slimjobs.core.audit.archive.merkle import MerkleTree, leaf_hash
+from slimjobs.core.audit.archive.stores import MAX_FILE_BYTES, ArchiveStore
+
+ARCHIVE_FORMAT: Final = 1
+
+EVENTS: Final = "events"
+MANIFESTS: Final = "manifests"
+CHECKPOINTS: Final = "checkpoints"
+FOLDERS: Final = (EVENTS, MANIFESTS, CHECKPOINTS)
+
+PARTS_PER_FOLDER: Final = 1000
+
+FINGERPRINT_BYTES: Final = 3
+"""So much of each leaf hash is kept. It only locates an alteration; the tree and the file's hash detect it."""
+
+_MANIFEST_TITLE: Final = "slimjobs archive manifest\n"
+_RECORD_START: Final = b'{"index":'
+_GZIP_START: Final = b"\x1f\x8b\x08\x04\x00\x00\x00\x00\x00\xff"  # RFC 1952: an extra field, no time, no system
+_EXTRA: Final = struct.Struct("<H2sH")
+_SUBFIELD: Final = b"SJ"
+_CHECKPOINT: Final = re.compile(r"([^\n]+)\n(0|[1-9][0-9]{0,18})\n([A-Za-z0-9+/]{43}=)\n")
+
+
+# Lines about the archive itself. Each is alone in its part. -----------------------------------------------------------
+
+
+class ArchiveCreated(msgspec.Struct, frozen=True, tag="ArchiveCreated"):
+    """The first line. `digest_key` only identifies that key."""
+
+    format: int
+    archive: str
+    cluster: str
+    values: Literal["Digested", "Kept"]
+    digest_key: str
+
+    @property
+    def origin(self) -> str:
+        """The first line of every checkpoint."""
+        return f"slimjobs/{self.cluster}/{self.archive}"
+
+
+class ArchiveKeyChanged(msgspec.Struct, frozen=True, tag="ArchiveKeyChanged"):
+    """This public key signs from here on."""
+
+    key: str
+
+
+class ArchiveGap(msgspec.Struct, frozen=True, tag="ArchiveGap"):
+    """The log's entries from `first` to `last` were dropped before they were archived. `at`: when that was noticed."""
+
+    first: int
+    last: int
+    at: int
+
+
+OwnLine = ArchiveCreated | ArchiveKeyChanged | ArchiveGap
+
+
+class _RecordLine(msgspec.Struct):
+    index: int
+
+
+def own_line(line: bytes) -> OwnLine | None:
+    """A line about the archive itself; None for the line of an event. Raises `ArchiveMismatch`."""
+    if line.startswith(_RECORD_START):
+        return None
+    try:
+        parsed: OwnLine = msgspec.json.decode(line, type=OwnLine)
+    except msgspec.DecodeError as error:
+        raise ArchiveMismatch(f"a line cannot be read ({error}); a newer version may have written it") from None
+    if isinstance(parsed, ArchiveCreated) and parsed.format != ARCHIVE_FORMAT:
+        raise ArchiveMismatch(f"the archive has format {parsed.format}; use a newer version of slimjobs")
+    return parsed
+
+
+def index_of(line: bytes) -> int:
+    """The log index in the line of an event. Raises `ArchiveAltered`."""
+    try:
+        return msgspec.json.decode(line, type=_RecordLine).index
+    except msgspec.DecodeError as error:
+        raise ArchiveAltered(f"a line has no index: {error}") from None
+
+
+# Checkpoints and manifests --------------------------------------------------------------------------------------------
+
+
+class TreeHead(NamedTuple):
+    """The text of a checkpoint (c2sp.org/tlog-checkpoint)."""
+
+    origin: str
+    size: int
+    root: bytes
+
+    def __str__(self) -> str:
+        return f"{self.origin}\n{self.size}\n{to_base64(self.root)}\n"
+
+
+def open_checkpoint(note: bytes, keys: Sequence[VerifierKey] | None, subject: str) -> TreeHead:
+    """See `open_note`."""
+    try:
+        if (found := _CHECKPOINT.fullmatch(open_note(note, keys, subject).text)) is not None:
+            return TreeHead(found[1], int(found[2]), from_base64(found[3]))
+    except ValueError:
+        pass
+    raise ArchiveAltered(f"{subject} is not a checkpoint")
+
+
+class PartManifest(msgspec.Struct, frozen=True):
+    """A part, and the archive after it. The default stands for the empty archive.
+
+    `size` and `subtrees` are the tree. `index` is the last log index that is covered, `last_leaf` the hash of its last
+    line (empty after a gap). `gap` is the latest one, unless that precedes all events.
+    """
+
+    origin: str = ""
+    part: int = -1
+    sha256: str = ""
+    size: int = 0
+    subtrees: tuple[bytes, ...] = ()
+    index: int = 0
+    last_leaf: bytes = b""
+    gap: ArchiveGap | None = None
+    fingerprints: bytes = b""
+
+    @property
+    def text(self) -> str:
+        return f"{_MANIFEST_TITLE}{msgspec.json.encode(self).decode()}\n"
+
+    @property
+    def head(self) -> TreeHead:
+        return TreeHead(self.origin, self.size, MerkleTree(self.size, self.subtrees).root())
+
+    def followed_by(self, lines: Sequence[bytes], leaves: Sequence[bytes]) -> PartManifest:
+        """The manifest of the next part, still without the hash of its file."""
+        tree = MerkleTree(self.size, self.subtrees)
+        tree.extend(leaves)
+        origin, index, last_leaf, gap = self.origin, self.index, self.last_leaf, self.gap
+        match own := own_line(lines[-1]):
+            case None:
+                index, last_leaf = index_of(lines[-1]), leaves[-1]
+            case ArchiveCreated():
+                origin = own.origin
+            case ArchiveGap():
+                index, last_leaf, gap = own.last, b"", own if self.index else None
+        fingerprints = b"".join([leaf[:FINGERPRINT_BYTES] for leaf in leaves])
+        subtrees = tuple(tree.subtrees)
+        return PartManifest(origin, self.part + 1, "", tree.size, subtrees, index, last_leaf, gap, fingerprints)
+
+    def of_file(self, content: bytes) -> PartManifest:
+        return msgspec.structs.replace(self, sha256=hashlib.sha256(content).hexdigest())
+
+
+def read_manifest(store: ArchiveStore, number: int, keys: Sequence[VerifierKey] | None) -> PartManifest:
+    """Raises `ArchiveAltered`."""
+    name = part_name(MANIFESTS, number)
+    note = open_note(read_required(store, name), keys, name)
+    try:
+        manifest = msgspec.json.decode(note.text.removeprefix(_MANIFEST_TITLE), type=PartManifest)
+    except msgspec.DecodeError:
+        raise ArchiveAltered(f"{name} is not a manifest") from None
+    if len(note.signatures) > 1:
+        raise ArchiveAltered(f"{name} was changed: a signature was added")
+    if manifest.part != number:
+        raise ArchiveAltered(f"{name} was replaced by the manifest of part {manifest.part}")
+    return manifest
+
+
+# Files of events ------------------------------------------------------------------------------------------------------
+
+
+class ArchivePart(NamedTuple):
+    """A part whose lines match its checkpoint. `note` is `checkpoint`, opened."""
+
+    manifest: PartManifest
+    lines: Sequence[bytes]
+    leaves: Sequence[bytes]
+    checkpoint: bytes
+    note: OpenedNote
+
+
+def compress(lines: Sequence[bytes], checkpoint: bytes) -> bytes:
+    content = b"\n".join(lines) + b"\n"
+    extra = _EXTRA.pack(len(checkpoint) + 4, _SUBFIELD, len(checkpoint)) + checkpoint
+    trailer = struct.pack("<II", zlib.crc32(content), len(content))
+    return _GZIP_START + extra + zlib.compress(content, wbits=-zlib.MAX_WBITS) + trailer
+
+
+def decompress(file: bytes) -> tuple[list[bytes], bool]:
+    """The lines of a gzip file as far as they can be read, and whether that is the whole file."""
+    inflater, content = zlib.decompressobj(zlib.MAX_WBITS | 16), bytearray()
+    is_whole = False
+    try:
+        for start in range(0, len(file), 4096):  # in steps, to keep what precedes any damage
+            content += inflater.decompress(file[start : start + 4096])
+            if inflater.unused_data or len(content) > MAX_FILE_BYTES:
+                break
+        else:
+            is_whole = inflater.eof
+    except zlib.error:
+        pass
+    *lines, rest = bytes(content).split(b"\n")
+    return lines, is_whole and not rest
+
+
+def open_part(before: PartManifest, file: bytes, keys: Sequence[VerifierKey] | None) -> ArchivePart:
+    """Check a file of events against the checkpoint in its header. Raises `ArchiveAltered`."""
+    name, start = part_name(EVENTS, before.part + 1), len(_GZIP_START) + _EXTRA.size
+    lines, is_whole = decompress(file)
+    if not (is_whole and lines and file.startswith(_GZIP_START) and len(file) > start):
+        raise ArchiveAltered(f"{name} is damaged, or no archiver wrote it")
+    checkpoint = file[start : start + _EXTRA.unpack_from(file, len(_GZIP_START))[2]]
+    note = open_note(checkpoint, keys, name)
+    leaves = list(map(leaf_hash, lines))
+    mismatch = ArchiveAltered(f"{name} does not match its checkpoint: it was changed, or belongs elsewhere")
+    try:
+        manifest = before.followed_by(lines, leaves).of_file(file)
+    except ArchiveError:  # an unknown line is from a newer version only if it is signed
+        tree = MerkleTree(before.size, before.subtrees)
+        tree.extend(leaves)
+        if open_checkpoint(checkpoint, None, name).root != tree.root():
+            raise mismatch from None
+        raise
+    if note.text != str(manifest.head):
+        raise mismatch
+    _check_sequence(before, lines, name)
+    return ArchivePart(manifest, lines, leaves, checkpoint, note)
+
+
+# The tree does not say where parts end. Without this, a replaced key could move a gap to where no reader looks.
+def _check_sequence(before: PartManifest, lines: Sequence[bytes], name: str) -> None:
+    if len(lines) > 1 and not all(line.startswith(_RECORD_START) for line in lines):
+        raise ArchiveAltered(f"{name} was forged: a line about the archive is not alone in its part")
+    own = own_line(lines[0])
+    if isinstance(own, ArchiveCreated) and before.size:
+        raise ArchiveAltered(f"{name} was forged: it begins another archive")
+    is_misplaced_gap = isinstance(own, ArchiveGap) and not before.index + 1 == own.first <= own.last
+    if is_misplaced_gap or (own is None and index_of(lines[0]) <= before.index):
+        raise ArchiveAltered(f"{name} was forged: it does not follow index {before.index}")
+
+
+# Names ----------------------------------------------------------------------------------------------------------------
+
+
+def part_name(folder: str, number: int) -> str:
+    return f"{folder}/{number // PARTS_PER_FOLDER:06}/{number:09}{'.ndjson.gz' if folder == EVENTS else '.txt'}"
+
+
+def part_number(name: str) -> int | None:
+    """The number of the part that a file belongs to; None if an archive has no file of this name."""
+    found = re.fullmatch(r"(\w+)/[0-9]{6}/([0-9]{9})\..*", name)
+    return int(found[2]) if found and found[1] in FOLDERS and part_name(found[1], int(found[2])) == name else None
+
+
+def last_part(store: ArchiveStore) -> int:
+    """The highest part of which there is any file; -1 if there is none. This lists only the newest folders."""
+    last = -1
+    for folder in FOLDERS:
+        for shard in reversed(store.names(folder)):
+            numbers = [part_number(f"{folder}/{shard}/{name}") for name in store.names(f"{folder}/{shard}")]
+            if known := [number for number in numbers if number is not None]:
+                last = max(last, *known)
+                break
+    return last
+
+
+def read_required(store: ArchiveStore, name: str) -> bytes:
+    """Raises `ArchiveAltered` if there is no such file."""
+    if (content := store.read(name)) is None:
+        raise ArchiveAltered(f"{name} is missing")
+    return content
+
+
+def header_of(first: ArchivePart) -> ArchiveCreated:
+    """The line of part 0. Raises `ArchiveAltered`."""
+    if not isinstance(header := own_line(first.lines[0]), ArchiveCreated):
+        raise ArchiveAltered(f"{part_name(EVENTS, 0)} does not begin an archive")
+    return header

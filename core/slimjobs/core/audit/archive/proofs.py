@@ -1,0 +1,100 @@
+"""Proofs that the lines of one run are in an archive. They can be checked with the public key alone."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveError
+from slimjobs.core.audit.archive.keys import VerifierKey, from_base64, to_base64
+from slimjobs.core.audit.archive.merkle import InclusionProver, is_included, leaf_hash
+from slimjobs.core.audit.archive.parts import TreeHead, open_checkpoint
+from slimjobs.core.audit.archive.reader import OnPartRead, read_parts
+from slimjobs.core.audit.archive.stores import ArchiveStore
+
+PROOF_FORMAT: Final = "slimjobs-proof-1"
+
+
+class ProvenLine(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A line, its number in the tree from 0, and its audit path in base64."""
+
+    leaf: int
+    line: str
+    path: list[str]
+
+
+class RunProof(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The content of a proof file."""
+
+    format: str
+    run: str
+    checkpoint: str
+    lines: list[ProvenLine]
+
+
+class _RunLine(msgspec.Struct):
+    run: str | None = None
+    job: str | None = None
+
+
+def prove_run(store: ArchiveStore, run: str, progress: OnPartRead | None = None) -> RunProof:
+    """The proof for a run, against the newest checkpoint. Raises `ArchiveError`."""
+    prover, needle = InclusionProver(), run.encode()
+    lines: list[bytes] = []
+    checkpoint = b""
+    for part in read_parts(store, None, progress):
+        checkpoint = part.checkpoint
+        for line, leaf in zip(part.lines, part.leaves, strict=True):
+            chosen = needle in line and _run_of(line) == run
+            prover.append(leaf, chosen=chosen)
+            if chosen:
+                lines.append(line)
+    if not lines:
+        raise ArchiveError(f"the archive {store.location} has no run {run}")
+    proven = [
+        ProvenLine(number, line.decode(), list(map(to_base64, path)))
+        for (number, path), line in zip(prover.finish().items(), lines, strict=True)
+    ]
+    return RunProof(PROOF_FORMAT, run, checkpoint.decode(), proven)
+
+
+def job_of(proof: RunProof) -> str | None:
+    """The job of a proof's run; None if the lines that name it fell into a gap."""
+    return next(filter(None, (msgspec.json.decode(each.line, type=_RunLine).job for each in proof.lines)), None)
+
+
+def verify_proof(content: bytes, keys: Sequence[VerifierKey], name: str) -> tuple[RunProof, TreeHead]:
+    """Check the proof file of this name. Raises `ArchiveAltered`."""
+    try:
+        proof = msgspec.json.decode(content, type=RunProof)
+        json.loads(content, object_pairs_hook=_refuse_repeated_keys)
+        paths = [list(map(from_base64, each.path)) for each in proof.lines]
+    except (msgspec.DecodeError, ValueError, RecursionError) as error:
+        raise ArchiveAltered(f"{name} is not a proof, or it is damaged: {error}") from None
+    if proof.format != PROOF_FORMAT or not proof.lines or not proof.run:
+        raise ArchiveAltered(f"{name} is not a proof of the format {PROOF_FORMAT}, or it is empty")
+    head = open_checkpoint(proof.checkpoint.encode(), keys, f"the checkpoint in {name}")
+    previous = -1
+    for number, (each, path) in enumerate(zip(proof.lines, paths, strict=True), 1):
+        line = each.line.encode()
+        if not is_included(leaf_hash(line), each.leaf, path, head.size, head.root):
+            raise ArchiveAltered(f"{name}, event {number}: it is not in the signed archive, or its proof was changed")
+        if _run_of(line) != proof.run:
+            raise ArchiveAltered(f"{name}, event {number}: it is not about the run {proof.run}")
+        if each.leaf <= previous:
+            raise ArchiveAltered(f"{name}, event {number}: it is repeated or out of order")
+        previous = each.leaf
+    return proof, head
+
+
+# Only the last value would be checked, while a person or another parser may read the first.
+def _refuse_repeated_keys(members: list[tuple[str, object]]) -> None:
+    if len(dict(members)) < len(members):
+        raise ValueError("an object has a key twice")
+
+
+def _run_of(line: bytes) -> str | None:
+    return msgspec.json.decode(line, type=_RunLine).run

@@ -1,0 +1,114 @@
+"""Reads an archive part by part, checks each one, and names the first alteration."""
+
+from __future__ import annotations
+
+import hashlib
+import time
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final
+
+from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveMismatch
+from slimjobs.core.audit.archive.keys import VerifierKey
+from slimjobs.core.audit.archive.lines import decode_records
+from slimjobs.core.audit.archive.merkle import leaf_hash
+from slimjobs.core.audit.archive.parts import (
+    CHECKPOINTS,
+    EVENTS,
+    FINGERPRINT_BYTES,
+    MANIFESTS,
+    ArchiveGap,
+    ArchivePart,
+    PartManifest,
+    decompress,
+    last_part,
+    open_part,
+    own_line,
+    part_name,
+    read_manifest,
+    read_required,
+)
+from slimjobs.core.audit.archive.stores import ArchiveStore
+from slimjobs.eventlog.events.record import Record
+from slimjobs.eventlog.raft.types import Index
+
+WRITER_WAIT_SECONDS: Final = 2.0
+"""How long a running archiver may take from the first file of a part to the last."""
+
+OnPartRead = Callable[[int, int], None]
+"""Gets the number of parts that were read, and their total."""
+
+
+def read_parts(
+    store: ArchiveStore, keys: Sequence[VerifierKey] | None = None, progress: OnPartRead | None = None
+) -> Iterator[ArchivePart]:
+    """All parts that exist now. Without keys, signatures are not checked, so only accidental damage is found.
+
+    Raises `ArchiveError`.
+    """
+    if (last := last_part(store)) < 0:
+        raise ArchiveMismatch(f"there is no archive in {store.location}")
+    before = PartManifest()
+    for number in range(last + 1):
+        name, checkpoint_name = part_name(EVENTS, number), part_name(CHECKPOINTS, number)
+        file = read_required(store, name)
+        if number == last and not _appears(store, checkpoint_name):
+            open_part(before, file, keys)
+            missing = checkpoint_name if store.read(part_name(MANIFESTS, number)) else part_name(MANIFESTS, number)
+            raise ArchiveAltered(f"{missing} is missing; if an archiver was interrupted, its next run creates it")
+        manifest = read_manifest(store, number, keys)
+        if number and manifest.origin != before.origin:
+            raise ArchiveAltered(f"{part_name(MANIFESTS, number)} belongs to another archive than the part before it")
+        if hashlib.sha256(file).hexdigest() != manifest.sha256:
+            raise ArchiveAltered(f"{name}{_describe_alteration(file, manifest)}")
+        part = open_part(before, file, keys)
+        if part.manifest != manifest:
+            raise ArchiveAltered(f"{part_name(MANIFESTS, number)} does not describe {name}")
+        if read_required(store, checkpoint_name) != part.checkpoint:
+            raise ArchiveAltered(f"{checkpoint_name} was changed or replaced")
+        if progress is not None:
+            progress(number + 1, last + 1)
+        before = manifest
+        yield part
+
+
+def read_records(
+    store: ArchiveStore, progress: OnPartRead | None = None
+) -> Iterator[tuple[Index, Record] | ArchiveGap]:
+    """The records and gaps of an archive, in order. No signature is checked. Raises `ArchiveError`."""
+    for part in read_parts(store, None, progress):
+        if (own := own_line(part.lines[0])) is None:
+            yield from decode_records(part.lines)
+        elif isinstance(own, ArchiveGap):
+            yield own
+
+
+def _appears(store: ArchiveStore, name: str) -> bool:
+    deadline = time.monotonic() + WRITER_WAIT_SECONDS
+    while store.read(name) is None:
+        if time.monotonic() >= deadline:
+            return False
+        time.sleep(0.1)
+    return True
+
+
+def _describe_alteration(file: bytes, manifest: PartManifest) -> str:
+    """What happened to a file, from the fingerprints of the lines that it had."""
+    lines, is_whole = decompress(file)
+    signed, size = manifest.fingerprints, FINGERPRINT_BYTES
+    expected = [signed[at : at + size] for at in range(0, len(signed), size)]
+    found = [leaf_hash(line)[:size] for line in lines]
+    common = min(len(expected), len(found))
+    at = next((at for at in range(common) if expected[at] != found[at]), common)
+    if at == len(expected) == len(found):
+        return f" was changed {'or recompressed' if is_whole else f'after its last line, line {at}'}"
+    if not is_whole and at < len(expected):
+        what = "the file is damaged or cut off, here or shortly after"
+    elif at == len(expected) or (len(found) > len(expected) and expected[at] in found[at + 1 :]):
+        what = "a line was inserted"
+    elif at == len(found) or (len(found) < len(expected) and found[at] in expected[at + 1 :]):
+        what = "a line was removed"
+    elif sorted(found) == sorted(expected):
+        what = "lines were reordered"
+    else:
+        what = "the line was changed"
+    return f", line {at + 1}: {what}"

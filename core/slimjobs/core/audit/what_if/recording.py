@@ -1,0 +1,401 @@
+"""Reads a log once, and keeps what a simulation needs of it in a temporary SQLite database.
+
+A simulation may start a run long before the log tells how long it took. It therefore has to look ahead, and the
+database lets it do so in constant memory. The tables:
+
+    inputs      the events that came from outside the rules: triggers, cancellations, pauses, readiness, CronJobs
+    runs        how long each run held its slot, and how it ended
+    timers      the record in which the leader handled a scheduled instant or a `NotBefore`
+    outages     the periods in which the leader evidently fired no schedule
+    unobserved  the periods in which the leader may not have known a dependency's readiness
+"""
+
+from __future__ import annotations
+
+import enum
+import sqlite3
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
+
+import msgspec
+
+from slimjobs.core.audit.what_if.figures import DurationCounts, JobFigures, PeriodMeter
+from slimjobs.eventlog.events.cluster import (
+    ClockReset,
+    ClusterFounded,
+    DefinitionDeclared,
+    DefinitionRemoved,
+    DependencyChanged,
+)
+from slimjobs.eventlog.events.definitions import Overrides, Source
+from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
+from slimjobs.eventlog.events.levels import encode
+from slimjobs.eventlog.events.queues import QueueEvent
+from slimjobs.eventlog.events.record import Event, Record, decode_record, encode_record
+from slimjobs.eventlog.events.runs import (
+    CANCELLED,
+    AttemptEnded,
+    AttemptStarted,
+    FollowUpEnqueued,
+    RunAdmitted,
+    RunBound,
+    RunDeleted,
+    RunDue,
+    RunEnqueued,
+    RunFailed,
+    RunGone,
+    RunId,
+    RunsExpired,
+    RunStopping,
+    RunSucceeded,
+)
+from slimjobs.eventlog.events.schedules import (
+    BackupRestored,
+    ScheduleAdded,
+    ScheduleFired,
+    ScheduleMadeUp,
+    SchedulePaused,
+    ScheduleRemoved,
+    ScheduleResumed,
+    ScheduleSkipped,
+    SkipReason,
+)
+from slimjobs.projections.fold import BrokenLog
+from slimjobs.projections.schedules.tables import LATE_MS
+from slimjobs.projections.state import State, queued_numbers, unpack_queued
+
+UNOBSERVED_MS: Final = 10_000
+"""The log shows when a leader has observed a dependency, but not since when it had not. This is the longest guess."""
+
+_SCHEMA: Final = """
+PRAGMA journal_mode = OFF;
+CREATE TABLE inputs (position INTEGER PRIMARY KEY, record BLOB);
+CREATE TABLE runs (run BLOB, job TEXT, instant INTEGER, facts BLOB);
+CREATE TABLE timers (kind INTEGER, due INTEGER, position INTEGER, at INTEGER, wall INTEGER);
+CREATE TABLE outages (position INTEGER PRIMARY KEY, at INTEGER, since INTEGER);
+CREATE TABLE unobserved (name TEXT, position INTEGER, at INTEGER, after INTEGER);
+"""
+
+_INDEXES: Final = """
+CREATE INDEX runs_by_id ON runs (run);
+CREATE INDEX runs_by_instant ON runs (job, instant) WHERE instant IS NOT NULL;
+CREATE INDEX timers_by_due ON timers (kind, due, position);
+CREATE INDEX unobserved_by_name ON unobserved (name, position);
+"""
+
+_IGNORED: Final = frozenset({AttemptStarted, AttemptEnded, RunsExpired})
+"""The most frequent of the events that do not matter here."""
+
+
+class TimerKind(enum.IntEnum):
+    """What the leader does when its time has come."""
+
+    SCHEDULE = 0
+    DELAY = 1
+
+
+class RecordedEnd(enum.IntEnum):
+    """How a run gave up its slot. `UNKNOWN`: it had none, or still has it where the log ends."""
+
+    UNKNOWN = 0
+    SUCCEEDED = 1
+    FAILED = 2
+    CANCELLED = 3
+    DELETED = 4
+
+
+class RecordedRun(msgspec.Struct, array_like=True, gc=False):
+    """Times are Unix ms, and -1 if it did not happen. `stopped_at`: when it was cancelled or deleted.
+
+    `ended_at` and `end_index` are those of the record that released its slot. `held_ms` allows for clock resets.
+    """
+
+    admitted_at: int = -1
+    is_bound: bool = False
+    stopped_at: int = -1
+    ended_at: int = -1
+    end_index: int = 0
+    held_ms: int = 0
+    end: RecordedEnd = RecordedEnd.UNKNOWN
+
+
+class RecordedTimer(NamedTuple):
+    """The index and time of the record that handled a timer, and what its leader's clock showed at least."""
+
+    position: int
+    at: int
+    wall_ms: int
+
+
+class _LiveRun(msgspec.Struct, gc=False):
+    job: str
+    depends_on: tuple[str, ...]
+    not_before: int | None
+    facts: RecordedRun
+    instant: int | None = None
+    held_since: int = -1
+
+
+_decode_run = msgspec.msgpack.Decoder(RecordedRun).decode
+
+
+class Recording:
+    """The period from `state` to `to_ms`. Later records only add durations. `state` is left unchanged.
+
+    `last_index`, `until_ms`: where the period ends. `figures`: what was recorded in it. `watched_from`: the index from
+    which the log tells a dependency's readiness. `reconfigured_at`, `reset_at`: the indices and times of such changes.
+    """
+
+    def __init__(self, state: State, defined: Iterable[str], to_ms: int) -> None:
+        self._database = sqlite3.connect("")  # a file without a name, so not even a kill leaves it behind
+        self._database.executescript(_SCHEMA)
+        self._to_ms, self._at = to_ms, state.at
+        self._meter = PeriodMeter(state, defined)
+        self._durations = defaultdict[str, DurationCounts](DurationCounts)
+        self._medians: dict[str, int] = {}
+        self._depends_on = {number: version.definition.depends_on for number, version in state.versions.items()}
+        self._sources = {name: state.versions[number].source for name, number in state.current.items()}
+        self._declared = {key for key, each in state.schedules.by_id.items() if each.source is Source.CONFIGURATION}
+        self._observed_in: dict[str, int] = {}
+        self._last_change = 0, ""
+        self._restored_at = 0
+        self._live: dict[RunId, _LiveRun] = {}
+        self.last_index: int = state.index
+        self.until_ms = min(state.at, to_ms)
+        self.figures: dict[str, JobFigures] = {}
+        self.watched_from = dict.fromkeys((*state.needed, *state.named), 0)
+        self.reconfigured_at: dict[int, int] = {}
+        self.reset_at: dict[int, int] = {}
+        for run, packed in state.queued.items():
+            queued = unpack_queued(packed)
+            self._enter(RunId(run), queued.job, queued_numbers(packed).definition, queued.overrides)
+        for active in state.active.values():
+            live = self._enter(active.run, active.job, active.definition, active.overrides)
+            live.facts, live.held_since = RecordedRun(active.admitted_at, bool(active.uid)), active.admitted_at
+        for deleted in state.deleted.values():
+            if deleted.holds_slot:
+                self._live[deleted.run] = _LiveRun(deleted.job, (), None, RecordedRun(0, True), held_since=state.at)
+
+    def close(self) -> None:
+        self._database.close()
+
+    # Reading the log ------------------------------------------------------------------------------------------------
+
+    def read(self, records: Iterable[tuple[int, Record]]) -> None:
+        """Read all records after the state, each with its index. Raises `BrokenLog` and `sqlite3.Error`."""
+        figures: dict[str, JobFigures] | None = None
+        for index, record in records:
+            if record.at <= self._to_ms:  # a clock reset may lead back into the period
+                self.last_index, self.until_ms, figures = index, record.at, None
+            elif figures is None:
+                self.until_ms, figures = self._to_ms, self._meter.figures(self._to_ms)
+            if events := [event for event in record.events if type(event) not in _IGNORED]:
+                try:
+                    self._meter.read(events, record.at)
+                    inputs = [event for event in events if self._read_event(event, index, record)]
+                except KeyError as missing:
+                    raise BrokenLog(f"the record at index {index} names {missing}, which is unknown") from None
+                if inputs:
+                    payload = encode_record(Record(record.at, record.cause, tuple(inputs)))
+                    self._database.execute("INSERT INTO inputs VALUES (?, ?)", (index, payload))
+            self._at = record.at
+        self.figures = self._meter.figures(self.until_ms) if figures is None else figures
+        for run in list(self._live):
+            self._leave(run, RecordedEnd.UNKNOWN, 0, self._at)
+        self._medians = {job: durations.percentile(50) for job, durations in self._durations.items()}
+        self._database.executescript(_INDEXES)
+
+    def _read_event(self, event: Event, index: int, record: Record) -> bool:
+        """Note what an event tells. Returns whether it is an input."""
+        at = record.at
+        match event:
+            case RunEnqueued(run):
+                live = self._enter(run, event.job, event.definition, event.overrides)
+                live.instant = event.scheduled_at
+                return not _is_decided_by_leader(run, record)
+            case RunAdmitted(run):
+                live = self._live[run]
+                live.facts.admitted_at = live.held_since = at
+                # A change of readiness explains the admissions in the next record. Otherwise the leader was late.
+                changed_in, changed = self._last_change
+                is_late = record.cause == "surroundings" and not (
+                    changed_in == index - 1 and changed in live.depends_on
+                )
+                for name in live.depends_on:
+                    self._note_observed(name, index, at, is_new=is_late)
+                return is_late or record.cause == "leader"
+            case RunBound(run):
+                self._live[run].facts.is_bound = True
+            case RunSucceeded(run):
+                self._leave(run, RecordedEnd.SUCCEEDED, index, at)
+            case RunFailed(run, reason):
+                is_request = reason == CANCELLED and not self._live[run].facts.is_bound
+                self._leave(run, RecordedEnd.CANCELLED if reason == CANCELLED else RecordedEnd.FAILED, index, at)
+                return is_request
+            case RunStopping(run, reason) if reason == CANCELLED:
+                self._live[run].facts.stopped_at = at
+                return True
+            case RunDeleted(run) if run in self._live:
+                self._live[run].facts.stopped_at = at
+                if not self._live[run].facts.is_bound:
+                    self._leave(run, RecordedEnd.DELETED, index, at)
+                return not _is_by_scheduler(record)
+            case RunGone(run) if run in self._live:
+                self._leave(run, RecordedEnd.DELETED, index, at)
+            case RunDue(run):
+                self._note_due(run, index, record)
+                return record.cause != "time"  # it was due when it was triggered
+            case ScheduleFired(_, instant, run):
+                self._note_timer(instant, index, at)
+                if run in self._live:
+                    self._live[run].instant = instant  # event level 1 has no `scheduled_at`
+            case ScheduleSkipped(first=first, reason=reason):
+                if reason is not SkipReason.PAUSED or isinstance(record.events[-1], SchedulePaused):
+                    self._note_timer(first, index, at)
+            case ScheduleMadeUp():
+                return not _is_by_scheduler(record)
+            case DependencyChanged(name):
+                self._note_observed(name, index, at, is_new=True)
+                self._last_change = index, name
+                return True
+            case DefinitionDeclared() | DefinitionRemoved() | ScheduleAdded() | ScheduleRemoved():
+                self._note_declaration(event, index, at)
+                return True
+            case BackupRestored():
+                self._restored_at = at
+            case ClockReset():
+                self._note_reset(index, at)
+                return True
+            case _:
+                return isinstance(
+                    event, QueueEvent | SchedulePaused | ScheduleResumed | ForeignJobsChanged | ClusterFounded
+                )
+        return False
+
+    def _enter(self, run: RunId, job: str, definition: int, overrides: Overrides) -> _LiveRun:
+        names = self._depends_on[definition] if overrides.depends_on is None else overrides.depends_on
+        live = self._live[run] = _LiveRun(job, names, overrides.not_before, RecordedRun())
+        return live
+
+    def _leave(self, run: RunId, end: RecordedEnd, index: int, at: int) -> None:
+        live = self._live.pop(run)
+        facts = live.facts
+        if live.held_since >= 0:
+            facts.held_ms = at - live.held_since
+            if end is not RecordedEnd.UNKNOWN:
+                facts.end, facts.end_index, facts.ended_at = end, index, at
+            if end is RecordedEnd.SUCCEEDED or end is RecordedEnd.FAILED:
+                self._durations[self._meter.name_of(live.job)].add(facts.held_ms)
+        elif index and live.not_before is not None and live.not_before <= at:  # withdrawn before a leader saw it due
+            self._add_timer(TimerKind.DELAY, live.not_before, RecordedTimer(index, at, live.not_before))
+        self._database.execute("INSERT INTO runs VALUES (?, ?, ?, ?)", (run, live.job, live.instant, encode(facts)))
+
+    def _note_due(self, run: RunId, index: int, record: Record) -> None:
+        due, self._live[run].not_before = self._live[run].not_before, None
+        if due is not None and record.cause == "time":
+            self._add_timer(TimerKind.DELAY, due, RecordedTimer(index, record.at, due))
+
+    def _note_timer(self, instant: int, index: int, at: int) -> None:
+        self._add_timer(TimerKind.SCHEDULE, instant, RecordedTimer(index, at, at))
+        since = max(instant, min(self._restored_at, at))  # a backup brings instants that this cluster never missed
+        if at - since > LATE_MS:
+            self._database.execute("INSERT OR IGNORE INTO outages VALUES (?, ?, ?)", (index, at, since))
+
+    def _add_timer(self, kind: TimerKind, due: int, timer: RecordedTimer) -> None:
+        self._database.execute("INSERT INTO timers VALUES (?, ?, ?, ?, ?)", (kind.value, due, *timer))
+
+    def _note_observed(self, name: str, index: int, at: int, *, is_new: bool) -> None:
+        before, self._observed_in[name] = self._observed_in.get(name, 0), index
+        if is_new and before < index:
+            self._database.execute("INSERT INTO unobserved VALUES (?, ?, ?, ?)", (name, index, at, before))
+
+    def _note_declaration(self, event: Event, index: int, at: int) -> None:
+        is_configured = False
+        match event:
+            case DefinitionDeclared(number, name, source, definition):
+                is_configured = Source.CONFIGURATION in (source, self._sources.get(name))
+                self._depends_on[number], self._sources[name] = definition.depends_on, source
+                self._meter.defined.add(name)
+                for dependency in definition.depends_on:
+                    self.watched_from.setdefault(dependency, index)
+            case DefinitionRemoved(name):
+                is_configured = self._sources.pop(name) is Source.CONFIGURATION
+            case ScheduleAdded(schedule, _, Source.CONFIGURATION):
+                is_configured = True
+                self._declared.add(schedule)
+            case ScheduleRemoved(schedule) if schedule in self._declared:
+                is_configured = True
+                self._declared.remove(schedule)
+        if is_configured:
+            self.reconfigured_at[index] = at
+
+    # No schedule fires beyond the time of a reset before that reset, or a clock that was a year ahead would be
+    # simulated as a year of instants.
+    def _note_reset(self, index: int, at: int) -> None:
+        self.reset_at[index] = at
+        self._database.execute("INSERT INTO outages VALUES (?, ?, ?)", (index, at, at))
+        for live in self._live.values():
+            live.held_since = min(live.held_since, at)
+        self._database.create_function("clamped", 1, lambda facts: _clamped(facts, at))
+        self._database.execute("UPDATE runs SET facts = clamped(facts)")
+
+    # Queries --------------------------------------------------------------------------------------------------------
+
+    def inputs(self) -> Iterator[tuple[int, Record]]:
+        """The inputs of the period, by the records that had them."""
+        rows = self._database.execute("SELECT * FROM inputs WHERE position <= ? ORDER BY position", (self.last_index,))
+        return ((index, decode_record(payload)) for index, payload in rows)
+
+    def run(self, run: RunId, job: str, instant: int | None) -> RecordedRun:
+        """What is known of a run. That of a changed schedule has another id, so it is found by its job and instant."""
+        row = self._database.execute("SELECT facts FROM runs WHERE run = ?", (run,)).fetchone()
+        if row is None and instant is not None:
+            query = "SELECT facts FROM runs WHERE job = ? AND instant = ?"
+            row = self._database.execute(query, (job, instant)).fetchone()
+        return RecordedRun() if row is None else _decode_run(row[0])
+
+    def median_ms(self, job: str) -> int | None:
+        """How long a run of this job usually held its slot; None if none has ended by itself."""
+        return self._medians.get(self._meter.name_of(job))
+
+    def timer(self, kind: TimerKind, due: int, index: int) -> RecordedTimer | None:
+        """When, from this index on, the leader got to something that was due; None if nothing says that it was late."""
+        query = "SELECT position, at FROM timers WHERE kind = ? AND due = ? AND position >= ? ORDER BY position LIMIT 1"
+        if (row := self._database.execute(query, (kind.value, due, index)).fetchone()) is not None:
+            query = "SELECT max(wall) FROM timers WHERE kind = ? AND due BETWEEN ? AND ? AND position = ?"
+            (wall_ms,) = self._database.execute(query, (kind.value, due, max(due, row[1]), row[0])).fetchone()
+            return RecordedTimer(row[0], row[1], wall_ms)
+        query = """SELECT position, at, at FROM outages WHERE position >= :index AND since <= :due
+            AND (:due <= at OR position > :index) ORDER BY position LIMIT 1"""
+        row = self._database.execute(query, {"index": index, "due": due}).fetchone()
+        return None if row is None else RecordedTimer(*row)
+
+    def next_unobserved(self, name: str, index: int) -> tuple[int, int, int] | None:
+        """The next record after this index by which the leader had newly observed a dependency.
+
+        Returns its index and time, and the last earlier index at which the dependency was certainly observed.
+        """
+        query = "SELECT position, at, after FROM unobserved WHERE name = ? AND position > ? ORDER BY position LIMIT 1"
+        row: tuple[int, int, int] | None = self._database.execute(query, (name, index)).fetchone()
+        return row
+
+
+def _is_by_scheduler(record: Record) -> bool:
+    return record.cause.startswith("schedule ")
+
+
+def _is_decided_by_leader(run: RunId, record: Record) -> bool:
+    """Whether a run that this record enqueues comes from a schedule or is a follow-up."""
+    if type(record.events[0]) is RunEnqueued:  # a follow-up comes after the end of its parent
+        return _is_by_scheduler(record)
+    follow_ups = (event.follow_up for event in record.events if type(event) is FollowUpEnqueued)
+    return _is_by_scheduler(record) or run in follow_ups
+
+
+def _clamped(packed: bytes, at: int) -> bytes:
+    """A run that began before the time of a reset cannot have lasted beyond it."""
+    facts = _decode_run(packed)
+    if 0 <= facts.admitted_at <= at:
+        facts.held_ms = min(facts.held_ms, at - facts.admitted_at)
+    return encode(facts)

@@ -1,0 +1,478 @@
+"""Plays a recording's inputs through the production decisions, scheduler and fold, under another configuration.
+
+It stands in for a leader's clock and for the orchestrator. Things happen in one of two ways:
+
+    at a recorded position   inputs; and ends and timers that the record has at the same time
+    at a time                all other ends and timers
+
+Positions keep the recorded order within a millisecond and across clock resets. They say only when the rules are asked,
+never what they answer.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from itertools import count
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.audit.what_if.figures import PeriodMeter
+from slimjobs.core.audit.what_if.recording import (
+    UNOBSERVED_MS,
+    RecordedEnd,
+    RecordedRun,
+    RecordedTimer,
+    Recording,
+    TimerKind,
+)
+from slimjobs.core.decide.commands import (
+    Configure,
+    DeclaredDefinition,
+    EndRuns,
+    PauseSchedule,
+    RemoveSchedule,
+    RunRequest,
+    RunsEnded,
+    Trigger,
+)
+from slimjobs.core.decide.decision import Decision, Limits
+from slimjobs.core.decide.definitions import decide_configuration
+from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.decide.recovery import recover
+from slimjobs.core.decide.runs.admission import admit_all, admit_next, admit_waiting_for, with_consequences
+from slimjobs.core.decide.runs.cancellation import decide_ending
+from slimjobs.core.decide.runs.delays import end_delays, next_delay_end
+from slimjobs.core.decide.runs.follow_ups import decide_follow_ups, due_follow_ups
+from slimjobs.core.decide.runs.trigger import decide_trigger
+from slimjobs.core.decide.schedules.management import decide_declared, decide_pause, decide_remove_schedule
+from slimjobs.core.machine.inputs import Now
+from slimjobs.core.machine.leader.scheduler import Scheduler
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.eventlog.events.actors import RecordActors
+from slimjobs.eventlog.events.cluster import (
+    ClockReset,
+    ClusterFounded,
+    DefinitionDeclared,
+    DefinitionRemoved,
+    DependencyChanged,
+    LevelRaised,
+)
+from slimjobs.eventlog.events.definitions import Definition, Source
+from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
+from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
+from slimjobs.eventlog.events.record import Event, Record
+from slimjobs.eventlog.events.runs import (
+    CANCELLED,
+    RunAdmitted,
+    RunBound,
+    RunDeleted,
+    RunDue,
+    RunEnqueued,
+    RunFailed,
+    RunGone,
+    RunId,
+    RunStopping,
+    RunSucceeded,
+)
+from slimjobs.eventlog.events.schedules import (
+    Author,
+    Plan,
+    ScheduleAdded,
+    ScheduleId,
+    ScheduleMadeUp,
+    SchedulePaused,
+    ScheduleRemoved,
+    ScheduleResumed,
+)
+from slimjobs.eventlog.raft.types import Index, NodeId
+from slimjobs.projections.fold import apply_events, begin_record
+from slimjobs.projections.schedules.tables import LATE_MS
+from slimjobs.projections.state import Run, State
+
+UNKNOWN_DURATION_MS: Final = 60_000
+"""How long the runs of a job take of which the log has no duration at all."""
+
+_NEVER: Final = 1 << 62
+
+EventListener = Callable[[Sequence[Event]], None]
+
+
+class _Holder(msgspec.Struct, gc=False):
+    """A run that holds a slot. `ticket` identifies its valid entry in a heap of ends; 0 if it has none."""
+
+    facts: RecordedRun
+    is_as_recorded: bool
+    ticket: int = 0
+
+
+class _ObservedNames:
+    """The dependencies that the leader has observed at the simulation's present position."""
+
+    def __init__(self, state: State, recording: Recording) -> None:
+        self._state, self._recording = state, recording
+        self._next: dict[str, tuple[int, int, int]] = {}
+
+    def __contains__(self, name: object) -> bool:
+        index, known = self._state.index, self._next.get(key := str(name))
+        if known is None or known[0] <= index:
+            known = self._next[key] = self._recording.next_unobserved(key, index) or (_NEVER, _NEVER, _NEVER)
+        return index <= known[2] or self._state.at < known[1] - UNOBSERVED_MS
+
+    def __iter__(self) -> Iterator[str]:
+        return filter(self.__contains__, self._state.dependencies)
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self)
+
+
+class WhatIfSimulation:
+    """Changes `state`, which is the one that the recording began with. `listener` gets every decided event.
+
+    `estimated`: for each job, the admitted runs without a recorded duration. `refusals`: the first reason for each job.
+    `cut_short`: for each job, the runs that ended early only because the recorded ones were stopped.
+    `assumed_ready`: the dependencies that the leader did not watch at the start.
+    """
+
+    def __init__(
+        self,
+        state: State,
+        recording: Recording,
+        configuration: Configure,
+        limits: Limits,
+        listener: EventListener | None = None,
+    ) -> None:
+        self.state = state
+        self.meter = PeriodMeter(state, configuration.definitions)
+        self.estimated = Counter[str]()
+        self.cut_short = Counter[str]()
+        self.refusals: dict[str, str] = {}
+        self.assumed_ready: list[str] = []
+        self.configured_in = 0
+        self._recording, self._configuration, self._listener = recording, configuration, listener
+        self._limits = msgspec.structs.replace(limits, finished_jobs=1)  # ended runs affect no decision
+        self._timetables = TimetableCache()
+        self._scheduler = Scheduler(self, self._timetables, self, MachineSettings(self._limits))
+        self._observed = _ObservedNames(state, recording)
+        self._holders: dict[RunId, _Holder] = {}
+        self._tickets = count(1)
+        self._ends_by_position: list[tuple[int, int, int, RunId]] = []
+        self._ends_by_time: list[tuple[int, int, RunId]] = []
+        self._timers: dict[TimerKind, tuple[int, RecordedTimer | None]] = {}
+        self._declared_plans = {
+            key: each.plan for key, each in state.schedules.by_id.items() if each.source is not Source.API
+        }
+
+    def run(self, from_ms: int, report: Callable[[int], None]) -> None:
+        """Simulate the period. `report` gets the index that it has reached."""
+        state, recording = self.state, self._recording
+        begin_record(state, state.index, max(state.at, from_ms) if state.index else 0)
+        self._apply((LevelRaised(EVENT_LEVEL),))
+        self._scheduler.on_elected(self._now())
+        for active in list(state.active.values()):
+            self._start(active)
+        for deleted in state.deleted.values():
+            if deleted.holds_slot:
+                facts = recording.run(deleted.run, deleted.job, None)
+                self._hold(deleted.run, _Holder(facts, is_as_recorded=True), 0)
+        if state.configured:
+            self._configure()
+        for index, record in recording.inputs():
+            self._advance(index, record.at)
+            begin_record(state, Index(index), record.at)
+            self._play(record)
+            report(index)
+        self._advance(recording.last_index + 1, recording.until_ms + 1)
+
+    # The scheduler's journal and limiter ----------------------------------------------------------------------------
+
+    def record(self, events: Sequence[Event], cause: str, wall_ms: int, actors: RecordActors = ()) -> bool:
+        self._apply(events)
+        return True
+
+    def append(
+        self, events: Sequence[Event], cause: str, wall_ms: int, *, new_work: bool, actors: RecordActors = ()
+    ) -> bool:
+        return self.record(events, cause, wall_ms)
+
+    def decide_new_work(self, decide: Callable[[Limits], Decision | Refusal]) -> Decision | Refusal:
+        return decide(self._limits)
+
+    # Time -----------------------------------------------------------------------------------------------------------
+
+    def _now(self) -> Now:
+        return Now(monotonic_ns=0, wall_ms=self.state.at)
+
+    def _advance(self, index: int, at: int) -> None:
+        """Let everything happen that comes before the record with this index and time."""
+        state, by_position, by_time = self.state, self._ends_by_position, self._ends_by_time
+        while True:
+            position, position_at = by_position[0][:2] if by_position and by_position[0][0] < index else (index, at)
+            time, timer_at_position, timer_at_time = by_time[0][0] if by_time else _NEVER, None, None
+            for kind, due in (
+                (TimerKind.DELAY, next_delay_end(state)),
+                (TimerKind.SCHEDULE, self._scheduler.next_due_ms),
+            ):
+                if due is None:
+                    continue
+                recorded = self._recorded_timer(kind, due)
+                if recorded is None and due < time:
+                    time, timer_at_time = due, kind
+                elif recorded is not None and recorded.position < position:
+                    position, position_at, timer_at_position = recorded.position, recorded.at, (kind, recorded.wall_ms)
+            if max(time, state.at) < position_at:
+                begin_record(state, state.index, max(time, state.at))
+                if timer_at_time is None:
+                    self._end(*heapq.heappop(by_time)[1:])
+                else:
+                    self._run_timer(timer_at_time, state.at)
+            elif position < index:
+                begin_record(state, Index(position), max(position_at, state.at))
+                if timer_at_position is None:
+                    self._end(*heapq.heappop(by_position)[2:])
+                else:
+                    self._run_timer(*timer_at_position)
+            else:
+                return
+
+    def _recorded_timer(self, kind: TimerKind, due: int) -> RecordedTimer | None:
+        known = self._timers.get(kind)
+        if known is None or known[0] != due or (known[1] is not None and known[1].position < self.state.index):
+            known = self._timers[kind] = due, self._recording.timer(kind, due, self.state.index)
+        return known[1]
+
+    def _run_timer(self, kind: TimerKind, wall_ms: int) -> None:
+        del self._timers[kind]
+        if kind is TimerKind.DELAY:
+            self._apply(end_delays(self.state, self._observed, wall_ms))
+            return
+        due = self.state.schedules.next_due()
+        if due is not None and self.state.at - due[0] > LATE_MS:
+            self._scheduler.on_elected(self._now())
+        self._scheduler.fire(self._observed, self._now())
+
+    # Runs that hold slots -------------------------------------------------------------------------------------------
+
+    def _apply(self, events: Sequence[Event]) -> None:
+        """Fold decided events, and react to them as an orchestrator would."""
+        state = self.state
+        apply_events(state, events)
+        self.meter.read(events, state.at)
+        if self._listener is not None:
+            self._listener(events)
+        for event in events:
+            if type(event) is RunAdmitted:
+                self._start(state.active[event.run])
+            elif type(event) is RunStopping or (type(event) is RunDeleted and event.run in state.deleted):
+                self._stop(event.run)
+            elif type(event) is RunSucceeded or isinstance(event, RunFailed | RunDeleted | RunGone):
+                self._holders.pop(event.run, None)
+
+    def _start(self, run: Run) -> None:
+        facts = self._recording.run(run.run, run.job, run.scheduled_at)
+        is_as_recorded = facts.admitted_at == run.admitted_at and not 0 < facts.end_index < self.state.index
+        duration_ms = facts.held_ms
+        if facts.end is RecordedEnd.UNKNOWN and not is_as_recorded:
+            self.estimated[self.meter.name_of(run.job)] += 1
+            median_ms = self._recording.median_ms(run.job)
+            duration_ms = max(duration_ms, UNKNOWN_DURATION_MS if median_ms is None else median_ms)
+        self._hold(run.run, _Holder(facts, is_as_recorded), duration_ms)
+        if not run.uid and (facts.is_bound or facts.end is RecordedEnd.UNKNOWN):
+            bound = (RunBound(run.run, "simulated"),)
+            apply_events(self.state, bound)
+            self.meter.read(bound, self.state.at)
+
+    def _hold(self, run: RunId, holder: _Holder, duration_ms: int) -> None:
+        self._holders[run], holder.ticket = holder, next(self._tickets)
+        if not holder.is_as_recorded:
+            heapq.heappush(self._ends_by_time, (self.state.at + duration_ms, holder.ticket, run))
+        elif holder.facts.end_index:
+            heapq.heappush(self._ends_by_position, (holder.facts.end_index, holder.facts.ended_at, holder.ticket, run))
+
+    def _stop(self, run: RunId) -> None:
+        """A cancelled or deleted run keeps its slot for as long as it took to stop in the record."""
+        holder = self._holders.get(run)
+        if holder is not None and not (holder.is_as_recorded and holder.facts.stopped_at >= self.state.at):
+            facts = holder.facts
+            stopping_ms = max(0, facts.ended_at - facts.stopped_at) if facts.stopped_at >= 0 else 0
+            self._hold(run, _Holder(facts, is_as_recorded=False), min(stopping_ms, facts.held_ms))
+
+    def _end(self, ticket: int, run: RunId) -> None:
+        state, holder = self.state, self._holders.get(run)
+        if holder is None or holder.ticket != ticket:
+            return
+        end: Event
+        if run in state.deleted:
+            end = RunGone(run)
+        elif (stop := state.active[run].stop) is not None:
+            end = RunFailed(run, stop.reason)
+        elif holder.facts.end in (RecordedEnd.SUCCEEDED, RecordedEnd.UNKNOWN):
+            end = RunSucceeded(run)
+        elif holder.facts.end is RecordedEnd.FAILED:
+            end = RunFailed(run, "Failed")
+        else:
+            end = RunFailed(run, CANCELLED)
+            self.cut_short[self.meter.name_of(state.active[run].job)] += 1
+        events = with_consequences(state, (end,), self._observed, self._limits)
+        if due_follow_ups(state, (end,)):
+            events += decide_follow_ups(state, events, self._observed, self._decide_follow_up)
+        self._apply(events)
+
+    def _decide_follow_up(self, trigger: Trigger, internal: bool) -> Decision | Refusal:
+        return decide_trigger(self.state, trigger, self._limits.of(internal), self._observed, False, self.state.at)
+
+    # Inputs ---------------------------------------------------------------------------------------------------------
+
+    def _play(self, record: Record) -> None:
+        state, observed, events = self.state, self._observed, record.events
+        due = {event.run for event in events if type(event) is RunDue}
+        withdrawn: list[RunId] = []
+        has_declared_schedules = False
+        for event in events:
+            match event:
+                case RunEnqueued():
+                    self._trigger(event, internal=record.cause != "external", was_due=event.run in due)
+                case RunDeleted(run) | RunStopping(run) | RunFailed(run):
+                    withdrawn.append(run)
+                case RunAdmitted() if event is events[-1]:  # a leader has observed a dependency, or caught up
+                    self._apply(admit_all(state, observed))
+                case DependencyChanged(name):
+                    self._apply((event,))
+                    self._apply(admit_waiting_for(state, name, observed))
+                case QueuePaused(job) | QueueResumed(job) | QueueLimitChanged(job):
+                    self._apply((event,))
+                    self._admit(job)
+                case ForeignJobsChanged(clusters, held):
+                    self._apply((ForeignJobsChanged(clusters, tuple(e for e in held if e.definition in state.queues)),))
+                    self._apply(admit_all(state, observed))
+                case DefinitionDeclared() | DefinitionRemoved():
+                    self._declare(event)
+                case ScheduleAdded() | ScheduleRemoved() | SchedulePaused() | ScheduleResumed():
+                    has_declared_schedules |= self._change_schedule(event)
+                case ScheduleMadeUp(schedule, _, run):
+                    if schedule in state.schedules.by_id and (run in state.queued or run in state.active):
+                        self._apply((event,))
+                case ClusterFounded(cluster):
+                    self._apply(recover(state, cluster, "simulated", NodeId(1)))
+                    self._apply(admit_all(state, observed))
+                case ClockReset():
+                    self._reset_clock(event)
+        while withdrawn:
+            command = EndRuns(tuple(withdrawn), delete=type(events[0]) is RunDeleted, keep_slots=False)
+            decision = decide_ending(state, command, observed, self._limits)
+            self._apply(decision.events)
+            assert isinstance(decision.result, RunsEnded)
+            withdrawn = list(decision.result.rest)
+        if has_declared_schedules:
+            self._declare_cron_job_schedules(events)
+
+    def _trigger(self, event: RunEnqueued, *, internal: bool, was_due: bool) -> None:
+        wall_ms, not_before = self.state.at, event.overrides.not_before
+        if not_before is not None and not was_due:  # the leader's clock may have been behind the log's time
+            wall_ms = min(wall_ms, not_before - 1)
+        request = RunRequest(event.run, event.job, event.overrides, event.path, scheduled_at=event.scheduled_at)
+        trigger = Trigger((request,), internal)
+        decision = decide_trigger(
+            self.state, trigger, self._limits, self._observed, False, wall_ms, author=Author.INTERNAL
+        )
+        if isinstance(decision, Decision):
+            self._apply(decision.events)
+        else:
+            self.meter.count_refusal(event.job)
+            self.refusals.setdefault(self.meter.name_of(event.job), decision.detail)
+
+    def _admit(self, name: str) -> None:
+        if (queue := self.state.queues.get(name)) is not None:
+            self._apply(admit_next(self.state, queue, self._observed, queue.free))
+
+    def _reset_clock(self, event: ClockReset) -> None:
+        self._apply((event,))
+        self._timers.clear()
+        for number, (at, ticket, run) in enumerate(self._ends_by_time):
+            held_ms = self._holders[run].facts.held_ms if run in self._holders else 0
+            self._ends_by_time[number] = min(at, event.to_ms + held_ms), ticket, run
+        heapq.heapify(self._ends_by_time)
+
+    # Definitions and schedules --------------------------------------------------------------------------------------
+
+    def _configure(self) -> None:
+        state, given = self.state, self._configuration
+        self.configured_in = state.index
+        definitions = {
+            name: DeclaredDefinition(source=each.source, definition=_without_notify(each.definition))
+            for name, each in given.definitions.items()
+        }
+        names = {name for each in definitions.values() for name in each.definition.depends_on}
+        watched_from = self._recording.watched_from
+        self.assumed_ready = sorted(name for name in names if watched_from.get(name, _NEVER) > state.index)
+        self._apply([DependencyChanged(name, True) for name in self.assumed_ready])
+        command = Configure(definitions, given.schedules)
+        self._apply(decide_configuration(state, command, self._observed, self._timetables, state.at).events)
+
+    def _declare(self, event: DefinitionDeclared | DefinitionRemoved) -> None:
+        """Follow the CronJobs. The given configuration replaces every recorded one, and wins over a CronJob."""
+        state = self.state
+        self.meter.defined.add(event.name)
+        if not self.configured_in:
+            self._configure()
+        source = state.versions[state.current[event.name]].source if event.name in state.current else None
+        if isinstance(event, DefinitionRemoved):
+            if source is Source.ANNOTATION:
+                self._apply((event,))
+        elif Source.CONFIGURATION not in (source, event.source):
+            definition = _without_notify(event.definition)
+            self._apply((DefinitionDeclared(state.next_version, event.name, event.source, definition),))
+            self._admit(event.name)
+
+    def _change_schedule(self, event: ScheduleAdded | ScheduleRemoved | SchedulePaused | ScheduleResumed) -> bool:
+        """Follow what callers did to schedules. Returns True, and does nothing, if a CronJob may have changed one."""
+        state, decision = self.state, None
+        if isinstance(event, ScheduleAdded):
+            if event.source is not Source.API:
+                self._declared_plans[event.schedule] = event.plan
+                return event.source is Source.ANNOTATION
+            self._apply((msgspec.structs.replace(event, unfinished=()),))
+        elif isinstance(event, ScheduleRemoved):
+            if event.schedule in self._declared_plans:
+                return True
+            removal = RemoveSchedule(job=event.job, schedule=event.schedule, internal=True)
+            decision = decide_remove_schedule(state, removal, self._timetables, state.at)
+        else:
+            schedule, paused = self._counterpart(event.job, event.schedule), isinstance(event, SchedulePaused)
+            command = PauseSchedule(job=event.job, schedule=schedule, paused=paused, internal=True)
+            decision = decide_pause(state, command, self._timetables, state.at)
+        if isinstance(decision, Decision):
+            self._apply(decision.events)
+        return False
+
+    def _counterpart(self, job: str, schedule: ScheduleId) -> ScheduleId:
+        """A declared schedule's id changes with its plan. The one with the same timing continues it."""
+        plan = self._declared_plans.get(schedule)
+        if plan is None or schedule in self.state.schedules.by_id:
+            return schedule
+        declared = (each for each in self.state.schedules.of(job) if each.source is not Source.API)
+        timing = plan.expression, plan.time_zone
+        return next((e.schedule for e in declared if (e.plan.expression, e.plan.time_zone) == timing), schedule)
+
+    def _declare_cron_job_schedules(self, events: Sequence[Event]) -> None:
+        state, plans = self.state, dict[str, list[Plan]]()
+        for each in state.schedules.by_id.values():
+            if each.source is Source.ANNOTATION:
+                plans.setdefault(each.job, []).append(each.plan)
+        for event in events:
+            if isinstance(event, ScheduleAdded) and event.source is Source.ANNOTATION:
+                plans.setdefault(event.job, []).append(event.plan)
+            elif isinstance(event, ScheduleRemoved) and (plan := self._declared_plans.get(event.schedule)):
+                known = state.schedules.by_id.get(event.schedule)
+                if plan in plans.get(event.job, ()) and (known is None or known.source is Source.ANNOTATION):
+                    plans[event.job].remove(plan)
+        self._apply(decide_declared(state, Source.ANNOTATION, plans, self._timetables, state.at))
+
+
+def _without_notify(definition: Definition) -> Definition:
+    """Nothing delivers notifications here, so they would pile up in the state."""
+    return msgspec.structs.replace(definition, notify=())

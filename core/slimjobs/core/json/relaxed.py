@@ -1,0 +1,405 @@
+"""Parses the configuration, annotations and backups: JSON with `#`, `//` and `/* */` comments and trailing commas.
+
+Errors have a JSONPath, a line and a column. The parser continues after an error that leaves the structure clear (a
+missing comma, a bad escape, a bare word), so that one pass finds them all. It stops at mismatched brackets.
+"""
+
+from __future__ import annotations
+
+import bisect
+import re
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.json.characters import TYPOGRAPHIC_QUOTES, EncodingError, syntax_hint, to_utf8, visible
+from slimjobs.core.json.tree import (
+    JsonDocument,
+    JsonLocation,
+    JsonMembers,
+    JsonNumber,
+    JsonValue,
+    UnreadableJson,
+)
+
+MAX_CHARACTERS: Final = 4 * 1024 * 1024  # a ConfigMap holds 1 MiB
+MAX_DEPTH: Final = 64  # a pod template nests about fifteen deep
+MAX_PROBLEMS: Final = 100  # further ones are only counted
+
+_SURROGATE: Final = re.compile("[\ud800-\udfff]")
+# No group is possessive: Python before 3.11.5 leaves the position moved when such a group fails half-way.
+_SPACE: Final = re.compile(r"(?:[ \t\n\r]++|#[^\n]*+|//[^\n]*+|/\*.*?\*/)*", re.DOTALL)
+_PLAIN_STRING: Final = re.compile(r'"([^"\\\x00-\x1f]*+)"')
+_STRING_CHUNK: Final = re.compile(r'[^"\\\x00-\x1f]*+')
+_SINGLE_QUOTED: Final = re.compile(r"'[^'\n]*+'")
+_TYPOGRAPHIC: Final = f'[{TYPOGRAPHIC_QUOTES}]([^"{TYPOGRAPHIC_QUOTES}\\n]*+)["{TYPOGRAPHIC_QUOTES}]'
+_WORD: Final = re.compile(r"[^\s,:\[\]{}\"'#/]++")
+_NUMBER: Final = re.compile(r"-?(?:0|[1-9][0-9]*+)(?:\.[0-9]++)?(?:[eE][+-]?[0-9]++)?")
+_FOUR_HEX: Final = re.compile(r"[0-9a-fA-F]{4}")
+
+_WORDS: Final = {"true": True, "false": False, "null": None}
+_ESCAPES: Final = {'"': '"', "\\": "\\", "/": "/", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
+_UNREADABLE: Final = UnreadableJson()
+_IDENTIFIER: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+_PLAIN_KEY: Final = r"(?:[A-Za-z0-9_-]{1,24}|[a-z0-9._-]{1,40})"  # a known key or a name, but hardly a secret
+_CREDENTIAL: Final = r"""(https?://|whsec_)[^\s"']+"""
+
+
+class ConfigurationProblem(msgspec.Struct, frozen=True):
+    """An error with its JSONPath, line and column (both from 1). Line 0 means that it concerns the whole text."""
+
+    path: str
+    line: int
+    column: int
+    text: str
+
+    def __str__(self) -> str:
+        return f"{self.path} (line {self.line}, column {self.column}): {self.text}" if self.line else self.text
+
+
+class _Offsets(msgspec.Struct):
+    """Where a value and its key begin in the text. The children mirror the members or items of the value."""
+
+    key: int = 0
+    value: int = 0
+    children: Sequence[_Offsets] = ()
+
+
+class RelaxedDocument(JsonDocument):
+    """A parsed text, or parsed bytes in UTF-8 or UTF-16, and its errors. The constructor never raises."""
+
+    is_body = False
+
+    def __init__(self, source: str | bytes) -> None:
+        try:
+            text, error = (
+                to_utf8(source).decode("utf-8", "surrogateescape") if isinstance(source, bytes) else source,
+                "",
+            )
+        except EncodingError as wrong:
+            text, error = "", str(wrong)
+        if "\n" not in text:
+            text = text.replace("\r", "\n")  # otherwise the first comment would never end
+        self.problems: list[ConfigurationProblem] = []
+        self.unlisted = 0
+        self._reported: set[int] = set()
+        self._newlines = [match.start() for match in re.finditer("\n", text)]
+        self._offsets = _Offsets()
+        self._value: JsonValue = _UNREADABLE
+        if error:
+            self.report_at((), 0, error)
+        elif len(text) > MAX_CHARACTERS:
+            self.report_at((), 0, f"the text has {len(text)} characters; the limit is {MAX_CHARACTERS}")
+        elif (bad := _SURROGATE.search(text)) is not None:
+            self.report_at((), bad.start(), "the text is not valid UTF-8 here; save it as UTF-8")
+        else:
+            self._value = _Parser(text, self).parse(self._offsets)
+
+    @property
+    def root(self) -> JsonLocation:
+        """The top-level value. It is `UnreadableJson` if the parser had to stop."""
+        return JsonLocation(self, self._value)
+
+    def report(self, location: JsonLocation, message: str, *, at_key: bool = False) -> None:
+        offsets = self._offsets_of(location)
+        if not (at_key and offsets.key in self._reported):
+            self.report_at(location.path, offsets.key if at_key else offsets.value, message)
+
+    def report_mismatch(self, location: JsonLocation, expected: str) -> None:
+        match location.value:
+            case UnreadableJson():
+                return
+            case JsonNumber() as number:
+                found = f"the number {shortened(number)}"
+            case str() as text:
+                found = f'"{shortened(text)}"'
+            case list():
+                found = "an array"
+            case JsonMembers():
+                found = "an object"
+            case literal:
+                found = msgspec.json.encode(literal).decode()
+        self.report(location, f"expected {expected}, found {found}")
+
+    def report_at(self, path: Sequence[str | int], offset: int, message: str) -> None:
+        """Report an error at this character of the text."""
+        self._reported.add(offset)
+        if len(self.problems) < MAX_PROBLEMS:
+            path, message = _without_credentials(path, message)
+            json_path = "$" + "".join(map(_path_segment, path))
+            self.problems.append(ConfigurationProblem(visible(json_path), *self.position(offset), visible(message)))
+        else:
+            self.unlisted += 1
+
+    def position(self, offset: int) -> tuple[int, int]:
+        """The line and column of a character."""
+        line = bisect.bisect_left(self._newlines, offset)
+        start = self._newlines[line - 1] + 1 if line else 0
+        return line + 1, offset - start + 1
+
+    def _offsets_of(self, location: JsonLocation) -> _Offsets:
+        return self._offsets if location.parent is None else self._offsets_of(location.parent).children[location.index]
+
+
+def _without_credentials(path: Sequence[str | int], message: str) -> tuple[Sequence[str | int], str]:
+    """An error without the URL or secret of a webhook, which a mistake can put anywhere, even into a key."""
+    keys = [str(step).casefold() for step in path]
+    if keys[:1] in (["webhooks"], ["webhook"]) or keys[2:3] == ["notify"]:
+        path = [step if re.fullmatch(_PLAIN_KEY, str(step)) else "..." for step in path]
+        message = re.sub(r", found (?:'[^']{2,}'|\".*\"|the number .*)", "", message, flags=re.DOTALL)
+        message = re.sub(rf"(?<=unknown key ')(?!{_PLAIN_KEY}').*", "...'", message, flags=re.DOTALL)
+    hidden = [re.sub(_CREDENTIAL, r"\1...", step) if isinstance(step, str) else step for step in path]
+    return hidden, re.sub(_CREDENTIAL, r"\1...", message)
+
+
+def _path_segment(step: str | int) -> str:
+    """One step of a JSONPath (RFC 9535) such as `$.Schedules['my-job'][0]`."""
+    if isinstance(step, int):
+        return f"[{step}]"
+    if _IDENTIFIER.fullmatch(step):
+        return f".{step}"
+    return "['" + step.replace("\\", "\\\\").replace("'", "\\'") + "']"
+
+
+class _Stop(Exception):
+    """Parsing cannot continue. The error is already reported."""
+
+
+class _Parser:
+    """A recursive-descent parser. MAX_DEPTH bounds the recursion."""
+
+    def __init__(self, text: str, document: RelaxedDocument) -> None:
+        self.text = text
+        self.document = document
+        self.at = 0
+        self.path: list[str | int] = []
+
+    def parse(self, offsets: _Offsets) -> JsonValue:
+        try:
+            self.at = 1 if self.text.startswith("\ufeff") else 0  # skips a byte order mark
+            self.skip_space()
+            root = self.value(offsets)
+            self.skip_space()
+            if self.at < len(self.text):
+                self.report(self.at, f"expected the end of the text, found {self.found()}")
+        except _Stop:
+            return _UNREADABLE
+        return root
+
+    def report(self, at: int, text: str) -> None:
+        self.document.report_at(self.path, at, text + syntax_hint(self.text, at))
+        if len(self.document.problems) >= MAX_PROBLEMS:
+            raise _Stop
+
+    def stop(self, at: int, text: str) -> _Stop:
+        self.report(at, text)
+        return _Stop()
+
+    def peek(self) -> str:
+        return self.text[self.at : self.at + 1]
+
+    def found(self) -> str:
+        """Describe the token at the current position, for a message."""
+        character = self.peek()
+        if character == "":
+            return "the end of the text"
+        word = _WORD.match(self.text, self.at)
+        if visible(character) != character:
+            return f"the character {visible(character)}"
+        return f"'{character if word is None else shortened(word.group())}'"
+
+    def skip_space(self) -> None:
+        match = _SPACE.match(self.text, self.at)
+        self.at = match.end() if match else self.at
+        if self.text.startswith("/*", self.at):
+            raise self.stop(self.at, "unterminated comment: expected '*/'")
+
+    def value(self, offsets: _Offsets) -> JsonValue:
+        offsets.value = self.at
+        match self.peek():
+            case "{":
+                return JsonMembers(self.members(self.at, self.enter(offsets)))
+            case "[":
+                return list(self.items(self.at, self.enter(offsets)))
+            case '"':
+                return self.string()
+            case "," | "}" | "]" | "":
+                self.report(self.at, f"expected a value, found {self.found()}")
+                return _UNREADABLE
+            case _:
+                return self.word()
+
+    def enter(self, offsets: _Offsets) -> list[_Offsets]:
+        """Skip an opening bracket. Returns the list for the offsets of the container's content."""
+        if len(self.path) >= MAX_DEPTH:
+            raise self.stop(self.at, f"nested deeper than {MAX_DEPTH}")
+        self.at += 1
+        self.skip_space()
+        children: list[_Offsets] = []
+        offsets.children = children
+        return children
+
+    def items(self, opened: int, offsets: list[_Offsets]) -> Iterator[JsonValue]:
+        while self.peek() != "]":
+            self.path.append(len(offsets))
+            offsets.append(_Offsets())
+            yield self.value(offsets[-1])
+            self.path.pop()
+            self.comma("]", opened)
+        self.at += 1
+
+    def members(self, opened: int, offsets: list[_Offsets]) -> Iterator[tuple[str, JsonValue]]:
+        seen: dict[str, int] = {}
+        while self.peek() != "}":
+            at = self.at
+            key = self.key()
+            if key is not None:
+                self.path.append(key)
+                if seen.setdefault(key, at) != at:
+                    self.report(at, f"the key is given twice: already in line {self.document.position(seen[key])[0]}")
+                offsets.append(_Offsets(key=at))
+                yield key, self.member_value(offsets[-1])
+                self.path.pop()
+            self.comma("}", opened)
+        self.at += 1
+
+    def key(self) -> str | None:
+        at = self.at
+        if self.peek() == '"':
+            key = self.string()
+            return key if isinstance(key, str) else self.text[at + 1 : self.at - 1]
+        self.report(at, f"expected a key in double quotes or '}}', found {self.found()}")
+        if self.peek() == ",":
+            return None
+        word = self.wrongly_quoted() or _WORD.match(self.text, at)
+        if word is None:
+            raise _Stop
+        self.at = word.end()
+        return word.group().strip("'\"" + TYPOGRAPHIC_QUOTES)
+
+    def wrongly_quoted(self) -> re.Match[str] | None:
+        """A string in single or typographic quotes at the current position."""
+        return (_SINGLE_QUOTED if self.peek().isascii() else re.compile(_TYPOGRAPHIC)).match(self.text, self.at)
+
+    def member_value(self, offsets: _Offsets) -> JsonValue:
+        self.skip_space()
+        if self.peek() == ":":
+            self.at += 1
+            self.skip_space()
+            return self.value(offsets)
+        self.report(self.at, f"expected ':' after the key, found {self.found()}")
+        offsets.value = self.at
+        return _UNREADABLE if self.peek() in {",", "}", ""} else self.value(offsets)
+
+    def comma(self, closing: str, opened: int) -> None:
+        """Skip the comma after a member or item. A closing bracket is left to the caller."""
+        self.skip_space()
+        character = self.peek()
+        if character == ",":
+            self.at += 1
+            self.skip_space()
+        elif character == "" or (character in "}]:" and character != closing):
+            line, _ = self.document.position(opened)
+            opening = self.text[opened]
+            expected = f"expected ',' or '{closing}' for the '{opening}' of line {line}"
+            raise self.stop(self.at, f"{expected}, found {self.found()}")
+        elif character != closing:
+            self.report(self.at, f"expected ',' or '{closing}', found {self.found()}")
+
+    def word(self) -> JsonValue:
+        at = self.at
+        if (quoted := self.wrongly_quoted()) is not None:
+            single = "use double quotes for a string, not single ones"
+            self.report(at, single if self.peek() == "'" else f"expected a value, found {self.found()}")
+            self.at = quoted.end()
+            return _UNREADABLE
+        match = _WORD.match(self.text, at)
+        if match is None:
+            raise self.stop(at, f"expected a value, found {self.found()}")
+        self.at = match.end()
+        word = match.group()
+        if word in _WORDS:
+            return _WORDS[word]
+        if _NUMBER.fullmatch(word):
+            return JsonNumber(word)
+        self.report(at, f"expected a value, found '{shortened(word)}'{_word_hint(word)}")
+        return _UNREADABLE
+
+    def string(self) -> JsonValue:
+        simple = _PLAIN_STRING.match(self.text, self.at)
+        if simple is not None:
+            self.at = simple.end()
+            return simple.group(1)
+        opened = self.at
+        self.at += 1
+        problems = len(self.document.problems)
+        parts = list(self.string_parts(opened))
+        return "".join(parts) if len(self.document.problems) == problems else _UNREADABLE
+
+    def string_parts(self, opened: int) -> Iterator[str]:
+        while True:
+            chunk = _STRING_CHUNK.match(self.text, self.at)
+            if chunk is not None:
+                yield chunk.group()
+                self.at = chunk.end()
+            match self.peek():
+                case '"':
+                    self.at += 1
+                    return
+                case "\\":
+                    yield self.escape()
+                case "" | "\n" | "\r":
+                    raise self.stop(opened, "unterminated string: expected '\"' on the same line")
+                case control:
+                    escaped = f"\\u{ord(control):04x}"
+                    self.report(self.at, f"a control character must be written as {escaped} in a string")
+                    self.at += 1
+
+    def escape(self) -> str:
+        at = self.at
+        mark = self.text[at + 1 : at + 2]
+        if mark == "u":
+            return self.unicode_escape()
+        self.at += 2 if mark and mark not in "\r\n" else 1
+        if mark not in _ESCAPES:
+            self.report(at, f"unknown escape '\\{mark}': a backslash is written \\\\")
+        return _ESCAPES.get(mark, "")
+
+    def unicode_escape(self) -> str:
+        at = self.at
+        unit = self.code_unit()
+        if unit is None:
+            self.at += 2
+            self.report(at, "'\\u' must be followed by four hexadecimal digits")
+            return ""
+        if not 0xD800 <= unit <= 0xDFFF:
+            return chr(unit)
+        low = self.code_unit() if unit < 0xDC00 else None
+        if low is None or not 0xDC00 <= low <= 0xDFFF:
+            self.report(at, f"\\u{unit:04x} is an unpaired surrogate")
+            return ""
+        return chr(0x10000 + ((unit - 0xD800) << 10) + (low - 0xDC00))
+
+    def code_unit(self) -> int | None:
+        digits = _FOUR_HEX.match(self.text, self.at + 2) if self.text.startswith("\\u", self.at) else None
+        if digits is None:
+            return None
+        self.at = digits.end()
+        return int(digits.group(), 16)
+
+
+def _word_hint(word: str) -> str:
+    """What to write instead of a bare word. Quotes would turn a mistyped literal or number into a string."""
+    if visible(word) != word or word.startswith("`") or word.lstrip("-") in ("NaN", "Infinity"):
+        return ""
+    if (literal := {"none": "null", "nil": "null"}.get(word.lower(), word.lower())) in _WORDS:
+        return f" (JSON writes {literal})"
+    if re.fullmatch(r"[+-]?([0-9]+\.?|\.[0-9]+|0x[0-9A-Fa-f]+)", word):
+        return " (not a JSON number; as text it needs double quotes)"
+    return " (a string needs double quotes)"
+
+
+def shortened(text: str, limit: int = 40) -> str:
+    """The text, or the beginning of a long one, for a message of one line."""
+    return text if len(text) <= limit else text[: limit - 1] + "…"

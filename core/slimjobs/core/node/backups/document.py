@@ -1,0 +1,311 @@
+"""The document of a backup: readable JSON with one schedule per line, and the keys of the configuration.
+
+Its checksum covers the queues and schedules as written. The header identifies the cluster and shows whether the backup
+is intact. The schedules are parsed and validated like those of the configuration.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from itertools import chain
+from typing import Annotated, Any, Final
+
+import msgspec
+
+from slimjobs.core.configuration.names import job_name_error
+from slimjobs.core.configuration.readers import (
+    IntegerReader,
+    JsonObject,
+    checked_string,
+    known_keys,
+    one_of,
+    read_instant,
+    read_string,
+)
+from slimjobs.core.configuration.rendering import render_overrides
+from slimjobs.core.configuration.schedules import KEYS, read_schedule
+from slimjobs.core.json.characters import EncodingError, to_utf8
+from slimjobs.core.json.comments import without_comments, without_trailing_commas
+from slimjobs.core.json.relaxed import RelaxedDocument
+from slimjobs.core.json.tree import JsonLocation
+from slimjobs.eventlog.events.levels import FIRST_LEVEL, blocking
+from slimjobs.eventlog.events.names import is_basic_name
+from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS, QueueLimitChanged, QueuePaused
+from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
+from slimjobs.projections.schedules.backups import RESTRICTIONS_LEVEL, Backup, BackupSchedule, QueueRestriction
+
+FORMAT: Final = 3
+"""The newest format. Each has the additions of that event level. The oldest one that can hold a backup is written."""
+
+SLIMFAAS: Final = "SlimFaas"
+"""The cluster of a backup that was converted from SlimFaas' format."""
+
+_SLIMFAAS_START: Final = re.compile(rb'\s*\{\s*"Hashsets"')
+
+NEVER: Final = -1
+MAX_TIME_MS: Final = 2**53 - 1
+
+_TIME_KEYS: Final = ("NextDue", "LastFired", "PausedSince")
+PART_BYTES: Final = 64 * 1024
+"""How much one command restores: some 400 schedules. The leader needs 0.4 ms to compute the next instant of each, and
+must not be busy for long."""
+
+MAX_COMMENTED_BYTES: Final = 1 << 20
+"""Removing comments takes a few copies, which a node cannot afford for a large file that is merely damaged."""
+
+_KEYS: Final = known_keys(*KEYS.values(), "Id", "Job", *_TIME_KEYS, "Author")
+_QUEUE_KEYS: Final = known_keys("Job", "Limit", "Until", "Reason")
+
+
+class UnusableBackup(Exception):
+    """Not a backup, or not a usable one. The message says why."""
+
+
+class BackupHead(msgspec.Struct, frozen=True, rename="pascal", forbid_unknown_fields=True):
+    """A backup: its cluster, the log index at which it was made, and the time of that record (Unix ms).
+
+    `Queues` has the pauses and limits of queues. An entry without `Limit` is a pause.
+    """
+
+    format: int
+    cluster: str
+    index: int
+    time: int
+    sha256: str
+    schedules: Sequence[msgspec.Raw]
+    queues: Sequence[msgspec.Raw] = ()
+
+    @property
+    def count(self) -> int:
+        """The number of its schedules, pauses and limits."""
+        return len(self.queues) + len(self.schedules)
+
+
+class ConvertedBackup(BackupHead, frozen=True):
+    """A backup of SlimFaas. `errors` names the entries that are left out, each with the reason."""
+
+    errors: tuple[str, ...] = ()
+
+
+class _Versioned(msgspec.Struct, frozen=True, rename="pascal"):
+    """The one key that all formats have. It is read first, because a newer format may change all the others."""
+
+    format: Annotated[int, msgspec.Meta(ge=1)]
+
+
+class _Encoded(Sequence[msgspec.Raw]):
+    """Schedules as written. Each is encoded when it is needed: together they may take more than 10 MiB."""
+
+    def __init__(self, schedules: Sequence[BackupSchedule]) -> None:
+        self._schedules = schedules
+
+    def __len__(self) -> int:
+        return len(self._schedules)
+
+    def __getitem__(self, index: int | slice) -> Any:
+        if isinstance(index, slice):
+            return _Encoded(self._schedules[index])
+        return msgspec.Raw(msgspec.json.encode(_render_schedule(self._schedules[index])))
+
+
+def head_of(backup: Backup) -> BackupHead:
+    """A backup in the form of its document. Times that are -1 and absent overrides are left out."""
+    schedules = _Encoded(backup.schedules)
+    queues = tuple(msgspec.Raw(msgspec.json.encode(_render_restriction(each))) for each in backup.restrictions)
+    format_ = RESTRICTIONS_LEVEL if queues else max(map(_format_of, backup.schedules), default=1)
+    sha256 = checksum(chain(queues, schedules))
+    return BackupHead(format_, backup.cluster, backup.index, backup.at, sha256, schedules, queues)
+
+
+def _format_of(schedule: BackupSchedule) -> int:
+    least = 1 if schedule.author is None and is_basic_name(schedule.job) else 2
+    return max([least, *(each.level for each in blocking(schedule.plan, FIRST_LEVEL))])
+
+
+def document(head: BackupHead) -> bytes:
+    """The document as it is written to the disk."""
+    return b"".join(document_parts(head))
+
+
+def document_parts(head: BackupHead) -> Iterator[bytes]:
+    """The document in parts of one schedule at most."""
+    header = {"Format": head.format, "Cluster": head.cluster, "Index": head.index, "Time": head.time}
+    first = b",\n".join(b'"%s": %s' % (key.encode(), msgspec.json.encode(value)) for key, value in header.items())
+    queues = b'"Queues": [%s],\n' % b", ".join(map(bytes, head.queues)) if head.queues else b""
+    yield b'{%s,\n"Sha256": "%s",\n%s"Schedules": [\n' % (first, head.sha256.encode(), queues)
+    yield from _separated(head.schedules, b",\n")
+    yield b"\n]}\n"
+
+
+def checksum(entries: Iterable[msgspec.Raw]) -> str:
+    """The checksum of a backup's queues, followed by its schedules, as written."""
+    digest = hashlib.sha256()
+    for part in _separated(entries, b"\n"):
+        digest.update(part)
+    return digest.hexdigest()
+
+
+def _separated(schedules: Iterable[msgspec.Raw], separator: bytes) -> Iterator[bytes]:
+    for number, schedule in enumerate(schedules):
+        yield separator + bytes(schedule) if number else bytes(schedule)
+
+
+def read_head(content: bytes, *, edited: bool = False) -> BackupHead:
+    """Read a backup without its schedules. `edited`: ignore the checksum. Raises `UnusableBackup`."""
+    try:
+        content = _strict_json(content, edited)
+        if (found := msgspec.json.decode(content, type=_Versioned, strict=False).format) > FORMAT:
+            raise UnusableBackup(
+                f"its format is {found}, but this version reads only up to {FORMAT}: use a later version"
+            )
+        head = msgspec.json.decode(content, type=BackupHead, strict=False)
+    except (msgspec.MsgspecError, EncodingError, UnicodeDecodeError, RecursionError) as error:
+        raise UnusableBackup(f"it is not a backup of schedules: {error}") from None
+    if checksum(chain(head.queues, head.schedules)) != head.sha256 and not edited and not _is_only_reformatted(head):
+        raise UnusableBackup("its schedules do not match its Sha256: it is damaged or was edited")
+    return head
+
+
+def _is_only_reformatted(head: BackupHead) -> bool:
+    """Whether the checksum fits the schedules without the indentation and escapes that a tool such as jq added."""
+    entries = chain(head.queues, head.schedules)
+    compact = (msgspec.Raw(msgspec.json.encode(msgspec.json.decode(each))) for each in entries)
+    try:
+        return checksum(compact) == head.sha256
+    except (msgspec.MsgspecError, UnicodeError, RecursionError):
+        return False
+
+
+def _strict_json(content: bytes, edited: bool) -> bytes:
+    """The content as UTF-8, without comments and trailing commas."""
+    content = to_utf8(content)
+    try:
+        msgspec.json.decode(content, type=msgspec.Raw)
+    except msgspec.DecodeError:
+        if edited or len(content) <= MAX_COMMENTED_BYTES:
+            return without_trailing_commas(without_comments(content))
+    return content
+
+
+def read_any(content: bytes, now_ms: int, *, edited: bool = False) -> BackupHead:
+    """As `read_head`, but also converts a backup of SlimFaas, whose schedules are due from `now_ms`."""
+    with suppress(EncodingError):  # `read_head` reports it
+        content = to_utf8(content)
+    if not _SLIMFAAS_START.match(content):
+        return read_head(content, edited=edited)
+    from slimjobs.core.node.backups.slimfaas import convert  # few nodes ever need it
+
+    return convert(content, now_ms)
+
+
+def errors_of(head: BackupHead) -> tuple[str, ...]:
+    """The entries of the file that this backup lacks. Our own format is valid as a whole or not at all."""
+    return head.errors if isinstance(head, ConvertedBackup) else ()
+
+
+def split(head: BackupHead) -> Iterator[BackupHead]:
+    """The backup in parts of about `PART_BYTES`, each a valid backup. There is at least one.
+
+    The first part has the queues, so that no schedule starts a run before its queue is paused.
+    """
+
+    def with_entries(queues: Sequence[msgspec.Raw], schedules: Sequence[msgspec.Raw]) -> BackupHead:
+        sha256 = checksum(chain(queues, schedules))
+        return msgspec.structs.replace(head, queues=queues, schedules=schedules, sha256=sha256)
+
+    part: list[msgspec.Raw] = []
+    queues, size = head.queues, 0
+    for schedule in head.schedules:
+        if part and size + len(bytes(schedule)) > PART_BYTES:
+            yield with_entries(queues, part)
+            queues, part, size = (), [], 0
+        part.append(schedule)
+        size += len(bytes(schedule))
+    yield with_entries(queues, part)
+
+
+def read(head: BackupHead, *, check_only: bool = False) -> Backup:
+    """The backup with its schedules; with `check_only`, without. Raises `UnusableBackup`, which lists their errors."""
+    problems: list[str] = []
+    schedules: dict[ScheduleId, BackupSchedule | None] = {}
+    restrictions: list[QueueRestriction | None] = []
+    for number, raw in enumerate(head.queues):
+        parsed = RelaxedDocument(bytes(raw))
+        restrictions.append(_read_restriction(parsed.root))
+        problems += _problems_of(parsed, f"$.Queues[{number}]")
+    for number, raw in enumerate(head.schedules):
+        parsed = RelaxedDocument(bytes(raw))
+        found = _read_schedule(parsed.root)
+        problems += _problems_of(parsed, f"$.Schedules[{number}]")
+        if found is not None and found.schedule in schedules:
+            problems.append(f"$.Schedules[{number}]: the id {schedule_id_text(found.schedule)} is given twice")
+        elif found is not None:
+            schedules[found.schedule] = None if check_only else found
+    if problems:
+        raise UnusableBackup("; ".join(problems[:10]) + (f"; and {len(problems) - 10} more" if problems[10:] else ""))
+    valid = tuple(filter(None, schedules.values()))
+    return Backup(head.cluster, head.index, head.time, valid, tuple(filter(None, restrictions)))
+
+
+def _problems_of(entry: RelaxedDocument, path: str) -> list[str]:
+    return [f"{path}{each.path.removeprefix('$')}: {each.text}" for each in entry.problems]
+
+
+def _render_restriction(event: QueueRestriction) -> dict[str, object]:
+    limit = event.limit if isinstance(event, QueueLimitChanged) else None
+    fields = {"Job": event.job, "Limit": limit, "Until": event.until_ms, "Reason": event.note or None}
+    return {key: value for key, value in fields.items() if value is not None}
+
+
+def _read_restriction(location: JsonLocation) -> QueueRestriction | None:
+    fields = JsonObject(location, _QUEUE_KEYS)
+    job, limit = fields.require("Job", checked_string(job_name_error)), fields.get("Limit", IntegerReader(1))
+    until, note = fields.get("Until", read_instant), fields.get_or("Reason", checked_string(_note_error), "")
+    if job is None:
+        return None
+    return QueuePaused(job, until, note) if limit is None else QueueLimitChanged(job, limit, until, note)
+
+
+def _note_error(note: str) -> str | None:
+    return f"has more than {MAX_NOTE_CHARACTERS} characters" if len(note) > MAX_NOTE_CHARACTERS else None
+
+
+def _render_schedule(saved: BackupSchedule) -> dict[str, object]:
+    plan, times = saved.plan, (saved.next_due, saved.last_fired, saved.paused_since)
+    return {
+        "Id": schedule_id_text(saved.schedule),
+        "Job": saved.job,
+        "Schedule": plan.expression,
+        "TimeZone": plan.time_zone,
+        "ConcurrencyPolicy": plan.concurrency,
+        "StartingDeadlineSeconds": plan.starting_deadline_seconds,
+        **{key: time for key, time in zip(_TIME_KEYS, times, strict=True) if time != NEVER},
+        **render_overrides(plan.overrides, internal=True),
+        **({} if saved.author is None else {"Author": saved.author}),
+    }
+
+
+def _read_schedule(location: JsonLocation) -> BackupSchedule | None:
+    fields = JsonObject(location, _KEYS)
+    schedule, job = fields.require("Id", _read_id), fields.require("Job", checked_string(job_name_error))
+    declared = read_schedule(fields)
+    next_due, last_fired, paused_since = (
+        fields.get_or(key, IntegerReader(NEVER, MAX_TIME_MS), NEVER) for key in _TIME_KEYS
+    )
+    author = fields.get("Author", one_of(Author))
+    if schedule is None or job is None or declared is None:
+        return None
+    return BackupSchedule(schedule, job, declared.plan("UTC"), next_due, last_fired, paused_since, author)
+
+
+def _read_id(location: JsonLocation) -> ScheduleId | None:
+    if (text := read_string(location)) is None:
+        return None
+    if (parsed := parse_run_id(text)) is None:
+        location.expected("an id: 16 characters of a-z and 2-7")
+        return None
+    return ScheduleId(parsed)

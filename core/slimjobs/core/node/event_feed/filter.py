@@ -1,0 +1,193 @@
+"""Which job an event is about, and whether a caller may see it.
+
+Most events name only a run, so its job has to be known. The state knows the jobs of the runs in the lists, and of the
+last ones that left them. A caller that does not see all events gets them from `known_from` on. From there the job of
+every run is known, so none is left out by mistake.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple, Protocol
+
+from slimjobs.core.decide.runs.trigger import forbid_if_private
+from slimjobs.core.node.event_feed.cursor import EventQuery
+from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
+from slimjobs.eventlog.events.definitions import Visibility
+from slimjobs.eventlog.events.notifications import NotificationDelivered, NotificationGivenUp
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.runs import (
+    FollowUpEvent,
+    OutputKept,
+    RunBound,
+    RunDeleted,
+    RunEnqueued,
+    RunGone,
+    RunId,
+    RunsExpired,
+)
+from slimjobs.eventlog.events.type_names import type_name
+from slimjobs.eventlog.raft.types import Index
+from slimjobs.projections.runs.listing import departure_of, oldest_departure
+from slimjobs.projections.runs.packed_table import PackedTable
+from slimjobs.projections.runs.visibility import is_private_run
+from slimjobs.projections.state import State
+
+
+class RunOwner(NamedTuple):
+    """The job of a run. `private`: external callers may not see the run, even if its job is public now."""
+
+    job: str
+    private: bool = False
+
+
+class VisibleEvent(NamedTuple):
+    """An event as a caller gets it, and its job."""
+
+    event: Event
+    job: str | None
+
+
+class JobResolver(Protocol):
+    """What is needed to find the job of an event."""
+
+    def owner_of(self, run: RunId) -> RunOwner | None:
+        """The job of a run; None if the run is forgotten or never existed."""
+
+    def is_public(self, job: str) -> bool:
+        """Whether external callers may know about a job now."""
+
+    def is_visible(self, event: Event) -> bool:
+        """Whether they may see an event that is about such a job, but not about a run of it."""
+
+
+class EventFilter:
+    """Selects the events for one caller."""
+
+    def __init__(self, resolver: JobResolver, query: EventQuery) -> None:
+        self._resolver, self._query = resolver, query
+
+    def select(self, event: Event) -> VisibleEvent | None:
+        """The event, if this caller may see it and wants it."""
+        query = self._query
+        if query.types is not None and type_name(event) not in query.types:
+            return None
+        if not query.internal and isinstance(event, FollowUpEvent):  # the target may be private
+            return None
+        if query.run is not None:
+            if isinstance(event, RunsExpired) and query.run in event.runs:
+                event = RunsExpired((query.run,))
+            elif getattr(event, "run", None) != query.run:
+                return None
+        if isinstance(event, RunsExpired) and not query.all_jobs:
+            # Runs of several jobs leave together. The caller sees only its own.
+            runs = tuple(run for run in event.runs if self._matches(self._resolver.owner_of(run)))
+            return VisibleEvent(RunsExpired(runs), query.job) if runs else None
+        run = getattr(event, "run", None)
+        owner = _job_of_event(event) if run is None else self._resolver.owner_of(run)
+        if owner is None and isinstance(event, OutputKept | NotificationDelivered | NotificationGivenUp):
+            # These may come after their run has left.
+            owner = RunOwner(event.job, private=True)
+        if not query.all_jobs and not self._matches(owner):
+            return None
+        if not query.internal and run is None and not self._resolver.is_visible(event):
+            return None
+        return VisibleEvent(event, None if owner is None else owner.job)
+
+    def _matches(self, owner: RunOwner | None) -> bool:
+        if owner is None or self._query.job not in (None, owner.job):
+            return False
+        return self._query.internal or (self._resolver.is_public(owner.job) and not owner.private)
+
+
+def _job_of_event(event: Event) -> RunOwner | None:
+    """The job of an event that is about a job but not about a run."""
+    job = event.name if isinstance(event, DefinitionDeclared | DefinitionRemoved) else getattr(event, "job", "")
+    return RunOwner(job) if job else None
+
+
+# From a node's state --------------------------------------------------------------------------------------------------
+
+
+def known_from(state: State) -> Index:
+    """The first index from which on the job of every run in an event is known."""
+    oldest = oldest_departure(state)
+    return Index(1) if oldest is None else Index(oldest.index + 1)
+
+
+class StateResolver:
+    """Looks jobs up in the state. For the events of one page, in which the same runs occur again and again."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self._owners: dict[RunId, RunOwner | None] = {}
+        self._public: dict[str, bool] = {}
+
+    def owner_of(self, run: RunId) -> RunOwner | None:
+        """See `JobResolver`."""
+        if run not in self._owners:
+            self._owners[run] = self._find_owner(run)
+        return self._owners[run]
+
+    def _find_owner(self, run: RunId) -> RunOwner | None:
+        state = self._state
+        if (job := state.job_of(run)) is not None:
+            return RunOwner(job, is_private_run(state, run))
+        if (departure := departure_of(state, run)) is not None:
+            return RunOwner(departure.job, departure.private)
+        deleted = state.deleted.get(run)
+        return None if deleted is None else RunOwner(deleted.job, private=True)
+
+    def is_public(self, job: str) -> bool:
+        """See `JobResolver`: the same rule as for lists."""
+        if job not in self._public:
+            self._public[job] = forbid_if_private(self._state, job, internal=False) is None
+        return self._public[job]
+
+    # A name whose definition was removed falls back to Default. That may be public although the removed definition was
+    # private. So external callers see such events only if what they are about is visible anyway.
+    def is_visible(self, event: Event) -> bool:
+        """See `JobResolver`."""
+        if isinstance(event, DefinitionDeclared) and event.definition.visibility is Visibility.PRIVATE:
+            return False
+        if getattr(event, "schedule", None) in self._state.schedules.by_id:
+            return True
+        owner = _job_of_event(event)
+        return owner is not None and owner.job in self._state.current
+
+
+# From the log alone ---------------------------------------------------------------------------------------------------
+
+
+class LogResolver:
+    """Learns from the log while it is read from the start, without a state. For internal readers only."""
+
+    def __init__(self) -> None:
+        self._jobs = PackedTable()
+        self._bound: set[RunId] = set()
+        self._leaving: tuple[RunId, ...] = ()
+
+    def observe(self, event: Event) -> None:
+        """Learn from the next event, and forget runs for which the event before was the last."""
+        for run in self._leaving:
+            self._jobs.pop(run, None)
+            self._bound.discard(run)
+        self._leaving = event.runs if isinstance(event, RunsExpired) else ()
+        if isinstance(event, RunEnqueued):
+            self._jobs[event.run] = event.job.encode()
+        elif isinstance(event, RunBound):
+            self._bound.add(event.run)
+        elif isinstance(event, RunGone) or (isinstance(event, RunDeleted) and event.run not in self._bound):
+            self._leaving = (event.run,)
+
+    def owner_of(self, run: RunId) -> RunOwner | None:
+        """See `JobResolver`."""
+        job = self._jobs.get(run)
+        return None if job is None else RunOwner(job.decode())
+
+    def is_public(self, job: str) -> bool:
+        """See `JobResolver`."""
+        return False
+
+    def is_visible(self, event: Event) -> bool:
+        """See `JobResolver`."""
+        return False

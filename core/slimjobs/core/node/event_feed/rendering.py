@@ -1,0 +1,167 @@
+"""An event as users see it, in REST and on the command line: as a JSON object.
+
+    {"Index": "7.0", "At": 1795557215058, "Cause": "internal", "Type": "RunEnqueued", "Job": "greet", "Id": ..., ...}
+
+`Index` is the index of the entry and the position of the event in it. After `Type` come the fields of the event, with
+the names that the configuration and REST use; empty ones are left out.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from functools import cache
+from typing import Any, Final, get_args
+
+import msgspec
+
+from slimjobs.core.configuration.rendering import redact
+from slimjobs.core.node.event_feed.cursor import Cursor
+from slimjobs.core.node.event_feed.redaction import redacted
+from slimjobs.eventlog.events.actors import Actor
+from slimjobs.eventlog.events.cluster import CheckpointAgreed, DefinitionDeclared, DefinitionRemoved
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides
+from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused
+from slimjobs.eventlog.events.record import Event, Record
+from slimjobs.eventlog.events.runs import (
+    RUN_ID_BYTES,
+    KeyUsed,
+    RunAdmitted,
+    RunId,
+    RunsExpired,
+    run_id_text,
+    unpack_ids,
+)
+from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored
+from slimjobs.eventlog.events.type_names import type_name
+
+OUTSIDE: Final = "external"
+"""The cause of records that external callers requested. They see no other cause."""
+
+_EMPTY: Final[tuple[object, ...]] = (None, "", {})
+
+EventJson = dict[str, Any]  # JSON, for which Python has no exact type
+_Renderer = Callable[[Any, bool], Any]
+
+
+def render_event(cursor: Cursor, record: Record, event: Event, job: str | None, *, internal: bool = True) -> EventJson:
+    """An event of a record, and of this job if it has one.
+
+    External callers see only the names of variables, no pod templates, no names of Secrets, no actors, and no cause
+    but their own.
+    """
+    fields: EventJson = {"Index": str(cursor), "At": record.at}
+    if internal or record.cause == OUTSIDE:
+        fields["Cause"] = record.cause
+    fields["Type"] = type_name(event)
+    if job is not None:
+        fields["Job"] = job
+    _add_fields(fields, event, internal)
+    # An admission shares the record of the request that made it possible, but nobody requested it.
+    if internal and type(event) is not RunAdmitted and (actor := record.actor_at(cursor.position)) is not None:
+        fields["Actor"] = actor_fields(actor)
+    return fields
+
+
+def actor_fields(actor: Actor) -> EventJson:
+    """An actor as a JSON object, without its empty fields. For internal callers only."""
+    fields: EventJson = {}
+    _add_fields(fields, actor, internal=True)
+    return fields
+
+
+def _add_fields(fields: EventJson, struct: msgspec.Struct, internal: bool) -> None:
+    for field, name, render in _fields_of(type(struct)):
+        value = getattr(struct, field)
+        if render is not None:
+            value = render(value, internal)
+        if value not in _EMPTY:
+            fields[name] = value
+
+
+@cache
+def _fields_of(kind: type[msgspec.Struct]) -> tuple[tuple[str, str, _Renderer | None], ...]:
+    """The fields of a struct: each with its name for users, and what renders it unless it is a plain text or number."""
+    return tuple(
+        (
+            field.name,
+            _NAMES.get((kind, field.name)) or _pascal(field.name),
+            _RENDERERS.get(field.name, None if field.type in (int, str, bool) else _render),
+        )
+        for field in msgspec.structs.fields(kind)
+    )
+
+
+def _pascal(name: str) -> str:
+    return "".join(word.capitalize() for word in name.removesuffix("_ms").split("_"))
+
+
+def _render(value: Any, internal: bool) -> Any:
+    match value:
+        case EnvironmentVariable(name, text, reference):
+            # The spelling of Kubernetes and of the other routes.
+            rendered = {"name": name, "value": text, "valueFrom": _document(reference, internal)}
+            return {key: each for key, each in rendered.items() if each is not None}
+        case msgspec.Struct():
+            fields: EventJson = {}
+            visible = redact(value) if isinstance(value, Definition | Overrides) and not internal else value
+            _add_fields(fields, visible, internal)
+            if isinstance(value, Definition) and value.pod_template is not None and not internal:
+                del fields["Args"]  # redacted, not empty
+            return fields
+        case tuple():
+            return [_render(each, internal) for each in value]
+        case bytes():
+            return _id(value, internal) if len(value) == RUN_ID_BYTES else value.hex()
+        case _:
+            return value
+
+
+def _id(value: bytes | None, _: bool) -> str | None:
+    return None if value is None else run_id_text(RunId(value))
+
+
+def _if_true(value: bool, _: bool) -> bool | None:
+    return value or None
+
+
+def _output(value: bytes, _: bool) -> str:
+    return value.decode(errors="replace")
+
+
+def _ids(value: tuple[RunId, ...] | bytes, _: bool) -> list[str]:
+    return list(map(run_id_text, unpack_ids(value) if isinstance(value, bytes) else value))
+
+
+def _document(value: bytes | None, _: bool) -> msgspec.Raw | None:
+    return None if value is None else msgspec.Raw(value)
+
+
+_NAMES: Final[Mapping[tuple[type, str], str]] = {
+    **{(kind, "run"): "Id" for kind in get_args(Event)},
+    **{(kind, "runs"): "Ids" for kind in (RunsExpired, KeyUsed)},
+    **{(kind, "name"): "Job" for kind in (DefinitionDeclared, DefinitionRemoved)},
+    **{(kind, "index"): "BackupIndex" for kind in (BackupExpected, BackupRestored)},
+    **{(kind, "note"): "Reason" for kind in (QueuePaused, QueueLimitChanged)},
+    (KeyUsed, "lifetime_ms"): "LifetimeMs",
+    (BackupExpected, "at"): "BackupAt",
+    (CheckpointAgreed, "index"): "Checkpoint",
+}
+"""Fields that get another name for users than in the code. `Index` and `At` are those of the event itself."""
+
+_RENDERERS: Final[Mapping[str, _Renderer]] = {
+    "run": _id,
+    "runs": _ids,
+    "schedule": _id,
+    "retry_of": _id,
+    "declared": _if_true,
+    "catches_up": _if_true,
+    "range_to_sunday": _if_true,
+    "pod_template": _document,
+    "job_metadata": _document,
+    "pod_failure_policy": _document,
+    "detail": redacted,
+    "error": redacted,
+    "note": lambda note, internal: note if internal else None,
+    "output": _output,
+    "author": lambda author, internal: author if internal else None,  # the kind of an actor
+}

@@ -1,0 +1,108 @@
+"""Runs and changes as CSV (RFC 4180) that is safe to open in a spreadsheet. Times are ISO 8601 in UTC."""
+
+from __future__ import annotations
+
+import csv
+import io
+import re
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.node.history.rendering import CallerJson, ChangeJson, FieldChangeJson, HistoryRunJson, iso_time
+
+_CALLER_COLUMNS: Final = (
+    "CallerKind",
+    "CallerUser",
+    "CallerAddress",
+    "CallerPod",
+    "CallerServiceAccount",
+    "CallerName",
+    "CallerNode",
+    "RequestId",
+)
+RUN_COLUMNS: Final = (
+    *("Id", "Name", "Job", "Status", "Reason", "ExitCode", "Attempts", "InQueueTimestamp", "StartTimestamp"),
+    *("FinishTimestamp", "Image", "Args", "Schedule", *_CALLER_COLUMNS, "Partial", "RetryOf", "Retried"),
+)
+CHANGE_COLUMNS: Final = (
+    "Index",
+    "At",
+    "Kind",
+    "Name",
+    "Job",
+    "Action",
+    "Field",
+    "From",
+    "To",
+    *_CALLER_COLUMNS,
+    "Partial",
+)
+
+# A spreadsheet evaluates a cell that begins with one of these signs, in ASCII or full width. Depending on its locale,
+# it also begins a cell after a semicolon, a tab or a line break, whatever the quotes say.
+_FORMULA: Final = re.compile('(?:\\A|[;\t\r\n])(?=[ "]*[-=+@\uff0d\uff1d\uff0b\uff20])')
+_NO_FIELD: Final = FieldChangeJson("", None, None)
+
+Cell = str | int | None
+
+
+def run_csv(runs: Iterable[HistoryRunJson], header: bool) -> bytes:
+    """A row per run. `Args` is a JSON array."""
+    rows = (
+        (
+            *(run.id, run.name, run.job, run.status, run.reason, run.exit_code, run.attempts),
+            *map(iso_time, (run.in_queue_timestamp, run.start_timestamp, run.finish_timestamp)),
+            *(run.image, _value(run.args), run.schedule, *_caller(run.caller), _value(run.partial), run.retry_of),
+            _value(run.retried),
+        )
+        for run in runs
+    )
+    return csv_rows([RUN_COLUMNS, *rows] if header else rows)
+
+
+def change_csv(changes: Iterable[ChangeJson], header: bool) -> bytes:
+    """A row per changed field, and one for a change without fields."""
+    rows = (
+        (
+            *(change.index, iso_time(change.at), change.kind, change.name, change.job, change.action),
+            *(field.field, _value(field.before), _value(field.after), *_caller(change.caller), _value(change.partial)),
+        )
+        for change in changes
+        for field in change.fields or (_NO_FIELD,)
+    )
+    return csv_rows([CHANGE_COLUMNS, *rows] if header else rows)
+
+
+def csv_rows(rows: Iterable[Sequence[Cell]]) -> bytes:
+    """Rows as CSV, with an apostrophe before every text that a spreadsheet would evaluate."""
+    text = io.StringIO()
+    csv.writer(text).writerows(
+        [_FORMULA.sub(_mark_as_text, cell) if isinstance(cell, str) else cell for cell in row] for row in rows
+    )
+    return text.getvalue().encode()
+
+
+def _mark_as_text(found: re.Match[str]) -> str:
+    return f"{found[0]}'"
+
+
+def _value(value: object) -> Cell:
+    """A text as it is, anything else as JSON."""
+    return value if value is None or isinstance(value, str) else msgspec.json.encode(value).decode()
+
+
+def _caller(caller: CallerJson | None) -> Sequence[Cell]:
+    if caller is None:
+        return (None,) * len(_CALLER_COLUMNS)
+    return (
+        caller.kind,
+        caller.user,
+        caller.address,
+        caller.pod,
+        caller.service_account,
+        caller.name,
+        caller.node,
+        caller.request_id,
+    )

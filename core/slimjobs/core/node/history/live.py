@@ -1,0 +1,441 @@
+"""The history of a running node: a task that keeps the store up to date, and queries that wait for it.
+
+The event loop only waits here. The writer and the queries run in threads, and the log's commits never wait for them.
+Whatever goes wrong with the store is reported as a problem and tried again; it never stops the node.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+import time
+from collections.abc import AsyncGenerator, Callable
+from contextlib import closing, nullcontext, suppress
+from functools import partial
+from pathlib import Path
+from typing import Final, TypeVar
+
+import structlog
+import trio
+
+from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.decide.runs.trigger import is_public
+from slimjobs.core.machine.inputs import HistoryReport
+from slimjobs.core.machine.machine import Machine
+from slimjobs.core.machine.requests.queries import ListRuns
+from slimjobs.core.node.history import transfer
+from slimjobs.core.node.history.api import (
+    HistoryDamaged,
+    HistoryError,
+    HistoryHealth,
+    HistoryIncomplete,
+    HistoryQueries,
+    HistoryRefused,
+    HistoryTimeout,
+    HistoryUnavailable,
+)
+from slimjobs.core.node.history.limits import BoundedWriter, NodeState, NoSpace, StoreDisplaced, ballast_of
+from slimjobs.core.node.history.problems import NO_SPACE, Losses, StoreFacts
+from slimjobs.core.node.history.reader import TOO_SLOW, HistoryReader, PublicJobs
+from slimjobs.core.node.history.schema import (
+    STORE_NAME,
+    is_damage,
+    open_for_reading,
+    remove_store,
+    set_aside_folders,
+    set_aside_store,
+)
+from slimjobs.core.node.history.writer import LogSource, StoreUnusable
+from slimjobs.core.node.program import Node
+from slimjobs.eventlog.raft import NodeId
+from slimjobs.eventlog.storage.retention import Retention
+from slimjobs.projections.history.statistics import DAY_MS
+from slimjobs.projections.history.views import HistoryCondition
+from slimjobs.projections.state import State
+
+BATCH_SECONDS: Final = 0.2
+"""How long new records wait for more, unless a query needs them."""
+
+IDLE_SECONDS: Final = 30.0
+"""How often the limits are checked while nothing is written."""
+
+CATCH_UP_SECONDS: Final = 3.0
+QUERY_SECONDS: Final = 5.0
+"""How long a query waits for the store to reach its index, and how long it may then take."""
+
+READERS: Final = 2
+"""Queries at a time. Each takes a thread and a connection. External callers get all but one."""
+
+FIRST_RETRY_SECONDS, LAST_RETRY_SECONDS = 1.0, 8.0
+SPACE_POLL_SECONDS: Final = 0.5
+STOP_SECONDS: Final = 1.0
+
+_T = TypeVar("_T")
+
+_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.history")
+
+
+class LiveHistory:
+    """The history in a node's data directory (see `HistoryService`). Queries are answered while `run` runs."""
+
+    def __init__(self, node: Node, machine: Machine, log: LogSource, retention: Retention) -> None:
+        self._node, self._machine, self._source, self._retention = node, machine, log, retention
+        self._path = Path(log.files.location) / STORE_NAME
+        self._writer: BoundedWriter | None = None
+        self._writing, self._reading = trio.CapacityLimiter(1), trio.CapacityLimiter(READERS)
+        self._external_reading = trio.CapacityLimiter(READERS - 1)
+        self._index = -1
+        self._is_rebuilding = self._is_starting = True
+        self._is_disposable = False
+        self._generation = 0
+        self._damage = self._failure = ""
+        self._max_age_ms = int(retention.days * DAY_MS)
+        self._facts = StoreFacts()
+        self._losses = Losses()
+        self._copies: dict[NodeId, transfer.PeerCopy] = {}
+        self._reported = HistoryReport()
+        self._query_waiting = trio.Event()
+        self._advanced = trio.lowlevel.ParkingLot()
+        self._idle = trio.CancelScope()
+
+    # Queries --------------------------------------------------------------------------------------------------------
+
+    async def read(
+        self, query: Callable[[HistoryQueries], _T], *, internal: bool, stale: bool = False, wait: bool = True
+    ) -> _T:
+        """See `HistoryService`."""
+        with suppress(HistoryDamaged):  # a short log is read again within the time that a query waits
+            return await self._read(query, internal, stale, wait)
+        return await self._read(query, internal, stale, wait)
+
+    async def _read(self, query: Callable[[HistoryReader], _T], internal: bool, stale: bool, wait: bool) -> _T:
+        if not wait and self._is_rebuilding:
+            raise HistoryUnavailable(self._why_behind(self._machine.settled))
+        index: int = max(self._machine.settled, 1)
+        if not stale:
+            reply = await self._node.query(ListRuns("", internal=True, limit=1))  # for its index: no job has this name
+            if isinstance(reply.value, Refusal):
+                raise HistoryRefused(reply.value)
+            index = reply.index
+        public = None
+        with trio.move_on_after(CATCH_UP_SECONDS if wait else BATCH_SECONDS) as waiting:
+            await self._reach(index)
+            if not internal:
+                public = await self._committed_public_jobs()
+        if waiting.cancelled_caught:
+            raise HistoryUnavailable(self._why_behind(index))
+        return await self._query(query, public, index)
+
+    async def _reach(self, index: int) -> None:
+        while self._index < index:
+            if self._failure:
+                raise HistoryUnavailable(self._why_behind(index))
+            self._query_waiting.set()
+            await self._advanced.park()
+
+    async def _query(self, query: Callable[[HistoryReader], _T], public: PublicJobs | None, index: int) -> _T:
+        generation, is_copying, is_cancelled = self._generation, self._awaits_rows, [False]
+
+        def in_thread() -> _T:
+            try:
+                connection = open_for_reading(self._path)
+            except sqlite3.Error as error:
+                kind = HistoryDamaged if is_damage(error) or not self._path.exists() else HistoryUnavailable
+                raise kind(f"The history cannot be opened: {error}.") from error
+            with closing(connection):
+                return query(HistoryReader(connection, public, lambda: is_cancelled[0], index, is_copying))
+
+        try:
+            with trio.move_on_after(QUERY_SECONDS):
+                async with nullcontext() if public is None else self._external_reading:
+                    return await trio.to_thread.run_sync(in_thread, abandon_on_cancel=True, limiter=self._reading)
+            raise HistoryTimeout(TOO_SLOW)
+        except HistoryDamaged as damage:
+            if generation == self._generation:
+                self._damage, self._index, self._is_rebuilding = str(damage.__cause__ or damage), -1, True
+                self._idle.cancel()
+            raise
+        finally:
+            is_cancelled[0] = True
+
+    # A leader's state is ahead of what is committed. It may call a job public because of a record that is then lost.
+    async def _committed_public_jobs(self) -> PublicJobs:
+        while True:
+            state = self._machine.state
+            public, index = public_jobs(state), state.index
+            while self._machine.state is state and self._machine.settled < index:
+                await self._node.next_turn()
+            if self._machine.state is state and state.configured:
+                return public
+            await self._node.next_turn()
+
+    def _why_behind(self, index: int) -> str:
+        if self._failure:
+            return self._failure
+        doing = "is being rebuilt from the log" if self._is_rebuilding else "is catching up with the log"
+        return f"The history of this node {doing}: it has reached index {max(self._index, 0)} of {index}."
+
+    # Copies ---------------------------------------------------------------------------------------------------------
+
+    async def export_before(self, first_index: int) -> AsyncGenerator[bytes, None]:
+        """See `HistoryService`."""
+        with trio.move_on_after(CATCH_UP_SECONDS):
+            await self._reach(max(first_index - 1, 0))
+        request = transfer.request_before(first_index) if first_index > 1 else None
+        while request is not None:
+            if self._is_copying:
+                raise HistoryIncomplete(
+                    "This node is still copying history from other nodes. Ask another one, or wait."
+                )
+            chunk, request = await self._export(request)
+            yield chunk
+
+    async def export_chunk(self, request: bytes) -> bytes:
+        """See `BackfillStore`."""
+        return (await self._export(request))[0]
+
+    async def _export(self, request: bytes) -> tuple[bytes, bytes | None]:
+        def export(reader: HistoryReader) -> tuple[bytes, bytes | None]:
+            return reader.transact(lambda: transfer.export_chunk(reader.tables, reader.progress, request))
+
+        if self._index < 0:
+            raise HistoryUnavailable(self._why_behind(self._machine.settled))
+        return await self._query(export, None, 0)
+
+    def is_exhausted(self, peer: NodeId) -> bool:
+        """See `BackfillStore`."""
+        return peer in self._copies and self._copies[peer].is_exhausted
+
+    async def backfill_request(self, peer: NodeId) -> bytes | None:
+        """See `BackfillStore`."""
+        if self._is_rebuilding or not self._facts.wanted:
+            await trio.lowlevel.checkpoint()
+            return None
+        copy, level = self._copies.setdefault(peer, transfer.PeerCopy(self._max_age_ms)), self._machine.committed_level
+        return await self._with_writer(lambda writer: copy.first_request(writer.progress, level))
+
+    async def import_chunk(self, peer: NodeId, chunk: bytes) -> bytes | None:
+        """See `BackfillStore`."""
+        if (copy := self._copies.get(peer)) is None:  # the store has got a new gap
+            return None
+        return await self._with_writer(lambda writer: copy.take(writer, chunk) if writer.prepare_import() else None)
+
+    async def _with_writer(self, work: Callable[[BoundedWriter], _T]) -> _T:
+        def in_thread() -> _T:
+            if self._writer is None or self._writer.index < 0 or self._damage:
+                raise HistoryUnavailable(self._why_behind(self._machine.settled))
+            try:
+                result = work(self._writer)
+            except HistoryError:
+                raise
+            except Exception as error:
+                self._close()
+                raise HistoryUnavailable(f"The peer's history cannot be stored: {error}.") from error
+            self._note_facts(self._writer)
+            return result
+
+        result = await self._in_writer(in_thread)
+        self._report()
+        return result
+
+    # The condition --------------------------------------------------------------------------------------------------
+
+    @property
+    def _is_copying(self) -> bool:
+        """Whether the store has a gap, and a connected peer may have rows for it."""
+        return bool(self._facts.wanted) and not all(map(self.is_exhausted, self._machine.backfill_peers))
+
+    @property
+    def _awaits_rows(self) -> bool:
+        """Whether peers may have rows that the store is copying, or will copy once its disk has space again."""
+        return self._is_copying or (self._facts.lacks_space and bool(self._machine.backfill_peers))
+
+    @property
+    def health(self) -> HistoryHealth:
+        """See `HistoryService`."""
+        gaps = len(self._facts.inner_gaps)
+        if self._failure:
+            return HistoryHealth(HistoryCondition.UNAVAILABLE, gaps)
+        if self._is_starting or self._is_rebuilding or self._awaits_rows:
+            return HistoryHealth(HistoryCondition.COPYING, gaps)
+        return HistoryHealth(HistoryCondition.GAPS if gaps else HistoryCondition.COMPLETE, gaps)
+
+    def _report(self) -> None:
+        """Tell the machine what has changed."""
+        losses = self._losses.describe(self._facts, self._is_copying, self._node.wall_ms)
+        problems = tuple(filter(None, (self._failure, *losses)))
+        report = HistoryReport(self.health.condition, problems, self._facts.has_rows_to_drop)
+        if report != self._reported:
+            self._reported = report
+            self._node.report_history(report)
+
+    def _set_failure(self, failure: str) -> None:
+        self._failure = failure
+        self._advanced.unpark_all()
+        self._report()
+
+    # Writing --------------------------------------------------------------------------------------------------------
+
+    async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+        """Follow the log until cancelled. Then store the last records, so that commands find the file up to date."""
+        self._report()
+        task_status.started()
+        try:
+            await self._follow()
+        finally:
+            with trio.move_on_after(STOP_SECONDS, shield=True):
+                await self._in_writer(partial(self._finish, self._node_state()))
+
+    def _node_state(self) -> NodeState:
+        machine = self._machine
+        return NodeState(machine.settled, self._node.wall_ms, machine.committed_level, *machine.space_demand)
+
+    async def _follow(self) -> None:
+        pause = 0.0
+        while True:
+            # Nothing is settled while the node starts, or installs a snapshot.
+            while not self._machine.settled and not self._machine.space_demand.free_bytes:
+                self._is_starting = True
+                self._report()
+                await self._node.next_turn()
+            node, is_ready = self._node_state(), not self._machine.not_ready
+            self._query_waiting = trio.Event()
+            try:
+                if self._damage:
+                    raise StoreUnusable(self._damage)
+                index, has_more = await self._in_writer(partial(self._step, node))
+            except NoSpace:
+                self._set_failure(NO_SPACE)
+                await trio.sleep(SPACE_POLL_SECONDS)
+                continue
+            except Exception as error:  # noqa: BLE001 - the store must never stop the node
+                await self._recover(error, is_repeated=pause > 0)
+                await trio.sleep(pause)
+                pause = min(LAST_RETRY_SECONDS, 2 * pause or FIRST_RETRY_SECONDS)
+                continue
+            if self._damage:
+                continue
+            self._index = index
+            if index < 0:
+                self._is_rebuilding = True
+                self._copies.clear()
+            elif index >= node.through > 0:
+                pause, self._is_rebuilding, self._is_disposable = 0.0, False, False
+                self._is_starting &= not is_ready
+            self._set_failure("")
+            if not has_more:
+                await self._wait_for_work(node)
+
+    async def _wait_for_work(self, last: NodeState) -> None:
+        machine = self._machine
+        with trio.move_on_after(SPACE_POLL_SECONDS if self._facts.lacks_space else IDLE_SECONDS) as self._idle:
+            while (
+                machine.settled == last.through <= self._index
+                and machine.space_demand.free_bytes == last.demanded_bytes
+            ):
+                if self._is_starting and not machine.not_ready:
+                    return
+                await self._node.next_turn()
+                if self._facts.wanted:  # a peer may have connected
+                    self._report()
+            with trio.move_on_after(BATCH_SECONDS):
+                if not self._advanced and machine.settled and not machine.space_demand.free_bytes:
+                    await self._query_waiting.wait()
+
+    async def _recover(self, error: Exception, *, is_repeated: bool) -> None:
+        """Close the store. Set it aside if it is unusable, and remove it if the log needs all its space."""
+        self._index, self._is_rebuilding = -1, True
+        self._generation += 1
+        self._copies.clear()
+        if self._source.budget is not None:  # a store that cannot be trimmed must not let the log grow
+            self._source.budget.store_start = None
+        is_unusable = isinstance(error, StoreUnusable | LookupError) or is_damage(error)
+        dispose = (remove_store if self._is_disposable else set_aside_store) if is_unusable else None
+        if isinstance(error, StoreDisplaced):
+            dispose, self._losses.displaced_at = remove_store, self._node.wall_ms
+            self._set_failure(NO_SPACE)
+        elif is_repeated or not (is_unusable or isinstance(error, FileNotFoundError)):
+            self._set_failure(f"The history of this node cannot be written, and is not available: {error}")
+        else:
+            _log.warning("the history store cannot be used; building a new one from the log", reason=str(error))
+            self._report()
+        # SQLite finds the write-ahead log by name, so no query of the old file may see that of the new one.
+        borrowers = [object() for _ in range(READERS)]
+        try:
+            for each in borrowers:
+                await self._reading.acquire_on_behalf_of(each)
+            await self._in_writer(partial(self._close_after_error, dispose))
+        finally:
+            for each in borrowers:
+                with suppress(RuntimeError):
+                    self._reading.release_on_behalf_of(each)
+        self._damage = ""
+
+    async def _in_writer(self, work: Callable[[], _T]) -> _T:
+        return await trio.to_thread.run_sync(work, abandon_on_cancel=True, limiter=self._writing)
+
+    # In the writer's thread -----------------------------------------------------------------------------------------
+
+    def _step(self, node: NodeState) -> tuple[int, bool]:
+        """Write one transaction. Returns the store's index, and whether more work is waiting."""
+        self._source = self._source._replace(last_index=max(self._source.last_index, node.through))
+        writer = self._writer or self._open(node)
+        try:
+            has_more = writer.step(node)
+        except NoSpace:
+            raise
+        except BaseException:
+            self._close()
+            raise
+        finally:
+            self._note_facts(writer)
+        return writer.index, has_more
+
+    def _open(self, node: NodeState) -> BoundedWriter:
+        if not self._path.exists():
+            if node.demanded_bytes:
+                raise NoSpace
+            self._is_disposable = True  # until it has caught up, it has nothing that the log lacks
+        self._writer = BoundedWriter(self._path, self._source, self._retention)
+        return self._writer
+
+    def _note_facts(self, writer: BoundedWriter) -> None:
+        progress, folders = writer.progress, self._facts.set_aside
+        if folders or self._is_rebuilding:
+            with suppress(OSError):
+                folders = tuple(set_aside_folders(self._path.parent))
+        self._facts = StoreFacts(
+            start=progress.start,
+            wanted=tuple(transfer.wanted_gaps(progress, self._max_age_ms)),
+            lacks_space=progress.lacks_space,
+            space_lost_at=progress.space_lost_at,
+            has_rows_to_drop=writer.has_rows_to_drop,
+            set_aside=folders,
+        )
+
+    def _finish(self, node: NodeState) -> None:
+        deadline = time.monotonic() + STOP_SECONDS / 2
+        with suppress(Exception):  # the next start continues where the file is
+            while self._writer is not None and self._writer.index < node.through and time.monotonic() < deadline:
+                self._step(node)
+        self._close()
+
+    def _close_after_error(self, dispose: Callable[[Path], None] | None) -> None:
+        self._close()
+        self._facts = self._facts._replace(has_rows_to_drop=False) if dispose is None else StoreFacts()
+        with suppress(OSError):  # it shows again when the store is opened
+            ballast_of(self._path).unlink(missing_ok=True)  # the cause may be a full disk
+            if dispose is not None and self._path.exists():
+                dispose(self._path)
+
+    def _close(self) -> None:
+        writer, self._writer = self._writer, None
+        if writer is not None:
+            with suppress(sqlite3.Error):
+                writer.close()
+
+
+def public_jobs(state: State) -> PublicJobs:
+    """The jobs that are public now. Names that the state does not know are as public as the default definition."""
+    known = {version.name for version in state.versions.values()} | state.schedules.by_job.keys()
+    others_are_public = is_public(state, "")
+    return PublicJobs(frozenset(job for job in known if is_public(state, job) != others_are_public), others_are_public)

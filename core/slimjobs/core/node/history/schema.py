@@ -1,0 +1,180 @@
+"""The SQLite file of the history: its tables, and how it is opened.
+
+Each row is a MessagePack `body` (see `slimjobs.projections.history.rows`), beside the columns that queries filter by.
+Lists are read in the order of an index, or sorted under a LIMIT. So temporary storage stays small, and SQLite needs no
+writable directory but that of the file.
+"""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+from contextlib import suppress
+from itertools import count
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.node.history.migrations import FIRST_VERSION
+from slimjobs.eventlog.events.runs import CANCELLED
+from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE, TEMPORARY_SUFFIX, DirectoryOnDisk
+from slimjobs.projections.history.views import HistoryStatus
+
+STORE_NAME: Final = "history.sqlite"
+
+SET_ASIDE_PREFIX: Final = "unreadable-history-"
+"""With a number, the name of a folder in the data directory that has a store which the node could not use."""
+
+CACHE_KIB: Final = 256
+"""Per connection. The operating system caches the file as well, in memory that it can reclaim."""
+
+PAGE_BYTES: Final = 4096
+
+PERIOD_MS: Final = 300_000
+"""`periods` has, for each time span this long, the first run that ended in it and the last that was enqueued in it.
+They turn a range of times into one of `seq`, also if the clock was reset."""
+
+STATUS_CODES: Final = {status: code for code, status in enumerate(HistoryStatus)}
+NOT_SUCCEEDED: Final = f"status != {STATUS_CODES[HistoryStatus.SUCCEEDED]}"
+IS_OUTCOME: Final = (
+    f"status IN ({STATUS_CODES[HistoryStatus.SUCCEEDED]}, {STATUS_CODES[HistoryStatus.FAILED]})"
+    f" AND reason IS NOT '{CANCELLED}'"
+)
+
+_TABLES: Final = f"""
+CREATE TABLE meta (id INTEGER PRIMARY KEY, body);
+CREATE TABLE runs (
+    seq INTEGER PRIMARY KEY, id, job, definition, caller, schedule, status, reason,
+    enqueued_at, delay_ms, admitted_at, ended_at, private, listed, retry_of, body
+);
+CREATE INDEX runs_by_id ON runs (id);
+CREATE INDEX runs_by_job ON runs (job);
+CREATE INDEX runs_by_outcome ON runs (definition, ended_at) WHERE {IS_OUTCOME};
+CREATE INDEX runs_by_end ON runs (ended_at);
+CREATE INDEX runs_by_caller ON runs (caller) WHERE caller IS NOT NULL;
+CREATE INDEX runs_by_schedule ON runs (schedule) WHERE schedule IS NOT NULL;
+CREATE INDEX runs_by_status ON runs (status, seq, job) WHERE {NOT_SUCCEEDED};
+CREATE INDEX runs_by_reason ON runs (reason) WHERE reason IS NOT NULL;
+CREATE INDEX runs_by_original ON runs (retry_of) WHERE retry_of IS NOT NULL;
+CREATE TABLE triggers (seq INTEGER PRIMARY KEY, args, body);
+CREATE TABLE outputs (seq, attempt, failed, body, UNIQUE (seq, attempt));
+CREATE TABLE callers (name, caller, PRIMARY KEY (name, caller)) WITHOUT ROWID;
+CREATE TABLE periods (period INTEGER PRIMARY KEY, first_ended, last_enqueued);
+CREATE TABLE sums (key UNIQUE, job, private, body);
+CREATE TABLE definitions (number INTEGER PRIMARY KEY, name, has_template, args, replaced, body);
+CREATE TABLE subjects (key UNIQUE, body);
+CREATE TABLE changes (seq INTEGER PRIMARY KEY, at, kind, job, caller, private, body);
+CREATE TABLE dependencies (seq INTEGER PRIMARY KEY, at, name, body);
+CREATE INDEX dependencies_by_name ON dependencies (name);
+"""
+
+_DAMAGE_CODES: Final = frozenset(
+    {sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_IOERR_READ, sqlite3.SQLITE_IOERR_SHORT_READ}
+)
+_DAMAGE_TEXTS: Final = ("no such table", "no such column", "no such index", "unsupported file format", "JSON cannot")
+
+
+def open_for_writing(path: Path) -> sqlite3.Connection:
+    """Open the file, and create it if it is missing or empty. The connection may move between threads."""
+    if not path.exists():  # closing a descriptor of a file in use would release SQLite's locks on it
+        _resume_set_aside(path)
+        remove_store(path)
+        os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, PRIVATE_FILE_MODE))
+    connection = _connect(path, "mode=rw")
+    try:
+        # A power failure may lose the last transactions, which are then read from the log again.
+        connection.execute("PRAGMA synchronous = NORMAL")
+        if not connection.execute("PRAGMA page_count").fetchone()[0]:
+            connection.executescript(
+                f"PRAGMA page_size = {PAGE_BYTES}; PRAGMA auto_vacuum = INCREMENTAL;"
+                f"BEGIN; {_TABLES} PRAGMA user_version = {FIRST_VERSION}; COMMIT;"
+            )
+        connection.executescript(
+            "PRAGMA journal_mode = WAL; PRAGMA wal_autocheckpoint = 0; PRAGMA secure_delete = FAST;"
+            "PRAGMA busy_timeout = 50"
+        )
+    except BaseException:
+        connection.close()
+        raise
+    return connection
+
+
+def open_for_reading(path: Path, *, immutable: bool = False) -> sqlite3.Connection:
+    """Open the file read-only. With `immutable`, SQLite takes no locks and creates no files beside it."""
+    return _connect(path, "mode=ro&immutable=1" if immutable else "mode=ro")
+
+
+def _connect(path: Path, option: str) -> sqlite3.Connection:
+    uri = f"{path.absolute().as_uri()}?{option}"
+    connection = sqlite3.connect(uri, timeout=1.0, uri=True, isolation_level=None, check_same_thread=False)
+    try:
+        connection.executescript(f"PRAGMA cache_size = -{CACHE_KIB}; PRAGMA temp_store = MEMORY")
+    except BaseException:
+        connection.close()
+        raise
+    return connection
+
+
+def is_damage(error: BaseException) -> bool:
+    """Whether an error shows that the file's contents are unusable, as opposed to a failing or full disk."""
+    if isinstance(error, sqlite3.Error):
+        code = getattr(error, "sqlite_errorcode", 0)  # an extended code, whose low byte is the primary one
+        return code in _DAMAGE_CODES or code & 0xFF in _DAMAGE_CODES or str(error).startswith(_DAMAGE_TEXTS)
+    return isinstance(error, msgspec.DecodeError | UnicodeDecodeError)
+
+
+def wal_of(path: Path) -> Path:
+    """The path of the store's write-ahead log."""
+    return path.with_name(f"{path.name}-wal")
+
+
+def _files(path: Path) -> list[str]:
+    return [f"{path}{suffix}" for suffix in ("", "-wal", "-shm", "-journal")]
+
+
+def store_bytes(path: Path) -> int:
+    """The size of the store with its write-ahead log."""
+    size = 0
+    for file in _files(path):
+        with suppress(FileNotFoundError):
+            size += os.path.getsize(file)
+    return size
+
+
+def remove_store(path: Path) -> None:
+    """Remove the store's files. No connection of this process may be open."""
+    for file in _files(path):
+        Path(file).unlink(missing_ok=True)
+
+
+def set_aside_folders(directory: Path) -> list[str]:
+    """The folders with stores that were set aside."""
+    return [name for name in DirectoryOnDisk(directory).folders() if name.startswith(SET_ASIDE_PREFIX)]
+
+
+def set_aside_store(path: Path) -> None:
+    """Move the store's files into a new folder beside them. No connection of this process may be open.
+
+    The folder has a temporary name until it has all files. The main file moves first, so after a crash the store is
+    either untouched, or it is missing and `open_for_writing` moves the rest.
+    """
+    taken = set_aside_folders(path.parent)
+    names = (name for number in count(1) if (name := f"{SET_ASIDE_PREFIX}{number}") not in taken)
+    folders = (f"{name}{TEMPORARY_SUFFIX}" for name in names)
+    _move_files(path, next(folder for folder in folders if not (path.parent / folder / path.name).exists()))
+
+
+def _resume_set_aside(path: Path) -> None:
+    for folder in set_aside_folders(path.parent):
+        if folder.endswith(TEMPORARY_SUFFIX):
+            _move_files(path, folder)
+
+
+def _move_files(path: Path, temporary_folder: str) -> None:
+    directory = DirectoryOnDisk(path.parent)
+    for file in map(Path, _files(path)):
+        if file.exists():
+            directory.move_into(temporary_folder, file.name)
+    directory.rename(temporary_folder, temporary_folder.removesuffix(TEMPORARY_SUFFIX))
+    directory.sync_names()

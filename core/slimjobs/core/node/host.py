@@ -1,0 +1,39 @@
+"""Detects the facts about a node's machine on which defaults of settings depend."""
+
+from __future__ import annotations
+
+import os
+import socket
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Final
+
+from slimjobs.core.configuration.earlier_variables import EARLIER_DIRECTORY
+from slimjobs.core.configuration.host import Environment
+
+# Where the kubelet mounts a pod's service account (Kubernetes, "Accessing the Kubernetes API from a Pod").
+SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
+
+_DEFAULT_DIRECTORY_MARKS: Final = ("data/identity", "data/objects")
+"""A file that every log has, and the folder of a shared runner."""
+
+
+def detect_environment(environment: Mapping[str, str], service_account: Path = SERVICE_ACCOUNT) -> Environment:
+    """Find this machine's name, the pod's service account, and whether stderr is a terminal.
+
+    A kubeconfig counts only if the variable KUBECONFIG names it: the one in the home directory may point to an
+    unrelated cluster.
+    """
+    try:
+        namespace = (service_account / "namespace").read_text("utf-8").strip() or None
+    except (OSError, UnicodeDecodeError):
+        namespace = None
+    return Environment(
+        host_name=socket.gethostname() or "localhost",
+        in_pod="KUBERNETES_SERVICE_HOST" in environment and os.path.exists(service_account / "token"),
+        kubeconfig_given=bool(environment.get("KUBECONFIG")),
+        namespace=namespace,
+        on_terminal=sys.stderr.isatty(),
+        default_directory_used=EARLIER_DIRECTORY in environment and any(map(os.path.exists, _DEFAULT_DIRECTORY_MARKS)),
+    )

@@ -1,0 +1,141 @@
+"""One connection to a receiver: HTTP/1.1 by h11, in the event loop, so that a cancellation ends it at once.
+
+A receiver is not trusted. Only the status and `Retry-After` of its response are used, and at most `MAX_RESPONSE_BYTES`
+are read. A redirect is a status like any other.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+import re
+import socket
+import ssl
+from contextlib import suppress
+from functools import cache
+from typing import Final
+
+import h11
+import trio
+
+from slimjobs.core.node.notifications.endpoints import Endpoint
+
+MAX_RESPONSE_BYTES: Final = 32 << 10
+_READ_BYTES: Final = 4 << 10
+
+BODY_SECONDS: Final = 0.25
+"""How long to wait for the rest of a response, which is read only so that the connection can be used again."""
+
+ADDRESS_SECONDS: Final = 2.0
+"""How long to wait for one address of a host that has more."""
+
+MIN_HASHED_CERTIFICATES: Final = 50
+"""A directory with fewer is taken for an addition to the system's bundle, not for a copy of it."""
+
+CONNECTION_ERRORS: Final = (OSError, ValueError, trio.BrokenResourceError, h11.ProtocolError)
+
+
+class ReceiverConnection:
+    """Takes one request after another, while it `is_reusable`."""
+
+    def __init__(self, stream: trio.abc.Stream, tcp: trio.socket.SocketType) -> None:
+        self._stream = stream
+        self._tcp = tcp
+        self._http = h11.Connection(h11.CLIENT)
+        self._received = 0
+
+    async def post(self, endpoint: Endpoint, headers: list[tuple[str, str]], body: bytes) -> h11.Response:
+        """Returns the head of the response. Raises `CONNECTION_ERRORS`."""
+        own = [("Host", endpoint.authority), ("User-Agent", "slimjobs"), ("Content-Length", str(len(body)))]
+        if endpoint.authorization:
+            own.append(("Authorization", endpoint.authorization))
+        request = h11.Request(method="POST", target=endpoint.target, headers=own + headers)
+        events = (request, h11.Data(body), h11.EndOfMessage())
+        self._received = 0
+        await self._stream.send_all(b"".join(self._http.send(event) or b"" for event in events))
+        while not isinstance(event := await self._next_event(), h11.Response):
+            pass
+        return event
+
+    async def is_reusable(self) -> bool:
+        """Skip the body of the response. False if it is long or slow, or if the receiver closes the connection."""
+        with trio.move_on_after(BODY_SECONDS), suppress(*CONNECTION_ERRORS):
+            while self._http.their_state is h11.SEND_BODY:
+                await self._next_event()
+        if self._http.states != {h11.CLIENT: h11.DONE, h11.SERVER: h11.DONE} or self._http.trailing_data[0]:
+            return False
+        self._http.start_next_cycle()
+        return True
+
+    def close(self) -> None:
+        """Close it without waiting for the receiver."""
+        self._tcp.close()
+
+    async def _next_event(self) -> object:
+        while (event := self._http.next_event()) is h11.NEED_DATA:
+            if self._received >= MAX_RESPONSE_BYTES:
+                raise h11.RemoteProtocolError("too long")
+            content = await self._stream.receive_some(_READ_BYTES)
+            if not content:
+                raise trio.BrokenResourceError
+            self._received += len(content)
+            self._http.receive_data(bytes(content))
+        return event
+
+
+async def connect(endpoint: Endpoint, thread: trio.CapacityLimiter) -> ReceiverConnection:
+    """Raises `CONNECTION_ERRORS`. What blocks runs in a `thread` of this webhook, so it delays no other."""
+    host = endpoint.host.encode()  # as text, it would load the IDNA codec
+
+    def prepare() -> tuple[list[tuple[int, tuple[object, ...]]], ssl.SSLContext | None]:
+        found = socket.getaddrinfo(host, endpoint.port, type=socket.SOCK_STREAM)
+        return [(each[0], each[4]) for each in found], _tls_context() if endpoint.is_tls else None
+
+    addresses, tls = await trio.to_thread.run_sync(prepare, abandon_on_cancel=True, limiter=thread)
+    while True:
+        family, address = addresses.pop(0)
+        tcp = None
+        try:
+            tcp = trio.socket.socket(family, socket.SOCK_STREAM)
+            with trio.fail_after(ADDRESS_SECONDS if addresses else math.inf):
+                await tcp.connect(address)
+            stream: trio.abc.Stream = trio.SocketStream(tcp)
+            if tls is not None:  # the first request makes the handshake
+                stream = trio.SSLStream(stream, tls, server_hostname=host, https_compatible=True)
+            return ReceiverConnection(stream, tcp)
+        except BaseException as error:
+            if tcp is not None:
+                tcp.close()
+            if not addresses or not isinstance(error, OSError | trio.TooSlowError):
+                raise
+
+
+# OpenSSL parses all certificates of a bundle, but of a hashed directory only those that a handshake needs.
+@cache
+def _tls_context() -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    paths = ssl.get_default_verify_paths()
+    names = os.listdir(paths.capath) if paths.capath else []
+    if sum(name.endswith(".0") for name in names) < MIN_HASHED_CERTIFICATES:
+        context.load_default_certs()
+    else:
+        is_own_file = paths.openssl_cafile_env in os.environ
+        context.load_verify_locations(paths.cafile if is_own_file else None, paths.capath)
+    return context
+
+
+def describe_failure(error: BaseException) -> str:
+    """One of `CONNECTION_ERRORS` without its own text, which may quote the URL or the response."""
+    cause = error.__cause__ if isinstance(error, trio.BrokenResourceError) else error
+    if isinstance(cause, ssl.SSLCertVerificationError):
+        reason = re.sub(r",? [^,]*'.*", "", cause.verify_message)  # a mismatch quotes the host
+        return f"its certificate was rejected: {reason}"
+    if isinstance(cause, ssl.SSLError):
+        return f"TLS failed: {getattr(cause, 'reason', None) or 'the connection was closed'}"
+    if isinstance(cause, socket.gaierror | ValueError):
+        return "its host name cannot be resolved"
+    if isinstance(cause, OSError) and cause.errno:
+        return f"the connection failed: {os.strerror(cause.errno)}"
+    if isinstance(cause, h11.ProtocolError):
+        return "its response is not valid HTTP, or has too many headers"
+    return "it closed the connection without a response"

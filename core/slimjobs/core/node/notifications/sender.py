@@ -1,0 +1,117 @@
+"""Makes the requests to webhooks, and keeps their endpoints and idle connections."""
+
+from __future__ import annotations
+
+import time
+from collections import defaultdict
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Final
+
+import h11
+import trio
+
+from slimjobs.core.configuration.webhooks import Webhook
+from slimjobs.core.machine.inputs import DeliveryEnded
+from slimjobs.core.machine.outputs import StartDelivery
+from slimjobs.core.node.notifications.connection import CONNECTION_ERRORS, ReceiverConnection, connect, describe_failure
+from slimjobs.core.node.notifications.endpoints import Endpoint, WebhookError, load_endpoint
+from slimjobs.core.node.notifications.messages import message_body, message_headers
+from slimjobs.core.node.notifications.retry_after import retry_after_seconds
+
+TIMEOUT_SECONDS: Final = 15.0
+"""For a whole request, from resolving the host's name to the head of the response."""
+
+MAX_IDLE_CONNECTIONS: Final = 16
+
+_GONE_STATUS: Final = 410
+_GONE: Final = "it responded with status 410 (Gone), so nothing is sent until its URL changes or the leader restarts"
+
+
+class WebhookSender:
+    """Call `reload` first, and then every second or so.
+
+    An endpoint that has responded with 410 gets no further request, as Standard Webhooks asks. Its notifications stay
+    pending, so that they reach the next URL of their webhook.
+    """
+
+    def __init__(self) -> None:
+        self._endpoints: dict[str, Endpoint | str] = {}
+        self._gone: set[Endpoint] = set()
+        self._idle: list[tuple[Endpoint, ReceiverConnection]] = []
+        self._threads: dict[str, trio.CapacityLimiter] = defaultdict(lambda: trio.CapacityLimiter(1))
+
+    async def reload(self, webhooks: Mapping[str, Webhook]) -> tuple[str, ...]:
+        """Read the URLs and secrets again, and close idle connections. Returns why some webhooks cannot be used."""
+        self._endpoints = await trio.to_thread.run_sync(_load_endpoints, webhooks, abandon_on_cancel=True)
+        self._gone.intersection_update(self._endpoints.values())
+        for name in self._threads.keys() - webhooks.keys():
+            del self._threads[name]
+        self.close_idle()
+        unusable = ((name, error) for name, error in self._endpoints.items() if isinstance(error, str))
+        return tuple(f"Webhook '{name}' cannot be used on this node: {error}" for name, error in unusable)
+
+    def close_idle(self) -> None:
+        """Close the connections that have no request."""
+        while self._idle:
+            self._idle.pop()[1].close()
+
+    async def send(self, started: StartDelivery) -> DeliveryEnded:
+        """Make one request, to one of the webhooks of the last `reload`."""
+        endpoint = self._endpoints[started.webhook]
+        if isinstance(endpoint, str):
+            return DeliveryEnded(started.webhook, started.id, endpoint)
+        if endpoint in self._gone:
+            return DeliveryEnded(started.webhook, started.id, _GONE)
+        try:
+            response = await self._post(endpoint, started)
+        except trio.TooSlowError:
+            return DeliveryEnded(started.webhook, started.id, f"no response within {TIMEOUT_SECONDS:g} s")
+        except CONNECTION_ERRORS as error:
+            return DeliveryEnded(started.webhook, started.id, describe_failure(error))
+        if 200 <= response.status_code < 300:
+            return DeliveryEnded(started.webhook, started.id)
+        if response.status_code == _GONE_STATUS:
+            self._gone.add(endpoint)
+            return DeliveryEnded(started.webhook, started.id, _GONE)
+        hint = ", and redirects are not followed" if 300 <= response.status_code < 400 else ""
+        retry_after = retry_after_seconds(dict(response.headers).get(b"retry-after", b""), time.time())
+        error_text = f"it responded with status {response.status_code}{hint}"
+        return DeliveryEnded(started.webhook, started.id, error_text, retry_after)
+
+    async def _post(self, endpoint: Endpoint, started: StartDelivery) -> h11.Response:
+        body = message_body(started.notification, endpoint.format)
+        headers = message_headers(started.id, body, endpoint.keys, int(time.time()))
+        deadline = trio.current_time() + TIMEOUT_SECONDS
+
+        async def post_on(connection: ReceiverConnection) -> h11.Response:
+            is_kept = False
+            try:
+                with trio.fail_at(deadline):
+                    response = await connection.post(endpoint, headers, body)
+                is_kept = await connection.is_reusable() and len(self._idle) < MAX_IDLE_CONNECTIONS
+                return response
+            finally:
+                if is_kept:
+                    self._idle.append((endpoint, connection))
+                else:
+                    connection.close()
+
+        if idle := next((each for each in self._idle if each[0] == endpoint), None):
+            self._idle.remove(idle)
+            with suppress(*CONNECTION_ERRORS):  # the receiver may have closed it meanwhile
+                return await post_on(idle[1])
+        with trio.fail_at(deadline):
+            connection = await connect(endpoint, self._threads[started.webhook])
+        return await post_on(connection)
+
+
+def _load_endpoints(webhooks: Mapping[str, Webhook]) -> dict[str, Endpoint | str]:
+    """The endpoint of each webhook, or why it has none."""
+    endpoints: dict[str, Endpoint | str] = {}
+    for name, webhook in webhooks.items():
+        try:
+            endpoints[name] = load_endpoint(webhook)
+        except WebhookError as error:
+            endpoints[name] = str(error)
+    return endpoints

@@ -1,0 +1,112 @@
+"""Many clients follow the events of one node: each gets all of them, but they are read only once."""
+
+from __future__ import annotations
+
+import pytest
+import trio
+import trio.testing
+
+from slimjobs.core.decide.commands import Configure, DeclaredDefinition, RunRequest, Trigger
+from slimjobs.core.decide.errors import EventsGone
+from slimjobs.core.node.event_feed.cursor import OLDEST, Cursor, EventPage, EventQuery
+from slimjobs.core.node.event_feed.feed import WAKE_INTERVAL_SECONDS, EventFeed
+from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
+from slimjobs.eventlog.raft import Index
+from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, Page
+from tests.core.decide.support.log_builder import run_of
+from tests.core.machine.support.world import World
+from tests.http.support.live_node import live_node
+
+EVERYTHING = EventQuery(None, internal=True)
+READERS = 20
+
+
+@pytest.fixture
+def clock() -> trio.testing.MockClock:
+    """A clock that only moves when the test says so."""
+    return trio.testing.MockClock()
+
+
+async def test_waiting_clients_share_one_read(clock: trio.testing.MockClock) -> None:
+    async with live_node([("default", Definition(command=("run",)))]) as live:
+        end = Cursor(Index(len(live.disk.entries) + 1))
+        pages: list[EventPage] = []
+
+        async def follow() -> None:
+            page = await live.node.events(end, EVERYTHING)
+            assert isinstance(page, EventPage)
+            pages.append(page)
+
+        async with trio.open_nursery() as nursery:
+            for _ in range(READERS):
+                nursery.start_soon(follow)
+            await trio.testing.wait_all_tasks_blocked(0.01)
+            assert not pages
+            await live.node.command(Trigger((RunRequest(run_of(1), "default"),), True))
+            await trio.testing.wait_all_tasks_blocked(0.01)
+            assert not pages
+            clock.jump(WAKE_INTERVAL_SECONDS)
+        assert len(pages) == READERS
+        assert all(page is pages[0] for page in pages)
+        assert live.disk.reads == 1
+
+
+async def test_visibility_uses_committed_state() -> None:
+    def with_visibility(visibility: Visibility) -> Configure:
+        definitions = {**world.definitions, "web": Definition(command=("run",), visibility=visibility)}
+        return Configure({name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in definitions.items()})
+
+    world = World({"web": Definition(command=("run",), visibility=Visibility.PUBLIC)})
+    world.settle()
+    world.request(Trigger((RunRequest(run_of(1), "web"),), True))
+    world.request(with_visibility(Visibility.PRIVATE))
+    world.settle()
+    waits, may_continue = trio.Event(), trio.Event()
+
+    def read(index: Index, near: BatchPosition | None, through: Index, max_bytes: int) -> Page | Compacted:
+        entries = [world.disk.history[Index(each)] for each in range(index, through + 1)]
+        return Page(entries, BatchPosition("", 0))
+
+    async def next_turn() -> None:
+        waits.set()
+        await may_continue.wait()
+
+    feed, pages = EventFeed(world.machine, read, next_turn), list[EventPage | EventsGone]()
+
+    async def request_page() -> None:
+        pages.append(await feed.events(OLDEST, EventQuery("web", internal=False)))
+
+    world.call(with_visibility(Visibility.PUBLIC))
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(request_page)
+        with trio.fail_after(10):
+            await waits.wait()
+        assert not pages, "a record on no disk has opened it"
+        world.settle()
+        may_continue.set()
+    [page] = pages
+    assert isinstance(page, EventPage)
+    assert page.events
+
+
+async def test_records_skip_a_gap_unless_another_node_may_fill_it() -> None:
+    world = World({"web": Definition(command=("run",))})
+    world.settle()
+
+    def read(index: Index, near: BatchPosition | None, through: Index, max_bytes: int) -> Page | Compacted:
+        if index < through:  # as release 0.1.0 leaves it: no event says that this was dropped
+            return Compacted(through, from_snapshot=False)
+        return Page([world.disk.history[index]], BatchPosition("", 0))
+
+    async def first_page(accept_gap: bool = False):
+        feed = EventFeed(world.machine, read, trio.lowlevel.checkpoint)
+        return await feed.records(Index(1), Index(1), accept_gap=accept_gap)
+
+    state, last = world.machine.state, world.machine.settled
+    state.level = 2
+    assert (await first_page()).first == last
+    state.members["other"] = 99
+    assert "; other may have older entries. Add" in (await first_page()).detail
+    assert (await first_page(accept_gap=True)).first == last
+    state.history_dropped["other"] = last - 1
+    assert (await first_page()).first == last

@@ -1,0 +1,143 @@
+"""The history store in a running node."""
+
+import os
+import shutil
+import threading
+from contextlib import asynccontextmanager
+
+import pytest
+import trio
+
+from slimjobs.core.machine.cluster.compaction import SpaceDemand
+from slimjobs.core.machine.machine import Machine
+from slimjobs.core.machine.requests.queries import ShowStatus
+from slimjobs.core.node.history import live
+from slimjobs.core.node.history.api import HistoryTimeout, HistoryUnavailable
+from slimjobs.core.node.history.schema import STORE_NAME
+from slimjobs.core.node.history.writer import HistoryWriter
+from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume
+from slimjobs.projections.history.views import RunFilter
+from tests.bench.callers import running_node, trigger
+from tests.core.node.history.test_offline import SPOILERS, damage_runs, remove
+
+
+@asynccontextmanager
+async def serving(directory):
+    """A node with one run more than it had."""
+    with trio.fail_after(30):
+        async with running_node(directory, with_history=True) as node:
+            yield node
+
+
+async def count_runs(node):
+    return len((await node.history.read(lambda history: history.runs(RunFilter(), 1000), internal=True)).value)
+
+
+async def until(node, holds):
+    while not holds():
+        await node.next_turn()
+
+
+async def test_read_reflects_every_acknowledged_trigger(tmp_path):
+    async with serving(tmp_path) as node:
+        for count in range(2, 20):
+            await trigger(node)
+            assert await count_runs(node) == count
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("spoil", SPOILERS)
+async def test_unusable_store_is_set_aside_at_the_start(tmp_path, spoil):
+    async with serving(tmp_path / "data") as node:
+        await count_runs(node)
+    spoil(tmp_path / "data" / STORE_NAME)
+    async with serving(tmp_path / "data") as node:
+        assert await count_runs(node) == 2
+        if spoil is not remove:
+            await until(node, node.problems)
+            [problem] = node.problems()
+            assert "moved it to the folder unreadable-history-1" in problem
+            assert (tmp_path / "data" / "unreadable-history-1" / STORE_NAME).stat().st_size
+            shutil.rmtree(tmp_path / "data" / "unreadable-history-1")
+            await trigger(node)
+        await until(node, lambda: not node.problems())
+
+
+@pytest.mark.parametrize("spoil", [remove, damage_runs])
+async def test_store_that_breaks_in_use_is_rebuilt_within_the_query(tmp_path, spoil):
+    async with serving(tmp_path) as node:
+        await count_runs(node)
+        spoil(tmp_path / STORE_NAME)
+        if spoil is damage_runs:  # the write-ahead log has a newer version of that page
+            os.truncate(tmp_path / f"{STORE_NAME}-wal", 0)
+        assert await count_runs(node) == 1
+
+
+@pytest.mark.slow
+async def test_failing_store_is_a_problem_until_it_works_again(tmp_path):
+    (tmp_path / STORE_NAME).mkdir()
+    async with serving(tmp_path) as node:
+        await until(node, node.problems)
+        assert "history of this node cannot be written" in node.problems()[0]
+        with pytest.raises(HistoryUnavailable, match="cannot be written"):
+            await count_runs(node)
+        await trigger(node)
+        budget = node.history._source.budget
+        assert budget.store_start is None, "the log must not wait for this store"
+        (tmp_path / STORE_NAME).rmdir()
+        await until(node, lambda: not node.problems())
+        assert await count_runs(node) == 2
+        assert budget.store_start == 1
+
+
+async def test_stalled_writer_blocks_only_queries(tmp_path, monkeypatch):
+    released, advance = threading.Event(), HistoryWriter.advance
+    monkeypatch.setattr(HistoryWriter, "advance", lambda *arguments: released.wait(30) and advance(*arguments))
+    async with serving(tmp_path) as node:
+        await trigger(node)
+        with monkeypatch.context() as patched:
+            patched.setattr(live, "CATCH_UP_SECONDS", 0.05)
+            with pytest.raises(HistoryUnavailable, match=r"being rebuilt from the log: it has reached index 0 of \d"):
+                await count_runs(node)
+        released.set()
+        assert await count_runs(node) == 2
+
+
+async def test_slow_queries_are_cancelled(tmp_path, monkeypatch):
+    endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
+
+    async def ask(node):
+        with pytest.raises(HistoryTimeout, match="took too long"):
+            await node.history.read(lambda each: each.transact(lambda: each.tables.value(endless)), internal=True)
+
+    async with serving(tmp_path) as node:
+        await count_runs(node)
+        with monkeypatch.context() as patched:
+            patched.setattr(live, "QUERY_SECONDS", 0.3)
+            async with trio.open_nursery() as nursery:
+                for _ in range(live.READERS + 1):
+                    nursery.start_soon(ask, node)
+                await trigger(node)
+        assert await count_runs(node) == 2
+
+
+@pytest.mark.slow
+async def test_store_is_removed_only_if_the_log_needs_all_of_it(tmp_path, monkeypatch):
+    monkeypatch.setattr(DirectoryOnDisk, "volume", lambda _: Volume(1 << 30, 1 << 29))
+    async with serving(tmp_path) as node:
+        await count_runs(node)
+        with monkeypatch.context() as patched:
+            patched.setattr(Machine, "space_demand", SpaceDemand(1 << 30, is_tight=True))
+            await trigger(node)
+            assert await count_runs(node) == 2
+            patched.setattr(Machine, "space_demand", SpaceDemand((1 << 29) + 50_000, is_tight=True))
+            await trigger(node)
+            while list(tmp_path.glob(f"{STORE_NAME}*")):
+                await node.query(ShowStatus(True))
+            with pytest.raises(HistoryUnavailable, match="the disk is full"):
+                await count_runs(node)
+        await trigger(node)
+        await until(node, lambda: node.history.health.condition == "Complete")
+        assert await count_runs(node) == 4
+        [problem] = node.problems()
+        assert "dropped its oldest history" in problem

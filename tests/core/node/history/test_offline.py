@@ -1,0 +1,162 @@
+"""The history of a data directory without a node."""
+
+import shutil
+import sqlite3
+import tarfile
+import tempfile
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from slimjobs.core.node.history.api import HistoryUnavailable
+from slimjobs.core.node.history.offline import open_history
+from slimjobs.core.node.history.schema import STORE_NAME
+from slimjobs.core.node.history.trimming import trim_by_size
+from slimjobs.eventlog.events.cluster import Checkpoint
+from slimjobs.eventlog.events.record import Record, decode_record, encode_record
+from slimjobs.eventlog.events.runs import RunEnqueued, RunsExpired
+from slimjobs.eventlog.raft import Entry, EntryKind
+from slimjobs.eventlog.storage.log_reader import read_log
+from slimjobs.projections.history.views import ChangeFilter, RunFilter
+from tests.core.decide.support.log_builder import FIB, LogBuilder
+from tests.core.node.history.support.logs import LoggedDirectory
+from tests.core.node.history.support.oracle import all_pages, assert_equals_fold
+
+RELEASED = Path(__file__).parents[3] / "compatibility" / "released"
+
+
+@pytest.fixture
+def log(tmp_path):
+    builder = LogBuilder()
+    builder.configure({"fib": FIB})
+    with closing(LoggedDirectory(tmp_path / "data", builder)) as log:
+        builder.trigger(*["fib"] * 30)
+        builder.drain()
+        log.store.catch_up(log.write())
+        log.store.close()
+        yield log
+
+
+def contents(directory):
+    return {path.name: path.read_bytes() for path in directory.iterdir()}
+
+
+def entries_read(log):
+    """Check the offline history. Returns the number of entries that it took from the log."""
+    before, reports = contents(log.directory), [(0, 0)]
+    with open_history(log.directory, lambda *report: reports.append(report)) as history:
+        assert len(history.runs(RunFilter(), 100).value) == len(log.builder.runs)
+        assert_equals_fold(history, log.records)
+    assert contents(log.directory) == before
+    assert reports[-1][0] == reports[-1][1]
+    return reports[-1][0]
+
+
+def test_current_store_is_used_as_it_is(log):
+    assert entries_read(log) == 0
+
+
+def test_store_that_is_behind_is_continued_in_a_copy(log):
+    log.builder.enqueue("fib")
+    log.write()
+    assert entries_read(log) == 1
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        lambda history, first: history.run(first).value,
+        lambda history, _: all_pages(history.runs, RunFilter()),
+        lambda history, _: all_pages(history.runs, RunFilter(from_ms=1)),
+        lambda history, _: all_pages(history.changes, ChangeFilter()),
+    ],
+    ids=["run", "runs", "period", "changes"],
+)
+def test_trimmed_rows_are_read_from_the_log(log, query):
+    first, reports = log.builder.runs[0][1], []
+    log.builder.append((RunsExpired((first,)),))
+    with log.history() as history:
+        expected = query(history, first)
+    for _ in range(2):  # the expired run, then the changes
+        trim_by_size(log.store.writer, 2000)
+    with log.history() as history:
+        assert query(history, first) != expected
+    log.store.close()
+    with open_history(log.directory, lambda *report: reports.append(report)) as history:
+        assert history.run(log.builder.runs[-1][1]).value is not None
+        assert not reports, "the store has this run"
+        assert query(history, first) == expected
+
+
+def remove(path):
+    path.unlink()
+
+
+def overwrite(path):
+    path.write_bytes(b"no database" * 1000)
+
+
+def damage_runs(path):
+    with closing(sqlite3.connect(path)) as connection:
+        (page,) = connection.execute("SELECT rootpage FROM sqlite_master WHERE name = 'runs'").fetchone()
+    with path.open("r+b") as file:
+        file.seek((page - 1) * 4096)
+        file.write(b"\xff" * 4096)
+
+
+def change_schema(path):
+    with closing(sqlite3.connect(path)) as connection:
+        connection.execute("PRAGMA user_version = 99")
+
+
+def replace_by_foreign(path):
+    with closing(LoggedDirectory(path.parent.with_name("other"), LogBuilder())) as other:
+        other.store.catch_up(other.write())
+    shutil.copy(other.store.path, path)
+
+
+SPOILERS = [remove, overwrite, damage_runs, change_schema, replace_by_foreign]
+
+
+@pytest.mark.parametrize("spoil", SPOILERS)
+def test_unusable_store_is_rebuilt_elsewhere(log, spoil):
+    spoil(log.directory / STORE_NAME)
+    assert entries_read(log) == log.write()
+
+
+def test_store_of_diverged_log_is_not_used(log):
+    log.builder.enqueue("fib")
+    log.store.catch_up(log.write())
+    log.store.close()
+    last, other = log.write(), encode_record(Record(log.builder.now, "checkpoint", (Checkpoint(),)))
+    log.storage.append(last - 1, [Entry(last, 1, EntryKind.RECORD, other)])
+    with open_history(log.directory) as history:
+        assert len(history.runs(RunFilter(), 100).value) == 30
+
+
+def test_missing_temporary_directory_is_explained(log, monkeypatch):
+    log.store.remove()
+    monkeypatch.setattr(tempfile, "tempdir", str(log.directory / "missing"))
+    with pytest.raises(HistoryUnavailable, match="TMPDIR"), open_history(log.directory):
+        pass
+
+
+@pytest.mark.parametrize("archive", sorted(RELEASED.glob("*/*.tar.gz")), ids=lambda path: path.name)
+def test_released_directories_have_a_history(archive, tmp_path):
+    with tarfile.open(archive) as files:
+        files.extractall(tmp_path, filter="data")
+    directories = [path.parent for path in tmp_path.rglob("identity")]
+    assert directories
+    for directory in directories:
+        entries = list(read_log(directory).entries())
+        records = [(each.index, decode_record(each.payload)) for each in entries if each.kind is EntryKind.RECORD]
+        enqueued = {event.run for _, record in records for event in record.events if isinstance(event, RunEnqueued)}
+        has_store = (directory / STORE_NAME).exists()  # the released stores are complete, whatever their logs lack
+        with open_history(directory) as history:
+            stored = {row.id for row in all_pages(history.runs, RunFilter(), 1000)}
+            assert stored >= enqueued
+            assert stored
+            assert history.progress.start.index == (1 if has_store else entries[0].index)
+            if entries[0].index == 1:
+                assert_equals_fold(history, records)

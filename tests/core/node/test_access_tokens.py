@@ -1,0 +1,83 @@
+"""The file of named tokens: its format, its errors, and its reload."""
+
+import secrets
+
+import pytest
+import trio
+import trio.testing
+
+from slimjobs.core.node.access_tokens import MAX_FILE_BYTES, MAX_PROBLEMS, POLL_SECONDS, AccessTokens
+
+FIRST, SECOND = "3f9a1c7e5b2d8046a1b2c3d4e5f60718", "Zm9v+YmFy/cXV4_c2Vj.cmV0~MTIz-NDU2Nzg="
+
+
+@pytest.fixture
+def file(tmp_path):
+    return tmp_path / "tokens"
+
+
+def name_of(tokens, token):
+    return getattr(tokens.find(token.encode()), "name", None)
+
+
+def test_file_may_have_comments_and_several_tokens_of_a_name(file):
+    file.write_text(f"\ufeff# team\r\n\r\nalice@example.com:{FIRST}\r\n  alice@example.com : {SECOND}")
+    tokens = AccessTokens(file)
+    assert tokens.problems == ()
+    assert [name_of(tokens, each) for each in (FIRST, SECOND)] == ["alice@example.com"] * 2
+    assert [name_of(tokens, each) for each in (FIRST[:-1], f"{FIRST}0", FIRST.upper(), "")] == [None] * 4
+
+
+@pytest.mark.parametrize(
+    ("line", "error"),
+    [
+        (SECOND, "expected a name, a colon and a token"),
+        (f":{SECOND}", "the name must have"),
+        (f"bob smith:{SECOND}", "the name must have"),
+        (f"{FIRST[::-1]}:bobby", "32 to 512 characters"),
+        (f"bob:{SECOND[:31]}", "32 to 512 characters"),
+        (f"bob:{secrets.token_hex(257)}", "32 to 512 characters"),
+        (f"bob:{SECOND} # comment", "may contain only"),
+        (f'bob:"{SECOND}"', "may contain only"),
+        ("bob:" + "x" * 40, "easy to guess"),
+        ("bob:" + "0123456789abcdef" * 2, "easy to guess"),
+        (f"bob:{FIRST}", "an earlier line has the same token"),
+    ],
+    ids=range(11),
+)
+def test_wrong_line_is_named_but_not_quoted(file, line, error):
+    file.write_text(f"# team\nalice:{FIRST}\n{line}\n")
+    tokens = AccessTokens(file)
+    [problem] = tokens.problems
+    assert f"line 3 of {file}" in problem
+    assert error in problem
+    assert not any(part[:5] in problem.replace(str(file), "") for part in line.split(":") if part)
+    assert name_of(tokens, FIRST) == "alice"
+    assert name_of(tokens, line.rpartition(":")[2]) == ("alice" if FIRST in line else None)
+
+
+def test_unsuitable_file_has_few_problems(file):
+    assert "No such file" in AccessTokens(file).problems[0]
+    assert "Is a directory" in AccessTokens(file.parent).problems[0]
+    file.write_bytes(b"\xff\0\n" * 100)
+    assert len(AccessTokens(file).problems) == MAX_PROBLEMS + 1
+    file.write_bytes(b"#" * (MAX_FILE_BYTES + 1))
+    assert "larger than" in AccessTokens(file).problems[0]
+
+
+async def test_broken_reload_still_revokes(file, mock_clock, nursery):
+    file.write_text(f"alice:{FIRST}\nbob:{SECOND}")
+    tokens, (send, reports) = AccessTokens(file), trio.open_memory_channel(9)
+    nursery.start_soon(tokens.reload_forever, send.send_nowait)
+
+    async def reloaded():
+        await trio.testing.wait_all_tasks_blocked()
+        mock_clock.jump(POLL_SECONDS)
+        return len(await reports.receive()), name_of(tokens, FIRST), name_of(tokens, SECOND)
+
+    file.write_text(f"bob:{SECOND}\ncarol")
+    assert await reloaded() == (1, None, "bob")
+    file.unlink()
+    assert await reloaded() == (1, None, None)
+    file.write_text(f"alice:{FIRST}")
+    assert await reloaded() == (0, "alice", None)

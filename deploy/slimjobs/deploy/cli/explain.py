@@ -10,7 +10,7 @@ from click.core import ParameterSource
 
 from slimjobs.core.node.event_feed.text import format_event
 from slimjobs.deploy.cli.client import Row
-from slimjobs.deploy.cli.history_source import find_run, open_source
+from slimjobs.deploy.cli.history_location import open_source
 from slimjobs.deploy.cli.options import LogLocation, data_directory, history_options, run_argument
 from slimjobs.deploy.cli.run_text import warn_if_partial
 from slimjobs.deploy.cli.tables import print_line
@@ -41,10 +41,10 @@ def explain(name_id: str, as_json: bool, url: str, directory: LogLocation | None
         if (default / IDENTITY).exists():
             with open_source(url, default) as source:
                 if url_from is ParameterSource.DEFAULT or source.run(run_id) is not None:
-                    run = find_run(source, name)
+                    run = source.find_run(name)
     if run is None:
         with open_source(url, directory) as source:
-            run = find_run(source, name)
+            run = source.find_run(name)
     warn_if_partial(run)
     if as_json:
         print_line(json.dumps({"Job": run["Job"], "Events": run["LogEvents"], "HeldBack": run["Waits"]}))

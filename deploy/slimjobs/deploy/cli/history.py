@@ -14,15 +14,8 @@ import click
 from slimjobs.client import JobRun
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.filters import TIMES, HistoryFilter, RunOptions, period_options, run_filter, run_options
-from slimjobs.deploy.cli.history_source import (
-    HistorySource,
-    Listing,
-    OutputNotFound,
-    describe_extent,
-    earlier_attempt_note,
-    missing_periods,
-    open_source,
-)
+from slimjobs.deploy.cli.history_location import open_source
+from slimjobs.deploy.cli.history_source import HistorySource, Listing, OutputNotFound
 from slimjobs.deploy.cli.json_stream import print_array
 from slimjobs.deploy.cli.options import LogLocation, history_options
 from slimjobs.deploy.cli.output import write_output
@@ -172,7 +165,7 @@ def _print_listing(
             _print_csv(source.csv(listing, where, limit), report)
         else:
             print_rows(source, counted(source.rows(listing, where, DEFAULT_ROWS + 1 if capped else limit)))
-    begins = f"the history {describe_extent(source)}"
+    begins = f"the history {source.describe_extent()}"
     if source.partial:
         begins += " (it is partial: runs triggered before then may be missing or lack details)"
     if _touches_gap(source, since, until, active_at):
@@ -191,7 +184,7 @@ def _touches_gap(source: HistorySource, since: int | None, until: int | None, ac
     return any(
         any(first <= at < last for at in moments)
         or (since is not None and since < last and (until is None or first < until))
-        for first, last in missing_periods(source)
+        for first, last in source.missing_periods()
     )
 
 
@@ -259,7 +252,7 @@ def _failure(source: HistorySource, run: Row, tail: int) -> list[str]:
             text = _tail(source, run, tail).replace("\r\n", "\n").expandtabs()
         except OutputNotFound as missing:
             return [*lines, f"  output: not available. {missing}"]
-        if note := earlier_attempt_note(source, run):
+        if note := source.earlier_attempt_note(run):
             lines.append(f"  note:   {note}")
         lines += [f"  | {line}" for line in text.removesuffix("\n").split("\n")] if text else ["  output: empty"]
     return lines

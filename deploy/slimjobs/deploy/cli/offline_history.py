@@ -24,9 +24,9 @@ from slimjobs.core.node.history.rendering import (
 )
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.filters import HistoryFilter
-from slimjobs.deploy.cli.history_source import PAGE_ROWS, Listing, OutputNotFound
+from slimjobs.deploy.cli.history_source import PAGE_ROWS, HistorySource, Listing, OutputNotFound
 from slimjobs.deploy.cli.log import LOG_ERRORS
-from slimjobs.deploy.cli.replay import parse_job_name, plain_json
+from slimjobs.deploy.cli.offline import parse_job_name, plain_json
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import progress
 from slimjobs.eventlog.events.runs import parse_run_id
@@ -60,15 +60,11 @@ def open_offline_history(directory: Path) -> Iterator[OfflineHistory]:
         raise CommandError(ExitCode.FAILED, str(error)) from None
 
 
-class OfflineHistory:
+class OfflineHistory(HistorySource):
     """The `HistorySource` of a data directory."""
 
     def __init__(self, queries: HistoryQueries, location: str) -> None:
         self._queries, self.location = queries, location
-        self.begins_at, self.partial, self.truncated = 0, False, False
-        self.gaps: list[tuple[int, int]] = []
-        self.ends_at: int | None = None
-        self.kept_attempt: int | None = None
 
     def rows(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
         pages = self._runs(where, limit) if listing == "runs" else self._changes(where, limit)

@@ -12,7 +12,7 @@ from slimjobs.client.errors import UNAVAILABLE
 from slimjobs.client.transport import with_query
 from slimjobs.client.watch import POLL_SECONDS, run_path
 from slimjobs.deploy.cli.client import connect
-from slimjobs.deploy.cli.history_source import earlier_attempt_note, find_run, open_source
+from slimjobs.deploy.cli.history_location import open_source
 from slimjobs.deploy.cli.options import LogLocation, history_options, run_argument
 from slimjobs.deploy.cli.run_text import report_status
 from slimjobs.deploy.exits import CommandError
@@ -46,13 +46,13 @@ def show_output(
             refusal = refused
     try:
         with open_source(url, directory) as source:
-            found = find_run(source, run)
+            found = source.find_run(run)
             write_output(source.output(found["Id"], attempt, tail))
     except (CommandError, ClientError):
         if refusal is None or "History" in refusal.problem:
             raise
         raise refusal from None
-    if attempt is None and (note := earlier_attempt_note(source, found)):
+    if attempt is None and (note := source.earlier_attempt_note(found)):
         print_stderr(f"slimjobs: {note}")
     if source.truncated:
         print_stderr("slimjobs: only the end of this output was kept (KeepFailedOutputBytes)")

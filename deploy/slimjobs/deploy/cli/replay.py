@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
@@ -15,6 +14,7 @@ from slimjobs.client.json_reader import JsonReader
 from slimjobs.core.decide.runs.deletion import unknown_run
 from slimjobs.deploy.cli.json_stream import print_array
 from slimjobs.deploy.cli.log import state_at
+from slimjobs.deploy.cli.offline import parse_job_name, plain_json
 from slimjobs.deploy.cli.options import (
     MAX_MS,
     ArchiveLocation,
@@ -28,7 +28,6 @@ from slimjobs.deploy.cli.options import (
 from slimjobs.deploy.cli.runs import print_run, print_runs, print_status
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
-from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.http.schemas.responses import run_json, status_json
 from slimjobs.projections.runs.listing import (
@@ -130,21 +129,11 @@ def _run_detail(state: State, job: str, run: RunId) -> Any:
     return plain_json(run_json(detail, internal=True))
 
 
-def plain_json(view: object) -> Any:  # parsed JSON, which Python's types cannot describe
-    return json.loads(msgspec.json.encode(view))
-
-
 def _parse_run(selection: str) -> tuple[str, RunId]:
     name, text = split_name_and_id(selection)
     if (run := parse_run_id(text)) is None:
         raise CommandError(ExitCode.USAGE, f"'{text}' is not a run id; 'slimjobs history {name}' shows them")
     return parse_job_name(name), run
-
-
-def parse_job_name(text: str) -> str:
-    if (name := job_name(text)) is None:
-        raise CommandError(ExitCode.USAGE, f"'{text}' is not a valid job name: {JOB_NAME_RULE}")
-    return name
 
 
 def _format_time(milliseconds: int) -> str:

@@ -13,7 +13,7 @@ from slimjobs.client.json_reader import JsonReader
 from slimjobs.client.transport import quote_segment
 from slimjobs.core.configuration.nearest import nearest
 from slimjobs.deploy.cli.client import Row, connect
-from slimjobs.deploy.cli.history_source import find_run, open_source
+from slimjobs.deploy.cli.history_location import open_source
 from slimjobs.deploy.cli.json_stream import print_array, print_chunks
 from slimjobs.deploy.cli.options import LogLocation, client_options, history_options, run_argument
 from slimjobs.deploy.cli.run_text import (
@@ -149,7 +149,7 @@ def show_run(run: str, url: str, directory: LogLocation | None, as_json: bool) -
     """
     if directory is not None:
         with open_source(url, directory) as source:
-            print_run(find_run(source, run_argument(run)), as_json)
+            print_run(source.find_run(run_argument(run)), as_json)
         return
     print_run(connect(url).get(run_argument(run)).raw, as_json)
 

@@ -17,7 +17,7 @@ from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.eventlog.storage.requests import SnapshotHeader
 from slimjobs.eventlog.transport.hello import Hello
 from slimjobs.projections.snapshot import ROW_TYPES
-from slimjobs.projections.state import Departure, QueuedRun
+from slimjobs.projections.state import QueuedRun, Tombstone
 
 SHARED = {"event": Event, "definition": Definition, "overrides": Overrides, "plan": Plan}
 """Types that occur in many places. They are described once."""
@@ -31,7 +31,7 @@ ROOTS = {
     "runner-file": RunObject,
     "snapshot-header": SnapshotHeader,
     "queued-run": QueuedRun,
-    "departure": Departure,
+    "departure": Tombstone,
     **{f"snapshot-table-{number}": row for number, row in ROW_TYPES.items()},
 }
 

@@ -38,7 +38,7 @@ def test_backup_is_restored_whole(file, tmp_path):
         pass
     assert (log.state.cluster, set(log.state.current)) == (result.cluster, {"default", "fail", "long", "report"})
     assert [each.plan.expression for each in log.state.schedules.by_id.values()] == ["@yearly"]
-    assert (log.state.queues["report"].cap, len(log.state.keys)) == (2, 1)
+    assert (log.state.queues["report"].effective_cap, len(log.state.keys)) == (2, 1)
 
     with open_history(tmp_path) as history:
         runs = history.runs(RunFilter(), 10)

@@ -10,8 +10,7 @@ from typing import get_args
 import msgspec
 import pytest
 
-from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.type_names import TYPE_NAMES
+from slimjobs.eventlog.events.record import TYPE_NAMES, Event
 from slimjobs.http.openapi.document import document
 from slimjobs.http.openapi.schema_names import SCHEMA_NAMES
 from slimjobs.http.openapi.schemas import REF_TEMPLATE, schemas_of

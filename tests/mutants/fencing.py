@@ -48,13 +48,13 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/decide/runs/trigger.py",
         "if queue.free <= taken or",
         "shown = sum(1 for run in queue.holders if run in state.active and state.active[run].uid)\n"
-        "        if queue.slots - shown <= taken or",
+        "        if queue.cap - shown <= taken or",
         ("core/decide/runs/test_trigger.py::test_undefined_names_share_default_queue",),
     ),
     Mutant(
         "forgotten-run-is-enqueued-again",
         "core/decide/runs/trigger.py",
-        "oldest = oldest_departure(state) if command.repeated else None",
+        "oldest = oldest_tombstone(state) if command.repeated else None",
         "oldest = None",
         ("core/decide/runs/test_trigger.py::test_repeated_trigger_may_have_unknown_outcome",),
     ),

@@ -13,14 +13,14 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "changed-definition-ignores-the-limit",
         "projections/state.py",
-        "return (slots if self.ceiling is None else min(slots, self.ceiling)) - self.taken",
+        "return (cap if self.operator_limit is None else min(cap, self.operator_limit)) - self.taken",
         "return slots - self.taken",
         (f"{RESTRICTIONS}::test_restriction_outlasts_a_changed_definition",),
     ),
     Mutant(
         "snapshot-forgets-the-pause",
         "projections/snapshot.py",
-        "        update_ceiling(state, name)",
+        "        update_operator_limit(state, name)",
         "        pass",
         (f"{RESTRICTIONS}::test_snapshot_restores_the_free_slots",),
     ),

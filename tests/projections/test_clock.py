@@ -9,7 +9,7 @@ from slimjobs.eventlog.events.cluster import ClockReset, LevelRaised, SightLost
 from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.events.runs import ImageNotPulled, RunBound
 from slimjobs.projections.fold import apply
-from slimjobs.projections.runs.listing import departure_of
+from slimjobs.projections.runs.listing import tombstone_of
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.state import queued_numbers, unpack_finished
 from tests.core.decide.schedules.test_firing import HOUR, NOON, Clock
@@ -31,7 +31,7 @@ def times(state):
     return [
         *(queued_numbers(packed).at for packed in state.queued.values()),
         *(time for run in runs for time in (run.enqueued_at, run.admitted_at, run.ended_at, run.without_image_since)),
-        *(departure_of(state, run).at for run in state.departures),
+        *(tombstone_of(state, run).at for run in state.tombstones),
         *(each.since for each in (*state.dependencies.values(), *state.conditions.values())),
         *(key.at for _, key in state.keys.level_1_rows()),
     ]

@@ -23,8 +23,8 @@ from slimjobs.projections.fold import (
     begin_record,
 )
 from slimjobs.projections.runs.desired import Desired, desired_of
-from slimjobs.projections.runs.listing import departure_of, first_page, page_of_runs
-from slimjobs.projections.runs.tables import DEPARTURES_KEPT
+from slimjobs.projections.runs.listing import first_page, page_of_runs, tombstone_of
+from slimjobs.projections.runs.tables import TOMBSTONES_KEPT
 from slimjobs.projections.snapshot import (
     FRAME_BYTES,
     UnreadableSnapshot,
@@ -189,15 +189,15 @@ def test_run_head_is_a_prefix_of_run() -> None:
 
 
 @pytest.mark.slow
-def test_departures_are_bounded() -> None:
+def test_tombstones_are_bounded() -> None:
     builder = LogBuilder()
     builder.configure({"fib": FIB})
-    runs = [builder.enqueue("fib") for _ in range(DEPARTURES_KEPT + 1)]
+    runs = [builder.enqueue("fib") for _ in range(TOMBSTONES_KEPT + 1)]
     for run in runs:
         builder.delete("fib", run)
-    assert len(builder.state.departures) == DEPARTURES_KEPT
-    assert departure_of(builder.state, runs[0]) is None
-    assert departure_of(builder.state, runs[1]) is not None
+    assert len(builder.state.tombstones) == TOMBSTONES_KEPT
+    assert tombstone_of(builder.state, runs[0]) is None
+    assert tombstone_of(builder.state, runs[1]) is not None
 
 
 @pytest.mark.slow

@@ -1,7 +1,7 @@
 """The fold of `ClockReset`: clamps every timestamp in the state to the new current time.
 
 Shifting would need the moment at which the clock went wrong, which is unknown. Clamping is safe: everything in the log
-happened no later than now, so no lifetime or deadline ends early. Earlier timestamps, the order of keys and departures,
+happened no later than now, so no lifetime or deadline ends early. Earlier timestamps, the order of keys and tombstones,
 run histories and schedule ledgers are unchanged. So is a `NotBefore`, which the caller chose: a queued run that became
 due only by the wrong clock is delayed again.
 """
@@ -15,8 +15,8 @@ import msgspec
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, encode
 from slimjobs.eventlog.events.schedules import BackupRestored
+from slimjobs.projections.queues.restrictions import rebase_restrictions
 from slimjobs.projections.runs.follow_ups import rebase_dropped_follow_ups
-from slimjobs.projections.runs.restrictions import rebase_restrictions
 from slimjobs.projections.runs.tables import expiry_of, keep_finished, set_due
 from slimjobs.projections.schedules.tables import SCHEDULE_FOLDS
 from slimjobs.projections.state import (
@@ -24,9 +24,9 @@ from slimjobs.projections.state import (
     Run,
     State,
     queued_numbers,
-    unpack_departure,
     unpack_finished,
     unpack_queued,
+    unpack_tombstone,
 )
 
 
@@ -71,9 +71,9 @@ def _rebase_runs(state: State, at: int) -> None:
             _rebase_run(run, at)
             keep_finished(state, run)
         heapq.heappush(state.expiries, (expiry_of(state, run), run.run))
-    for run_id, packed in state.departures.items():
-        if (departure := unpack_departure(packed)).at > at:
-            state.departures[run_id] = encode(msgspec.structs.replace(departure, at=at))
+    for run_id, packed in state.tombstones.items():
+        if (tombstone := unpack_tombstone(packed)).at > at:
+            state.tombstones[run_id] = encode(msgspec.structs.replace(tombstone, at=at))
 
 
 def _rebase_run(run: Run, at: int) -> None:

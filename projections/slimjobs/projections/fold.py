@@ -63,14 +63,14 @@ from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.clock import apply_backup_restored, apply_clock_reset
 from slimjobs.projections.metrics.counters import DELETED, OTHER, REASONS, SUCCEEDED
 from slimjobs.projections.notifications.folds import NOTIFICATION_FOLDS, notify_of_end, notify_of_skip
+from slimjobs.projections.queues.restrictions import apply_queue_event, update_operator_limit
 from slimjobs.projections.runs.follow_ups import apply_follow_up
 from slimjobs.projections.runs.order import band_of
-from slimjobs.projections.runs.restrictions import apply_queue_event, update_ceiling
 from slimjobs.projections.runs.states import RUN_STATES, RunState
 from slimjobs.projections.runs.tables import (
+    add_tombstone,
     await_start,
     count_names,
-    depart,
     drop_version_if_unused,
     enter_active,
     enter_deleted,
@@ -227,9 +227,9 @@ def _declared(state: State, event: DefinitionDeclared) -> None:
     if queue is None:
         state.counters.begin(event.name)
         queue = state.queues[event.name] = Queue(event.name, state.counters.of(event.name))
-        update_ceiling(state, event.name)
-    queue.slots = event.definition.number_parallel_job
-    queue.limit = event.definition.max_queued_jobs
+        update_operator_limit(state, event.name)
+    queue.cap = event.definition.number_parallel_job
+    queue.max_queued = event.definition.max_queued_jobs
     _set_visibility(state, queue, is_public=event.definition.visibility is Visibility.PUBLIC)
     count_names(state.named, event.definition.depends_on, 1)
     if previous is not None:
@@ -447,9 +447,9 @@ def _deleted(state: State, event: RunDeleted) -> None:
     if event.run in state.queued:
         numbers, queued = leave_queue(state, event.run)
         _count(state.queue_of(numbers.definition).counters.outcomes, DELETED)
-        depart(state, event.run, queued.job, numbers.definition, deleted=True)
+        add_tombstone(state, event.run, queued.job, numbers.definition, deleted=True)
         return
-    run = state.left_queue(event.run)
+    run = state.active_or_finished(event.run)
     if run is None:
         raise _broken(state, event, "is of a run that is in no list")
     held_slot = run.run in state.active

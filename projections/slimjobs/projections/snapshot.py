@@ -31,9 +31,9 @@ from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.metrics.counters import DefinitionCounters
 from slimjobs.projections.notifications.tables import WebhookQueue
+from slimjobs.projections.queues.restrictions import update_operator_limit
 from slimjobs.projections.runs.idempotency_keys import ChunkRow, Key
 from slimjobs.projections.runs.order import DEFAULT_BAND, Band
-from slimjobs.projections.runs.restrictions import update_ceiling
 from slimjobs.projections.runs.tables import count_names, enter_active, enter_deleted, enter_finished, enter_queue
 from slimjobs.projections.schedules.tables import Schedule, from_snapshot, to_snapshot
 from slimjobs.projections.state import (
@@ -82,7 +82,7 @@ class _Table(enum.IntEnum):
     ACTIVE = 5
     FINISHED = 6
     DELETED = 7
-    DEPARTURE = 8
+    TOMBSTONE = 8
     KEY = 9
     REFUSED = 10
     CONDITION = 11
@@ -219,7 +219,7 @@ def _blocks(state: State) -> Iterator[tuple[_Table, Sequence[object]]]:
     yield from _blocks_of(_Table.ACTIVE, state.active.values(), 1)
     yield from _blocks_of(_Table.FINISHED, map(encoded_finished, state.finished.values()), 1)
     yield from _blocks_of(_Table.DELETED, state.deleted.values())
-    yield from _blocks_of(_Table.DEPARTURE, state.departures.rows())
+    yield from _blocks_of(_Table.TOMBSTONE, state.tombstones.rows())
     yield from _blocks_of(_Table.KEY, state.keys.level_1_rows())
     yield from _blocks_of(_Table.KEY_CHUNK, state.keys.chunk_rows(), 1)
     if state.clock != ClockState():
@@ -287,7 +287,7 @@ def _version_rows(state: State) -> Iterator[_VersionRow]:
 def _queue_rows(state: State) -> Iterator[_QueueRow]:
     for name in sorted(state.queues):
         queue = state.queues[name]
-        yield _QueueRow(name, queue.slots, queue.limit, *_ordinals(queue.order.bands[DEFAULT_BAND]), queue.is_public)
+        yield _QueueRow(name, queue.cap, queue.max_queued, *_ordinals(queue.order.bands[DEFAULT_BAND]), queue.is_public)
 
 
 def _band_rows(state: State) -> Iterator[_BandRow]:
@@ -302,7 +302,7 @@ def _ordinals(band: Band) -> tuple[int, int]:
 
 
 _RUN_TABLES: Final = frozenset(
-    {_Table.QUEUED, _Table.ACTIVE, _Table.FINISHED, _Table.DELETED, _Table.DEPARTURE, _Table.KEY, _Table.KEY_CHUNK}
+    {_Table.QUEUED, _Table.ACTIVE, _Table.FINISHED, _Table.DELETED, _Table.TOMBSTONE, _Table.KEY, _Table.KEY_CHUNK}
 )
 
 
@@ -390,7 +390,7 @@ def _dependency(state: State, dependency: _DependencyRow) -> None:
 
 def _queue(state: State, saved: _QueueRow) -> None:
     queue = state.queues[saved.name] = Queue(saved.name, state.counters.of(saved.name))
-    queue.slots, queue.limit = saved.slots, saved.limit
+    queue.cap, queue.max_queued = saved.slots, saved.limit
     queue.order.open_band(DEFAULT_BAND, saved.first_ordinal, saved.next_ordinal)
     queue.is_public = saved.is_public
 
@@ -429,7 +429,7 @@ def _clock(state: State, clock: ClockState) -> None:
 def _restrictions(state: State, restrictions: Restrictions) -> None:
     state.restrictions = restrictions
     for name in (*restrictions.pauses, *restrictions.limits):
-        update_ceiling(state, name)
+        update_operator_limit(state, name)
 
 
 def _schedule(state: State, schedule: Schedule) -> None:
@@ -472,7 +472,7 @@ _RESTORES: Final[Mapping[int, _Restore]] = {
     _Table.ACTIVE: _rows_of(Run, _active),
     _Table.FINISHED: _rows_of(bytes, _finished),
     _Table.DELETED: _rows_of(DeletedRun, enter_deleted),
-    _Table.DEPARTURE: _rows_of(tuple[RunId, bytes], lambda state, row: state.departures.append(*row)),
+    _Table.TOMBSTONE: _rows_of(tuple[RunId, bytes], lambda state, row: state.tombstones.append(*row)),
     _Table.KEY: _rows_of(tuple[bytes, Key], _key),
     _Table.KEY_CHUNK: _rows_of(ChunkRow, lambda state, row: state.keys.restore_chunk(row)),
     _Table.WEBHOOK: _rows_of(WebhookQueue, lambda state, row: state.notifications.restore_queue(row)),

@@ -245,7 +245,7 @@ class DeletedRun(msgspec.Struct, frozen=True, array_like=True):
     holds_slot: bool
 
 
-class Departure(msgspec.Struct, frozen=True, array_like=True):
+class Tombstone(msgspec.Struct, frozen=True, array_like=True):
     """A tombstone for a run that left the lists: its job, when, and whether it was deleted (otherwise it expired).
 
     `index` is that of the record. `private`: the definition that had accepted the run was private.
@@ -258,7 +258,7 @@ class Departure(msgspec.Struct, frozen=True, array_like=True):
     private: bool
 
 
-unpack_departure = msgspec.msgpack.Decoder(Departure).decode
+unpack_tombstone = msgspec.msgpack.Decoder(Tombstone).decode
 
 
 class Dependency(msgspec.Struct, frozen=True, array_like=True):
@@ -314,11 +314,11 @@ class Queue:
     back no others. `delayed_lanes` does so for the runs that are not due, and `delays` sorts these by `NotBefore`.
     `counters` counts what happens to them. `is_public` is the definition's last visibility.
     `predecessors` is the number of slots that running Jobs of earlier clusters of this installation hold.
-    `ceiling` is the number of slots that a pause (0) or a limit leaves; it follows from `State.restrictions`.
+    `operator_limit` is the number of slots that a pause (0) or a limit leaves; it follows from `State.restrictions`.
     """
 
     __slots__ = (
-        "ceiling",
+        "cap",
         "counters",
         "delayed_lanes",
         "delays",
@@ -327,19 +327,19 @@ class Queue:
         "holders",
         "is_public",
         "lanes",
-        "limit",
+        "max_queued",
         "name",
+        "operator_limit",
         "order",
         "predecessors",
-        "slots",
     )
 
     def __init__(self, name: str, counters: DefinitionCounters) -> None:
         self.name = name
-        self.slots = 1
-        self.ceiling: int | None = None
+        self.cap = 1
+        self.operator_limit: int | None = None
         self.predecessors = 0
-        self.limit: int | None = None
+        self.max_queued: int | None = None
         self.order = QueueOrder()
         self.lanes: dict[tuple[str, ...], Lane] = {}
         self.delayed_lanes: dict[tuple[str, ...], Lane] = {}
@@ -358,20 +358,20 @@ class Queue:
     @property
     def free(self) -> int:
         """The number of free slots; negative after the limit was lowered, until enough runs have ended."""
-        return self.cap - self.taken
+        return self.effective_cap - self.taken
 
     @property
-    def cap(self) -> int:
+    def effective_cap(self) -> int:
         """The number of slots that may be held now."""
-        return self.slots if self.ceiling is None else min(self.slots, self.ceiling)
+        return self.cap if self.operator_limit is None else min(self.cap, self.operator_limit)
 
     @property
     def is_paused(self) -> bool:
-        return self.ceiling == 0
+        return self.operator_limit == 0
 
-    def free_with(self, slots: int) -> int:
-        """What `free` would be with another number of slots."""
-        return (slots if self.ceiling is None else min(slots, self.ceiling)) - self.taken
+    def free_with(self, cap: int) -> int:
+        """What `free` would be with another cap."""
+        return (cap if self.operator_limit is None else min(cap, self.operator_limit)) - self.taken
 
 
 class JobIndex:
@@ -443,7 +443,7 @@ class State:
         self.without_image: dict[RunId, int] = {}
         self.awaiting_start: dict[RunId, None] = {}
         self.deleted: dict[RunId, DeletedRun] = {}
-        self.departures = PackedTable()
+        self.tombstones = PackedTable()
         self.keys = Keys()
         self.expiries: list[tuple[int, RunId]] = []
         self.schedules = Schedules()
@@ -466,16 +466,16 @@ class State:
             return RunState.ENDED
         if run in self.deleted:
             return RunState.DELETED
-        return RunState.LEFT if run in self.departures else None
+        return RunState.LEFT if run in self.tombstones else None
 
     def job_of(self, run: RunId) -> str | None:
         """The requested name of a run in the lists."""
         if (packed := self.queued.get(run)) is not None:
             return unpack_queued(packed).job
-        found = self.left_queue(run)
+        found = self.active_or_finished(run)
         return found.job if found is not None else None
 
-    def left_queue(self, run: RunId) -> Run | None:
+    def active_or_finished(self, run: RunId) -> Run | None:
         """Returns a run that was admitted and is still in the lists."""
         if (active := self.active.get(run)) is not None:
             return active

@@ -79,7 +79,7 @@ def test_long_history_keeps_invariants(seed: int) -> None:
 def check_indexes(state: State) -> None:
     """The state's indexes and totals must equal what a count over its tables gives."""
     queued = {run: (queued_numbers(packed), unpack_queued(packed)) for run, packed in state.queued.items()}
-    left = [run for run_id in (*state.active, *state.finished) if (run := state.left_queue(run_id)) is not None]
+    left = [run for run_id in (*state.active, *state.finished) if (run := state.active_or_finished(run_id)) is not None]
     versions = Counter([numbers.definition for numbers, _ in queued.values()] + [run.definition for run in left])
     assert versions == Counter({number: version.runs for number, version in state.versions.items()})
     assert set(state.versions) == set(versions) | set(state.current.values())

@@ -71,7 +71,7 @@ def status_of(world: World, run: int) -> RunStatus:
 
 
 def run_until(world: World, run: int, status: RunStatus) -> None:
-    while world.machine.state.left_queue(run_of(run)) is None or status_of(world, run) is not status:
+    while world.machine.state.active_or_finished(run_of(run)) is None or status_of(world, run) is not status:
         next(step for step in world.possible() if step != world.wake)()
 
 

@@ -66,7 +66,7 @@ def audit(world):
 
 def test_skipped_instant_gets_one_run(world):
     assert make_up(world, FIRST + HOUR) == RunsAccepted((run_of(1),))
-    run = world.machine.state.left_queue(run_of(1))
+    run = world.machine.state.active_or_finished(run_of(1))
     assert (run.scheduled_at, run.overrides.args) == (FIRST + HOUR, ("42",))
     world.crash()
     world.pass_time(SECOND)

@@ -337,7 +337,7 @@ def test_discovered_definitions_apply_or_report_errors(world: World) -> None:
 
 def test_cron_job_takes_over_unconfigured_name(world: World) -> None:
     finds(world, FoundDefinition("fib", definition(cap=7)))
-    assert world.machine.state.queues["fib"].slots == 2
+    assert world.machine.state.queues["fib"].cap == 2
     without = {
         name: DeclaredDefinition(each, Source.CONFIGURATION)
         for name, each in world.definitions.items()
@@ -346,7 +346,7 @@ def test_cron_job_takes_over_unconfigured_name(world: World) -> None:
     world.request(Configure(without))
     world.wake()
     world.settle_node()
-    assert world.machine.state.queues["fib"].slots == 7
+    assert world.machine.state.queues["fib"].cap == 7
 
 
 def test_restart_keeps_discovered_definitions(world: World) -> None:

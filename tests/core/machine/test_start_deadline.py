@@ -53,7 +53,7 @@ def is_stopping(world):
 
 def failure(world):
     world.settle()
-    run = world.machine.state.left_queue(run_of(1))
+    run = world.machine.state.active_or_finished(run_of(1))
     assert (run.status, run.reason) == (RunStatus.FAILED, "StartDeadlineExceeded")
     return run.detail
 

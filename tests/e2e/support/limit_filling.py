@@ -14,7 +14,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from slimjobs.core.decide.decision import Limits
 from slimjobs.eventlog.events.definitions import Overrides
-from slimjobs.projections.runs.tables import DEPARTURES_KEPT
+from slimjobs.projections.runs.tables import TOMBSTONES_KEPT
 from slimjobs.projections.state import caller_bytes
 from tests.deploy.support.nodes import configuration, until
 from tests.e2e.support import log_seeding
@@ -240,7 +240,7 @@ class Filler:
         limits, first, others = self.limits, WAITING_JOBS[0], WAITING_JOBS[1:]
         runs = limits["queued_jobs"]
         spare_keys = limits["idempotency_keys"] - runs
-        assert spare_keys >= DEPARTURES_KEPT
+        assert spare_keys >= TOMBSTONES_KEPT
         for number in range(spare_keys):
             yield from log_seeding.deleted_run(state, others[number % len(others)])
         for number in range(runs - SENT):

@@ -52,6 +52,7 @@ from slimjobs.eventlog.events.notifications import (
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.record import (
     CHAIN_START,
+    TYPE_NAMES,
     Event,
     Record,
     UnreadableRecord,
@@ -60,6 +61,7 @@ from slimjobs.eventlog.events.record import (
     extend_chain,
     founded_by,
     runs_of,
+    type_name,
 )
 from slimjobs.eventlog.events.retention import DropReason, HistoryDropped
 from slimjobs.eventlog.events.runs import (
@@ -104,7 +106,6 @@ from slimjobs.eventlog.events.schedules import (
     ScheduleSkipped,
     SkipReason,
 )
-from slimjobs.eventlog.events.type_names import TYPE_NAMES, type_name
 from slimjobs.eventlog.raft.types import Index, NodeId
 from tests.compatibility.sample_coverage import missing_samples
 

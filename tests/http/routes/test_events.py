@@ -272,7 +272,7 @@ async def test_stalled_client_buffers_nothing(service: MemoryService, external_c
 
 
 async def test_job_filter_covers_remembered_runs(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tables, "DEPARTURES_KEPT", 5)
+    monkeypatch.setattr(tables, "TOMBSTONES_KEPT", 5)
     for _ in range(10):
         await client.delete(f"/job/fib/{await trigger(client)}")
     gone = await client.get("/events?job=fib&from=1")
@@ -287,7 +287,7 @@ async def test_job_filter_covers_remembered_runs(client: Client, monkeypatch: py
 
 @pytest.mark.parametrize("query", ["job=fib", "job=fib&from=0", "job=rare"])
 async def test_incomplete_response_has_header(client, monkeypatch, query):
-    monkeypatch.setattr(tables, "DEPARTURES_KEPT", 5)
+    monkeypatch.setattr(tables, "TOMBSTONES_KEPT", 5)
     await trigger(client)
     assert "x-slimfaas-complete-from" not in (await client.get("/events?job=other")).headers
     for _ in range(10):
@@ -333,7 +333,7 @@ async def test_compacted_cursor_reports_oldest_index(tmp_path: Path, monkeypatch
 
 @pytest.mark.slow
 async def test_cli_reports_missing_events(client, monkeypatch):
-    monkeypatch.setattr(tables, "DEPARTURES_KEPT", 5)
+    monkeypatch.setattr(tables, "TOMBSTONES_KEPT", 5)
     for _ in range(10):
         await client.delete(f"/job/fib/{await trigger(client)}")
     url = f"http://127.0.0.1:{client.port}"

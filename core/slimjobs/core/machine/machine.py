@@ -172,7 +172,7 @@ class Machine:
 
     def attempt_starts(self, run: RunId) -> dict[int, int]:
         """When the attempts of a run started (Unix ms), by their numbers in the log. Of many, the middle is missing."""
-        if (known := self.state.left_queue(run)) is not None:
+        if (known := self.state.active_or_finished(run)) is not None:
             events = (each.event for each in known.history)
             return {event.attempt: event.started_at_ms for event in events if type(event) is AttemptStarted}
         # The run has expired, but its last output may still have to be kept.

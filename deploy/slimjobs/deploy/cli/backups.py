@@ -32,7 +32,7 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable
 from slimjobs.eventlog.events.schedules import BackupRestored, schedule_id_text
 from slimjobs.eventlog.storage.files import write_atomically
-from slimjobs.projections.runs.restrictions import describe_restriction, restriction_of
+from slimjobs.projections.queues.restrictions import describe_restriction, restriction_of
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule, backup_of
 from slimjobs.projections.state import State
 

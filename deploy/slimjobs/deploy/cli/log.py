@@ -21,8 +21,7 @@ from slimjobs.deploy.cli.options import MAX_MS, MIN_TIME_MS, directory_options
 from slimjobs.deploy.cli.tables import print_line
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import progress
-from slimjobs.eventlog.events.record import Record, UnreadableRecord, decode_record
-from slimjobs.eventlog.events.type_names import type_name
+from slimjobs.eventlog.events.record import Record, UnreadableRecord, decode_record, type_name
 from slimjobs.eventlog.raft import Entry, EntryKind, Index
 from slimjobs.eventlog.storage.errors import Damage, StorageError
 from slimjobs.eventlog.storage.files import DirectoryOnDisk

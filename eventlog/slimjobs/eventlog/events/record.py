@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import hashlib
 from bisect import bisect_right
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from operator import itemgetter
-from typing import cast
+from typing import Final, cast, get_args
 
 import msgspec
 
@@ -138,6 +138,8 @@ Event = (
     | BackupRestored
 )
 
+TYPE_NAMES: Final[Mapping[type[Event], str]] = {kind: kind.__name__ for kind in get_args(Event)}
+
 CHAIN_START = bytes(32)
 """The hash chain before the first record."""
 
@@ -161,6 +163,11 @@ class Record(msgspec.Struct, frozen=True, array_like=True, gc=False):
         """The actor of the event at this position, if the record names one."""
         following = bisect_right(self.actors, position, key=_position_of)
         return self.actors[following - 1][1] if following else None
+
+
+def type_name(event: Event) -> str:
+    """The public name of this event's type."""
+    return TYPE_NAMES[type(event)]
 
 
 def runs_of(record: Record) -> Iterator[RunId]:

@@ -21,9 +21,9 @@ from slimjobs.core.node.history.rendering import (
 )
 from slimjobs.eventlog.events.actors import ActorKind
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Resources, Source, Visibility
+from slimjobs.eventlog.events.record import TYPE_NAMES
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
-from slimjobs.eventlog.events.type_names import TYPE_NAMES
 from slimjobs.http.schemas.responses import (
     ClusterJson,
     DefinitionStatusJson,

@@ -28,8 +28,8 @@ from slimjobs.core.node.event_feed.cursor import (
     parse_cursor,
 )
 from slimjobs.core.node.service import Reply
+from slimjobs.eventlog.events.record import TYPE_NAMES
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
-from slimjobs.eventlog.events.type_names import TYPE_NAMES
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.middleware.negotiation import accepts_explicitly

@@ -22,8 +22,8 @@ from slimjobs.core.node.history.api import HistoryError, HistoryQueries
 from slimjobs.core.node.history.rendering import OUTPUT_SOURCE, last_lines
 from slimjobs.core.node.service import Reply
 from slimjobs.core.ports import OutputMissing, OutputUnavailable
+from slimjobs.eventlog.events.record import TYPE_NAMES
 from slimjobs.eventlog.events.runs import CANCELLED, RunFailed, job_object_name, parse_run_id, run_id_text
-from slimjobs.eventlog.events.type_names import TYPE_NAMES
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.openapi import examples
 from slimjobs.http.openapi.wire import CreatedJson

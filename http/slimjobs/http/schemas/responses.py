@@ -19,9 +19,9 @@ from slimjobs.core.node.event_feed.redaction import redacted
 from slimjobs.core.node.history.rendering import wait_detail
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.levels import addition_of
+from slimjobs.eventlog.events.record import TYPE_NAMES
 from slimjobs.eventlog.events.runs import FollowUpDropped, FollowUpEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
-from slimjobs.eventlog.events.type_names import TYPE_NAMES
 from slimjobs.projections.views import (
     DefinitionStatus,
     FollowUp,

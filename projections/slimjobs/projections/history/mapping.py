@@ -83,7 +83,7 @@ from slimjobs.projections.history.rows import (
 )
 from slimjobs.projections.history.statistics import HOUR_MS, Sums
 from slimjobs.projections.history.views import ChangeSubject, HistoryOutput, HistoryStatus
-from slimjobs.projections.runs.restrictions import restriction_of
+from slimjobs.projections.queues.restrictions import restriction_of
 from slimjobs.projections.state import DEFAULT_DEFINITION
 
 SLICE_EVENTS: Final = 1000

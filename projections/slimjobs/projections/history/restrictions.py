@@ -15,7 +15,7 @@ from slimjobs.eventlog.events.queues import QueueEvent
 from slimjobs.projections.history.rows import POSITION_BITS, StoredDependency, StoredRun
 from slimjobs.projections.history.views import HistoryWait
 from slimjobs.projections.history.waiting import Holders, queue_exit
-from slimjobs.projections.runs.restrictions import describe_restriction, kind_of, restriction_of
+from slimjobs.projections.queues.restrictions import describe_restriction, kind_of, restriction_of
 from slimjobs.projections.views import WhyKind
 
 Changes = Callable[[str], Sequence[StoredDependency]]

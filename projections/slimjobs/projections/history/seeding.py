@@ -16,7 +16,7 @@ from slimjobs.projections.history.mapping import Located, NewRows
 from slimjobs.projections.history.restrictions import as_dependency
 from slimjobs.projections.history.rows import POSITION_BITS, UNKNOWN_POSITIONS, StoredDependency, Subject, subject_key
 from slimjobs.projections.history.views import ChangeSubject
-from slimjobs.projections.runs.restrictions import event_of
+from slimjobs.projections.queues.restrictions import event_of
 from slimjobs.projections.state import DEFAULT_DEFINITION, HistoryEvent, State, caller_bytes
 
 SLICE_EVENTS, SLICE_BYTES = 250, 32 * 1024

@@ -92,7 +92,7 @@ def gauges_of(state: State, *, internal: bool, problems: int) -> Gauges:
             schedules[version.name] += len(ids)
     for name, count in schedules.items():
         rows[row_names[name if name in by_name else OTHERS]].schedules += count
-    limited = ((queue.order.length, queue.limit) for queue in state.queues.values() if queue.limit)
+    limited = ((queue.order.length, queue.max_queued) for queue in state.queues.values() if queue.max_queued)
     return Gauges(
         tuple(row for name, row in rows.items() if name != OTHERS or row.slots or row.counters.accepted),
         len(state.queued),
@@ -111,9 +111,9 @@ def gauges_of(state: State, *, internal: bool, problems: int) -> Gauges:
 
 def _add_queue(row: DefinitionGauges, state: State, queue: Queue) -> None:
     row.queued += queue.order.length
-    row.slots += queue.slots
+    row.slots += queue.cap
     row.paused += queue.is_paused
-    row.withheld_slots += queue.slots - queue.cap
+    row.withheld_slots += queue.cap - queue.effective_cap
     blocked = sum(len(lane) for names, lane in queue.lanes.items() if not_ready(state, names, state.dependencies))
     delayed = len(queue.delays)
     row.waiting_for_dependencies += 0 if queue.is_paused else blocked  # they wake no dependency

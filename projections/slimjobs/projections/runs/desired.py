@@ -110,7 +110,7 @@ def desired_of(state: State) -> Desired:
         bound = bound if run.stop is None else DesiredPhase.STOPPED
         desired.runs[run.run] = DesiredRun(bound if run.uid else DesiredPhase.EXISTS, run.uid)
     for run_id in state.finished:
-        run_ended = state.left_queue(run_id)
+        run_ended = state.active_or_finished(run_id)
         if run_ended is not None and run_ended.uid:
             desired.runs[run_id] = DesiredRun(DesiredPhase.EXPIRES, run_ended.uid)
     for deleted in state.deleted.values():

@@ -120,7 +120,7 @@ class StartEstimates:
         busy += [start + mean] * queue.predecessors
         tables = state.restrictions.pauses, state.restrictions.limits
         caps = [(each.until or _NEVER, each.slots) for table in tables if (each := table.get(queue.name)) is not None]
-        caps.append((_NEVER, min(queue.slots, queue.taken + queue.order.length)))
+        caps.append((_NEVER, min(queue.cap, queue.taken + queue.order.length)))
         phases = []
         for end in sorted({until for until, _ in caps if until > start}):
             slots = min(slots for until, slots in caps if until >= end)

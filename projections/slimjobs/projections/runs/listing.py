@@ -15,7 +15,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.eventlog.events.notifications import NotificationDelivered, NotificationGivenUp
-from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.record import Event, type_name
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
     AttemptStarted,
@@ -29,7 +29,6 @@ from slimjobs.eventlog.events.runs import (
     job_object_name,
     run_id_text,
 )
-from slimjobs.eventlog.events.type_names import type_name
 from slimjobs.projections.runs import tables
 from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.runs.estimates import StartEstimates
@@ -42,17 +41,17 @@ from slimjobs.projections.schedules.listing import schedule_row
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import (
     DEFAULT_DEFINITION,
-    Departure,
     HistoryEvent,
     JobIndex,
     Run,
     State,
+    Tombstone,
     Version,
     queued_history,
     queued_numbers,
-    unpack_departure,
     unpack_finished,
     unpack_queued,
+    unpack_tombstone,
 )
 from slimjobs.projections.views import DefinitionStatus, RunDetail, RunEvent, RunPage, RunRow, RunStatus
 
@@ -140,7 +139,7 @@ def _newly_admitted_rows(
     """Runs admitted since the previous page whose queue position no page had reached."""
     since = takewhile(lambda admission: admission >= after.new_admissions, reversed(index.admitted))
     for admission in reversed(list(since)):
-        run = state.left_queue(index.admitted[admission])
+        run = state.active_or_finished(index.admitted[admission])
         if run is None or not _is_shown(state, run, internal):
             continue
         if (state.versions[run.definition].name, place_of(run.ordinal, run.overrides)) <= (after.queue, after.place):
@@ -168,7 +167,7 @@ def _admitted_rows(
 ) -> Iterator[tuple[ListCursor, RunRow]]:
     above = after.first_admission if after.admission is None else after.admission
     for admission in dropwhile(lambda each: each >= above, reversed(index.admitted)):
-        run = state.left_queue(index.admitted[admission])
+        run = state.active_or_finished(index.admitted[admission])
         if run is not None and status in (None, run.status) and _is_shown(state, run, internal):
             yield msgspec.structs.replace(after, admission=admission), admitted_row(run)
 
@@ -223,7 +222,7 @@ def status_of(state: State, run: RunId) -> RunStatus | None:
     """The status of a run in the lists; None if it is not there."""
     if run in state.queued:
         return RunStatus.QUEUED
-    found = state.left_queue(run)
+    found = state.active_or_finished(run)
     return None if found is None else found.status
 
 
@@ -242,7 +241,7 @@ def detail_of_run(state: State, run: RunId, observed: Collection[str], now_ms: i
             why_queued(state, run, observed),
             parent=parent_of(state.cluster, run, queued.job, queued.overrides),
         )
-    found = state.left_queue(run)
+    found = state.active_or_finished(run)
     if found is None:
         return None
     definition = effective(state.versions[found.definition].definition, found.overrides)
@@ -290,17 +289,17 @@ def event_detail(event: Event) -> str:
             return ""
 
 
-def departure_of(state: State, run: RunId) -> Departure | None:
+def tombstone_of(state: State, run: RunId) -> Tombstone | None:
     """When and why a run left the lists; None if that is forgotten or unknown."""
-    packed = state.departures.get(run)
-    return None if packed is None else unpack_departure(packed)
+    packed = state.tombstones.get(run)
+    return None if packed is None else unpack_tombstone(packed)
 
 
-def oldest_departure(state: State) -> Departure | None:
-    """The oldest departure remembered, if older ones may be forgotten; otherwise None."""
-    if len(state.departures) < tables.DEPARTURES_KEPT:
+def oldest_tombstone(state: State) -> Tombstone | None:
+    """The oldest tombstone remembered, if older ones may be forgotten; otherwise None."""
+    if len(state.tombstones) < tables.TOMBSTONES_KEPT:
         return None
-    return departure_of(state, next(iter(state.departures)))
+    return tombstone_of(state, next(iter(state.tombstones)))
 
 
 def status_of_definitions(

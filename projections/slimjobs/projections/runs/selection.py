@@ -39,7 +39,7 @@ def matches(state: State, run_id: RunId, where: RunFilter) -> bool:
 
 def _as_run(state: State, run: RunId) -> Run | None:
     if (packed := state.queued.get(run)) is None:
-        return state.left_queue(run)
+        return state.active_or_finished(run)
     numbers, queued = queued_numbers(packed), unpack_queued(packed)
     return Run(
         run=run,

@@ -17,7 +17,6 @@ from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.runs.order import Lane, place_of
 from slimjobs.projections.state import (
     DeletedRun,
-    Departure,
     JobIndex,
     Queue,
     QueuedNumbers,
@@ -25,6 +24,7 @@ from slimjobs.projections.state import (
     Run,
     RunHead,
     State,
+    Tombstone,
     Version,
     caller_bytes,
     pack_finished,
@@ -33,7 +33,7 @@ from slimjobs.projections.state import (
     unpack_queued,
 )
 
-DEPARTURES_KEPT = 10_000
+TOMBSTONES_KEPT = 10_000
 
 MIN_LISTED_SECONDS = 10
 """The minimum time that an ended run stays in the lists, so that clients see how it ended even with a TTL of 0."""
@@ -203,7 +203,7 @@ def leave_lists(state: State, run: Run | RunHead, *, deleted: bool) -> None:
     queue.finished.pop(run.run, None)
     _drop_stale_expiries(state)
     del state.jobs[run.job].admitted[run.admission]
-    depart(state, run.run, run.job, run.definition, deleted=deleted)
+    add_tombstone(state, run.run, run.job, run.definition, deleted=deleted)
 
 
 # A run may leave before it expires, and most do where lists are full. Its entry stays in the heap until it reaches the
@@ -216,14 +216,14 @@ def _drop_stale_expiries(state: State) -> None:
         heapq.heapify(state.expiries)
 
 
-def depart(state: State, run: RunId, job: str, definition: int, *, deleted: bool) -> None:
+def add_tombstone(state: State, run: RunId, job: str, definition: int, *, deleted: bool) -> None:
     """Records that a run left the lists, and drops what only that run still needed."""
     if not state.jobs[job]:
         del state.jobs[job]
     version = state.versions[definition]
-    state.departures.append(run, encode(Departure(job, state.at, deleted, state.index, version.is_private)))
-    if len(state.departures) > DEPARTURES_KEPT:
-        state.departures.drop_oldest()
+    state.tombstones.append(run, encode(Tombstone(job, state.at, deleted, state.index, version.is_private)))
+    if len(state.tombstones) > TOMBSTONES_KEPT:
+        state.tombstones.drop_oldest()
     version.runs -= 1
     drop_version_if_unused(state, definition)
 

@@ -12,17 +12,17 @@ from itertools import takewhile
 
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.runs.order import ORDINAL_BITS, Lane, QueueOrder
-from slimjobs.projections.state import Queue, State, queued_numbers, unpack_departure
+from slimjobs.projections.state import Queue, State, queued_numbers, unpack_tombstone
 
 
 def is_private_run(state: State, run: RunId) -> bool:
     """Whether a run is private. False if the state does not know it."""
     if (packed := state.queued.get(run)) is not None:
         return state.versions[queued_numbers(packed).definition].is_private
-    if (admitted := state.left_queue(run)) is not None:
+    if (admitted := state.active_or_finished(run)) is not None:
         return state.versions[admitted.definition].is_private
-    departure = state.departures.get(run)
-    return run in state.deleted if departure is None else unpack_departure(departure).private
+    tombstone = state.tombstones.get(run)
+    return run in state.deleted if tombstone is None else unpack_tombstone(tombstone).private
 
 
 # A queue may have tens of thousands of private runs, and a request of an external caller must not visit them all.

@@ -11,8 +11,8 @@ from heapq import merge
 from itertools import chain, islice
 
 from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.projections.queues.restrictions import why_restricted
 from slimjobs.projections.runs.order import ORDINAL_BITS, place_of
-from slimjobs.projections.runs.restrictions import why_restricted
 from slimjobs.projections.state import Queue, Run, State, queued_numbers, unpack_queued, waiting_since
 from slimjobs.projections.views import Why, WhyKind
 
@@ -39,7 +39,7 @@ def why_queued(state: State, run: RunId, observed: Collection[str]) -> tuple[Why
     if queue.free <= 0:
         cap = _cap_reason(state, queue)
         reasons[:0] = why_restricted(state, queue, since, cap.ids)
-        if queue.taken >= queue.slots:
+        if queue.taken >= queue.cap:
             reasons.append(cap)
     return tuple(reasons)
 
@@ -85,7 +85,7 @@ def _cap_reason(state: State, queue: Queue) -> Why:
     ending = [run for run in state.deleted if run in queue.holders]
     others = (run for run in queue.holders if run in state.active)  # in the order of their admission
     latest = next((state.active[run].admitted_at for run in reversed(queue.holders) if run in state.active), -1)
-    held = f"{queue.taken} of {queue.slots} slots of '{queue.name}' are held"
+    held = f"{queue.taken} of {queue.cap} slots of '{queue.name}' are held"
     detail = f"{held}{_by_deleted(len(ending))}{_by_predecessors(queue.predecessors)}."
     return Why(WhyKind.CAP, detail, latest, tuple(map(run_id_text, islice(chain(ending, others), MAX_IDS))))
 

@@ -13,7 +13,7 @@ from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused
 from slimjobs.eventlog.events.schedules import Author, BackupExpected, BackupRestored, Plan, ScheduleId
-from slimjobs.projections.runs.restrictions import event_of
+from slimjobs.projections.queues.restrictions import event_of
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 

@@ -53,7 +53,7 @@ def kinds(decided: Decision | Refusal) -> list[str]:
 
 
 def test_repeated_trigger_may_have_unknown_outcome(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tables, "DEPARTURES_KEPT", 3)
+    monkeypatch.setattr(tables, "TOMBSTONES_KEPT", 3)
     builder = builder_of()
     runs = [builder.enqueue("fib") for _ in range(5)]
     for run in runs:

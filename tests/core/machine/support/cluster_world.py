@@ -56,7 +56,7 @@ from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.eventlog.raft import Index, NodeId, Raft, Role
 from slimjobs.eventlog.storage.requests import InstallSnapshot, PublishSnapshot, SnapshotRefused
 from slimjobs.eventlog.transport.hello import NO_BACKUP, Hello
-from slimjobs.projections.runs.restrictions import needed_now
+from slimjobs.projections.queues.restrictions import needed_now
 from tests.core.machine.support.client_checker import ClientChecker
 from tests.core.machine.support.cluster_disk import ClusterDisk
 from tests.core.machine.support.consistency_checker import ConsistencyChecker, raft_of

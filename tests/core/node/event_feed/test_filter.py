@@ -93,7 +93,7 @@ def test_earlier_private_definition_stays_hidden(builder: LogBuilder) -> None:
 
 
 def test_all_runs_resolve_after_known_from(builder: LogBuilder, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tables, "DEPARTURES_KEPT", 5)
+    monkeypatch.setattr(tables, "TOMBSTONES_KEPT", 5)
     assert known_from(builder.state) == 1
     for _ in range(20):
         builder.delete("fib", builder.enqueue("fib"))

@@ -19,7 +19,7 @@ from slimjobs.core.decide.runs.admission import admit_next, over_byte_limit
 from slimjobs.core.decide.runs.trigger import is_public
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunFailed, RunId, RunsExpired, RunStopping
-from slimjobs.projections.runs.listing import departure_of
+from slimjobs.projections.runs.listing import tombstone_of
 from slimjobs.projections.runs.visibility import is_private_run
 from slimjobs.projections.state import State, queued_numbers
 
@@ -37,7 +37,7 @@ def decide_cancellation(
     run, job = command.run, state.job_of(command.run)
     if job is None or not (command.internal or (is_public(state, job) and not is_private_run(state, run))):
         return UnknownRun("", run)  # for an external caller, a private run does not exist
-    known = state.left_queue(run)
+    known = state.active_or_finished(run)
     if known is not None and run not in state.active:
         if command.repeated and known.reason == CANCELLED:
             return Decision(Deleted(promised=True))
@@ -69,10 +69,10 @@ def decide_ending(state: State, command: EndRuns, observed: Collection[str], lim
 
 def _was_ended(state: State, run: RunId, deleted: bool) -> bool:
     """Whether an earlier delivery of the same command may have cancelled or deleted this run."""
-    if (ended := state.left_queue(run)) is not None:
+    if (ended := state.active_or_finished(run)) is not None:
         return ended.reason == CANCELLED
-    departure = departure_of(state, run)
-    return departure is not None and departure.deleted == deleted
+    tombstone = tombstone_of(state, run)
+    return tombstone is not None and tombstone.deleted == deleted
 
 
 def _cancel(state: State, runs: Sequence[RunId], observed: Collection[str], limits: Limits) -> tuple[Event, ...]:

@@ -12,7 +12,7 @@ from slimjobs.core.decide.runs.admission import admit_next
 from slimjobs.core.decide.runs.trigger import forbid_if_private
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunDeleted, RunId
-from slimjobs.projections.runs.listing import departure_of
+from slimjobs.projections.runs.listing import tombstone_of
 from slimjobs.projections.runs.visibility import is_private_run
 from slimjobs.projections.state import State
 
@@ -25,8 +25,8 @@ def decide_deletion(state: State, command: DeleteRun, observed: Collection[str])
         return UnknownRun(command.job, command.run)
     if state.job_of(command.run) != command.job:
         # An earlier delivery of this command may have deleted the run, and its response was lost.
-        departure = departure_of(state, command.run) if command.repeated else None
-        if departure is not None and departure.job == command.job and departure.deleted:
+        tombstone = tombstone_of(state, command.run) if command.repeated else None
+        if tombstone is not None and tombstone.job == command.job and tombstone.deleted:
             return Decision(Deleted(promised=command.run not in state.deleted))
         return unknown_run(state, command.job, command.run)
     events: tuple[Event, ...] = (RunDeleted(command.run),)
@@ -34,17 +34,17 @@ def decide_deletion(state: State, command: DeleteRun, observed: Collection[str])
     if active is not None and not active.uid:
         queue = state.queue_of(active.definition)
         events += admit_next(state, queue, observed, queue.free + 1)
-    admitted = state.left_queue(command.run)
+    admitted = state.active_or_finished(command.run)
     return Decision(Deleted(promised=admitted is None or not admitted.uid), events)
 
 
 def unknown_run(state: State, job: str, run: RunId) -> UnknownRun:
     """The refusal for a run that is not in the lists, with when and why it left them if that is still known."""
-    departure = departure_of(state, run)
-    if departure is None or departure.job != job:
+    tombstone = tombstone_of(state, run)
+    if tombstone is None or tombstone.job != job:
         return UnknownRun(job, run)
-    when = datetime.fromtimestamp(departure.at / 1000, UTC).isoformat(timespec="milliseconds")
-    if departure.deleted:
+    when = datetime.fromtimestamp(tombstone.at / 1000, UTC).isoformat(timespec="milliseconds")
+    if tombstone.deleted:
         return UnknownRun(job, run, f"It was deleted at {when}.")
     reason = "its time to live was over, or newer runs replaced it"
     return UnknownRun(job, run, f"It ended and was removed from the lists at {when}: {reason}.")

@@ -18,7 +18,7 @@ from slimjobs.core.decide.runs.admission import admit_next
 from slimjobs.core.decide.runs.trigger import REPEATED_WITHIN_MS
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueueResumed
 from slimjobs.eventlog.events.record import Event
-from slimjobs.projections.runs.restrictions import event_of, restriction_of
+from slimjobs.projections.queues.restrictions import event_of, restriction_of
 from slimjobs.projections.schedules.backups import RESTRICTIONS_LEVEL
 from slimjobs.projections.state import Queue, State
 from slimjobs.projections.views import Restriction
@@ -106,9 +106,9 @@ def _awaits_definition(state: State, name: str) -> bool:
 
 def _problems(queue: Queue, restriction: Restriction, wall_ms: int, *, is_limit: bool) -> tuple[FieldError, ...]:
     problems = []
-    if is_limit and not 1 <= restriction.slots < queue.slots:
-        allowed = f"from 1 to {queue.slots - 1}" if queue.slots > 1 else "at least 1"
-        detail = f"must be {allowed} and below the NumberParallelJob of '{queue.name}', which is {queue.slots}"
+    if is_limit and not 1 <= restriction.slots < queue.cap:
+        allowed = f"from 1 to {queue.cap - 1}" if queue.cap > 1 else "at least 1"
+        detail = f"must be {allowed} and below the NumberParallelJob of '{queue.name}', which is {queue.cap}"
         problems.append(FieldError("/Limit", f"{detail}; to start no runs at all, pause the queue"))
     if restriction.until is not None and not 0 < restriction.until - wall_ms <= MAX_UNTIL_DAYS * 86_400_000:
         problems.append(FieldError("/Until", f"must be in the future, at most {MAX_UNTIL_DAYS} days ahead"))
@@ -117,5 +117,5 @@ def _problems(queue: Queue, restriction: Restriction, wall_ms: int, *, is_limit:
 
 def _admissions(state: State, queue: Queue, left: QueueRestricted, observed: Collection[str]) -> tuple[Event, ...]:
     """Admit the runs that find a slot once the queue has only these restrictions."""
-    cap = min([queue.slots, *(each.slots for each in (left.pause, left.limit) if each is not None)])
+    cap = min([queue.cap, *(each.slots for each in (left.pause, left.limit) if each is not None)])
     return admit_next(state, queue, observed, cap - queue.taken)

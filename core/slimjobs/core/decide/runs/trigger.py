@@ -33,7 +33,7 @@ from slimjobs.eventlog.events.names import BASIC_NAME_RULE, is_basic_name
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunAdmitted, RunDue, RunEnqueued, pack_ids, unpack_ids
 from slimjobs.eventlog.events.schedules import Author
-from slimjobs.projections.runs.listing import oldest_departure
+from slimjobs.projections.runs.listing import oldest_tombstone
 from slimjobs.projections.runs.order import band_of
 from slimjobs.projections.runs.why import not_ready
 from slimjobs.projections.state import DEFAULT_DEFINITION, State, Version, caller_bytes
@@ -141,8 +141,8 @@ def previous_outcome(state: State, command: Trigger, at: int) -> Decision | Refu
     for requested in command.runs:
         if state.run_state(requested.run) is not None:
             return Decision(RunsAccepted(tuple([requested.run for requested in command.runs])))
-    # The table of departures is bounded, so a burst may have evicted even a run that was enqueued a moment ago.
-    oldest = oldest_departure(state) if command.repeated else None
+    # The table of tombstones is bounded, so a burst may have evicted even a run that was enqueued a moment ago.
+    oldest = oldest_tombstone(state) if command.repeated else None
     if oldest is not None and oldest.at > at - REPEATED_WITHIN_MS:
         return OutcomeUnknown(tuple([requested.run for requested in command.runs]))
     return None
@@ -231,9 +231,9 @@ def _over_limits(
         return QueueFull(_limit_message(usage, limits.queued_bytes, "SlimFaas__MaxQueuedBytes"), limit=QueueLimit.BYTES)
     for name, count in counts.items():
         queue = state.queues[name]
-        if queue.limit is not None and queue.order.length + count > queue.limit:
+        if queue.max_queued is not None and queue.order.length + count > queue.max_queued:
             usage = f"{queue.order.length} runs are queued for '{name}'{_batch_note(count)}"
-            full = _limit_message(usage, queue.limit, "MaxQueuedJobs of its definition")
+            full = _limit_message(usage, queue.max_queued, "MaxQueuedJobs of its definition")
             return QueueFull(full, limit=QueueLimit.RUNS_OF_DEFINITION)
     for name, lanes in new_lanes.items():
         lanes.update(state.queues[name].lanes, state.queues[name].delayed_lanes)

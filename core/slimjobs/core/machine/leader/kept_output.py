@@ -19,7 +19,7 @@ from slimjobs.core.supervisor.output_reads import ReadOutput
 from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.projections.runs.listing import departure_of
+from slimjobs.projections.runs.listing import tombstone_of
 from slimjobs.projections.state import State
 
 SPARE_FACTOR: Final = 16
@@ -88,14 +88,14 @@ def _read_for(state: State, job: ObservedJob, attempt: int) -> ReadOutput | None
     """None at event level 1, for a deleted run, and while the log does not have the attempt's end."""
     if state.level == FIRST_LEVEL:
         return None
-    if (run := state.left_queue(job.run)) is not None:
+    if (run := state.active_or_finished(job.run)) is not None:
         is_final = run.attempt_ended or run.ended_at >= 0 or run.stop is not None
         if run.uid != job.uid or (attempt, True) > (run.attempt, is_final):
             return None
         name, version = run.job, state.versions.get(run.definition)
-    elif (departure := departure_of(state, job.run)) is not None and not departure.deleted:
+    elif (tombstone := tombstone_of(state, job.run)) is not None and not tombstone.deleted:
         # The run expired before a leader read its output, and its version of the definition is forgotten.
-        name, version = departure.job, state.definition_for(departure.job)
+        name, version = tombstone.job, state.definition_for(tombstone.job)
     else:
         return None
     max_bytes = 0 if version is None else version.definition.keep_failed_output_bytes

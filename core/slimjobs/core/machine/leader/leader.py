@@ -299,7 +299,7 @@ class Leader:
         for event in record.events:
             if type(event) is RunFailed and event.reason == CANCELLED:
                 continue  # a caller requested it, possibly for thousands of runs
-            if type(event) is RunFailed and (run := self._journal.state.left_queue(event.run)) is not None:
+            if type(event) is RunFailed and (run := self._journal.state.active_or_finished(event.run)) is not None:
                 failed = f"{run.job}/{run_id_text(event.run)}"
                 self._outbox.log("run failed", run=failed, reason=event.reason, detail=event.detail)
             elif type(event) is FollowUpDropped:

@@ -197,14 +197,14 @@ def lookup_in(journal: Journal, service_variables: Variables) -> RunLookup:
 
     def ttl(run: RunId) -> int | None:
         state = journal.state
-        left = state.left_queue(run)
+        left = state.active_or_finished(run)
         return None if left is None else ttl_seconds(state, left)
 
     def object_name(run: RunId) -> str | None:
         state = journal.state
         if (deleted := state.deleted.get(run)) is not None:
             return job_object_name(deleted.job, run)
-        left = state.left_queue(run)
+        left = state.active_or_finished(run)
         return None if left is None else job_object_name(left.job, run)
 
     return RunLookup(job, ttl, object_name)

@@ -16,7 +16,7 @@ from slimjobs.core.supervisor.autoscaler import Autoscaler
 from slimjobs.core.supervisor.service_cache import ServiceCache
 from slimjobs.eventlog.events.cluster import DependencyReleased, DependencyWoken
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
-from slimjobs.projections.runs.restrictions import needed_now
+from slimjobs.projections.queues.restrictions import needed_now
 
 
 class ServiceTracker:

@@ -12,7 +12,7 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
-from slimjobs.projections.runs.restrictions import needed_now
+from slimjobs.projections.queues.restrictions import needed_now
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 
@@ -65,8 +65,8 @@ class StalledWork:
                 "(SlimFaas__MaxQueuedBytes); triggers that do not fit are refused"
             )
         for queue in state.waiting_queues():
-            if queue.limit is not None and queue.order.length >= queue.limit:
-                yield f"The queue of '{queue.name}' is at its MaxQueuedJobs of {queue.limit}; triggers are refused"
+            if queue.max_queued is not None and queue.order.length >= queue.max_queued:
+                yield f"The queue of '{queue.name}' is at its MaxQueuedJobs of {queue.max_queued}; triggers are refused"
 
     def _dependency_problems(self, state: State) -> Iterator[str]:
         for name, since in self._awaited_since.items():

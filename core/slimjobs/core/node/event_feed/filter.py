@@ -14,7 +14,7 @@ from slimjobs.core.node.event_feed.cursor import EventQuery
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.notifications import NotificationDelivered, NotificationGivenUp
-from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.record import Event, type_name
 from slimjobs.eventlog.events.runs import (
     FollowUpEvent,
     OutputKept,
@@ -25,9 +25,8 @@ from slimjobs.eventlog.events.runs import (
     RunId,
     RunsExpired,
 )
-from slimjobs.eventlog.events.type_names import type_name
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.projections.runs.listing import departure_of, oldest_departure
+from slimjobs.projections.runs.listing import oldest_tombstone, tombstone_of
 from slimjobs.projections.runs.packed_table import PackedTable
 from slimjobs.projections.runs.visibility import is_private_run
 from slimjobs.projections.state import State
@@ -110,7 +109,7 @@ def _job_of_event(event: Event) -> RunOwner | None:
 
 def known_from(state: State) -> Index:
     """The first index from which on the job of every run in an event is known."""
-    oldest = oldest_departure(state)
+    oldest = oldest_tombstone(state)
     return Index(1) if oldest is None else Index(oldest.index + 1)
 
 
@@ -132,8 +131,8 @@ class StateResolver:
         state = self._state
         if (job := state.job_of(run)) is not None:
             return RunOwner(job, is_private_run(state, run))
-        if (departure := departure_of(state, run)) is not None:
-            return RunOwner(departure.job, departure.private)
+        if (tombstone := tombstone_of(state, run)) is not None:
+            return RunOwner(tombstone.job, tombstone.private)
         deleted = state.deleted.get(run)
         return None if deleted is None else RunOwner(deleted.job, private=True)
 

@@ -21,7 +21,7 @@ from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.cluster import CheckpointAgreed, DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused
-from slimjobs.eventlog.events.record import Event, Record
+from slimjobs.eventlog.events.record import Event, Record, type_name
 from slimjobs.eventlog.events.runs import (
     RUN_ID_BYTES,
     KeyUsed,
@@ -32,7 +32,6 @@ from slimjobs.eventlog.events.runs import (
     unpack_ids,
 )
 from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored
-from slimjobs.eventlog.events.type_names import type_name
 
 OUTSIDE: Final = "external"
 """The cause of records that external callers requested. They see no other cause."""

@@ -19,7 +19,7 @@ from slimjobs.core.node.event_feed.redaction import redacted
 from slimjobs.core.node.event_feed.rendering import render_event
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import ClockReset
-from slimjobs.eventlog.events.record import Record
+from slimjobs.eventlog.events.record import Record, type_name
 from slimjobs.eventlog.events.runs import (
     RunDeleted,
     RunEnqueued,
@@ -30,7 +30,6 @@ from slimjobs.eventlog.events.runs import (
     run_id_text,
 )
 from slimjobs.eventlog.events.schedules import schedule_id_text
-from slimjobs.eventlog.events.type_names import type_name
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.history.gaps import gaps_of
 from slimjobs.projections.history.rows import kind_of_cause
@@ -48,9 +47,9 @@ from slimjobs.projections.history.views import (
     Percentiles,
     StepStats,
 )
+from slimjobs.projections.queues.restrictions import without_note
 from slimjobs.projections.runs.follow_ups import follow_ups_of
 from slimjobs.projections.runs.listing import event_detail, or_unset
-from slimjobs.projections.runs.restrictions import without_note
 from slimjobs.projections.views import FollowUp, WhyKind
 
 HISTORY_FROM: Final = "X-SlimFaas-History-From"

@@ -49,14 +49,14 @@ def apply_queue_event(state: State, event: QueueEvent) -> None:
         if before is not None and before.slots == after.slots:
             table[event.job] = Restriction(after.slots, before.since, after.until, after.note)
     restrictions.changed_at = state.at
-    update_ceiling(state, event.job)
+    update_operator_limit(state, event.job)
 
 
-def update_ceiling(state: State, name: str) -> None:
+def update_operator_limit(state: State, name: str) -> None:
     """Copies the strictest restriction of this name to its queue, if that exists."""
     if (queue := state.queues.get(name)) is not None:
         strictest = state.restrictions.pauses.get(name) or state.restrictions.limits.get(name)
-        queue.ceiling = None if strictest is None else strictest.slots
+        queue.operator_limit = None if strictest is None else strictest.slots
 
 
 # An end is a time that an operator chose, not one that a wrong clock produced.
@@ -83,7 +83,7 @@ def needed_now(state: State) -> Collection[str]:
 def why_restricted(state: State, queue: Queue, enqueued_at: int, holders: tuple[str, ...]) -> Iterator[Why]:
     """The pause and the limit, as far as they hold back the runs of a queue. A limit names the slots' `holders`."""
     for kind, table in ((WhyKind.PAUSED, state.restrictions.pauses), (WhyKind.LIMIT, state.restrictions.limits)):
-        if (each := table.get(queue.name)) is not None and each.slots <= queue.taken and each.slots < queue.slots:
+        if (each := table.get(queue.name)) is not None and each.slots <= queue.taken and each.slots < queue.cap:
             ids = holders if kind is WhyKind.LIMIT else ()
             yield Why(kind, describe_restriction(queue.name, each), max(each.since, enqueued_at), ids)
 

@@ -1,0 +1,1 @@
+"""The cluster: its members, event level and archives."""

@@ -1,0 +1,1 @@
+"""The queue of each definition, with its pauses and limits."""

@@ -6,14 +6,14 @@ import json
 import sys
 from collections.abc import Callable
 from functools import partial
-from typing import Final, TypeVar, Unpack
+from typing import Final, Unpack
 
 import click
 
 from slimjobs.client import Client, RequestRefused, RetryCount, RunFilters
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.filters import TIMES, HistoryFilter, RunOptions, period_options, run_filter, run_options
-from slimjobs.deploy.cli.options import RUN_ID, client_options, run_argument
+from slimjobs.deploy.cli.options import RUN_ID, client_options, combine_options, run_argument
 from slimjobs.deploy.cli.trigger import report_new_run
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
@@ -25,23 +25,17 @@ EPILOG: Final = (
     f"{TIMES}"
 )
 
-_F = TypeVar("_F", bound=Callable[..., None])
 
-
-def _action_options(command: _F) -> _F:
-    options = [
-        click.argument("run", required=False, metavar="[[NAME/]ID]"),
-        click.option("--job", metavar="NAME", help="Only runs of this job."),
-        click.option("--failed", is_flag=True, help="Only failed runs."),
-        run_options,
-        period_options,
-        click.option("--dry-run", is_flag=True, help="Only count the runs that the filters select."),
-        click.option("--yes", "-y", is_flag=True, help="Do not ask. Filters need this if stdin is not a terminal."),
-        client_options,
-    ]
-    for option in reversed(options):
-        command = option(command)
-    return command
+_action_options: Final = combine_options(
+    click.argument("run", required=False, metavar="[[NAME/]ID]"),
+    click.option("--job", metavar="NAME", help="Only runs of this job."),
+    click.option("--failed", is_flag=True, help="Only failed runs."),
+    run_options,
+    period_options,
+    click.option("--dry-run", is_flag=True, help="Only count the runs that the filters select."),
+    click.option("--yes", "-y", is_flag=True, help="Do not ask. Filters need this if stdin is not a terminal."),
+    client_options,
+)
 
 
 @click.command(epilog=EPILOG)

@@ -25,7 +25,7 @@ from slimjobs.core.audit.archive.stores import open_store
 from slimjobs.core.node.event_feed.records import RecordPage
 from slimjobs.deploy.cli.client import command_error, connect
 from slimjobs.deploy.cli.log import LOG_ERRORS
-from slimjobs.deploy.cli.options import DurationParameter, FileName, url_or_directory_options
+from slimjobs.deploy.cli.options import DurationParameter, FileName, json_option, url_or_directory_options
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable, progress
 from slimjobs.eventlog.events.archives import ArchiveAdvanced
@@ -96,7 +96,7 @@ class ServiceSource:
 @click.option("--rotate-key", is_flag=True, help="Continue an archive that the replaced key has signed so far.")
 @click.option("--accept-gap", is_flag=True, help="Record dropped entries as a gap, even if another node may have them.")
 @click.option("--no-report", is_flag=True, help="Do not make the cluster keep its log for this archive.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @url_or_directory_options
 def archive(
     destination: str,

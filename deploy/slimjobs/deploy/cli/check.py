@@ -23,7 +23,7 @@ from slimjobs.core.json.tree import JsonMembers
 from slimjobs.core.node.configuration_source import MAX_BYTES, ConfigurationSource
 from slimjobs.core.node.host import detect_environment
 from slimjobs.deploy.cli.check_warnings import warnings_about
-from slimjobs.deploy.cli.options import FileName
+from slimjobs.deploy.cli.options import FileName, json_option
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 
@@ -63,7 +63,7 @@ class _Findings(msgspec.Struct):
     help="Also warn of keys that this orchestrator cannot honour.",
 )
 @click.option("--strict", is_flag=True, help="Exit with 1 if there are warnings.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def check_configuration(
     file: Path | None, as_json: bool, more: Sequence[Path] = (), strict: bool = False, orchestrator: str | None = None
 ) -> None:

@@ -24,11 +24,11 @@ from slimjobs.core.audit.archive.stores import MAX_FILE_BYTES, open_store
 from slimjobs.core.audit.archive.verification import LogComparison, verify_archive
 from slimjobs.deploy.cli.archive import archive_errors
 from slimjobs.deploy.cli.client import connect
-from slimjobs.deploy.cli.options import FileName, client_options, split_name_and_id
+from slimjobs.deploy.cli.offline import parse_job_name
+from slimjobs.deploy.cli.options import FileName, client_options, json_option, split_name_and_id
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable, progress
 from slimjobs.eventlog.events.archives import is_archive_id
-from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
 from slimjobs.eventlog.events.runs import parse_run_id
 
 _FILE = FileName(path_type=Path)
@@ -59,7 +59,7 @@ def keygen(file: Path, name: str | None, replaces: Path | None) -> None:
 @click.option("--since", metavar="CHECKPOINT", type=_FILE, help="Also check that the archive extends this checkpoint.")
 @click.option("--directory", type=_FILE, help="Also compare the log in this data directory with the archive.")
 @click.option("--save", metavar="FILE", type=_FILE, help="Write the newest checkpoint, for a later --since.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def verify(
     archive: str, key_file: Path, since: Path | None, directory: Path | None, save: Path | None, as_json: bool
 ) -> None:
@@ -119,14 +119,13 @@ def prove(archive: str, run: str, output: Path | None) -> None:
     Whoever has the public key can check the result with 'slimjobs audit verify'.
     """
     name, run_id = split_name_and_id(run, list_command="history") if "/" in run else (None, run)
-    if name is not None and job_name(name) is None:
-        raise CommandError(ExitCode.USAGE, f"'{name}' is not a valid job name: {JOB_NAME_RULE}")
+    expected_job = None if name is None else parse_job_name(name)
     if parse_run_id(run_id) is None:
         raise CommandError(ExitCode.USAGE, f"'{run}' is not a run id; 'slimjobs history --archive ARCHIVE' shows them")
     with archive_errors():
         with progress("parts") as report:
             proof = prove_run(open_store(archive), run_id, report)
-        if name is not None and (job := job_of(proof)) != job_name(name):
+        if name is not None and (job := job_of(proof)) != expected_job:
             if job is not None:
                 raise CommandError(ExitCode.FAILED, f"the run {run_id} belongs to the job '{job}', not to '{name}'")
             print_stderr("slimjobs: the archive lacks the start of this run, so the proof does not show its job")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from datetime import UTC, datetime
 
 import click
 from click.core import ParameterSource
@@ -11,9 +10,9 @@ from click.core import ParameterSource
 from slimjobs.core.node.event_feed.text import format_event
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.history_location import open_source
-from slimjobs.deploy.cli.options import LogLocation, data_directory, history_options, run_argument
+from slimjobs.deploy.cli.options import LogLocation, data_directory, history_options, json_option, run_argument
 from slimjobs.deploy.cli.run_text import warn_if_partial
-from slimjobs.deploy.cli.tables import print_line
+from slimjobs.deploy.cli.tables import print_line, utc_time
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.storage.identity import IDENTITY
@@ -21,7 +20,7 @@ from slimjobs.eventlog.storage.identity import IDENTITY
 
 @click.command()
 @click.argument("name_id", metavar="[NAME/]ID")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @history_options
 def explain(name_id: str, as_json: bool, url: str, directory: LogLocation | None) -> None:
     """Show what happened to a run, who triggered it, and what it waited for.
@@ -61,6 +60,6 @@ def explain(name_id: str, as_json: bool, url: str, directory: LogLocation | None
 
 
 def _wait_text(wait: Row) -> str:
-    since = datetime.fromtimestamp(wait["Since"] / 1000, UTC).isoformat(timespec="milliseconds")
+    since = utc_time(wait["Since"])
     waited = "waits" if wait["Until"] < 0 else f"waited {(wait['Until'] - wait['Since']) / 1000:.1f} s"
     return f"  {since} {waited}: {' '.join((wait['Detail'], *wait['Ids']))}"

@@ -3,22 +3,19 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
-from typing import Final, NamedTuple, TypedDict, TypeVar
+from typing import Final, NamedTuple, TypedDict
 
 import click
 
 from slimjobs.client import RunFilters
 from slimjobs.client.arguments import run_query
-from slimjobs.deploy.cli.options import TimeParameter
+from slimjobs.deploy.cli.options import TimeParameter, combine_options
 
 STATUSES: Final = ("Queued", "Pending", "Running", "ImagePullBackOff", "Succeeded", "Failed", "Deleted")
 TIMES: Final = (
     "A TIME is a duration before now (30m, 12h, 7d), an ISO 8601 time (2026-03-01, 2026-03-01T02:00+01:00; UTC without "
     "an offset), or Unix ms."
 )
-
-_F = TypeVar("_F", bound=Callable[..., None])
 
 
 class HistoryFilter(NamedTuple):
@@ -94,34 +91,26 @@ def run_filter(options: RunOptions) -> HistoryFilter:
     ).checked()
 
 
-def run_options(command: _F) -> _F:
-    """Add the filters that only runs have."""
-    options = [
-        click.option(
-            "--status",
-            "statuses",
-            multiple=True,
-            type=click.Choice(STATUSES, case_sensitive=False),
-            metavar="STATUS",
-            help=f"Only runs with this status: {', '.join(STATUSES)}. May be repeated.",
-        ),
-        click.option("--reason", help="Only runs with this reason, such as DeadlineExceeded."),
-        click.option("--schedule", metavar="[NAME/]ID", help="Only runs of this schedule."),
-        click.option("--search", "-q", help="Only runs with this text in their arguments."),
-        click.option("--active-at", type=TimeParameter(), help="Only runs that held a slot at this time."),
-    ]
-    for option in reversed(options):
-        command = option(command)
-    return command
+run_options: Final = combine_options(
+    click.option(
+        "--status",
+        "statuses",
+        multiple=True,
+        type=click.Choice(STATUSES, case_sensitive=False),
+        metavar="STATUS",
+        help=f"Only runs with this status: {', '.join(STATUSES)}. May be repeated.",
+    ),
+    click.option("--reason", help="Only runs with this reason, such as DeadlineExceeded."),
+    click.option("--schedule", metavar="[NAME/]ID", help="Only runs of this schedule."),
+    click.option("--search", "-q", help="Only runs with this text in their arguments."),
+    click.option("--active-at", type=TimeParameter(), help="Only runs that held a slot at this time."),
+)
+"""The filters that only runs have."""
 
 
-def period_options(command: _F) -> _F:
-    """Add the filters that runs and changes have."""
-    options = [
-        click.option("--since", "--from", "since", type=TimeParameter(), help="Start of the period."),
-        click.option("--until", "--to", "until", type=TimeParameter(), help="End of the period, exclusive."),
-        click.option("--caller", help="Only by this user, pod, service account, address or kind of caller."),
-    ]
-    for option in reversed(options):
-        command = option(command)
-    return command
+period_options: Final = combine_options(
+    click.option("--since", "--from", "since", type=TimeParameter(), help="Start of the period."),
+    click.option("--until", "--to", "until", type=TimeParameter(), help="End of the period, exclusive."),
+    click.option("--caller", help="Only by this user, pod, service account, address or kind of caller."),
+)
+"""The filters that runs and changes have."""

@@ -7,7 +7,7 @@ import json
 import shlex
 import sys
 from collections.abc import Callable, Iterable, Iterator
-from typing import Final, TypeVar, Unpack
+from typing import Final, Unpack
 
 import click
 
@@ -17,10 +17,10 @@ from slimjobs.deploy.cli.filters import TIMES, HistoryFilter, RunOptions, period
 from slimjobs.deploy.cli.history_location import open_source
 from slimjobs.deploy.cli.history_source import HistorySource, Listing, OutputNotFound
 from slimjobs.deploy.cli.json_stream import print_array
-from slimjobs.deploy.cli.options import LogLocation, history_options
+from slimjobs.deploy.cli.options import LogLocation, combine_options, history_options
 from slimjobs.deploy.cli.output import write_output
 from slimjobs.deploy.cli.run_text import actor_text, run_notes
-from slimjobs.deploy.cli.tables import local_time, print_line, print_table, truncate
+from slimjobs.deploy.cli.tables import duration_text, local_time, print_line, print_table, truncate
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable, progress
 
@@ -32,25 +32,19 @@ MAX_TAIL_BYTES: Final = 64 * 1024
 CHANGE_KINDS: Final = ("Definition", "Schedule", "Queue", "Member", "Cluster", "Queue")
 EPILOG: Final = f"{TIMES} Exits with 1 if the period begins before the history does."
 
-_F = TypeVar("_F", bound=Callable[..., None])
 
-
-def _listing_options(command: _F) -> _F:
-    options = [
-        period_options,
-        click.option(
-            "--limit",
-            type=click.IntRange(min=1),
-            metavar="N",
-            help=f"Only the newest N [{DEFAULT_ROWS}; all with --since, --csv or --json].",
-        ),
-        click.option("--csv", "as_csv", is_flag=True, help="Print CSV."),
-        click.option("--json", "as_json", is_flag=True, help="Print a JSON array."),
-        history_options,
-    ]
-    for option in reversed(options):
-        command = option(command)
-    return command
+_listing_options: Final = combine_options(
+    period_options,
+    click.option(
+        "--limit",
+        type=click.IntRange(min=1),
+        metavar="N",
+        help=f"Only the newest N [{DEFAULT_ROWS}; all with --since, --csv or --json].",
+    ),
+    click.option("--csv", "as_csv", is_flag=True, help="Print CSV."),
+    click.option("--json", "as_json", is_flag=True, help="Print a JSON array."),
+    history_options,
+)
 
 
 @click.command(epilog=EPILOG)
@@ -224,13 +218,7 @@ def _run_columns(run: Row) -> tuple[str, ...]:
 
 
 def _duration(from_ms: int, to_ms: int) -> str:
-    if from_ms < 0 or to_ms < 0:
-        return ""
-    seconds = max(0, to_ms - from_ms) / 1000
-    if seconds < 60:
-        return f"{seconds:.1f}s"
-    minutes, rest = divmod(int(seconds), 60)
-    return f"{minutes}m{rest:02}s" if minutes < 60 else f"{minutes // 60}h{minutes % 60:02}m"
+    return "" if from_ms < 0 or to_ms < 0 else duration_text(max(0, to_ms - from_ms))
 
 
 def _failure(source: HistorySource, run: Row, tail: int) -> list[str]:
@@ -275,8 +263,8 @@ def _tail(source: HistorySource, run: Row, lines: int) -> str:
 def _change(change: Row) -> list[str]:
     name = f"{change['Job']}/{change['Name']}" if change["Kind"] == "Schedule" else change["Name"]
     by = f" by {actor}" if (actor := actor_text(change)) else ""
-    subject = " ".join(filter(None, (change["Kind"].lower(), name)))
-    lines = [f"{local_time(change['At'], dated=True)}  {subject}: {change['Action']}{by}"]
+    changed = " ".join(filter(None, (change["Kind"].lower(), name)))
+    lines = [f"{local_time(change['At'], dated=True)}  {changed}: {change['Action']}{by}"]
     for field in change["Fields"]:
         before, after = (_value_text(change, field["Field"], field[key]) for key in ("From", "To"))
         if change["Action"] == "Removed":

@@ -6,7 +6,6 @@ import json
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from datetime import UTC, datetime
 from itertools import chain, takewhile
 from pathlib import Path
 from typing import Final, TypeVar
@@ -18,7 +17,7 @@ from slimjobs.core.node.event_feed.filter import EventFilter, LogResolver
 from slimjobs.core.node.event_feed.rendering import render_event
 from slimjobs.core.node.event_feed.text import format_event
 from slimjobs.deploy.cli.options import MAX_MS, MIN_TIME_MS, directory_options
-from slimjobs.deploy.cli.tables import print_line
+from slimjobs.deploy.cli.tables import print_line, utc_time
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import progress
 from slimjobs.eventlog.events.record import Record, UnreadableRecord, decode_record, type_name
@@ -298,7 +297,7 @@ class Replayer:
 
     def describe_start(self) -> str:
         """Describe where the replayable log begins, for errors about an earlier period."""
-        when = datetime.fromtimestamp(self.start_ms / 1000, UTC).isoformat(timespec="milliseconds")
+        when = utc_time(self.start_ms)
         text = f"the log in {self._files.location} begins later, at index {self._start_index + 1}, after {when}"
         if self.first_index > self._start_index:
             return f"{text}; earlier history was dropped"

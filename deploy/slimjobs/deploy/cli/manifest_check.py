@@ -114,14 +114,14 @@ class ManifestCheck:
                 has_text = found is not None and not _is_blank(found)
         return has_text
 
-    def _require_key(self, subject: str, keys: Sequence[_Key], *, is_optional: bool) -> ManifestValue | None:
+    def _require_key(self, needed_by: str, keys: Sequence[_Key], *, is_optional: bool) -> ManifestValue | None:
         """The value of any of these keys. Reports why there is none."""
         entries = {(*_identity(each), key): value for each in self._objects for key, value, _ in _entries(each)}
         found = next((entries[key] for key in keys if key in entries), None)
         if keys and found is None:
             unknown = [key for key in keys if key[:2] not in map(_identity, self._objects)]
             kind, name, key = (unknown or keys)[0]
-            start = f"{subject} comes from the {kind} '{visible(name)}'"
+            start = f"{needed_by} comes from the {kind} '{visible(name)}'"
             if unknown:
                 self.warnings.append(f"{start}, which is not in these files and was not checked")
             else:

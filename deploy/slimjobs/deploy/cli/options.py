@@ -120,10 +120,23 @@ def load_settings(flags: Mapping[str, str | None], *, is_node: bool = True) -> S
     return result.settings
 
 
+def combine_options(*decorators: Callable[[Any], Any]) -> Callable[[_F], _F]:
+    """One decorator that adds all these options and arguments. The help lists them in this order."""
+
+    def decorate(command: _F) -> _F:
+        for decorator in reversed(decorators):
+            command = decorator(command)
+        return command
+
+    return decorate
+
+
+json_option: Final = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+
+
 def client_options(command: _F) -> _F:
     """Add the options that all clients have."""
-    command = click.option("--json", "as_json", is_flag=True, help="Print JSON.")(command)
-    return url_option(command)
+    return url_option(json_option(command))
 
 
 def url_option(command: _F) -> _F:
@@ -144,7 +157,7 @@ def url_option(command: _F) -> _F:
 
 def directory_options(command: _F) -> _F:
     """Add the options of commands that read a data directory. The command gets the directory as a `Path`."""
-    command = click.option("--json", "as_json", is_flag=True, help="Print JSON.")(command)
+    command = json_option(command)
     return click.option(
         "--directory", metavar="SlimData__Directory", callback=_directory, help="The data directory [./data]."
     )(command)

@@ -3,30 +3,28 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
-from typing import TypeVar
+from typing import Final
 
 import click
 
 from slimjobs.client import QueueState
 from slimjobs.deploy.cli.client import connect
-from slimjobs.deploy.cli.options import DurationParameter, InstantParameter, client_options, instant_or_delay
+from slimjobs.deploy.cli.options import (
+    DurationParameter,
+    InstantParameter,
+    client_options,
+    combine_options,
+    instant_or_delay,
+)
 from slimjobs.deploy.cli.run_text import restriction_text
 from slimjobs.deploy.cli.tables import print_line
 
-_F = TypeVar("_F", bound=Callable[..., None])
-
-
-def _restriction_options(command: _F) -> _F:
-    options = [
-        click.option("--until", type=InstantParameter(), help="End it at this time; UTC without an offset."),
-        click.option("--for", "duration", type=DurationParameter(), help="End it after this long, such as 1h30m."),
-        click.option("--reason", help="Why; shown in `list`, in `changes` and by the runs that wait."),
-        client_options,
-    ]
-    for option in reversed(options):
-        command = option(command)
-    return command
+_restriction_options: Final = combine_options(
+    click.option("--until", type=InstantParameter(), help="End it at this time; UTC without an offset."),
+    click.option("--for", "duration", type=DurationParameter(), help="End it after this long, such as 1h30m."),
+    click.option("--reason", help="Why; shown in `list`, in `changes` and by the runs that wait."),
+    client_options,
+)
 
 
 @click.group("queue")

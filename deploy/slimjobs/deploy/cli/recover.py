@@ -15,7 +15,7 @@ from slimjobs.core.node.backups.blocks import BlockReader, BrokenBackup, NewerBa
 from slimjobs.core.node.history.api import HistoryError
 from slimjobs.core.node.recovery import NothingToRecover, Recovered, recover_directory
 from slimjobs.core.node.restoration import DirectoryNotEmpty, restore_directory
-from slimjobs.deploy.cli.options import FileName, load_settings
+from slimjobs.deploy.cli.options import FileName, json_option, load_settings
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.directory import DirectoryUnusable, prepare_directory
 from slimjobs.deploy.server.process import ExitCodes
@@ -60,7 +60,7 @@ _RESTORE_EXIT_CODES: ExitCodes = {
     help="Restore this file of 'slimjobs cluster backup' ('-' is stdin) into an empty directory.",
 )
 @click.option("--yes", is_flag=True, help="Confirm that the other nodes are lost for good. Not needed with --from.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @click.option("--directory", metavar="SlimData__Directory", help="The data directory [./data].")
 @click.option(
     "--name",

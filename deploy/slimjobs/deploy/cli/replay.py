@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
@@ -26,6 +25,7 @@ from slimjobs.deploy.cli.options import (
     split_name_and_id,
 )
 from slimjobs.deploy.cli.runs import print_run, print_runs, print_status
+from slimjobs.deploy.cli.tables import utc_time
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
@@ -99,7 +99,7 @@ def replay(
         state = archived_state_at(directory, at)
     else:
         state = state_at(directory, at)
-    when = f"at index {state.index}, {_format_time(state.at)}" if state.index else "before the log began"
+    when = f"at index {state.index}, {utc_time(state.at)}" if state.index else "before the log began"
     print_stderr(f"slimjobs: state {when}")
     match selection:
         case None:
@@ -134,7 +134,3 @@ def _parse_run(selection: str) -> tuple[str, RunId]:
     if (run := parse_run_id(text)) is None:
         raise CommandError(ExitCode.USAGE, f"'{text}' is not a run id; 'slimjobs history {name}' shows them")
     return parse_job_name(name), run
-
-
-def _format_time(milliseconds: int) -> str:
-    return datetime.fromtimestamp(milliseconds / 1000, UTC).isoformat(timespec="milliseconds")

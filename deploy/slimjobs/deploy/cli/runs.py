@@ -15,7 +15,7 @@ from slimjobs.core.configuration.nearest import nearest
 from slimjobs.deploy.cli.client import Row, connect
 from slimjobs.deploy.cli.history_location import open_source
 from slimjobs.deploy.cli.json_stream import print_array, print_chunks
-from slimjobs.deploy.cli.options import LogLocation, client_options, history_options, run_argument
+from slimjobs.deploy.cli.options import LogLocation, client_options, history_options, json_option, run_argument
 from slimjobs.deploy.cli.run_text import (
     actor_text,
     command_text,
@@ -140,7 +140,7 @@ def _definitions(reader: JsonReader, problems: list[str]) -> Iterator[Row]:
 
 @click.command("show")
 @click.argument("run", metavar="[NAME/]ID")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @history_options
 def show_run(run: str, url: str, directory: LogLocation | None, as_json: bool) -> None:
     """Show one run: its status, its events, and why it is waiting.

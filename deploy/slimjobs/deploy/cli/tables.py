@@ -45,6 +45,19 @@ def local_time(at_ms: int, *, dated: bool = False) -> str:
     return at.strftime("%H:%M:%S %Z" if is_today and not dated else "%Y-%m-%d %H:%M:%S %Z")
 
 
+def utc_time(milliseconds: int) -> str:
+    """The time in ISO 8601, in UTC."""
+    return datetime.fromtimestamp(milliseconds / 1000, UTC).isoformat(timespec="milliseconds")
+
+
+def duration_text(milliseconds: int) -> str:
+    """A duration such as 1.5s, 2m05s or 3h07m."""
+    if milliseconds < 60_000:
+        return f"{milliseconds / 1000:.1f}s"
+    minutes, seconds = divmod(milliseconds // 1000, 60)
+    return f"{minutes}m{seconds:02}s" if minutes < 60 else f"{minutes // 60}h{minutes % 60:02}m"
+
+
 def truncate(text: str, characters: int = 500) -> str:
     """The beginning of a long text. `--json` shows all of it."""
     return text if len(text) <= characters else f"{text[: characters - 4]} ..."

@@ -18,7 +18,7 @@ from slimjobs.core.node.configuration_source import MAX_BYTES
 from slimjobs.core.node.configuration_task import proposal
 from slimjobs.deploy.cli.log import LOG_ERRORS, records_after, retry_if_compacted
 from slimjobs.deploy.cli.options import MIN_TIME_MS, ArchiveLocation, LogLocation, load_settings
-from slimjobs.deploy.cli.tables import print_line, print_table
+from slimjobs.deploy.cli.tables import duration_text, print_line, print_table
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import progress
 from slimjobs.eventlog.events.record import Record
@@ -94,13 +94,6 @@ def _read_file(file: Path) -> Configuration:
 
 def _cells(figures: JobFigures) -> list[str]:
     wait = figures.wait_milliseconds
-    waits = ("", "", "") if wait is None else map(_duration_text, (wait.p50, wait.p95, wait.worst))
+    waits = ("", "", "") if wait is None else map(duration_text, (wait.p50, wait.p95, wait.worst))
     skipped = ", ".join(f"{count} {reason}" for reason, count in figures.skipped.items()) or "0"
     return [str(figures.admitted), str(figures.waiting), *waits, str(figures.peak_slots), str(figures.refused), skipped]
-
-
-def _duration_text(milliseconds: int) -> str:
-    if milliseconds < 60_000:
-        return f"{milliseconds / 1000:.1f}s"
-    minutes, seconds = divmod(milliseconds // 1000, 60)
-    return f"{minutes}m{seconds:02}s" if minutes < 60 else f"{minutes // 60}h{minutes % 60:02}m"

@@ -1,7 +1,22 @@
-"""The trio program around the machine: it moves inputs and outputs between callers, disk, orchestrator and machine.
+"""The I/O layer of a node: the trio program that runs the pure machine, and everything that works beside it.
 
-All decisions are the machine's. This package may not import `http`, `deploy` or an orchestrator's implementation.
+The machine makes all decisions, but cannot wait, read or write. `program` collects what happens (requests, messages of
+peers, results of the disk, observations, time), passes it to the machine, and carries out the machine's outputs:
 
-Read `service` (what a node offers), `program` (the main loop), `startup` and `orchestrator_tasks`. The other files are
-independent background tasks and helpers; `recovery` works on the directory of a stopped node.
+    http --- service ---> program <---> machine
+                           |  |  '----> orchestrator_tasks, webhook_task     effects; their outcomes return as inputs
+                 peers <---'  '-------> the log on disk ---> event_feed, history, full_backup
+
+Readers of the log use their own threads and see only committed records, so no commit waits for them. Background tasks
+change the state only by sending commands, like any caller.
+
+- Starting: `host` detects the environment, and `startup` opens the directory, with `lock`.
+- Running: `service` is what `http` may use, and `program` implements it, with `clock`, `selection` and `memory_budget`.
+- Effects: `orchestrator_tasks` with `output_tail` and `declared_services`; `webhook_task` with `notifications`.
+- Files that operators edit: `configuration_task` proposes what `configuration_source` reads; `access_tokens`.
+- Reports and copies: `problem_log`; `backup_task` and `full_backup`, with the formats in `backups`.
+- For a stopped node: `recovery` makes a new cluster from its directory, and `restoration` from a full backup.
+
+The subpackages import none of these modules. The package imports neither `core.audit` nor an orchestrator's
+implementation; `deploy.server` connects the parts.
 """

@@ -55,7 +55,7 @@ from slimjobs.core.machine.outputs import (
     StopReason,
     WakeAt,
 )
-from slimjobs.core.machine.requests.queries import Query
+from slimjobs.core.machine.requests.queries import ListRuns, Query
 from slimjobs.core.node.clock import Clock
 from slimjobs.core.node.event_feed.cursor import Cursor, EventPage, EventQuery
 from slimjobs.core.node.event_feed.feed import EventFeed, ReadPage
@@ -199,7 +199,7 @@ class Node:
 
     async def select_runs(self, where: RunFilter, limit: int) -> SelectedRuns | Refusal:
         """See `NodeService`."""
-        return await select_runs(self._machine, self.query, where, limit)
+        return await select_runs(self._machine, self.read_index, where, limit)
 
     def queue_position(self, run: RunId) -> int:
         """See `NodeService`."""
@@ -233,6 +233,11 @@ class Node:
     def raft_status(self) -> RaftStatus:
         """See `NodeService`."""
         return self._machine.raft_status
+
+    async def read_index(self) -> int | Refusal:
+        """Wait until this node's state has all that the cluster has acknowledged, and return its index."""
+        reply = await self.query(ListRuns("", internal=True, limit=1))  # the cheapest query: no job has this name
+        return reply.value if isinstance(reply.value, Refusal) else reply.index
 
     def problems(self) -> tuple[str, ...]:
         """The current problems, as `/jobs/status` of this node lists them."""

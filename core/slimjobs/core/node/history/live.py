@@ -12,7 +12,7 @@ from collections.abc import AsyncGenerator, Callable
 from contextlib import closing, nullcontext, suppress
 from functools import partial
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final, Protocol, TypeVar
 
 import structlog
 import trio
@@ -21,7 +21,6 @@ from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.decide.runs.trigger import is_public
 from slimjobs.core.machine.inputs import HistoryReport
 from slimjobs.core.machine.machine import Machine
-from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.node.history import transfer
 from slimjobs.core.node.history.api import (
     HistoryDamaged,
@@ -45,7 +44,6 @@ from slimjobs.core.node.history.schema import (
     set_aside_store,
 )
 from slimjobs.core.node.history.writer import LogSource, StoreUnusable
-from slimjobs.core.node.program import Node
 from slimjobs.eventlog.raft import NodeId
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.projections.history.statistics import DAY_MS
@@ -74,10 +72,23 @@ _T = TypeVar("_T")
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.history")
 
 
+class HistoryHost(Protocol):
+    """What the history needs of the node that runs it. `Node` describes the members."""
+
+    @property
+    def wall_ms(self) -> int: ...
+
+    async def read_index(self) -> int | Refusal: ...
+
+    async def next_turn(self) -> None: ...
+
+    def report_history(self, report: HistoryReport) -> None: ...
+
+
 class LiveHistory:
     """The history in a node's data directory (see `HistoryService`). Queries are answered while `run` runs."""
 
-    def __init__(self, node: Node, machine: Machine, log: LogSource, retention: Retention) -> None:
+    def __init__(self, node: HistoryHost, machine: Machine, log: LogSource, retention: Retention) -> None:
         self._node, self._machine, self._source, self._retention = node, machine, log, retention
         self._path = Path(log.files.location) / STORE_NAME
         self._writer: BoundedWriter | None = None
@@ -110,12 +121,9 @@ class LiveHistory:
     async def _read(self, query: Callable[[HistoryReader], _T], internal: bool, stale: bool, wait: bool) -> _T:
         if not wait and self._is_rebuilding:
             raise HistoryUnavailable(self._why_behind(self._machine.settled))
-        index: int = max(self._machine.settled, 1)
-        if not stale:
-            reply = await self._node.query(ListRuns("", internal=True, limit=1))  # for its index: no job has this name
-            if isinstance(reply.value, Refusal):
-                raise HistoryRefused(reply.value)
-            index = reply.index
+        index = max(self._machine.settled, 1) if stale else await self._node.read_index()
+        if isinstance(index, Refusal):
+            raise HistoryRefused(index)
         public = None
         with trio.move_on_after(CATCH_UP_SECONDS if wait else BATCH_SECONDS) as waiting:
             await self._reach(index)

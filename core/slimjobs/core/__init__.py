@@ -1,14 +1,18 @@
 """The core of the service: it decides commands and carries out their effects. It imports neither `http` nor `deploy`.
 
-In the order in which a trigger passes them:
+It has three layers. The first is pure: no I/O, clock or randomness. Time and new ids arrive as inputs, and work for the
+outside world is returned as values. So the simulator runs the same logic as a real node.
 
-- `configuration/`: parses definitions, schedules and settings
+- `json/`, `configuration/`: read definitions, schedules and settings from text
+- `ports`: what a node asks of an orchestrator, and what it observes there
 - `decide/`: turns the state and a command into events or a refusal
 - `supervisor/`: compares desired and observed objects, and plans effects
-- `orchestrators/`: carry out the effects, on Kubernetes or as processes
-- `machine/`: a node without I/O, composed of the above
-- `node/`: the trio program that drives the machine
+- `machine/`: joins these with Raft into one state machine, a whole node without I/O
 
-The other packages read the log or the state: `event_feed/` (events for clients), `history/` (the store of past runs),
-`backups/` (of schedules) and `audit/` (checks that every scheduled instant was handled).
+The second layer does that I/O, under trio:
+
+- `orchestrators/`: carry out the effects, on Kubernetes or as processes
+- `node/`: connects the machine to disk, network and orchestrator; also history, event feed, notifications and backups
+
+The third is `audit/`: offline tools that read a log, such as the signed archive. A node never imports it.
 """

@@ -1,4 +1,7 @@
-"""The variables that tell a job its context. Unlike its id and path, each gives way to one that the job defines."""
+"""The environment variables that tell a job about its run.
+
+A job's own variable of the same name takes precedence. That is not so for the run's id and path.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ CERTIFICATE_VARIABLE: Final = "SlimFaas__HttpTlsCertificate"
 CONTEXT_VARIABLES: Final = frozenset(
     {NAME_VARIABLE, ATTEMPT_VARIABLE, SCHEDULED_AT_VARIABLE, CERTIFICATE_VARIABLE.upper(), "SLIMFAAS_PARENT_JOB_ID"}
 )
-"""What a job must be able to believe about its run, so external callers may not set it."""
+"""Jobs rely on these variables, so external callers may not override them."""
 
 Variables = tuple[tuple[str, str], ...]
 

@@ -142,9 +142,11 @@ class ObservedJob(msgspec.Struct, frozen=True, gc=False):
     """An object as the orchestrator has it now. `ending`: its deletion was accepted, but it still exists.
 
     `attempts` are the latest ones, oldest first. Their numbers count from 1 and never repeat, so gaps are visible.
-    `ttl_seconds` is that of the last `Expire`, if there was one; a change of it alone must be reported only for an
-    object with an `installation`, the label that outlasts a lost log. Only such an object has `ended_at_ms`, if its end
-    is known.
+    `ttl_seconds` is that of the last `Expire`, if there was one.
+
+    `installation` is a label that stays the same when a cluster loses its log, so that the next cluster can expire the
+    objects left behind. If it is set, the orchestrator must report every change of `ttl_seconds`, and `ended_at_ms`
+    once it is known. Otherwise `ended_at_ms` is None.
     """
 
     name: str
@@ -255,10 +257,13 @@ NOTE_SUFFIX: Final = " (no action needed)"
 class FoundDefinition(msgspec.Struct, frozen=True):
     """A job that a Kubernetes object declares. `name` is the object's name, which need not be a valid job name.
 
-    Without a `definition` the declaration is invalid, for the reasons in `problems`, and the last valid one stays in
-    force. With one, `problems` are warnings. Unless it `is_suspended`, Kubernetes starts Jobs from the object itself,
-    and only those of its last schedules stay that are in `schedules`.
-    Unless it `is_declared`, it was only meant to declare a job, and no earlier definition stays.
+    If there is a `definition`, `problems` are warnings. Otherwise they are errors, and the last valid definition stays
+    in force, with two exceptions:
+
+    If `is_suspended` is false, Kubernetes starts Jobs from the object itself. Earlier schedules then stay only if they
+    are also in `schedules`.
+
+    If `is_declared` is false, the object only seems intended to declare a job. No earlier definition stays.
     """
 
     name: str

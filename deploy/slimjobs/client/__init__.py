@@ -4,6 +4,10 @@
     run = client.wait(client.trigger("greet", ["Ada"]))
     print(run.status, client.logs(run))
 
+Calls block, and each request has its own connection. Any node can answer, so the client tries its URLs in turn. It
+repeats a write only if that cannot apply it twice; by default, triggers get an idempotency key for this. Results are
+read-only views of the service's JSON, which tolerate older and newer servers.
+
 The names exported here are public; the modules are not. Read `client`, then `transport` (failover and retries), `watch`
 and `events` (streams that resume), `arguments` and `values` (what callers pass), `results` and `errors`.
 """

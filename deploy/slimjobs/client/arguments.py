@@ -146,7 +146,7 @@ def one_value(name: str, value: object) -> object:
 
 
 def comma_separated(name: str, words: str | Iterable[str] | None) -> str | None:
-    """An empty list stays an empty parameter, which the service refuses. Omitted, it would select everything."""
+    """Join a filter's values. An empty list is sent empty and refused; omitting it would select everything."""
     if words is None or isinstance(words, str):
         return words
     return ",".join(values.to_text(name, each) for each in values.to_list(name, words, "a string or a list of strings"))

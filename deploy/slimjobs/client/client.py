@@ -356,8 +356,9 @@ class Client:
                     "POST", path, body, headers, timeout=timeout, key_seconds=MAX_KEYED_RETRY_SECONDS
                 )
             except LimitReached as refused:
-                # The caller did not ask for a key, so the lack of one must not fail the call. No try has had an
-                # effect: after an uncertain one, the transport raises that one's error.
+                # The key was ours, so if the service has too many keys, send the request without one. That cannot
+                # create a duplicate: had an earlier try's outcome been unknown, the transport would have raised that
+                # error instead.
                 if refused.kind != "too-many-keys":
                     raise
         return self.transport.request("POST", path, body, _key_header(key), timeout=timeout)
@@ -393,7 +394,7 @@ class Client:
 
     @contextmanager
     def _route(self, feature: str) -> Iterator[None]:
-        """Recognize a server without the route: the 404 for an unknown run or queue has a problem type."""
+        """Raise `ServerTooOld` for a 404 without a problem type. The 404 for an unknown run or queue has one."""
         try:
             yield
         except RequestRefused as refused:

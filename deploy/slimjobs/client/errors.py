@@ -27,7 +27,7 @@ class ClientError(Exception):
 
 
 class InvalidArgument(ClientError, ValueError):
-    """An argument or a setting of the client is unusable. Nothing was sent."""
+    """An argument or a setting of the client is unusable. `subject` is its name. Nothing was sent."""
 
     def __init__(self, subject: str, reason: str) -> None:
         super().__init__(subject, reason)
@@ -125,7 +125,7 @@ class RequestRefused(ClientError):
 
     def __str__(self) -> str:
         detail, errors = self.detail, self.errors
-        # A single error about a top-level value only repeats the detail, which may lack its subject.
+        # A single error about a top-level field repeats the detail. Print it once, with the field's name if needed.
         if [each.detail for each in errors] == [detail] and errors[0].pointer.count("/") <= 1:
             if detail.startswith("must "):
                 detail = f"{errors[0].pointer[1:]} {detail}".strip()

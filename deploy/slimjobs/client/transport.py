@@ -45,7 +45,7 @@ MAX_DELAY_SECONDS: Final = 2.0
 _BLOCK_BYTES: Final = 64 * 1024
 
 _CONCLUSIVE: Final = frozenset({400, 409, 422})
-"""With these statuses, the service would have refused an earlier try of the same request too."""
+"""An earlier try would have got these statuses too. So they prove that a try with a lost response had no effect."""
 
 _T = TypeVar("_T")
 
@@ -213,7 +213,8 @@ class HttpTransport:
         """What `read` makes of the first successful response."""
         backoff = Backoff(self.retry_seconds if retry_seconds is None else retry_seconds, self.on_retry)
         key = request.headers.get(KEY_HEADER)
-        # Once a write may have been applied, a later "nothing was done" is true only of that later try.
+        # The error of a try that may have been applied. It is raised in place of later errors, which would wrongly tell
+        # the caller that nothing was done.
         uncertain: ClientError | None = None
         key_expires_at = math.inf
         while True:

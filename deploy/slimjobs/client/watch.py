@@ -52,7 +52,7 @@ def read_run(
 
 
 class RunWatch:
-    """`on_status` gets each state in which the run is then waited for."""
+    """Long-polls one run. `on_status` is called with the run's current state before each wait."""
 
     def __init__(
         self,
@@ -76,7 +76,7 @@ class RunWatch:
         return state
 
     def output(self, on_gap: OnGap) -> Iterator[bytes]:
-        """The output of every attempt. Each has its own, so there is none before the first attempt."""
+        """The output of all attempts, in order. Waits for each attempt to start."""
         attempt = 1
         while self._until_attempt(attempt).attempts >= attempt:
             yield from self._attempt_output(attempt, on_gap)

@@ -1,4 +1,4 @@
-"""The event types, and the replicated log that stores it: the first of five packages, which all others import.
+"""The event types, and the replicated log that stores them: the first of five packages, which all others import.
 
 In reading order: `events/` has the event types and their codec, `raft/` is consensus as a pure library, `storage/` the
 disk, and `transport/` the network between nodes. `slimjobs.core.node` puts them together. The events are all that this

@@ -1,11 +1,16 @@
 """Reads jobs, schedules and settings from text, and renders jobs as JSON again.
 
-Reading returns either the result or all errors, each with its location. Only `source` and `access_tokens` (files)
-and `host` (the machine) do I/O. This module exports nothing, so that importing `quantities` does not load the rest.
+A job's fields arrive in the configuration, request bodies, CronJobs and backups. All of them take one path:
 
-Reading order: `characters`; `json_tree`, which the parsers `strict_json` (with `json_comments`) and `relaxed_json`
-build; `readers`, with `nearest` and `command_lines` for its advice; `resources` and `environments` (values);
-`job_fields` (the table of a job's fields) and `rendering`; `definitions`, `schedules`, `services`, `webhooks` and
-`jobs` (the whole configuration); `job_warnings`; `source`. For a node's settings: `settings`, `setting_types`,
-`earlier_variables`, `host`, `access_tokens`.
+    text -> `core.json` -> a tree with locations -> readers -> `Definition`, `Overrides` -> `rendering` -> JSON
+
+A *reader* is a function that takes a location in the tree and returns a value. For invalid input it reports an error at
+that location and returns None, so one pass finds every error. `readers` has the general ones. `job_fields` is the table
+that gives each field its key and its reader, and `jobs` reads a whole configuration. Input that is valid but probably a
+mistake gets `job_warnings`.
+
+A node's own settings are separate: flat strings from variables and flags, declared in the table in `settings`.
+
+The package is pure: callers pass in the text, the environment and the facts about the `host`. This module exports
+nothing, so that importing `quantities` does not load the rest.
 """

@@ -14,12 +14,13 @@ MAX_CHARACTERS: Final = 200
 _QUOTED_LITERAL: Final = re.compile(r"""'[^']*'|"[^"$`\\]*\"""")
 _PLAIN: Final = re.compile(r"[\w@%+=:,./ -]*")
 _NEEDS_SHELL: Final = re.compile(r" *(\w+=|([.:]|cd|command|eval|exec|exit|export|set|trap|ulimit|umask|wait)( |$))")
-# Kubernetes turns $$ into $, messages hide URLs and secrets, and a bracket begins an array that was put in quotes.
+# An example would mislead for these: Kubernetes turns $$ into $, error messages mask URLs and secrets, and a leading
+# `["` means that the user has put a JSON array in quotes.
 _NO_EXAMPLE: Final = re.compile(r"""\$\$|https?://|whsec_|^\s*\[\s*["']|^\s*$""")
 
 
 def expected_array(line: str, *, is_command: bool, has_args: bool) -> str:
-    """What is expected instead of this string, with an example only if that has the same meaning.
+    """The "expected ..." part of the error. It shows the equivalent array, if one means the same as `line`.
 
     `has_args`: the job also has `Args`, which `sh -c` would not pass on.
     """

@@ -12,9 +12,9 @@ _READ_AS: Final = {
     EARLIER_CONFIGURATION: ("SlimFaas__JobsConfiguration", "SlimFaas__JobsConfigurationFile"),
     EARLIER_DIRECTORY: ("SlimData__Directory",),
 }
-"""The settings that win over each variable. The first one has replaced it."""
+"""For each earlier variable, the settings that take precedence. If none is set, its value goes to the first."""
 
-# The releases ignored these. Reading them now would open a running service to browsers, or keep it from starting.
+# Released versions ignore these. If an upgrade began to read them, it could enable CORS or keep a node from starting.
 _IGNORED: Final = {
     "SLIMFAAS_CORS_ALLOW_ORIGIN": "SlimFaas__CorsAllowOrigin",
     "SLIMFAAS_ORCHESTRATOR": "SlimFaas__Orchestrator",

@@ -65,7 +65,7 @@ def visibility_error(parent: Definition, name: str, target: Definition) -> str:
 
 
 def _path(definitions: Mapping[str, Definition], start: str, end: str) -> list[str]:
-    """A shortest chain of follow-ups from one job to another, with both; empty if there is none."""
+    """A shortest chain of follow-ups from one job to another, including both ends; empty if there is none."""
     parents, pending = {start: ""}, deque([start])
     while pending and end not in parents:
         job = pending.popleft()

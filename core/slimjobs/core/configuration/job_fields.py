@@ -141,7 +141,7 @@ def _read_allowed_override(location: JsonLocation) -> str | None:
 
 
 def _only_names(variables: tuple[EnvironmentVariable, ...]) -> tuple[EnvironmentVariable, ...]:
-    """Values may be confidential, and a reference names a Secret and its key."""
+    """Keep only the variables' names. Values may be confidential, and a reference reveals a Secret and its key."""
     return tuple(EnvironmentVariable(variable.name) for variable in variables)
 
 
@@ -183,7 +183,7 @@ JOB_FIELDS: Final = (
 DEFINITION_FIELDS: Final = tuple(field for field in JOB_FIELDS if field.name in Definition.__struct_fields__)
 OVERRIDE_FIELDS: Final = tuple(each for name in Overrides.__struct_fields__ for each in JOB_FIELDS if each.name == name)
 RECURRING_FIELDS: Final = tuple(field for field in OVERRIDE_FIELDS if field.key != "NotBefore")
-"""The overrides that a schedule may have. An instant would apply to its first run at most."""
+"""The overrides that a schedule may have. `NotBefore` is one fixed time, which makes no sense for recurring runs."""
 
 DEFINITION_KEYS: Final = known_keys(*(field.key for field in DEFINITION_FIELDS))
 OVERRIDE_KEYS: Final = known_keys(*(field.key for field in OVERRIDE_FIELDS))

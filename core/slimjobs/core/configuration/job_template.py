@@ -109,7 +109,8 @@ def pod_failure_policy_error(definition: Definition) -> str:
     named = {rule.on_exit_codes.container_name or "" for rule in rules if rule.on_exit_codes}
     if named.isdisjoint({"", *_sidecars(definition.pod_template)}):
         return ""
-    # After `Ignore`, Kubernetes would replace the pod although its main container has succeeded.
+    # A stopped sidecar's exit code could match a rule with the action `Ignore`. Kubernetes would then replace the pod
+    # although its main container has succeeded.
     return "with StopSidecars, each onExitCodes needs a containerName that is no sidecar's, or stopping it would match"
 
 

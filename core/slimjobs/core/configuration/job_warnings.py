@@ -24,7 +24,10 @@ from slimjobs.projections.runs.effective import effective
 
 
 class Limitation(NamedTuple):
-    """A key that an orchestrator cannot honour in the jobs to which this `applies`. `effect` follows the key."""
+    """A key that an orchestrator cannot honour.
+
+    `applies` tells whether a definition is affected. `effect` is the text of the warning after the key.
+    """
 
     key: str
     applies: Callable[[Definition], object]
@@ -103,7 +106,7 @@ def job_warnings(
 
     An external caller gets none about the keys that are hidden from it.
     """
-    if name == DEFAULT and definition.resources == BUILT_IN_DEFAULT.resources:  # nobody has asked for these
+    if name == DEFAULT and definition.resources == BUILT_IN_DEFAULT.resources:  # the user did not set them
         definition = msgspec.structs.replace(definition, resources=_UNSET.resources)
     for key, applies, effect in () if orchestrator is None else LIMITATIONS[orchestrator]:
         if applies(definition) and (internal or key not in _CONFIDENTIAL_KEYS):
@@ -127,7 +130,7 @@ def _template_images(definition: Definition) -> list[str]:
 
 
 def step_warnings(job: str, expression: CronExpression) -> Iterator[str]:
-    """The steps that never reach a second value, such as `*/90` for minutes. `*/60` does what it says."""
+    """Warn of steps that match only one value: `*/90` for minutes is hourly. `*/60` is meant so, and passes."""
     for field, item in expression.items():
         numbers = item.numbers
         if len(numbers) == 1 and numbers.step not in (1, field.last - field.first + 1):

@@ -82,7 +82,8 @@ def read_configuration(source: str | bytes) -> ConfigurationResult:
     return ConfigurationResult(None if problems else configuration, tuple(problems))
 
 
-# A target needs a definition in this text: CronJobs come and go, and a misspelt name would run Default.
+# A follow-up must be defined in this configuration. A CronJob may be deleted at any time, and a misspelt name would
+# silently run Default.
 def _check_follow_ups(section: JsonLocation, definitions: Mapping[str, Definition]) -> None:
     locations = {lower_case(name): member for name, member in reversed(list(section.members()))}
     for job, key, text in follow_up_errors(definitions, definitions):

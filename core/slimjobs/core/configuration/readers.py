@@ -1,7 +1,7 @@
 """Readers for objects, arrays and scalars, shared by the configuration, annotations, backups and request bodies.
 
 A reader takes a `JsonLocation` and returns the value, or reports an error there and returns None. It reads as much as
-it can, so that one pass finds all errors. Each difference between bodies and the other texts is a test of `is_body`.
+it can, so that one pass finds all errors. A few rules differ for request bodies; search for `is_body` to find them.
 """
 
 from __future__ import annotations

@@ -41,7 +41,7 @@ class DeclaredSchedule(msgspec.Struct, frozen=True):
     catches_up: bool = False
 
     def plan(self, time_zone: str) -> Plan:
-        """The schedule as events contain it. `time_zone` is for one that names none."""
+        """The schedule as events contain it. `time_zone` is the default, used if the schedule has none."""
         calendar_day = self.expression.calendar_day
         return Plan(
             expression=self.expression.text,
@@ -56,7 +56,7 @@ class DeclaredSchedule(msgspec.Struct, frozen=True):
 
 
 def due_times(expression: CronExpression, time_zone: str) -> object:
-    """Equal for different spellings of the same times, such as `@daily` in UTC and `0 0 * * ?` in Etc/UTC."""
+    """A key for comparing schedules. `@daily` in UTC and `0 0 * * ?` in Etc/UTC have the same key."""
     fields = (expression.minutes, expression.hours, expression.days, expression.months, expression.weekdays)
     ordinal = expression.calendar_day and expression.calendar_day.ordinal
     return [field.values for field in fields], expression.either_day, ordinal, time_zone.removeprefix("Etc/")

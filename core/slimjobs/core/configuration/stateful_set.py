@@ -44,7 +44,8 @@ class PodOrdinal(NamedTuple):
 def parse_pod_name(pod: str) -> PodOrdinal | None:
     """The StatefulSet to which a pod of this name could belong; None if it surely belongs to none.
 
-    One in five hundred pods of Deployments has a suffix of five digits. The hash before it identifies them.
+    The random suffix of a Deployment's pod is all digits once in five hundred times, and then looks like an ordinal.
+    Such a name is recognised by the template hash before the suffix.
     """
     match = None if _DEPLOYMENT_POD.fullmatch(pod) else _STATEFUL_SET_POD.fullmatch(pod)
     return None if match is None else PodOrdinal(match["of"], int(match["ordinal"]))
@@ -61,7 +62,7 @@ def why_no_peers(stateful_set: StatefulSet) -> str:
 
 
 def is_scaled_away(stateful_set: StatefulSet, ordinal: int) -> bool:
-    """Whether the StatefulSet has been scaled so that this ordinal is no longer in it, though others are."""
+    """Whether the StatefulSet still has replicas, but this ordinal is no longer one of them."""
     first, replicas = stateful_set.first, stateful_set.replicas
     return replicas > 0 and ordinal not in range(first, first + replicas)
 
@@ -73,11 +74,11 @@ def pods_after(stateful_set: StatefulSet, ordinal: int) -> tuple[str, ...]:
 
 
 def peers_of(stateful_set: StatefulSet, ordinal: int, port: int) -> tuple[Peer, ...]:
-    """The expected nodes, from the view of the pod of this ordinal, which is always among them.
+    """The nodes that the pod with this ordinal expects, including itself.
 
-    A pod beyond the replicas is being removed, the highest first. It still counts all pods below itself, as before. So
-    it is never the lowest, which may found a cluster; it waits for the same majority; and if it leads, it removes no
-    node that stays as long as itself. The pods within the replicas do not count it.
+    After a scale-down from 5 to 3, pods 0 to 2 expect 0 to 2, but pod 4 expects 0 to 4 until Kubernetes removes it. So
+    pod 4 never takes itself for the lowest pod, which may found a cluster, and it waits for the same majority as
+    before. If it leads, it does not remove pod 3, which outlives it.
     """
     first = min(stateful_set.first, ordinal)
     end = max(stateful_set.first + stateful_set.replicas, ordinal + 1)

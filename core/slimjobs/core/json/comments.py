@@ -1,7 +1,7 @@
 """Replaces the comments and trailing commas of a request body with spaces, so that a strict parser can read it.
 
 Every byte keeps its offset, so errors keep their positions. The time is linear, and the memory a few copies of the
-body: `relaxed_json`, which keeps the position of every value, would need several times as much of both.
+body: `relaxed`, which keeps the position of every value, would need several times as much of both.
 """
 
 from __future__ import annotations

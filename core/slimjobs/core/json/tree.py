@@ -31,7 +31,7 @@ class JsonNumber(str):
 
     @property
     def range_error(self) -> str | None:
-        """Why it is neither an int64 nor a float64; None if it is one. As text, any number is valid."""
+        """The error if the number does not fit an int64 or a float64, else None. Ignore it for a use as text."""
         if len(self) > MAX_NUMBER_CHARACTERS:
             return f"a number must have at most {MAX_NUMBER_CHARACTERS} characters"
         if self.is_integer:

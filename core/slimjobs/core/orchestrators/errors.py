@@ -6,4 +6,4 @@ class AddressTaken(Exception):
 
 
 class DamagedObject(Exception):
-    """An object's file, named in the message, cannot be read. The runner starts nothing beside an unknown object."""
+    """The file of an object cannot be read, so the runner refuses to start. The message names the file."""

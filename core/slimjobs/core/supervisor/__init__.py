@@ -1,8 +1,13 @@
 """Reconciles the orchestrator's objects with the desired state of the committed log, and scales services.
 
-It is level-triggered, as a Kubernetes controller is: it compares desired and observed state, and may run at any time.
-It does no I/O and reads no clock, so it imports neither trio nor an orchestrator's implementation.
+It is level-triggered, as a Kubernetes controller is. For each run, `plan` compares the desired state with the last
+observation in `job_cache`, and picks one effect: for example, an admitted run without an object gets `Create`.
+`supervisor` keeps at most one effect per run in flight, and retries failures with a back-off. None of this is stored. A
+new leader lists all objects and plans again, which is safe because every effect is idempotent.
 
-Read `plan` (the next step for one run), `job_cache` (the observed objects), `supervisor` (effects and retries), then
-its parts `expiries`, `output_reads` and `foreign_jobs`. `service_cache` and `autoscaler` do the same for services.
+Three kinds of work have their own modules: `expiries` sets TTLs when nothing more urgent waits, `output_reads` keeps
+the output of failed attempts, and `foreign_jobs` tracks the Jobs of other clusters. `service_cache` and `autoscaler`
+reconcile the services that runs depend on.
+
+The package does no I/O and reads no clock, so it imports neither trio nor an orchestrator's implementation.
 """

@@ -36,7 +36,7 @@ from slimjobs.core.supervisor.supervisor import FAILURES_TO_REPORT, INITIAL_RETR
 SECOND_NS: Final = 1_000_000_000
 
 LATE_REQUEST_NS: Final = 60 * SECOND_NS
-"""How long a request to scale up whose effect was never seen, such as a former leader's, may still take effect."""
+"""How long an unconfirmed request to scale up, such as a former leader's, is assumed to be still in flight."""
 
 
 class _Progress(msgspec.Struct):
@@ -64,7 +64,8 @@ class _Progress(msgspec.Struct):
 class Autoscaler:
     """Scales services, on the leader.
 
-    `woken` has those that this cluster woke, or is about to. With `owns_services` nobody else can, and it stays empty.
+    `woken` names the services that this cluster has scaled up from zero, or is about to. Only those are scaled down
+    again. With `owns_services`, nobody else scales services, so all count as ours and `woken` stays empty.
     """
 
     def __init__(self, owns_services: bool = False) -> None:
@@ -91,7 +92,7 @@ class Autoscaler:
         return next((each.error for each in self._progress.values() if each.failures >= FAILURES_TO_REPORT), "")
 
     def is_scaled_down(self, name: str, version: str) -> bool:
-        """Whether a service that was last seen in this version has no replicas by now, or soon, at our request."""
+        """Whether we have requested zero replicas for this version of the service. The watch may not show it yet."""
         progress = self._progress.get(name)
         return progress is not None and bool(version) and progress.scaled_down == version
 
@@ -120,7 +121,10 @@ class Autoscaler:
     def due(
         self, cache: ServiceCache, needed: Collection[str], named: Collection[str], now_ns: int, may_wake: bool = True
     ) -> Iterator[tuple[int, Scale]]:
-        """The requests to make now, each with its number. `needed` by a run; `named` by a definition."""
+        """The requests to make now, each with its number.
+
+        `needed` are the services that runs need now, and `named` those that any definition depends on.
+        """
         for name in [name for name in self._progress if not _may_be_scaled(cache.services.get(name))]:
             del self._progress[name]
         for name, service in cache.services.items():
@@ -135,7 +139,7 @@ class Autoscaler:
             progress.replicas, progress.is_needed = service.replicas, name in needed
             replicas = _desired_replicas(service, service.scaling, name in needed, now_ns - progress.needed_ns)
             progress.seen_awake |= service.replicas > 0
-            if progress.seen_awake and not service.replicas:  # it slept since our request
+            if progress.seen_awake and not service.replicas:  # it was scaled to zero after our request
                 progress.may_have_woken = False
             if replicas is None or not self._is_ours(name):
                 progress.error, progress.failures = "", 0

@@ -15,7 +15,7 @@ QUIET_SECONDS: Final = 3
 """An expiry waits until no other effect was started for this long. The last runs of a burst need time to start."""
 
 MAX_WAIT_SECONDS: Final = 60
-"""The longest wait, so that not too many pile up. Half of the time to live ends it too, if that is earlier."""
+"""An expiry waits at most this long, or half of its TTL if that is less. This bounds the queue under steady load."""
 
 _SECOND_NS: Final = 1_000_000_000
 

@@ -36,7 +36,7 @@ ABANDONED_AFTER_SECONDS: Final = 3600
 """A live cluster sets the TTL of its Job within a minute of the end."""
 
 ABANDONED_TTL_SECONDS: Final = 24 * 3600
-"""Counts from the Job's end, by the orchestrator's clock. A predecessor that returns before can read the outcome."""
+"""The TTL for an abandoned Job, counted from its end. Until then, its own cluster can return and read the outcome."""
 
 MAX_LISTED_CLUSTERS: Final = 5
 """A pod without a volume founds a cluster at every start. Further clusters are summed up."""
@@ -47,7 +47,9 @@ EXPIRIES_PER_SCAN: Final = 100
 _FINAL: Final = frozenset({Phase.SUCCEEDED, Phase.FAILED})
 
 _HOLD_NO_SLOT: Final = _FINAL | {Phase.SUSPENDED, Phase.WAITING_FOR_IMAGE}
-"""Only its own cluster would release a Job, or give up on its image. Counting those could stall a queue for ever."""
+"""A predecessor's Job in these phases holds no slot. Only its own cluster would release it or give up on its image, so
+it could otherwise block a queue for ever.
+"""
 
 
 class ForeignJobs:
@@ -157,7 +159,7 @@ class ForeignJobs:
 
 
 def _end_without_ttl(job: ObservedJob) -> int | None:
-    """When a predecessor's Job ended that would stay for ever. None for any other Job."""
+    """The end time of a predecessor's Job that has finished and has no TTL. None for any other Job."""
     if not job.installation or job.phase not in _FINAL or job.ending or job.ttl_seconds is not None:
         return None
     if job.ended_at_ms is None and job.attempts:  # its pod has succeeded, which the Job reports a second later

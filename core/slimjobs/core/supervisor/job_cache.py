@@ -22,11 +22,13 @@ _NOT_SEEN = ObjectState(None, gone=False)
 class JobCache:
     """The objects of this cluster, as seen since this node leads.
 
-    `listed`: there has been a list, so an object that is missing here is new when it appears. `unlisted`: runs whose
-    objects appeared since the last list began, but are not in it. Such an object came after the list, or was gone
-    before it; of the latter the watch will never report anything.
+    `listed`: a complete list has arrived, so any object that appears from now on is new.
 
-    An `Unobserved` precedes every list, so what appears between two lists need not be remembered for the next.
+    `unlisted`: runs whose objects we learned of while the last list was being made, but which it lacks. Such an object
+    is either newer than the list, or already deleted. The watch never reports the second case, so the supervisor
+    checks.
+
+    New objects are tracked for this only from `Unobserved`, which precedes every list, until `Listed`.
     """
 
     def __init__(self) -> None:
@@ -142,7 +144,7 @@ class JobCache:
         return sorted(dirty)
 
     def _add(self, listed: dict[RunId, ObjectState], job: ObservedJob) -> None:
-        """Of two objects of a run, the one that is ending is the older."""
+        """Add a listed object. If its run has two, the one that is being deleted counts as replaced by the other."""
         other = listed[job.run].job if job.run in listed else None
         if other is not None:
             job, before = (other, job) if job.ending else (job, other)

@@ -101,12 +101,13 @@ class RunLookup(msgspec.Struct, frozen=True):
 
 
 class Supervisor:
-    """The leader's work on the orchestrator's objects. A follower only keeps track.
+    """Starts and retries effects on the leader. On a follower, it only keeps the desired state up to date.
 
-    Most objects have ended and need no more work. So of an accepted expiry only the object's uid is kept, in
-    `_expiring`, and no `EffectProgress`. Until it is requested, it waits in `_expiries`.
+    Most objects have ended and only wait for their TTL, so they are stored compactly. An expiry waits in `_expiries`
+    until it is requested. Once it is accepted, `_expiring` keeps the object's uid, and its `EffectProgress` is dropped.
 
-    `held_back`: the admitted runs that get no object while Jobs of a predecessor hold their slots, and why.
+    `held_back`: the admitted runs that get no object while Jobs of a predecessor (see `foreign_jobs`) hold their slots,
+    and why.
     """
 
     def __init__(self, desired: Desired, installation: str | None = None) -> None:
@@ -367,7 +368,7 @@ class Supervisor:
         return step
 
     def _stop_by_ns(self, run: RunId, now_ns: int) -> int:
-        """When an object is stopped without its output. The first call sets this timer."""
+        """The deadline for stopping an object even if its output has not been kept. The first call sets it."""
         progress = self._progress.setdefault(run, EffectProgress())
         if progress.stop_by_ns is None:
             progress.stop_by_ns = now_ns + OUTPUT_WAIT_SECONDS * 1_000_000_000
@@ -404,8 +405,8 @@ class Supervisor:
         else:
             self._expiries.add(run, ttl, now_ns)
 
-    # A run's time to live counts from its pod's end, and a Job's from its completion, a second later. Deleting it
-    # in between would be a fourth write for nearly every run.
+    # A run's TTL counts from its pod's end, but its Job's TTL from the Job's completion, a second later. So nearly
+    # every Job briefly outlives its run. Letting it expire saves a DELETE request.
     def leave_to_expire(self, run: RunId, now_ns: int) -> bool:
         """Delay, once, the deletion of an orphan whose TTL is set. Returns whether it was delayed."""
         job = self.cache.get(run).job
@@ -448,7 +449,7 @@ def _retry_seconds(run: RunId, failures: int, retry_after_seconds: float) -> flo
 
 
 def _target_uid(desired: DesiredRun | None, seen: ObjectState) -> str:
-    """The uid that a step targets: the bound one, or the one that has its name."""
+    """The uid that a step targets: the run's bound object, unless another object with its name was observed."""
     if desired is not None and not is_other_object(desired, seen):
         return desired.uid
     return seen.job.uid if seen.job is not None else ""

@@ -69,7 +69,7 @@ class ServiceSource:
             raise ArchiveError(f"the server at {self.location} is too old to be archived; {advice}") from None
         return page
 
-    # A report that fails must not keep the archiver from its work, least of all when the cluster's disks are full.
+    # Archiving must go on if the cluster cannot record its progress, especially when the cluster's disks are full.
     def report(self, progress: ArchiveAdvanced) -> int:
         if not self._reports:
             return 0

@@ -91,7 +91,7 @@ def _read_state(directory: Path) -> State:
         raise CommandError(ExitCode.DAMAGE, str(error)) from None
 
 
-# A nightly backup also runs after the log was lost. Then the existing file may be all that is left.
+# A nightly backup still runs after the log was lost, and must not overwrite the only copy of the schedules.
 def _check_replaceable(file: Path, head: BackupHead, restored: BackupRestored | None) -> None:
     if not file.is_file():
         return

@@ -33,7 +33,7 @@ class HistoryFilter(NamedTuple):
     kind: str | None = None
 
     def checked(self) -> HistoryFilter:
-        """Itself. Raises `click.UsageError` if it is unusable."""
+        """Validate the filter and return it. Raises `click.UsageError`."""
         if self.since is not None and self.until is not None and self.since >= self.until:
             raise click.UsageError("--since must be earlier than --until.")
         if "" in self:  # it usually comes from an unset shell variable

@@ -29,11 +29,11 @@ from slimjobs.projections.history.views import HistoryStart
 IDLE_SECONDS: Final = 60.0
 
 SYNC_BYTES: Final = 4 * 1024 * 1024
-"""Pages that are not on the disk yet count towards the memory limit of a pod, and cannot be reclaimed."""
+"""Sync after this many bytes. Dirty pages count towards a pod's memory limit, and cannot be reclaimed."""
 
 
 class _HistoryChunk(msgspec.Struct):
-    """The part of a block HISTORY that says what this and all earlier ones lack."""
+    """The one field of a HISTORY block that is read here: the periods that the backup lacks so far."""
 
     start: HistoryStart
 

@@ -33,7 +33,7 @@ class HistorySource(ABC):
     """The history is complete from this time on; 0 if nothing is missing."""
 
     gaps: Sequence[tuple[int, int]] = ()
-    """All periods that are missing, if there are complete ones before `begins_at`; otherwise empty."""
+    """All missing periods, if the history also has rows before `begins_at`; otherwise empty."""
 
     ends_at: int | None = None
     """The time of the last record of a directory; None for a service, whose history reaches the present."""

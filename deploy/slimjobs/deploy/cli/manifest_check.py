@@ -90,7 +90,8 @@ class ManifestCheck:
             if has_text:
                 self.problems.append(f"{_place(workload, file)}: {VARIABLE} and {FILE_VARIABLE} are both set")
 
-    # Each is read alone: the others may come from flags, references or the host. The kubelet expands `$(VAR)`.
+    # Check each setting alone, since the others may come from flags, references or the host. Skip a value with
+    # `$(VAR)`, which only the kubelet can expand.
     def _check_setting(self, workload: ManifestValue, name: str, value: ManifestValue) -> None:
         place = _place(workload, value)
         if _needs_quotes(value):
@@ -100,7 +101,7 @@ class ManifestCheck:
         self.warnings += (f"{place}: {each}" for each in result.warnings)
 
     def _check_variable(self, workload: ManifestValue, variable: ManifestValue) -> bool:
-        """Check the variable with the configuration. Returns whether it certainly has one."""
+        """Check the variable that holds the jobs configuration. Returns True if it is known not to be empty."""
         value = variable.at("value")
         if has_text := not _is_blank(value):
             self._check_configuration(workload, value)
@@ -246,7 +247,7 @@ def _is_blank(value: ManifestValue) -> bool:
 
 
 def _resembles_variable(key: str) -> bool:
-    """Other settings begin alike, so only the rest is compared."""
+    """Whether the key looks like a misspelling of `VARIABLE`. The prefix that all settings share is not scored."""
     section, rest = key[: len("SlimFaas")].casefold(), key[len("SlimFaas") :].lstrip("_.:-")
     return section == "slimfaas" and nearest(rest, ["JobsConfiguration"]) is not None
 

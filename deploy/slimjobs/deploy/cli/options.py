@@ -73,7 +73,7 @@ class TimeParameter(click.ParamType[int]):
 
 
 class InstantParameter(TimeParameter):
-    """A time that is not given as a duration, which elsewhere means the past."""
+    """An absolute time only. A duration is refused, because in other options it means that long ago."""
 
     accepts_durations = False
 

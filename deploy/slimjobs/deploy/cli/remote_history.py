@@ -66,7 +66,7 @@ class RemoteHistory(HistorySource):
 
     @contextmanager
     def _route(self) -> Iterator[None]:
-        """Recognize a server without the route: the 404 for an unknown run has a problem type."""
+        """Report a server as too old if its 404 has no problem type. The 404 for an unknown run has one."""
         try:
             yield
         except RequestRefused as refused:

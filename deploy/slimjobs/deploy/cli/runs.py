@@ -38,7 +38,7 @@ RUN_COLUMNS: Final = {
     "REASON": 0,
     "NOTE": 0,
 }
-"""Each with the width that it gets in a long list, whose first rows are queued runs with mostly empty cells."""
+"""The columns and their minimum widths. A long list is measured by its first rows, whose cells are mostly empty."""
 
 STATUS_DEPTH: Final = 4
 """How deep runs and schedules are nested in the status: its definitions, one of them, its list, an element."""
@@ -77,7 +77,7 @@ def list_runs(url: str, name: str, status: str | None, as_json: bool) -> None:
 
 
 def print_runs(name: str, rows: Iterable[Row], selection: str = "") -> bool:
-    """Print these runs of a job as a table; False if there are none. `selection` describes the selection."""
+    """Print runs as a table; False if there are none. `selection` is appended to the message "no runs of ..."."""
     nothing = f"no runs of '{name}'{selection}"
     return print_table([*RUN_COLUMNS], map(_columns, rows), nothing, [*RUN_COLUMNS.values()], optional_last=True)
 

@@ -66,7 +66,7 @@ def _columns(row: Row) -> tuple[str, ...]:
     return f"{row['Name']}/{row['Id']}", when, next_time, last, row["Source"], arguments, priority
 
 
-# Unlike with `run`, unknown options are errors, not arguments of the job: nobody would be watching when it fires.
+# Unlike `run`, this rejects unknown options. A typo that became an argument would go unnoticed until the job fires.
 @schedules.command("add")
 @click.argument("name")
 @click.argument("expression")

@@ -26,7 +26,7 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import discard_output, print_stderr
 
 LEADING_OPTIONS: Final = ("--priority", "--at", "--in", "--dry-run")
-"""Release 0.1.0 passed these to the job like any unknown option, so after NAME they still go there."""
+"""Options that count only before NAME. After it they are arguments of the job, as they were in release 0.1.0."""
 
 _MASK: Final = "\0"  # no argument of a process can contain it
 

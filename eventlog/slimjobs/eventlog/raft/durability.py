@@ -30,8 +30,8 @@ class Durability:
         """The ticket of the write that has been outstanding longest; 0 if there is none."""
         return self._writes[0][0] if self._writes else 0
 
-    # Figure 2: "updated on stable storage before responding to RPCs". An acknowledgement promises entries. Every other
-    # message promises at least the sender's term, and a vote also itself. A pre-vote promises nothing (thesis §9.6).
+    # Figure 2: "updated on stable storage before responding to RPCs". An acknowledgement waits until its entries are
+    # durable. Other messages wait only for the sender's term and vote. A pre-vote waits for nothing (thesis §9.6).
     def send(self, message: Message, hard_state: HardState, entries_pending: bool) -> None:
         """Releases the message once everything that it promises is durable."""
         if type(message) in SENT_WITHOUT_SYNC:

@@ -22,7 +22,7 @@ def tick(state: RaftState) -> None:
         resend_requests(state)
 
 
-# Another node may need this vote. So the lease of a silent leader must still expire, or no node could be elected.
+# The lease of a silent leader must still expire here. Otherwise this node would withhold a vote that others may need.
 def tick_without_campaign(state: RaftState) -> None:
     """Counts a tick without campaigning. Once this node may campaign again, a whole timeout passes first."""
     state.election_elapsed += 1
@@ -30,8 +30,8 @@ def tick_without_campaign(state: RaftState) -> None:
         state.become_follower(state.term, NOBODY)
 
 
-# A timeout only suggests that the leader is gone. Voters that know it for certain end the lease and need not wait.
-# All learn it at once, so they campaign a heartbeat apart: two at the same time might split the vote.
+# Voters that know that the leader's process has exited need not wait for a timeout. They all learn it at once, so they
+# campaign one heartbeat apart, to avoid a split vote.
 def shorten_election_timeout(state: RaftState) -> None:
     """Campaigns within a few heartbeat intervals, unless a message from a leader arrives first."""
     successors = sorted(voter for voter in state.membership.voters if voter != state.leader)

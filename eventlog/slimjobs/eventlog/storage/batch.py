@@ -74,7 +74,7 @@ def footprint_of(entries: Iterable[Entry]) -> int:
 
 
 def split(entries: Sequence[Entry]) -> Iterator[Sequence[Entry]]:
-    """Splits the entries into runs for a batch each, at least one run. An entry that is too long has its own."""
+    """Splits the entries into batches, at least one. An entry above `BATCH_BYTES` gets a batch of its own."""
     start, size = 0, 0
     for position, entry in enumerate(entries):
         entry_bytes = len(entry.payload) + ENTRY_OVERHEAD

@@ -61,7 +61,7 @@ def create_if_missing(files: Files, new_incarnation: str) -> bool:
 
 
 def clean_up(files: Files, start: RecoveryPoint, hard_state: HardStateFile, marker: MarkerFile) -> None:
-    """Cleans up after a crash. Nothing on disk is changed before this, when everything has been checked."""
+    """Removes what a crash left behind. Call it after all checks: it makes the first change to the disk."""
     hard_state.repair()
     marker.repair()
     for index, _ in start.damaged:
@@ -72,8 +72,8 @@ def clean_up(files: Files, start: RecoveryPoint, hard_state: HardStateFile, mark
     truncate_torn_tail(files, start.scanned)
 
 
-# Release 0.1.0 wrote segments of 8 MiB on any volume, and took a snapshot at every checkpoint. One in the middle of the
-# first segment frees nothing, and on a small volume it takes the space of the snapshot that would.
+# Release 0.1.0 wrote segments of 8 MiB on any volume, and took a snapshot at every checkpoint. A snapshot in the middle
+# of the first segment lets no segment be removed. On a small volume it can leave no space for a later, useful one.
 def remove_redundant_snapshots(files: Files, start: RecoveryPoint, segment_bytes: int) -> tuple[Index, ...]:
     """Removes the snapshots of a full directory of release 0.1.0 if the log replaces them. Returns their indices.
 

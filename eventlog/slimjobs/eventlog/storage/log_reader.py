@@ -50,7 +50,7 @@ class LogStat(msgspec.Struct, frozen=True):
 
 
 class RetainedRange(NamedTuple):
-    """The first retained index, and the first one with a state before it. The entries between them are *partial*."""
+    """The first retained index, and the first that can be replayed. Entries before the latter are *partial*."""
 
     first_index: Index
     first_replayable: Index
@@ -65,7 +65,7 @@ class VerifyResult(msgspec.Struct, frozen=True):
 
     @property
     def usable(self) -> bool:
-        """Whether everything can be used, including history."""
+        """Whether the whole retained log can be used, not only the part that a node needs to start."""
         return not self.damage
 
 
@@ -131,7 +131,7 @@ class LogReader:
             raise scanned.damage
 
     def verify(self) -> VerifyResult:
-        """Checks everything that a node may read: segments, including history, snapshots, hard state and marker."""
+        """Checks everything that a node may read: all retained segments, snapshots, hard state and marker."""
         damage = [found for name in (HARD_STATE, MARKER) if (found := self._slot_damage(name))]
         damage += [found for index in snapshot_indices(self._files) if (found := self._snapshot_damage(index))]
         self._last_scan = None
@@ -145,7 +145,8 @@ class LogReader:
     def _first_index(self, scanned: ScannedLog) -> Index:
         return Index(max(scanned.segments.first_index or scanned.chain.next_index, self._dropped() + 1))
 
-    # If the only snapshot was damaged, the node has started from the dropped entries that its first segment still had.
+    # Without a snapshot, nothing counts as dropped. The only one was damaged, and the node has rebuilt its state from
+    # the entries that were still in its first segment.
     def _dropped(self) -> int:
         return read_log_start(self._files).dropped if snapshot_indices(self._files) else 0
 

@@ -72,8 +72,8 @@ class PageReader:
         """
         if index < self._first:
             return Compacted(self._first, True)
-        # A reader that has already started gets dropped entries while their segment exists: a snapshot should not
-        # overtake it.
+        # Only a reader at index 1 is sent to the start of the retained log. One that is under way may read dropped
+        # entries while their segment exists, so that retention does not interrupt it.
         if index == 1 and (start := read_log_start(self._files)).dropped:
             self._refresh_segments()
             oldest = max(start.dropped + 1, self._segments.first_index or 1)

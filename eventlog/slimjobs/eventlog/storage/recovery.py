@@ -15,7 +15,7 @@ repaired:
   If the new segment is torn or missing, `recovery_point` restarts the log again.
 - A closed segment that was not yet shortened: zeros after its last batch mean nothing.
 - A snapshot that was not renamed: a temporary file, which is removed. If it was renamed, but old segments were not yet
-  removed, they are history until retention removes them.
+  removed, they stay until retention removes them.
 - Hard state or marker with one torn slot: the other one counts (see `slots`).
 - Batches that can be read but are not on the disk. An fdatasync failed, which ended the process. The operating system
   now considers their pages clean, so no later fdatasync writes them. So a segment with batches that are not proven to

@@ -87,7 +87,7 @@ class Reserve(msgspec.Struct, frozen=True):
 
 
 class ApplyRetention(msgspec.Struct, frozen=True):
-    """Drops the history that the retention settings no longer keep. It has a response only if the log changes.
+    """Applies the retention settings to the log. It has a response only if the log changes.
 
     From now on the settings keep the log after the index `archived`, unless that is None.
     """
@@ -96,7 +96,7 @@ class ApplyRetention(msgspec.Struct, frozen=True):
 
 
 def retention_step_seconds(days: float) -> float:
-    """History ages out in steps of this length: a thirtieth of the retention period, and at least a second."""
+    """Old segments are dropped in steps of this length: one day for a retention of 30 days. At least a second."""
     return max(1.0, days * 86_400 / 30)
 
 
@@ -130,7 +130,7 @@ class FreeSpace(msgspec.Struct, frozen=True):
 class VolumeUsage(msgspec.Struct, frozen=True):
     """The space of the volume in bytes, sent after enough was written or removed to change it.
 
-    - `total`: the size of the volume; `free`: what is free, or is history that storage removes when space gets low
+    - `total`: the size of the volume; `free`: what is free, plus old segments that are removed when space gets low
     - `preallocated`: what the current and the next segment have not used yet
     - `stored`: the snapshot and the log after it; `replaceable`: the part of them that a new snapshot would free
     - `closed_segments`: the last index and the size of each segment in `replaceable`

@@ -1,9 +1,9 @@
-"""Drops the oldest history, by age, by size or for space, so that a snapshot stays at the start of the log.
+"""Shortens the retained log by age, by size or for space, so that it still starts at a snapshot.
 
     snapshot ... snapshot ... snapshot ... snapshot ... snapshot ...
     ^ start      one for each segment      the newest two: the settings never drop the log after the first of them
 
-History is dropped up to a snapshot: `log_start` is moved there, then the segments and snapshots before it are removed.
+The log is dropped up to a snapshot: `log_start` is moved there, then the segments and snapshots before it are removed.
 The removals are not synced. If a crash undoes some, the next call repeats them.
 
 Release 0.1.0 kept only two snapshots. The segments that it left before them are dropped one by one, since waiting for
@@ -60,7 +60,7 @@ class SizeBudget:
         self.log_sizes: list[tuple[int, int]] = []
 
     def log_bytes_from(self, start: int) -> int:
-        """The bytes of the log that count once it has dropped all that it can before this index."""
+        """How many bytes of the log would count towards the limit if it were dropped as far as `start` allows."""
         return min((size for point, size in self.log_sizes if point < start), default=0)
 
 
@@ -73,10 +73,13 @@ def first_index_for_replication(files: Files, segments: Segments) -> int:
 
 
 class RetainedLog:
-    """`base`: the index of the snapshot from which the node's state can be rebuilt; 0 if there is none.
+    """Decides how much of the log stays on the disk, and removes the rest.
 
-    A newer one may be on the disk: a fetched snapshot only becomes the base when the log is restarted after it.
-    `archived`: the settings keep the log after this index, and do not count its size. A full disk does not keep it.
+    `base`: the index of the snapshot from which the node's state can be rebuilt; 0 if there is none. A newer one may be
+    on the disk: a fetched snapshot only becomes the base when the log is restarted after it.
+
+    `archived`: the log after this index still waits for an archiver. The limits of age and size do not apply to that
+    part, but it is dropped if the disk is full.
     """
 
     def __init__(self, files: Files, writer: LogWriter, retention: Retention, base: Index) -> None:
@@ -104,8 +107,8 @@ class RetainedLog:
             self._move_start(LogStart(Index(first[0].first - 1), DropReason.REPLACED))
         self._remove_dropped()
         self._thin_snapshots()
-        # Release 0.1.0 applied the settings only at a snapshot, and may have kept much more than they say. Its history
-        # stays until the next one, so that an upgrade does not remove it at once.
+        # Release 0.1.0 applied the settings only at a snapshot, and may have kept much more than they say. Its segments
+        # stay until the next snapshot, so that an upgrade does not remove them at once.
         if not (self._is_marked or self._has_published):
             return
         points = self._drop_points(self._expendable)
@@ -133,7 +136,7 @@ class RetainedLog:
         return self.droppable if self.archived is None else Index(min(self.droppable, self.archived))
 
     def drop_oldest(self, limit: Index, reason: DropReason) -> bool:
-        """Drops the least history, up to the index `limit` at most, that removes a file. Returns whether it could."""
+        """Drops just enough of the log to remove a file, but nothing after `limit`. Returns whether it could."""
         if self._remove_dropped():
             return True
         oldest = min(snapshot_indices(self._files), default=limit)
@@ -152,7 +155,7 @@ class RetainedLog:
         return self._dropped in snapshots or (self._is_marked and self._dropped == 0)
 
     def _drop_points(self, limit: Index) -> list[tuple[Index, str]]:
-        """The indices up to which history may be dropped, ascending, each with a file that is newer than that."""
+        """The indices up to which the log may be dropped, ascending. Each comes with the file that gives its age."""
         snapshots = sorted(index for index in snapshot_indices(self._files) if index >= self._dropped)
         points = [(index, snapshot_name(index)) for index in snapshots]
         if snapshots and not self._starts_with_state(snapshots):
@@ -169,10 +172,11 @@ class RetainedLog:
         if not is_durable:
             self._move_start(start)
 
-    # Without the file, the rest of the oldest segment is read like the records that release 0.1.0 left.
+    # If the `log_start` file cannot be written, readers see the dropped entries of the oldest segment as partial
+    # records.
     def _move_start(self, start: LogStart) -> bool:
-        """Returns whether the new start is on the disk. A full disk must not keep history from being removed."""
-        self._writer.sync()  # a segment may count as history only because of a successor that is not durable yet
+        """Records the new start. Returns False if the disk is too full for that; the caller removes files anyway."""
+        self._writer.sync()  # the segment that replaces a dropped one may not be durable yet
         self.start, self._is_marked = start, True
         try:
             write_log_start(self._files, start)

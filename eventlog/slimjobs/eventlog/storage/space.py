@@ -1,8 +1,8 @@
-"""Fits the log to its volume: sizes the segments, removes history when space is low, and reports what is left.
+"""Fits the log to its volume: sizes the segments, removes old ones when space is low, and reports what is left.
 
-Only the base snapshot and the log after it are needed. Everything older is history, and `retention` drops it
-from snapshot to snapshot, the oldest first. Making the needed part smaller takes a new snapshot, which the machine
-decides on from the `VolumeUsage` reported here.
+A node needs only the base snapshot and the log after it. The rest of the retained log serves audits, and `retention`
+drops it from snapshot to snapshot, the oldest first. Making the needed part smaller takes a new snapshot, which the
+machine decides on from the `VolumeUsage` reported here.
 """
 
 from __future__ import annotations
@@ -48,14 +48,14 @@ class SpaceManager:
     def reclaim(self, extra_bytes: int) -> bool:
         """Frees space for the next snapshot, and for `extra_bytes` of log or fetched snapshot, as far as possible.
 
-        Returns whether history was removed.
+        Returns whether a part of the log was dropped.
         """
         before = self._log.start
         with unless_out_of_descriptors():
-            self._remove_history(extra_bytes)
+            self._drop_old_segments(extra_bytes)
         return self._log.start != before
 
-    def _remove_history(self, extra_bytes: int) -> None:
+    def _drop_old_segments(self, extra_bytes: int) -> None:
         writer, snapshots = self._writer, self._snapshot_sizes()
         volume = self._files.volume()
         limit = self._segment_limit(volume, snapshots)
@@ -63,7 +63,8 @@ class SpaceManager:
         if writer.capacity > 2 * limit:
             writer.close_segment()
             volume = self._files.volume()
-        # A run's overrides are once in the log and twice in a snapshot, and runs may be admitted at any time.
+        # Leave room for the next snapshot in the worst case: all queued runs may be admitted, and a snapshot then has
+        # their overrides twice.
         log_bytes = sum(segment.size for segment in self._needed_segments()) + extra_bytes
         target = 2 * snapshots.get(self._log.base, 0) + 3 * log_bytes + 8 * limit + volume.allowance
         free = volume.free

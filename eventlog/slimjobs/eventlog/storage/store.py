@@ -274,7 +274,7 @@ class Storage:
         self._writer.sync()
 
     def preallocate(self) -> None:
-        """Prepares the next segment, and removes history if it needs the space. Raises `OutOfSpace`."""
+        """Prepares the next segment, and removes old ones if it needs the space. Raises `OutOfSpace`."""
         while not self._writer.has_spare:
             try:
                 self._writer.preallocate()
@@ -287,14 +287,14 @@ class Storage:
         self._writer.reserve(size, new_segment=False)
 
     def reclaim(self, extra_bytes: int = 0) -> SnapshotPublished | None:
-        """Adapts the segments to the volume, and removes history if space is low or would be after `extra_bytes`.
+        """Adapts the segments to the volume, and removes old ones if space is low or would be after `extra_bytes`.
 
         Returns where the log begins now, if that may have changed. This may reduce `writable_bytes`.
         """
         return self._compacted() if self._space.reclaim(extra_bytes) else None
 
     def apply_retention(self, archived: int | None = None) -> SnapshotPublished | None:
-        """Drops the history that the settings no longer keep. Returns where the log begins now, if that has changed."""
+        """Applies the retention settings. Returns where the log begins now, if that has changed."""
         self._retained.archived = archived
         before = self.log_start
         with unless_out_of_descriptors():

@@ -80,7 +80,9 @@ AMPLE_BYTES: Final = 1024**3
 MEASURE_SECONDS: Final = 0.25
 AMPLE_MEASURE_SECONDS: Final = 5.0
 MEASURE_SHARE: Final = 64
-"""A write is followed by a measurement after this time, or when one such share of the free space has been written."""
+"""A write triggers a new measurement once 1/MEASURE_SHARE of the free space has been written, or once the last
+measurement is `MEASURE_SECONDS` old (`AMPLE_MEASURE_SECONDS` if much is free).
+"""
 
 
 class DiskWorker:
@@ -215,7 +217,8 @@ class DiskWorker:
             while self._pending:
                 self._write_group(_group(self._pending))
         except OutOfSpace:
-            # New requests do not postpone this, since `run_background` has to free space.
+            # Keep a retry that is already scheduled. Otherwise new requests could keep `run_background` from ever
+            # freeing space.
             now = self._clock()
             if now >= self._retry_at:
                 self._retry_at = now + RETRY_SECONDS

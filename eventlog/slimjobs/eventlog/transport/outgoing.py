@@ -47,7 +47,7 @@ class OutboundConnection(Generic[M]):
             previous, self._peer = self._description, peers.get(self._peer.name, self._peer)
             if self._address_of is not None and (address := self._address_of(self._peer.name)):
                 self._peer = msgspec.structs.replace(self._peer, host=address)
-            if self._description != previous:  # or the former addresses of restarted pods would use up the warnings
+            if self._description != previous:  # old addresses of restarted pods must not fill the table of warnings
                 self._warnings.forget(previous)
             if await self._connect(nursery) >= self._limits.max_redial_seconds:
                 delay = self._limits.initial_redial_seconds

@@ -26,7 +26,7 @@ HANDSHAKE_RECORD: Final = b"\x16"
 """The first byte of a TLS connection (RFC 8446, 5.1). That of a handshake frame is 0."""
 
 ROTATION: Final = "with the changed certificate files"
-"""The key and the subject of warnings about a failed reload."""
+"""Stands in for a peer's name in warnings about a failed reload."""
 
 Certificate = Mapping[str, tuple[tuple[object, ...], ...]]
 """The format of `ssl.SSLSocket.getpeercert`."""

@@ -1,6 +1,8 @@
 """Cron: when a schedule is due.
 
-Reading order: `grammar` (an expression as numbers), `zones` (time zones), `instants` (when it is due).
+`parse_cron` (in `grammar`) turns an expression into the numbers that each field allows. These describe local times,
+which a clock change can skip or repeat. A `Timetable` (in `instants`) adds a time zone, and yields the *instants* at
+which the schedule is due, in Unix ms. It reads no clock. `zones` validates the names of time zones.
 """
 
 from slimjobs.core.configuration.cron.grammar import FIELDS, MACROS, CronError, CronExpression, NeverDue, parse_cron

@@ -319,7 +319,7 @@ def _number(word: str, column: int, bounds: _Bounds) -> int:
 def _unexpected(word: str, column: int, bounds: _Bounds) -> CronError:
     allowed = f"{bounds.first}-{bounds.highest}, *, lists, ranges and steps"
     names = f", or a name such as {next(iter(bounds.names)).upper()}" if bounds.names else ""
-    # The beginning must agree: LUN and DON are one letter from SUN and MON, but mean other days.
+    # Suggest only names with the same first letters. The French LUN is one letter from SUN, but means Monday.
     start = word.lower()[:2] if len(word) == 3 else word.lower()
     meant = [name[:3] for name in _FULL_NAMES if name[:3] in bounds.names and start and name.startswith(start)]
     suggestion = f"; did you mean '{meant[0].upper()}'?" if len(meant) == 1 else ""

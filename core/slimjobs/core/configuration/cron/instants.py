@@ -119,9 +119,8 @@ class Timetable:
             before, offset = offset, self._offset(change)
             first = change + offset
             if offset > before and self._count_matches(change + before, first):
-                found += not self._count_matches(
-                    first, first + 60
-                )  # skipped matches share an instant that may be due anyway
+                # All skipped matches fire once, at the change. Count that instant unless it matches anyway.
+                found += not self._count_matches(first, first + 60)
             at = change
             if offset < before and not self._repeats:
                 found -= self._count_matches(first, min(change + before, last + offset + 1))

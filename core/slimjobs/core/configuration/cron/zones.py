@@ -22,9 +22,9 @@ def time_zone_complaint(name: str) -> str | None:
     return f"'{printable(name)}' is not an IANA time zone such as Europe/Paris or UTC{_hint(name[:100])}"
 
 
-# Similar names are no guide: Asia/Beirut is the nearest to Asia/Beijing, and EST to CEST.
+# Do not suggest the most similar name: that would be Asia/Beirut for Asia/Beijing, and EST for CEST.
 def _hint(name: str) -> str:
-    """The zone with this offset, or the only one of which this is the city, another spelling or a typo."""
+    """Suggest a zone for a UTC offset, or for a city, another spelling or a typo that fits exactly one zone."""
     offset = re.fullmatch(r"(?:UTC|GMT)? ?([+-])([0-9]{1,2})(?::?00)?", name.strip().upper())
     if offset is not None:
         hours = int(offset[1] + offset[2])

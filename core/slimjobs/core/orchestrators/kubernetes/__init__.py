@@ -1,10 +1,15 @@
 """Kubernetes: Jobs, pods and workloads of a namespace, through its API server.
 
+It works like a controller with informers. Each run is a Job, whose pods Kubernetes starts and retries. Effects become
+API requests. Jobs and pods are listed and watched, reduced to a few fields, and joined into one `ObservedJob` per run:
+
+    effect -> `jobs` -> API server -> `watch` (Jobs, pods) -> `object_cache` -> `observer` -> observation
+
 No other package imports the official client, of which this uses only the settings and credentials. It may not import
 the supervisor, the log or the HTTP layer. Its modules are imported only where there is a cluster, since they cost
 memory.
 
-In reading order: `lean_client.py` (the official client without its models), `access.py` (address and credentials),
+The client: `lean_client.py` (the official client without its models), `access.py` (address and credentials),
 `tls.py`, `connection.py`, `client.py` and `api.py` (calls and streams), `server_messages.py` (truncates error
 messages), `watch.py` (lists and watches one kind of object).
 
@@ -17,7 +22,7 @@ Services and discovered definitions: `cron_jobs.py` with `cron_job_annotations.p
 `workloads.py` (without I/O), `discovery.py` (the port `Discovery`).
 
 Which callers are internal, on every node: `namespace_pods.py` (pods by address, without I/O), `tokens.py` and
-`authenticator.py` (the port `FakeAuthenticator`).
+`authenticator.py` (the port `Authenticator`).
 
 At the start of a node: `stateful_sets.py` (finds the StatefulSet of this pod).
 """

@@ -88,7 +88,7 @@ def _exec_plugin(kubeconfig: str) -> str:
 
 
 def find_access(environment: Mapping[str, str], service_account: Path) -> Access:
-    """This process's source: KUBECONFIG wins. Whether it is usable shows only when it is loaded."""
+    """Choose KUBECONFIG if it is set, else the pod's service account. Errors appear only in `Access.load`."""
     if kubeconfig := environment.get("KUBECONFIG"):
         return KubeconfigAccess(kubeconfig)
     return PodAccess(service_account, environment)

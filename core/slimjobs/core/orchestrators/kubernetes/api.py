@@ -1,6 +1,6 @@
-"""Requests to the API server: calls, limited in number and rate, and streams, which their users must limit.
+"""Requests to the API server. Calls are limited in concurrency and rate; callers must limit streams themselves.
 
-Any status is a response, which the caller interprets. `NoResponse` is raised if there is none.
+Every HTTP status is returned for the caller to interpret. `NoResponse` is raised if no response arrives.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ webhook that does not respond takes 10 s of that.
 """
 
 HEAD_SECONDS: Final = 10.0
-"""How long a stream may take to begin, however long it may be silent later."""
+"""The timeout for the response headers of a stream. Its body has a separate idle timeout."""
 
 BOUNDS_US: Final = (5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000, 5_000_000, 10_000_000)
 NO_RESPONSE: Final = "NoAnswer"

@@ -70,9 +70,9 @@ class PodCounts(msgspec.Struct, frozen=True, gc=False):
     ended: int
 
     def lost(self, seen: int, terminated: int) -> int:
-        """How many pods are gone unseen, if `seen` of them are known, of which `terminated` have ended.
+        """How many pods were deleted before we saw them. We know `seen` pods, of which `terminated` have ended.
 
-        Job and pods were observed at different moments. A pod that only one of them shows so far is not lost.
+        The watches of Jobs and pods may lag behind each other. A pod counts as lost only if both counters imply it.
         """
         return max(0, min(self.ever - seen, self.ended - terminated))
 

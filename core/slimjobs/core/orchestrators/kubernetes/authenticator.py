@@ -1,4 +1,4 @@
-"""The port `FakeAuthenticator` for a namespace: watches its pods, and reviews its tokens. Runs on every node."""
+"""The port `Authenticator` for a namespace: watches its pods, and reviews its tokens. Runs on every node."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kub
 
 
 class KubernetesAuthenticator:
-    """The port `FakeAuthenticator` for a namespace. Made by `open_authenticator`."""
+    """The port `Authenticator` for a namespace. Made by `open_authenticator`."""
 
     def __init__(self, namespace_pods: NamespacePods, reviewer: TokenReviewer) -> None:
         self._namespace_pods = namespace_pods

@@ -1,4 +1,4 @@
-"""A client of the API server: pools connections, and credentials current.
+"""A client of the API server: pools connections, and keeps credentials current.
 
     credentials -> (token renewed) -> connection, idle or new -> head -> body -> pooled, or closed
          ^------ refused, or the connection failed ------'
@@ -123,8 +123,8 @@ class ApiClient:
             )
         except BaseException as error:
             connection.close()
-            # If this connection was silent, the idle ones lead to the same silent server. But a caller that gave up
-            # early proves nothing.
+            # If this connection failed or timed out, the idle ones are probably dead too. An early cancellation by the
+            # caller says nothing about them.
             if isinstance(error, CONNECTION_ERRORS) or trio.current_time() - requested_at >= IDLE_TIMEOUT_SECONDS:
                 self._invalidate(credentials)
             if not isinstance(error, CONNECTION_ERRORS):
@@ -155,7 +155,7 @@ class ApiClient:
         raise NoResponse(f"no connection within {CONNECT_SECONDS:g} s")
 
     async def _load(self, rejected: _Credentials | None = None) -> _Credentials:
-        """The current credentials. Loads new ones if there are none, or still those that were refused."""
+        """The current credentials. They are loaded if there are none, or if the server has refused the cached ones."""
         if (credentials := self._credentials) is None or credentials is rejected:
             async with self._loading:
                 if (credentials := self._credentials) is None or credentials is rejected:

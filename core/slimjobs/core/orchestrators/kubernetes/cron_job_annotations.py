@@ -33,7 +33,7 @@ def is_ours(key: str) -> bool:
 
 
 def _meant(key: str) -> str | None:
-    """The known annotation that is most similar. The common prefix would make all of them seem so."""
+    """The most similar known annotation. The prefix is not compared, since all of them share it."""
     name = nearest(key.partition("/")[2], _BY_NAME)
     return None if name is None else _BY_NAME[name]
 

@@ -49,7 +49,7 @@ class CronJobTiming(msgspec.Struct, rename="camel"):
 
 # `schedule` is required and `Allow` is filled in by the API server, so neither shows what the author wants.
 def ignored_timing(timing: CronJobTiming) -> Iterator[str]:
-    """The warning for a CronJob that is not adopted, if it sets more than it must."""
+    """Warn of the optional timing fields that a CronJob sets. They have no effect unless its schedule is adopted."""
     is_set = {
         "spec.timeZone": timing.time_zone is not None,
         "spec.concurrencyPolicy": timing.policy is not ConcurrencyPolicy.ALLOW,

@@ -53,8 +53,8 @@ OVERLAPPING_RUNS: Final = 10
 """The default cap of an adopted CronJob with the policy `Allow`. Kubernetes has none; further runs wait for a slot."""
 
 _FIELDS: Final = {field.key: field for field in DEFINITION_FIELDS if field.cron_job}
-_HISTORY_LIMITS: Final = {"spec.successfulJobsHistoryLimit": 3, "spec.failedJobsHistoryLimit": 1}
-"""The API server's defaults."""
+_KEPT_JOBS: Final = {"spec.successfulJobsHistoryLimit": 3, "spec.failedJobsHistoryLimit": 1}
+"""How many finished Jobs a CronJob keeps by default. The API server fills these in, so they cause no warning."""
 
 
 def cron_jobs_path(namespace: str) -> str:
@@ -166,7 +166,7 @@ def found_definition(cron_job: CronJob) -> FoundDefinition:
     definition = read_definition(document.root)
     errors += (f"{_cron_job_path(problem.path)}: {problem.text}" for problem in document.problems)
     if errors:
-        # Kubernetes itself runs what was adopted from a CronJob that is not suspended.
+        # Kubernetes fires a CronJob that is not suspended. Drop its adopted schedule, or each instant would run twice.
         kept = () if spec.suspend or adopts == "true" else schedules
         return FoundDefinition(name, None, kept, (*errors, *warnings), is_suspended=bool(spec.suspend))
     return FoundDefinition(name, definition, schedules, tuple(warnings))
@@ -190,7 +190,7 @@ def _unsupported(job: _JobSpec) -> Iterator[tuple[str, str]]:
 
 def _ignored_fields(manifest: object) -> Iterator[str]:
     """Warnings about the fields that have no effect, with or without adoption."""
-    limits = [path for path, default in _HISTORY_LIMITS.items() if _at_path(manifest, path) not in (None, default)]
+    limits = [path for path, default in _KEPT_JOBS.items() if _at_path(manifest, path) not in (None, default)]
     if limits:
         yield f"{', '.join(limits)}: ignored; ended Jobs stay for {JOB_SPEC}.ttlSecondsAfterFinished{NOTE_SUFFIX}"
     job = _at_path(manifest, JOB_SPEC)
@@ -238,7 +238,8 @@ def _field_values(annotations: Mapping[str, str], manifest: object) -> dict[str,
     return values
 
 
-# Charts often set a variable twice, and the last one wins. One that is still expanded somewhere stays, and is reported.
+# Charts often set a variable twice, and Kubernetes uses the last value. The earlier entry is kept only if a `$(NAME)`
+# refers to it. The reader then reports the duplicate.
 def _without_overwritten(variables: list[dict[str, object]]) -> list[dict[str, object]]:
     """The variables, without those that a later one of the same name replaces before anything refers to them."""
     kept: list[dict[str, object]] = []

@@ -86,7 +86,7 @@ class KubernetesDiscovery:
     async def _watch(
         self,
         kind: ResourceKind[T],
-        subject: Literal["services", "definitions"],
+        what: Literal["services", "definitions"],
         apply: Callable[[FullList[T] | Put[T] | Removal[T]], DiscoveryEvent | None],
         send: Send[DiscoveryEvent],
     ) -> None:
@@ -103,7 +103,7 @@ class KubernetesDiscovery:
                     reported = ""
                 elif change.detail and change.detail != reported:
                     reported = change.detail
-                    await send(DiscoveryUnavailable(subject, reported))
+                    await send(DiscoveryUnavailable(what, reported))
 
 
 class _Workloads:

@@ -24,7 +24,7 @@ CONFIRMATION_SECONDS: Final = 5.0
 """How long one try waits for the controller."""
 
 MAX_CONCURRENT_WAITS: Final = 8
-"""Further deletions find the confirmation at their next try. So a slow controller does not block other effects."""
+"""How many deletions wait for the controller at once. Others retry later, so that they do not block other effects."""
 
 FENCED: Final = "SlimFaas/FencedAtVersion"
 """An annotation that differs in each try. A controller that has deferred its report reconciles only after a change."""
@@ -45,8 +45,8 @@ class JobFencer:
     async def fence(self, name: str, uid: str) -> Unavailable | None:
         """Make sure that this Job creates no more pods. Returns why it must not be deleted yet, or None if it may be.
 
-        Also None if it does not exist, or if admission keeps the deadline from it: it must be possible to stop a run
-        even then. Raises `NoResponse`.
+        Also None if the Job does not exist, or if an admission policy rejects or overrides the deadline: it must be
+        possible to stop a run even then. Raises `NoResponse`.
         """
         path = jobs_path(self._namespace, name)
         job = _decode_job(await self._api.call("GET", path))
@@ -100,7 +100,7 @@ def _warn(name: str, reason: str) -> None:
 
 
 def _is_awaited(job: JobObject, uid: str) -> bool:
-    """Whether the Job controller has yet to act on the deadline. That of a suspended Job is inert."""
+    """Whether the Job controller has yet to act on the deadline. It ignores the deadline of a suspended Job."""
     is_reconciled = job.spec.managed_by == JOB_CONTROLLER and not job.spec.suspend
     return job.metadata.uid == uid and is_reconciled and not _has_ended(job)
 

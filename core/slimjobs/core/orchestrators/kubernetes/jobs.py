@@ -99,7 +99,7 @@ class KubernetesJobs:
                     return await self._patch(effect, GIVE_UP_PATCH)
                 case Delete():
                     return await self._delete(effect)
-                case Stop(run, name, uid):  # a Job that fails deletes its running pods too, with their output
+                case Stop(run, name, uid):  # failing the Job instead would also delete its pods and their output
                     return await self._delete(Delete(run, name, uid))
                 case StopSidecars():
                     return await self._stop_sidecars(effect)
@@ -152,7 +152,7 @@ class KubernetesJobs:
         response = await self._api.call("DELETE", jobs_path(self._namespace, effect.name), options)
         return await self._update_outcome(effect, response)
 
-    # A Job or pod that is gone meanwhile is no result of this effect: the watch reports it.
+    # A Job or pod that has disappeared meanwhile is not reported as this effect's outcome. The watch reports it.
     async def _stop_sidecars(self, effect: StopSidecars) -> Outcome:
         query = urlencode({"labelSelector": f"{OWNER_UID}={effect.uid}"})
         job = await self._api.get(jobs_path(self._namespace, effect.name))

@@ -45,7 +45,8 @@ def number_attempts(pods: Iterable[PodAttempts], lost: int, starts: AttemptStart
     return tuple(attempts[-KEPT_ATTEMPTS:])
 
 
-# Times have whole seconds, so more than one attempt of the log may fit a pod. The nearest to the count is taken.
+# Kubernetes' times have whole seconds, so several attempts in the log may match a pod. Take the one whose number is
+# closest to what counting the pods gives.
 def first_numbers(pods: Iterable[PodAttempts], lost: int, starts: AttemptStarts) -> Iterator[int]:
     """The number of each pod's first attempt. The pods must be in the order of their creation."""
     free, counted = 1, lost + 1
@@ -58,9 +59,9 @@ def first_numbers(pods: Iterable[PodAttempts], lost: int, starts: AttemptStarts)
         free, counted = first + pod.count, counted + pod.count
 
 
-# A pod whose container was lost reports its own start instead of the container's, which is earlier.
+# Match a range of times: if its container was lost, a pod reports its own start, which precedes the logged one.
 def _logged_first_numbers(pod: PodAttempts, starts: AttemptStarts) -> Iterator[int]:
-    """The pod's first number, according to each attempt of the log that started while one of the pod's ran."""
+    """Candidates for the pod's first number: one for each logged start that falls within an attempt of the pod."""
     for attempt in pod.attempts:
         end = math.inf if attempt.ended_at_ms is None else attempt.ended_at_ms
         yield from (number - attempt.number for number, at in starts.items() if attempt.started_at_ms <= at <= end)

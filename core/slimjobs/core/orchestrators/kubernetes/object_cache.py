@@ -99,7 +99,7 @@ class ObjectCache:
             self._live[uid].mark_gone()
 
     def deduplicate(self, ended: ObservedJob) -> ObservedJob:
-        """The equal object that is kept already, if there is one. A new list then takes no memory for it."""
+        """Return the cached instance if it equals `ended`, so that a new list does not hold a second copy."""
         kept = self._ended.get(ended.uid)
         return kept if kept is not None and kept == ended else ended
 
@@ -136,7 +136,7 @@ class ObjectCache:
         """A Job appeared or changed."""
         uid = job.owner.uid
         if (ended := self._ended.get(uid)) is not None:
-            # A successor must not replace a TTL that the Job's own cluster has set meanwhile.
+            # Report a new TTL, so that we do not overwrite one that another cluster has just set on its own Job.
             ttl_seconds = job.ttl_seconds if ended.installation else ended.ttl_seconds
             if (ended.ending, ended.ttl_seconds) == (job.ending, ttl_seconds):
                 return None

@@ -108,8 +108,8 @@ class Observations(AsyncIterator[Observation]):
             self._watches.close()
             self._watches, self._error = None, item.detail
 
-    # Sent at once, and if that is followed by a pause, again right before the lists begin: what came and went during
-    # the pause is in none of them. The pause grows while the lists keep failing.
+    # With a back-off, `Unobserved` is returned twice: before the pause to report the error, and after it to mark the
+    # start of the new lists. They will lack any object that was created and deleted during the pause.
     async def _report_error(self, error: str) -> Unobserved:
         if self._backoff_seconds and not self._is_reported:
             self._is_reported = True
@@ -122,8 +122,8 @@ class Observations(AsyncIterator[Observation]):
         return Unobserved(error)
 
 
-# Of the changes of a run's Job and pod, three or four change what the port shows, and a dozen do not. So the cache is
-# applied here, and only the former are sent on.
+# A run causes about fifteen changes of its Job and pod, but only three or four change its `ObservedJob`. Updating the
+# cache here lets us send only those to the consumer.
 class _Watches:
     """Both watches, from the beginning of their lists. Nothing is reported before both lists are complete."""
 
@@ -243,9 +243,9 @@ class _Watches:
         return _WatchLost(update.detail) if isinstance(update, Unobserved) else update
 
 
-# The pause grows with the number of runs that share it, so that few runs do not wait long for a small saving.
+# Batching saves little when few runs are active, so the delay grows with their number.
 def gather_seconds(live: int) -> float:
-    """How long changes gather after a read of a watch, while this many objects may still change."""
+    """The pause between two reads of a watch, during which changes accumulate. `live` counts unfinished objects."""
     return 0.0 if live < GATHER_FROM_RUNS else min(live * GATHER_SECONDS_EACH, MAX_GATHER_SECONDS)
 
 

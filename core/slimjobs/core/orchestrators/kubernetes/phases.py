@@ -211,10 +211,10 @@ def observed(
     )
 
 
-# A copy of a run's Job has the same labels, but only the run's own object has its name.
+# The name is checked too, because a copy of a run's Job has the same labels.
 #
-# The cache makes the dozen reports about a run, from its Job and its pod, share their strings. Interning these would
-# take 50 bytes more for each.
+# With the cache, all updates of a run's Job and pod share one set of strings. `sys.intern` would take 50 bytes more for
+# each string.
 @lru_cache(maxsize=128)
 def _owner(name: str, uid: str, cluster: str, run: str, installation: str) -> Owner | None:
     run_id = parse_run_id(run)
@@ -252,10 +252,11 @@ def _backoff_status(last: ObservedAttempt, failures: int, job: JobSummary) -> Ph
     return PhaseStatus(Phase.PENDING, "BackOff", describe_backoff(last, backoff(failures, FIRST_BACKOFF_SECONDS)))
 
 
-# Before Kubernetes 1.31, a Job says `Failed` while it still ends its pods. But nothing has ended while something runs.
+# Before Kubernetes 1.31, a Job says `Failed` while its pods are still terminating. So a running pod takes precedence.
 def _combined_status(job: JobSummary | None, pods: Sequence[PodSummary]) -> PhaseStatus:
-    """The status of the latest pod that has not terminated; else the Job's end; else a pod's success, which comes
-    earlier.
+    """The status of the latest active pod, or else the Job's result.
+
+    A pod reports its success before the Job does, so that counts as the result until the Job has one.
     """
     active = [pod for pod in pods if not pod.terminated]
     if active:
@@ -312,8 +313,8 @@ def _running_status(pod: PodObject, main: ContainerStatus | None) -> PhaseStatus
     return PhaseStatus(Phase.RUNNING, "ContainersBeside", detail)
 
 
-# A container that is stopped, by a deletion or a deadline, may exit with code 0, which is no success of the job.
-# The two times come from different clocks. If they are close, the Job decides.
+# A container that is stopped by a deletion or a deadline may exit with code 0, although its work is not done. So it
+# must have ended before the deletion, by more than the clock skew. Otherwise the Job's own result decides.
 def _ended_by_itself(pod: PodObject) -> bool:
     meta, container = pod.metadata, main_container(pod)
     if meta.deletion_timestamp is None:

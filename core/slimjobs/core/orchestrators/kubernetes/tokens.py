@@ -24,10 +24,10 @@ REVIEWS_PATH: Final = "/apis/authentication.k8s.io/v1/tokenreviews"
 
 CACHE_SECONDS: Final = 10.0
 TIMEOUT_SECONDS: Final = 3.0
-"""A request has 5 s in all. A caller whose token is not reviewed by then is external."""
+"""The timeout of a review, within the 5 s of a request. After it, the caller counts as external."""
 
 REVIEWS_PER_SECOND, REVIEW_BURST = 20.0, 50
-"""This also limits the cached digests, to 250."""
+"""The rate limit of all reviews. It also bounds the cache to 250 entries, since each expires after 10 s."""
 
 PER_CALLER_RATE, PER_CALLER_BURST = 2.0, 5
 """The limit for one address while reviews are busy, so that forged tokens cannot starve real ones."""
@@ -37,7 +37,7 @@ MAX_CONCURRENT_REVIEWS: Final = 2
 
 _CREATED: Final = 201
 _TEMPORARY_STATUSES: Final = frozenset({401, 408, 429, *range(500, 600)})
-"""401 is about the node's own token, which the kubelet renews."""
+"""Statuses after which a later review may succeed. 401 rejects the node's own token, which the kubelet renews."""
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kubernetes")
 

@@ -31,7 +31,7 @@ from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
 
 PAGE_SIZE: Final = 150
 WATCH_SECONDS: Final = 25
-"""The API server ends a watch after this time. So one that does not end is known to be dead soon after."""
+"""We ask the API server to end each watch after this time. A watch that lasts much longer has a dead connection."""
 
 MIN_WATCH_SECONDS: Final = 1.0
 """While watches end sooner than this, the pauses between them grow."""
@@ -289,7 +289,7 @@ class _Watch(Generic[T, S]):
 
 
 async def split_lines(chunks: AsyncIterator[bytes], gather_seconds: Callable[[], float]) -> AsyncGenerator[bytes, None]:
-    """The lines in the chunks of a watch. Whenever it has caught up, it lets more gather for so many seconds."""
+    """Split the chunks of a watch into lines. After catching up, pause so that the next changes come as a batch."""
     partial: list[bytes] = []
     size = 0
     async for chunk in chunks:

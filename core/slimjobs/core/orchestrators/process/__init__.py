@@ -4,6 +4,14 @@ It implements the port `Orchestrator`. Like a Kubernetes Job, an object has a un
 created suspended, then released, expired and deleted. The runner may not import the supervisor, the log or the HTTP
 layer.
 
+Each object is a small file, and a change is on the disk before anyone sees it. A released object has a *driver*: a task
+that starts its attempts and waits out the back-off between them. Two kinds of helper processes run the attempts:
+
+    node -> guard -> keeper -> the job's process, and all that it starts
+
+The one *guard* forks keepers. A *keeper* runs one attempt at a time, stores its output, and kills its processes if the
+node dies. So objects survive a crash and processes do not. The next start counts the attempt as lost.
+
 In reading order: `states.py` (an object and what can happen to it: pure), `programs.py` (what is executed for a job),
 `files.py` (objects on the disk), `store.py` (all objects, changed durably, and watched through `watch.py`),
 `guard.py` (the small process that starts attempts and lets none outlive the node), `attempts.py` (the node's side of

@@ -1,6 +1,7 @@
 """The node's side of the guard: starts it, finds a keeper for each attempt, and learns how the attempt ends.
 
-The docstring of `guard.py` shows the processes and which of them outlives which.
+A *keeper* is a helper process that runs one attempt at a time: it starts the program, stores its output, and kills it
+if the node dies. The *guard* forks the keepers. `guard.py` shows which process outlives which.
 """
 
 from __future__ import annotations
@@ -123,7 +124,8 @@ class Guard:
                 await self._control.sendmsg([b"F"], rights)
                 return process
             except (BrokenPipeError, ConnectionResetError, trio.ClosedResourceError):
-                # The guard was killed, and may not even be a zombie yet. Or another attempt saw that first.
+                # The guard was killed, or another attempt noticed that and closed the socket. Wait until the guard has
+                # exited, then retry with a new one.
                 await trio.to_thread.run_sync(self._wait, process)
         raise BrokenPipeError("the guard process was killed twice")
 

@@ -67,7 +67,8 @@ def kill_orphans(mark: Mark) -> None:
 def _orphans(mark: Mark) -> list[int]:
     pids = map(int, filter(str.isdecimal, os.listdir("/proc")))
     marked = [pid for pid in pids if any(map(mark, _environment(pid)))]
-    # This runner may itself be a job. The keeper above it then adopts its orphans, and protects only that job's mark.
+    # This runner may itself run as a job, below a keeper that adopts its orphans. That outer keeper must not protect
+    # them, unless the mark is that of the outer job itself.
     own = os.getpid()
     lineage = {own, *_ancestors(own)}
     adopters = lineage if lineage.isdisjoint(marked) else set()

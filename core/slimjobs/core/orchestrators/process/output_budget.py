@@ -18,16 +18,16 @@ KEPT_FREE_BYTES: Final = 1024 * 1024
 """For the files of objects, and for a log on the same volume."""
 
 SHARE: Final = 4
-"""An attempt may take one such share of the space that is neither used nor reserved for running attempts."""
+"""An attempt may take 1/SHARE of the space that is neither used nor reserved for running attempts."""
 
 MIN_OUTPUT_BYTES: Final = 4096
 
 MEASUREMENT_SECONDS: Final = 0.1
-"""How long a measurement of ample space is used for further attempts."""
+"""How long a measurement of free space is reused. When space is short, every attempt measures again."""
 
 
 class OutputBudget:
-    """`max_bytes`: the limit of an attempt's output while there is enough space. `volume` may block."""
+    """Gives each attempt a limit for its output: `max_bytes`, or less if space is short. `volume` may block."""
 
     def __init__(self, max_bytes: int, volume: Callable[[], Volume]) -> None:
         self._max_bytes = max_bytes

@@ -62,7 +62,7 @@ class ServiceManager:
         self._probing: set[str] = set()
         self.watchers: Watchers[DiscoveryEvent] = Watchers(DefinitionsFound(()), self._list)
         self._idle = trio.Event()
-        # Part of each version, so that one of a former runner never matches.
+        # Every version includes this, so that a `Scale` meant for an earlier runner process never matches.
         self._incarnation = uuid.uuid4().hex[:12]
         self._versions = 0
 

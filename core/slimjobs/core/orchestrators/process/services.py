@@ -45,7 +45,7 @@ class ServiceState(msgspec.Struct, frozen=True):
 
 
 def same_program(one: Service, other: Service) -> bool:
-    """Whether processes of one declaration can stay under the other."""
+    """Whether two declarations run the same program, so that a change between them needs no restart."""
     return (one.command, one.ready_port) == (other.command, other.ready_port)
 
 
@@ -113,7 +113,7 @@ def exit_message(exit: Exit, last_line: str) -> str:
     return f"its process ended with exit code {exit.code}, and is being restarted"
 
 
-# Without the number of attempts or the time until the next: every change of this text is a `ServiceChanged`.
+# The text has no attempt count or countdown, because every change of it is sent as a `ServiceChanged`.
 def _reason(state: ServiceState) -> str:
     if not state.replicas:
         return "it is scaled to 0"

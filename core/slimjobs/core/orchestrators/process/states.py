@@ -161,8 +161,8 @@ def first_attempt_started(run: RunObject, now_ms: int) -> RunObject:
 def attempt_ended(run: RunObject, exit: Exit, now_ms: int, backoff_seconds: float) -> RunObject:
     """End the running attempt. Success ends the object; a failure is retried while `BackoffLimit` allows it.
 
-    An object that is being deleted gets no retry, and no result but success: a Job that is deleted while it runs never
-    gets a condition.
+    If the object is being deleted, a failed attempt neither is retried nor fails the object. Likewise, a Kubernetes Job
+    that is deleted while it runs never gets a condition.
     """
     run = _with_end(run, exit, now_ms)
     ended = run.attempts[-1]

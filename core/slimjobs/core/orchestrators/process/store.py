@@ -25,7 +25,7 @@ _MAX_BATCH: Final = 16
 
 Step = Callable[[RunObject], RunObject]
 _Update = Callable[[RunObject | None], Sequence[RunObject | None]]
-"""The states through which the object with some name goes, if it changes. None stands for no object."""
+"""Maps an object's current state to its next states, in order; empty for no change. None means that it is absent."""
 
 
 class _Batch:

@@ -158,7 +158,7 @@ def _family(address: RunnerAddress) -> socket.AddressFamily:
 
 
 def _ip(address: LoopbackAddress) -> str:
-    # `localhost` is not looked up: what executes programs must not depend on the resolver.
+    # Do not resolve `localhost`. A runner executes programs, so DNS must not be able to redirect its address.
     return "127.0.0.1" if address.host == "localhost" else address.host
 
 

@@ -29,7 +29,8 @@ class RemoteRunner:
         """Request an effect. Returns its outcome within some 12 s, or `Unavailable` if it is unknown. See the port."""
         if not isinstance(effect, Stop):
             return await self._calls.carry_out(effect)
-        # The protocol has no `Stop`. A runner stops an object that is given up; one of release 0.1.0 rejects that.
+        # The protocol has no `Stop`, so send `GiveUp`, which a runner treats alike. A runner of release 0.1.0 rejects
+        # it, and gets `Delete` instead.
         target = effect.run, effect.name, effect.uid
         outcome = await self._calls.carry_out(GiveUp(*target))
         return await self._calls.carry_out(Delete(*target)) if isinstance(outcome, Rejected) else outcome

@@ -86,7 +86,8 @@ class RemoteObservations(AsyncIterator[Observation]):
                 self._is_listed, self._error = True, ""
                 self._backoff.reset()
             elif isinstance(observation, Unobserved) and self._is_listed:
-                # With requests in advance, the runner has begun its list too early. A new connection gets another.
+                # A list must begin after the caller has received `Unobserved`, but our read-ahead has already started
+                # it. Reconnect to get a new list.
                 self._close()
                 if not observation.detail:
                     continue

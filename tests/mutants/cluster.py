@@ -10,9 +10,9 @@ from tests.mutants.mutant import Mutant
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "decisions-join-record-after-read",
-        "core/machine/requests/dispatcher.py",
-        "        self.responses.hold_read(request, self._journal.seal(), value)",
-        "        self.responses.hold_read(request, self._journal.state.index, value)",
+        "core/machine/requests/query_server.py",
+        "self._responses.hold_read(fresh, self._journal.seal(), view)",
+        "self._responses.hold_read(fresh, self._journal.state.index, view)",
         ("core/machine/test_machine.py::test_read_reflects_all_writes_at_its_index",),
     ),
     Mutant(
@@ -59,14 +59,14 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "deletion-is-acknowledged-before-effect",
-        "core/machine/requests/dispatcher.py",
+        "core/machine/requests/executor.py",
         "if self._journal.is_committed(wait.index, wait.term) and self._supervisor.deletion_accepted(run):",
         "if self._journal.is_committed(wait.index, wait.term):",
         ("core/machine/test_machine.py::test_bound_run_deletion_waits_for_orchestrator",),
     ),
     Mutant(
         "deletion-is-acknowledged-before-commit",
-        "core/machine/requests/dispatcher.py",
+        "core/machine/requests/executor.py",
         "if self._journal.is_committed(wait.index, wait.term) and self._supervisor.deletion_accepted(run):",
         "if self._supervisor.deletion_accepted(run):",
         ("core/machine/test_machine.py::test_deletion_without_job_confirmed_when_durable",),

@@ -24,8 +24,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "new-leader-accepts-earlier-selection",
-        "core/machine/leader/leader.py",
-        "self._dispatcher.on_elected()",
+        "core/machine/raft_driver.py",
+        "self._parts.executor.on_elected()",
         "pass",
         ("core/machine/test_recent_retries.py::test_new_leader_refuses_earlier_selection_but_repeats_its_results",),
     ),

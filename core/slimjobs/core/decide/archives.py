@@ -8,10 +8,15 @@ from typing import Final
 from slimjobs.core.decide.commands import ArchiveUpdated, UpdateArchive
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import NotPossible, Refusal
-from slimjobs.eventlog.events.archives import ArchiveForgotten
+from slimjobs.eventlog.events.archives import ArchiveForgotten, is_archive_id
 from slimjobs.projections.state import State
 
 MAX_ARCHIVES: Final = 8
+
+
+def validate_archive(command: UpdateArchive) -> str:
+    """What is wrong with the form of a report that another node has sent; empty if nothing is."""
+    return "" if is_archive_id(command.change.archive) else "a request with an invalid archive id"
 
 
 def decide_archive(state: State, command: UpdateArchive) -> Decision | Refusal:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 import msgspec
@@ -18,7 +18,31 @@ from slimjobs.projections.schedules.backups import Backup
 from slimjobs.projections.views import Restriction
 
 MAX_PATH_CHARACTERS: Final = 4096
-"""Of the part of a trigger's path that follows the job's name."""
+"""The maximum length of the part of a trigger's path that follows the job's name."""
+
+
+class Command(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A request to change the state. Each subclass needs a row in `table.COMMANDS`.
+
+    A field `repeated` is set when the node has forwarded the command before and got no response. The first copy may
+    have been applied, so the decision must not apply it twice, or report that it failed.
+    """
+
+    def job_names(self) -> Iterable[str]:
+        """The job names that the cluster's event level must allow."""
+        return filter(None, (getattr(self, "job", ""),))
+
+    def new_runs(self) -> tuple[RunId, ...]:
+        """The runs that the command would enqueue. If its outcome is unknown, the caller can look them up."""
+        return ()
+
+    def batch_size(self) -> int:
+        """The number of runs in a batch, or 1. It measures the work of deciding the command."""
+        return 1
+
+
+class Result(msgspec.Struct, frozen=True, gc=False):
+    """The response to a command that was not refused."""
 
 
 @added(2, "retry_of", "untrusted", name="retrying a run")
@@ -57,11 +81,11 @@ class IdempotencyKey(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 @added(3, "selected_at", optional=True)
-class Trigger(msgspec.Struct, frozen=True, array_like=True, tag="Trigger", gc=False):
+class Trigger(Command, frozen=True, tag="Trigger"):
     """Enqueue these runs, all or none. A single trigger over HTTP is a batch of one.
 
     `problems` were found when the request was read. If there are any, the trigger is refused with these and all others.
-    `repeated`: see `DeleteRun`. With `selected_at`, the trigger is refused with `SELECTION_OUTDATED` if a run that it
+    With `selected_at`, the trigger is refused with `SELECTION_OUTDATED` if a run that it
     repeats may have got another retry after this log index.
     """
 
@@ -72,13 +96,18 @@ class Trigger(msgspec.Struct, frozen=True, array_like=True, tag="Trigger", gc=Fa
     repeated: bool = False
     selected_at: int | None = None
 
+    def job_names(self) -> Iterable[str]:
+        return (each.job for each in self.runs)
 
-class DeleteRun(msgspec.Struct, frozen=True, array_like=True, tag="DeleteRun", gc=False):
-    """Delete a run, whatever its state: nothing of it may start any more.
+    def new_runs(self) -> tuple[RunId, ...]:
+        return tuple(each.run for each in self.runs)
 
-    `repeated`: its node has forwarded it before without getting a response, so this same command may have deleted the
-    run.
-    """
+    def batch_size(self) -> int:
+        return len(self.runs)
+
+
+class DeleteRun(Command, frozen=True, tag="DeleteRun"):
+    """Delete a run, whatever its state: nothing of it may start any more."""
 
     job: str
     run: RunId
@@ -87,8 +116,8 @@ class DeleteRun(msgspec.Struct, frozen=True, array_like=True, tag="DeleteRun", g
 
 
 @added(2, name="cancelling a run")
-class CancelRun(msgspec.Struct, frozen=True, array_like=True, tag="CancelRun", gc=False):
-    """End a run as failed, and keep it in the lists: nothing of it may start any more. `repeated`: see `DeleteRun`."""
+class CancelRun(Command, frozen=True, tag="CancelRun"):
+    """End a run as failed, and keep it in the lists: nothing of it may start any more."""
 
     run: RunId
     internal: bool
@@ -99,16 +128,19 @@ MAX_RUNS_TO_END: Final = 250
 
 
 @added(2, name="cancelling or deleting many runs")
-class EndRuns(msgspec.Struct, frozen=True, array_like=True, tag="EndRuns", gc=False):
+class EndRuns(Command, frozen=True, tag="EndRuns"):
     """Cancel these runs, or `delete` them, for an internal caller. Those to which that does not apply are skipped.
 
-    With `keep_slots`, runs that hold a slot are left alone, so no other is admitted. `repeated`: see `DeleteRun`.
+    With `keep_slots`, runs that hold a slot are left alone, so no other is admitted.
     """
 
     runs: tuple[RunId, ...]
     delete: bool
     keep_slots: bool
     repeated: bool = False
+
+    def batch_size(self) -> int:
+        return len(self.runs)
 
 
 class DeclaredDefinition(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -118,7 +150,7 @@ class DeclaredDefinition(msgspec.Struct, frozen=True, array_like=True, gc=False)
     source: Source
 
 
-class Configure(msgspec.Struct, frozen=True, array_like=True, tag="Configure", gc=False):
+class Configure(Command, frozen=True, tag="Configure"):
     """Put exactly these definitions (by name) and schedules (by job) in force, and remove all others.
 
     `only_first`: the node was started without a configuration, so this one takes effect only if there is none yet.
@@ -128,9 +160,12 @@ class Configure(msgspec.Struct, frozen=True, array_like=True, tag="Configure", g
     schedules: Mapping[str, tuple[Plan, ...]] = {}
     only_first: bool = False
 
+    def job_names(self) -> Iterable[str]:
+        return (*self.definitions, *self.schedules)
 
-class AddSchedule(msgspec.Struct, frozen=True, array_like=True, tag="AddSchedule", gc=False):
-    """Add a schedule to a job. `problems` and `repeated`: see `Trigger`."""
+
+class AddSchedule(Command, frozen=True, tag="AddSchedule"):
+    """Add a schedule to a job. `problems`: see `Trigger`."""
 
     schedule: ScheduleId
     job: str
@@ -142,8 +177,8 @@ class AddSchedule(msgspec.Struct, frozen=True, array_like=True, tag="AddSchedule
     repeated: bool = False
 
 
-class RemoveSchedule(msgspec.Struct, frozen=True, array_like=True, tag="RemoveSchedule", gc=False):
-    """Remove a schedule. `repeated`: see `DeleteRun`."""
+class RemoveSchedule(Command, frozen=True, tag="RemoveSchedule"):
+    """Remove a schedule."""
 
     job: str
     schedule: ScheduleId
@@ -151,8 +186,8 @@ class RemoveSchedule(msgspec.Struct, frozen=True, array_like=True, tag="RemoveSc
     repeated: bool = False
 
 
-class PauseSchedule(msgspec.Struct, frozen=True, array_like=True, tag="PauseSchedule", gc=False):
-    """Make a schedule skip its instants, or fire again. `repeated`: see `DeleteRun`."""
+class PauseSchedule(Command, frozen=True, tag="PauseSchedule"):
+    """Make a schedule skip its instants, or fire again."""
 
     job: str
     schedule: ScheduleId
@@ -162,11 +197,8 @@ class PauseSchedule(msgspec.Struct, frozen=True, array_like=True, tag="PauseSche
 
 
 @added(2, "instant", name="making up for an instant")
-class RunSchedule(msgspec.Struct, frozen=True, array_like=True, tag="RunSchedule", gc=False):
-    """Trigger the run of a schedule now, in addition to its instants, or to make up for the past `instant`.
-
-    `repeated`: see `DeleteRun`.
-    """
+class RunSchedule(Command, frozen=True, tag="RunSchedule"):
+    """Trigger the run of a schedule now, in addition to its instants, or to make up for the past `instant`."""
 
     job: str
     schedule: ScheduleId
@@ -176,9 +208,12 @@ class RunSchedule(msgspec.Struct, frozen=True, array_like=True, tag="RunSchedule
     repeated: bool = False
     instant: int | None = None
 
+    def new_runs(self) -> tuple[RunId, ...]:
+        return (self.run,)
+
 
 @added(2, "has_more", "restored_before", name="a restore in parts")
-class RestoreBackup(msgspec.Struct, frozen=True, array_like=True, tag="RestoreBackup", gc=False):
+class RestoreBackup(Command, frozen=True, tag="RestoreBackup"):
     """Add those schedules of a backup that are not in force. `expected`: only if the log waits for exactly this backup.
 
     An expected backup may come in parts. The log waits until one without `has_more`, and records the number of its
@@ -190,71 +225,60 @@ class RestoreBackup(msgspec.Struct, frozen=True, array_like=True, tag="RestoreBa
     has_more: bool = False
     restored_before: int = 0
 
+    def job_names(self) -> Iterable[str]:
+        return (each.job for each in self.backup.schedules)
 
-class TransferLeadership(msgspec.Struct, frozen=True, array_like=True, tag="TransferLeadership", gc=False):
+
+class TransferLeadership(Command, frozen=True, tag="TransferLeadership"):
     """Hand leadership to the named voter, or with an empty name to the one whose log is furthest."""
 
     to: str = ""
 
 
-class RemoveMember(msgspec.Struct, frozen=True, array_like=True, tag="RemoveMember", gc=False):
+class RemoveMember(Command, frozen=True, tag="RemoveMember"):
     """Remove the node of this name from the cluster. Only a new incarnation can use the name again."""
 
     name: str
 
 
 @added(2, name="resetting the clock")
-class ResetClock(msgspec.Struct, frozen=True, array_like=True, tag="ResetClock", gc=False):
+class ResetClock(Command, frozen=True, tag="ResetClock"):
     """Set the log's time back to the leader's clock, if it is ahead."""
 
 
 @added(2, name="pausing or limiting a queue")
-class RestrictQueue(msgspec.Struct, frozen=True, array_like=True, tag="RestrictQueue", gc=False):
-    """Set or end the pause or the limit of a queue, as this event does. `repeated`: see `DeleteRun`."""
+class RestrictQueue(Command, frozen=True, tag="RestrictQueue"):
+    """Set or end the pause or the limit of a queue, as this event does."""
 
     change: QueueEvent
     repeated: bool = False
 
 
 @added(2, name="reporting the progress of an archive")
-class UpdateArchive(msgspec.Struct, frozen=True, array_like=True, tag="UpdateArchive", gc=False):
+class UpdateArchive(Command, frozen=True, tag="UpdateArchive"):
     """Record the progress of an archive, or forget it, as this event does. Repeating it is harmless."""
 
     change: ArchiveAdvanced | ArchiveForgotten
 
 
 ScheduleCommand = AddSchedule | RemoveSchedule | PauseSchedule | RunSchedule
-Command = (
-    Trigger
-    | DeleteRun
-    | CancelRun
-    | EndRuns
-    | RestrictQueue
-    | Configure
-    | ScheduleCommand
-    | RestoreBackup
-    | TransferLeadership
-    | RemoveMember
-    | ResetClock
-    | UpdateArchive
-)
 
 
-class RunsAccepted(msgspec.Struct, frozen=True, tag="Accepted", gc=False):
+class RunsAccepted(Result, frozen=True, tag="Accepted"):
     """The runs are in the log, in the order of the request. `replayed`: by an earlier request with the same key."""
 
     runs: tuple[RunId, ...]
     replayed: bool = False
 
 
-class Deleted(msgspec.Struct, frozen=True, tag="Deleted", gc=False):
+class Deleted(Result, frozen=True, tag="Deleted"):
     """The run is deleted or cancelled. `promised`: nothing of it can start; otherwise the orchestrator must confirm."""
 
     promised: bool
 
 
 @added(2)
-class RunsEnded(msgspec.Struct, frozen=True, tag="RunsEnded", gc=False):
+class RunsEnded(Result, frozen=True, tag="RunsEnded"):
     """How many runs were cancelled or deleted, and which were left alone because they hold a slot.
 
     `rest`: the runs for which the record had no room. They need another command.
@@ -265,52 +289,52 @@ class RunsEnded(msgspec.Struct, frozen=True, tag="RunsEnded", gc=False):
     rest: tuple[RunId, ...] = ()
 
 
-class ScheduleCreated(msgspec.Struct, frozen=True, tag="ScheduleMade", gc=False):
+class ScheduleCreated(Result, frozen=True, tag="ScheduleMade"):
     """The schedule is in force. `replayed`: by an earlier request with the same key."""
 
     schedule: ScheduleId
     replayed: bool = False
 
 
-class ScheduleUpdated(msgspec.Struct, frozen=True, tag="ScheduleSet", gc=False):
+class ScheduleUpdated(Result, frozen=True, tag="ScheduleSet"):
     """The schedule is as requested: paused, active again, or gone."""
 
 
 @added(2)
-class QueueRestricted(msgspec.Struct, frozen=True, tag="QueueRestricted", gc=False):
+class QueueRestricted(Result, frozen=True, tag="QueueRestricted"):
     """The pause and the limit of a queue after the command."""
 
     pause: Restriction | None
     limit: Restriction | None
 
 
-class Restored(msgspec.Struct, frozen=True, tag="Restored", gc=False):
+class Restored(Result, frozen=True, tag="Restored"):
     """How many schedules of the backup were added, and how many were `known` and stay as they are."""
 
     schedules: int
     known: int
 
 
-class Configured(msgspec.Struct, frozen=True, tag="Configured", gc=False):
+class Configured(Result, frozen=True, tag="Configured"):
     """The definitions are in force. `changed`: whether any of them is new."""
 
     changed: bool
 
 
-class Transferred(msgspec.Struct, frozen=True, tag="Transferred", gc=False):
+class Transferred(Result, frozen=True, tag="Transferred"):
     """The named node has been asked to take over leadership."""
 
     to: str
 
 
-class Removed(msgspec.Struct, frozen=True, tag="Removed", gc=False):
+class Removed(Result, frozen=True, tag="Removed"):
     """The name is free, and its former node gets no votes."""
 
     name: str
 
 
 @added(2)
-class ClockResetResult(msgspec.Struct, frozen=True, tag="ClockResetResult", gc=False):
+class ClockResetResult(Result, frozen=True, tag="ClockResetResult"):
     """The log's time before and after the command (Unix ms). Unless `changed`, the log was not ahead."""
 
     changed: bool
@@ -319,23 +343,7 @@ class ClockResetResult(msgspec.Struct, frozen=True, tag="ClockResetResult", gc=F
 
 
 @added(2)
-class ArchiveUpdated(msgspec.Struct, frozen=True, tag="ArchiveUpdated", gc=False):
+class ArchiveUpdated(Result, frozen=True, tag="ArchiveUpdated"):
     """The highest index that was reported for the archive; -1 if it was unknown and stays so."""
 
     through: int
-
-
-Result = (
-    RunsAccepted
-    | Deleted
-    | RunsEnded
-    | ScheduleCreated
-    | ScheduleUpdated
-    | QueueRestricted
-    | Restored
-    | Configured
-    | Transferred
-    | Removed
-    | ClockResetResult
-    | ArchiveUpdated
-)

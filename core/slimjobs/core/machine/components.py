@@ -17,8 +17,12 @@ from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.leader.transfer import LeadershipTransfer
 from slimjobs.core.machine.memory_gauge import MemoryGauge
 from slimjobs.core.machine.outbox import Outbox
+from slimjobs.core.machine.problems.known import KnownProblems
 from slimjobs.core.machine.requests.dispatcher import RequestDispatcher
+from slimjobs.core.machine.requests.executor import CommandExecutor
 from slimjobs.core.machine.requests.forwarder import Forwarder
+from slimjobs.core.machine.requests.query_server import QueryServer
+from slimjobs.core.machine.requests.responses import PendingResponses
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.raft import Raft, Start
@@ -55,28 +59,66 @@ class Components:
         self.memory = memory = MemoryGauge(journal, reports, members, settings.limits, settings.name)
         self.transfer = transfer = LeadershipTransfer(raft, journal, members, reports, outbox, settings)
         timetables = TimetableCache(lambda: journal.state.level)
-        self.dispatcher = dispatcher = RequestDispatcher(
-            journal, supervisor, members, transfer, gate, memory, timetables, outbox, settings
+        self.responses = responses = PendingResponses(outbox)
+        self.problems = problems = KnownProblems(
+            settings, members.unavailable_reason, members.problems, memory.problems
         )
-        self.forwarder = Forwarder(raft, journal, members, gate, dispatcher, outbox, settings, start.seed)
+        self.executor = executor = CommandExecutor(
+            journal=journal,
+            supervisor=supervisor,
+            members=members,
+            transfer=transfer,
+            gate=gate,
+            memory=memory,
+            timetables=timetables,
+            responses=responses,
+            outbox=outbox,
+            settings=settings,
+        )
+        self.queries = queries = QueryServer(
+            journal=journal,
+            supervisor=supervisor,
+            members=members,
+            memory=memory,
+            problems=problems,
+            executor=executor,
+            responses=responses,
+            settings=settings,
+        )
+        self.dispatcher = dispatcher = RequestDispatcher(journal, executor, queries, responses, outbox, settings)
+        self.forwarder = Forwarder(
+            raft=raft,
+            journal=journal,
+            members=members,
+            gate=gate,
+            dispatcher=dispatcher,
+            queries=queries,
+            outbox=outbox,
+            settings=settings,
+            seed=start.seed,
+        )
         self.snapshot_transfer = SnapshotTransfer(outbox)
         self.checkpoints = checkpoints = Checkpoints(raft, journal, outbox, settings)
         self.compaction = compaction = Compaction(raft, journal, checkpoints, members, reports, outbox)
         self.retention = retention = RetentionTimer(journal, checkpoints, reports, outbox, settings.retention_days)
         self.leader = Leader(
-            raft,
-            journal,
-            supervisor,
-            members,
-            transfer,
-            reports,
-            gate,
-            dispatcher,
-            checkpoints,
-            compaction,
-            retention,
-            timetables,
-            outbox,
-            founding_id,
-            settings,
+            raft=raft,
+            journal=journal,
+            supervisor=supervisor,
+            members=members,
+            transfer=transfer,
+            reports=reports,
+            gate=gate,
+            memory=memory,
+            problems=problems,
+            responses=responses,
+            dispatcher=dispatcher,
+            queries=queries,
+            checkpoints=checkpoints,
+            compaction=compaction,
+            retention=retention,
+            timetables=timetables,
+            outbox=outbox,
+            founding_id=founding_id,
+            settings=settings,
         )

@@ -80,7 +80,7 @@ class Machine:
             start, state, writable_bytes, founding_id, settings, blank, cluster, backup, checks_addresses
         )
         self._raft, self._journal, self._members = parts.raft, parts.journal, parts.members
-        self._dispatcher = parts.dispatcher
+        self._dispatcher, self._problems = parts.dispatcher, parts.problems
         self._driver = RaftDriver(parts)
         self._handlers = InputRouter(parts, self._driver).handlers
         self._deadline_ns: int | None = None
@@ -90,7 +90,7 @@ class Machine:
         parts, driver = self._parts, self._driver
         if driver.is_stopped:
             return []
-        self._dispatcher.problems.wall_ms = now.wall_ms
+        self._problems.wall_ms = now.wall_ms
         self._members.other_clusters.expire(now.wall_ms)
         driver.begin_call(parts.reports.read_clock(now) or not ROUTINE_INPUTS.issuperset(map(type, inputs)))
         for each in inputs:
@@ -100,12 +100,12 @@ class Machine:
         driver.advance(now)
         self._run_role(now)
         driver.advance(now)
-        self._dispatcher.complete_deletions(now)
+        parts.executor.complete_deletions(now)
         if driver.is_full_pass or parts.disk.is_reclaiming:
             driver.is_full_pass = True
             parts.compaction.check(now)
             parts.retention.apply_if_due(now)
-            self._dispatcher.problems.of_disks = parts.compaction.problems
+            self._problems.of_disks = parts.compaction.problems
         parts.checkpoints.publish()
         if parts.disk.check_stalled(now):  # no request fails on a follower with a stalled disk, so it must be logged
             parts.outbox.warn(f"{_DISK_STALLED}; this node falls behind, but no data is lost")
@@ -130,12 +130,12 @@ class Machine:
             parts.forwarder.forward_waiting(now)
             if not parts.leader.is_transferring or driver.pending_loads:
                 return
-            self._dispatcher.notify_waiters(driver.changed_runs, parts.leader.services.observed, now)
+            parts.queries.notify_waiters(driver.changed_runs, parts.leader.services.observed, now)
         driver.changed_runs.clear()
 
     def _run_timers(self, now: Now) -> None:
         parts = self._parts
-        if self._dispatcher.problems.check_log_ahead(self.state, now):
+        if self._problems.check_log_ahead(self.state, now):
             parts.outbox.warn(
                 "the log's time is ahead of this node's clock; no schedule is due and nothing expires. If the clocks "
                 "of the nodes are right now, run 'slimjobs cluster reset-clock'",
@@ -229,10 +229,10 @@ class Machine:
 
     def problems(self, now: Now) -> tuple[str, ...]:
         """This node's problems at this time, as in the status."""
-        self._dispatcher.problems.wall_ms = now.wall_ms
+        self._problems.wall_ms = now.wall_ms
         self._members.other_clusters.expire(now.wall_ms)
-        self._dispatcher.problems.stalled.observe(self.state, now.wall_ms)
-        return self._dispatcher.problems.describe(self.state)
+        self._problems.stalled.observe(self.state, now.wall_ms)
+        return self._problems.describe(self.state)
 
     @property
     def raft_status(self) -> RaftStatus:

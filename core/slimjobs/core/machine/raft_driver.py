@@ -69,9 +69,8 @@ class RaftDriver:
 
     def advance(self, now: Now) -> None:
         """Propose new records, process every `Ready`, and release the responses that are due."""
-        dispatcher = self._parts.dispatcher
         self._journal.propose()
-        if (barrier := dispatcher.responses.barrier_to_request()) is not None:
+        if (barrier := self._parts.responses.barrier_to_request()) is not None:
             self._raft.read(barrier)
         self._check_leadership()
         while (ready := self._raft.ready()) is not None:
@@ -83,7 +82,7 @@ class RaftDriver:
             max_bytes = TIGHT_LOAD_BYTES if self._parts.memory.is_tight else LOAD_BYTES
             self._outbox.outputs.append(Load(*self._to_load, max_bytes))
             self._to_load = None
-        dispatcher.release_due()
+        self._parts.dispatcher.release_due()
 
     # A truncation must be detected before anything is applied on top of the truncated records.
     def _check_leadership(self) -> None:
@@ -117,7 +116,7 @@ class RaftDriver:
             self._apply_backlog(now)
         for number, index in ready.reads:
             if number > 0:
-                parts.dispatcher.responses.confirm(number)
+                parts.responses.confirm(number)
             else:
                 parts.forwarder.on_read_index(number, index)
         for number in ready.lost_reads:
@@ -134,6 +133,7 @@ class RaftDriver:
                 continue
             if entry.kind is EntryKind.NO_OP and entry.term == raft.term and raft.role is Role.LEADER:
                 self._parts.forwarder.requeue_all()
+                self._parts.executor.on_elected()
                 self._leader.on_elected(now)
             self._journal.applied_index = entry.index
             self.is_full_pass = True
@@ -151,7 +151,7 @@ class RaftDriver:
         parts.supervisor.commit(applied.record)
         if self.is_leader:
             self._leader.log_failures(applied.record)
-        if parts.dispatcher.has_status_waits:
+        if parts.queries.status_waits:
             self.changed_runs.update(dict.fromkeys(runs_of(applied.record)))
         self._is_saving = parts.checkpoints.on_committed(applied, parts.compaction.is_snapshot_premature)
         if difference := parts.checkpoints.check_divergence(applied):

@@ -39,10 +39,10 @@ class InputRouter:
         on(inputs.Abandoned, self._abandoned)
         on(inputs.HandOver, lambda _, __: parts.transfer.on_stopping())
         on(inputs.MemoryMeasured, lambda measured, _: parts.memory.on_measured(measured))
-        on(inputs.ConfigurationRefused, parts.dispatcher.problems.on_report)
-        on(inputs.BackupStatus, parts.dispatcher.problems.on_report)
+        on(inputs.ConfigurationRefused, parts.problems.on_report)
+        on(inputs.BackupStatus, parts.problems.on_report)
         on(inputs.HistoryReport, self._history_report)
-        on(inputs.AccessTokenProblems, parts.dispatcher.problems.on_access_tokens)
+        on(inputs.AccessTokenProblems, parts.problems.on_access_tokens)
 
         # Peers
         self.handlers |= dict.fromkeys(get_args(Message), lambda message, _: raft.step(message))
@@ -69,7 +69,7 @@ class InputRouter:
 
         # Webhooks
         on(inputs.DeliveryEnded, parts.leader.notifier.on_ended)
-        on(inputs.WebhooksLoaded, parts.dispatcher.problems.on_webhooks_loaded)
+        on(inputs.WebhooksLoaded, parts.problems.on_webhooks_loaded)
 
         # The disk
         on(disk.Persisted, self._persisted)
@@ -98,7 +98,7 @@ class InputRouter:
 
     def _history_report(self, report: inputs.HistoryReport, _: Now) -> None:
         parts = self._parts
-        parts.dispatcher.problems.of_history, parts.reports.history = report.problems, report.condition
+        parts.problems.of_history, parts.reports.history = report.problems, report.condition
         parts.compaction.can_history_shrink = report.has_rows_to_drop
 
     def _peer_connected(self, peer: PeerConnected, _: Now) -> None:

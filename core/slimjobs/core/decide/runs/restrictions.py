@@ -16,7 +16,9 @@ from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import FieldError, Invalid, OutcomeUnknown, Refusal, UnknownQueue
 from slimjobs.core.decide.runs.admission import admit_next
 from slimjobs.core.decide.runs.trigger import REPEATED_WITHIN_MS
-from slimjobs.eventlog.events.queues import QueueLimitChanged, QueueResumed
+from slimjobs.core.decide.validation import validate_text
+from slimjobs.eventlog.events.names import is_job_name
+from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS, QueueEvent, QueueLimitChanged, QueueResumed
 from slimjobs.eventlog.events.record import Event
 from slimjobs.projections.queues.restrictions import event_of, restriction_of
 from slimjobs.projections.schedules.backups import RESTRICTIONS_LEVEL
@@ -27,6 +29,13 @@ MAX_UNTIL_DAYS: Final = 366
 
 DEFINITION_WAIT_MS: Final = 600_000
 """How long a restriction from a backup waits for its definition. A new cluster may not have seen its CronJob yet."""
+
+
+def validate_restriction(change: QueueEvent) -> str:
+    """What is wrong with the form of a change that another node has sent; empty if nothing is."""
+    if not is_job_name(change.job):
+        return "a request with an invalid job name"
+    return validate_text(getattr(change, "note", ""), "reason", MAX_NOTE_CHARACTERS)
 
 
 def decide_restriction(

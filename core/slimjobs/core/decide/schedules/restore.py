@@ -16,8 +16,10 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.cron import Timetable
+from slimjobs.core.decide import validation
 from slimjobs.core.decide.commands import RestoreBackup, Restored
 from slimjobs.core.decide.decision import Decision
+from slimjobs.core.decide.runs.restrictions import validate_restriction
 from slimjobs.core.decide.schedules.management import Calendar, next_instant
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.queues import QueuePaused
@@ -31,6 +33,18 @@ LOG_AHEAD_MS: Final = 60_000
 """A backup that is further ahead than this was written with a wrong clock. Correct ones differ by seconds."""
 
 SKIP_DETAIL: Final = "restored from a backup; it may have fired after the backup was written"
+
+
+def validate_restore(command: RestoreBackup) -> str:
+    """What is wrong with the form of a backup that another node has sent; empty if nothing is."""
+    errors = *map(_validate_schedule, command.backup.schedules), *map(validate_restriction, command.backup.restrictions)
+    return next(filter(None, errors), "")
+
+
+def _validate_schedule(saved: BackupSchedule) -> str:
+    if not validation.are_valid_ids(saved.job, saved.schedule):
+        return "a backup with an invalid job name or schedule id"
+    return validation.validate_plan(saved.plan) or validation.validate_overrides(saved.plan.overrides, refused=False)
 
 
 def decide_restore(state: State, command: RestoreBackup, calendar: Calendar, wall_ms: int) -> Decision:

@@ -21,6 +21,7 @@ from slimjobs.core.machine.journal import Applied, Journal, LogPosition
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.outputs import SaveSnapshot
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.cluster import Checkpoint, CheckpointAgreed
 from slimjobs.eventlog.raft import Index, Raft, Role
 from slimjobs.eventlog.storage.requests import DiscardSnapshot, PublishSnapshot, SnapshotHeader
@@ -65,7 +66,7 @@ class Checkpoints:
 
     def write(self, now: Now) -> None:
         """As a leader that is not busy: append a checkpoint as the call's last record, and save the state after it."""
-        position = self._journal.append((_CHECKPOINT,), "checkpoint", now.wall_ms, new_work=False)
+        position = self._journal.append((_CHECKPOINT,), causes.CHECKPOINT, now.wall_ms, new_work=False)
         if position is not None:
             self._save(position, self._hashed_frames(position))
 

@@ -25,6 +25,7 @@ from slimjobs.core.machine.disk_gauge import Demand
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.outbox import Outbox
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.runs import RunsExpired
 from slimjobs.eventlog.raft import Index, Raft, Role
 from slimjobs.eventlog.storage.requests import Reserve, VolumeUsage
@@ -264,7 +265,7 @@ class Compaction:
         oldest = islice(state.finished.items(), min(len(state.finished) // 4 + 1, MAX_EXPIRIES_PER_RECORD))
         runs = tuple(run for run, packed in oldest if unpack_finished(packed).ended_at <= latest_end)
         self._expire_ns = now.monotonic_ns + STEP_NS
-        if runs and self._journal.record((RunsExpired(runs),), "disk", now.wall_ms):
+        if runs and self._journal.record((RunsExpired(runs),), causes.DISK, now.wall_ms):
             self._measure_ns = 0
 
     # Records that wait ----------------------------------------------------------------------------------------------

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from slimjobs.core.decide.commands import Command, Configure, RestoreBackup, Trigger
+from slimjobs.core.decide.commands import Command, Configure, RestoreBackup
 from slimjobs.core.decide.errors import FieldError, Invalid, NotPossible
 from slimjobs.core.machine.cluster.members import Members
 from slimjobs.core.machine.cluster.messages import MemberReport
@@ -95,12 +95,4 @@ class LevelGate:
 
 
 def _job_names(request: Command | Query) -> Iterable[str]:
-    match request:
-        case Trigger(runs):
-            return (each.job for each in runs)
-        case Configure(definitions, schedules):
-            return (*definitions, *schedules)
-        case RestoreBackup(backup):
-            return (each.job for each in backup.schedules)
-        case _:
-            return filter(None, (getattr(request, "job", ""),))
+    return request.job_names() if isinstance(request, Command) else filter(None, (getattr(request, "job", ""),))

@@ -20,6 +20,7 @@ from slimjobs.core.machine.cluster.reports import MemberReports
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.outbox import Outbox
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.retention import HistoryDropped
 from slimjobs.eventlog.storage.requests import ApplyRetention, LogStart, retention_step_seconds
@@ -56,7 +57,7 @@ class RetentionTimer:
         for name, node in sorted(state.members.items()) if state.level > FIRST_LEVEL else ():
             start = self._reports.log_start_of(node)
             if start.reason is not None and start.dropped > state.history_dropped.get(name, 0):
-                journal.record((HistoryDropped(name, start.dropped, start.reason),), "retention", now.wall_ms)
+                journal.record((HistoryDropped(name, start.dropped, start.reason),), causes.RETENTION, now.wall_ms)
 
     def write_checkpoint_if_due(self, now: Now) -> None:
         """As a leader, after all other records of the call. It waits for the second check, so a start writes none."""

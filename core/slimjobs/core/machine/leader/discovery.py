@@ -10,6 +10,7 @@ from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import DefinitionsFound, DiscoveryEvent, DiscoveryUnavailable, FoundDefinition
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import Actor, ActorKind, RecordActors, actor_text
 from slimjobs.eventlog.events.record import Event
 
@@ -61,7 +62,7 @@ class DefinitionDiscovery:
         assert self._found is not None
         state, zone = self._journal.state, self._settings.default_time_zone
         events = decide_discovery(state, self._found, observed, self._timetables, zone, now.wall_ms)
-        if self._journal.record(events, "discovery", now.wall_ms, _cron_job_actors(events)):
+        if self._journal.record(events, causes.DISCOVERY, now.wall_ms, _cron_job_actors(events)):
             self._hidden = [name for name, problems in state.refused.items() if HIDDEN in problems]
             self._decided_key = self._cache_key
 

@@ -17,6 +17,7 @@ from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.ports import ObservedJob, Phase
 from slimjobs.core.supervisor.output_reads import ReadOutput
 from slimjobs.core.supervisor.supervisor import Supervisor
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.runs.listing import tombstone_of
@@ -65,7 +66,7 @@ class OutputKeeper:
             return  # space may return once the outstanding writes complete
         for event in self._reads.take_events(now.monotonic_ns):
             is_short = disk.is_full or disk.is_reclaiming or disk.slack < SPARE_FACTOR * len(event.output)
-            if not is_short and journal.append((event,), "orchestrator", now.wall_ms, new_work=True) is not None:
+            if not is_short and journal.append((event,), causes.ORCHESTRATOR, now.wall_ms, new_work=True) is not None:
                 self._is_skipping = False
                 continue
             if not self._is_skipping:

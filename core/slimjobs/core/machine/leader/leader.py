@@ -29,11 +29,16 @@ from slimjobs.core.machine.leader.scheduler import Scheduler
 from slimjobs.core.machine.leader.services import ServiceTracker
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.leader.transfer import LeadershipTransfer
+from slimjobs.core.machine.memory_gauge import MemoryGauge
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.outputs import Observe
+from slimjobs.core.machine.problems.known import KnownProblems
 from slimjobs.core.machine.requests.dispatcher import RequestDispatcher
+from slimjobs.core.machine.requests.query_server import QueryServer
+from slimjobs.core.machine.requests.responses import PendingResponses
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.supervisor.supervisor import Supervisor
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.cluster import EffectsFailing, LevelRaised, SightLost
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import CANCELLED, FollowUpDropped, RunFailed, RunId, run_id_text
@@ -74,7 +79,11 @@ class Leader:
         transfer: LeadershipTransfer,
         reports: MemberReports,
         gate: LevelGate,
+        memory: MemoryGauge,
+        problems: KnownProblems,
+        responses: PendingResponses,
         dispatcher: RequestDispatcher,
+        queries: QueryServer,
         checkpoints: Checkpoints,
         compaction: Compaction,
         retention: RetentionTimer,
@@ -90,21 +99,22 @@ class Leader:
         self._reports = reports
         self._gate = gate
         self._dispatcher = dispatcher
-        follow_ups = FollowUpRecorder(journal, dispatcher.memory, settings)
+        self._queries = queries
+        follow_ups = FollowUpRecorder(journal, memory, settings)
         self._reconciler = RunReconciler(
             journal,
             supervisor,
-            dispatcher.responses,
-            dispatcher.problems,
-            dispatcher.memory,
+            responses,
+            problems,
+            memory,
             follow_ups,
             outbox,
             settings,
         )
-        self._scheduler = Scheduler(journal, timetables, dispatcher.memory, settings)
+        self._scheduler = Scheduler(journal, timetables, memory, settings)
         self.services = ServiceTracker(journal, outbox, settings.owns_services)
         self.discovery = DefinitionDiscovery(journal, timetables, settings)
-        self.notifier = Notifier(journal, outbox, dispatcher.problems, settings)
+        self.notifier = Notifier(journal, outbox, problems, settings)
         self._checkpoints = checkpoints
         self._compaction = compaction
         self._retention = retention
@@ -143,7 +153,6 @@ class Leader:
         self._elected_ns = now.monotonic_ns
         self._needs_catch_up = True
         self._watching = self._is_clock_trusted = False
-        self._dispatcher.on_elected()
         self.services.on_elected()
         self.discovery.on_elected()
         self._reconciler.on_elected()
@@ -173,7 +182,7 @@ class Leader:
             has_quorum = self._reports.has_quorum(now.monotonic_ns - self._elected_ns)
             self._is_clock_trusted = has_quorum and not self._transfer.step_down_if_skewed()
         if not self._is_clock_trusted:
-            self._dispatcher.notify_waiters(changed_runs, self.services.observed, now)
+            self._queries.notify_waiters(changed_runs, self.services.observed, now)
             return
         if not self._journal.state.cluster and not self._found_cluster(now):
             return
@@ -182,9 +191,28 @@ class Leader:
         if is_full_pass:
             self._raise_level(now)
         self._start_watch()
+        self._serve_requests(now)
+        self._reconciler.reconcile(self.services.observed, now)
+        if is_full_pass:
+            self._run_timers(now)
+            self._check_cluster(now)
+        elif self.services.has_committed_wake:
+            self.services.scale(now)
+        if is_full_pass or self._journal.disk.is_reclaiming:
+            self._compaction.run_as_leader(now)
+            self._retention.write_checkpoint_if_due(now)
+        self._checkpoints.write_if_due(now)
+        self._queries.notify_waiters(changed_runs, self.services.observed, now)
+        self._journal.propose()
+        if is_full_pass:
+            self._change_membership()
+        self._transfer.start()
+
+    def _serve_requests(self, now: Now) -> None:
+        """Record the runs that became due and the changes of dependencies and CronJobs, then serve the requests."""
         if self._journal.state.delaying:  # first, or runs that are behind the due ones would take the free slots
             due = end_delays(self._journal.state, self.services.observed, now.wall_ms)
-            self._journal.record(due, "time", now.wall_ms)
+            self._journal.record(due, causes.TIME, now.wall_ms)
         if self.services.has_changes:
             self.services.reconcile(now)
         if self.discovery.has_changes:
@@ -197,44 +225,26 @@ class Leader:
             self._dispatcher.serve_queries(self.services.observed, now)
         if self.services.has_changes:
             self.services.reconcile(now)  # a new run may need a service that nobody needed before
-        self._reconciler.reconcile(self.services.observed, now)
-        if is_full_pass:
-            self._journal.record(expire_due(self._journal.state, now.wall_ms), "time", now.wall_ms)
-            ended = end_due_restrictions(self._journal.state, self.services.observed, now.wall_ms)
-            self._journal.record(ended, "time", now.wall_ms)
-            self._reconciler.fail_overdue_starts(self.services.observed, now)
-            if self._reconciler.is_synced:  # otherwise an image may have been pulled unnoticed
-                self._journal.record(give_up_overdue_pulls(self._journal.state, now.wall_ms), "time", now.wall_ms)
-            if self._has_enough_voters and not self._awaits_backup(now):
-                self._scheduler.fire(self.services.observed, now)
-            self.services.scale(now)
-            self.notifier.run(now)
-            self._record_conditions(now)
-            self._transfer.check_watch(self._reconciler.is_synced, now)
-            self._transfer.check_disks()
-            self._reconcile_members(now)
-            self._retention.record_drops(now)
-        elif self.services.has_committed_wake:
-            self.services.scale(now)
-        if is_full_pass or self._journal.disk.is_reclaiming:
-            self._compaction.run_as_leader(now)
-            self._retention.write_checkpoint_if_due(now)
-        self._checkpoints.write_if_due(now)
-        self._dispatcher.notify_waiters(changed_runs, self.services.observed, now)
-        self._journal.propose()
-        if is_full_pass:
-            change = self._members.next_change()
-            if change is not None and self._raft.change_membership(change) is not None:
-                node = self._members.name_of(change.node) or f"{change.node:x}"
-                self._outbox.log("membership change", step=change.kind.value, node=node)
-        self._transfer.start()
+
+    def _run_timers(self, now: Now) -> None:
+        """Do what is due by the clock: expiries, deadlines, schedules, scaling and notifications."""
+        journal, observed, wall_ms = self._journal, self.services.observed, now.wall_ms
+        journal.record(expire_due(journal.state, wall_ms), causes.TIME, wall_ms)
+        journal.record(end_due_restrictions(journal.state, observed, wall_ms), causes.TIME, wall_ms)
+        self._reconciler.fail_overdue_starts(observed, now)
+        if self._reconciler.is_synced:  # otherwise an image may have been pulled unnoticed
+            journal.record(give_up_overdue_pulls(journal.state, wall_ms), causes.TIME, wall_ms)
+        if self._has_enough_voters and not self._awaits_backup(now):
+            self._scheduler.fire(observed, now)
+        self.services.scale(now)
+        self.notifier.run(now)
 
     # All nodes must be connected, or nobody knows which has the newest backup. An interrupted founder waits for them
     # again. If others belong to a cluster by then, none is founded.
     def _found_cluster(self, now: Now) -> bool:
         if not self._members.all_connected or self._members.peer_has_cluster:
             return False
-        return self._journal.record(self._members.founding_events(self._founding_id), "founding", now.wall_ms)
+        return self._journal.record(self._members.founding_events(self._founding_id), causes.FOUNDING, now.wall_ms)
 
     # The backup may pause a queue. A declared schedule of that queue must not start a run before the pause is back.
     def _awaits_backup(self, now: Now) -> bool:
@@ -253,15 +263,31 @@ class Leader:
     # skipped for lack of disk space.
     def _catch_up(self, now: Now) -> None:
         state = self._journal.state
-        recorded = self._journal.record(admit_all(state, self.services.observed), "leader", now.wall_ms)
-        recorded &= self._journal.record(expire_surplus(state, self._settings.limits), "leader", now.wall_ms)
+        recorded = self._journal.record(admit_all(state, self.services.observed), causes.LEADER, now.wall_ms)
+        recorded &= self._journal.record(expire_surplus(state, self._settings.limits), causes.LEADER, now.wall_ms)
         self._needs_catch_up = not recorded
 
     # The cluster itself ---------------------------------------------------------------------------------------------
 
+    def _check_cluster(self, now: Now) -> None:
+        """Record the condition of the watches and members, and choose a successor if another node should lead."""
+        self._record_conditions(now)
+        self._transfer.check_watch(self._reconciler.is_synced, now)
+        self._transfer.check_disks()
+        self._reconcile_members(now)
+        self._retention.record_drops(now)
+
+    def _change_membership(self) -> None:
+        change = self._members.next_change()
+        if change is not None and self._raft.change_membership(change) is not None:
+            node = self._members.name_of(change.node) or f"{change.node:x}"
+            self._outbox.log("membership change", step=change.kind.value, node=node)
+
     def _raise_level(self, now: Now) -> None:
         level = self._gate.common_level()
-        if level > self._journal.state.level and self._journal.record((LevelRaised(level),), "membership", now.wall_ms):
+        if level > self._journal.state.level and self._journal.record(
+            (LevelRaised(level),), causes.MEMBERSHIP, now.wall_ms
+        ):
             text = "raising the event level; older versions can no longer run in this cluster"
             self._outbox.log(text, event_level=level)
 
@@ -269,16 +295,16 @@ class Leader:
         for name in self._members.take_nodes_with_lost_data():
             text = "a node lost log entries that were on its disk; they are sent again. Check its disk"
             self._outbox.warn(text, node=name)
-        self._journal.record(self._members.next_naming_event(), "membership", now.wall_ms)
+        self._journal.record(self._members.next_naming_event(), causes.MEMBERSHIP, now.wall_ms)
         agreement = self._reports.agreement(self._checkpoints.last)
-        if agreement is not None and self._journal.record((agreement,), "checkpoint", now.wall_ms):
+        if agreement is not None and self._journal.record((agreement,), causes.CHECKPOINT, now.wall_ms):
             self._reports.on_agreed(agreement.index)
 
     # Conditions are in the log so that every node can report them, and the history shows when a watch was down.
     def _record_conditions(self, now: Now) -> None:
         for event, due_ms in self._changed_conditions():
             if due_ms <= now.wall_ms:
-                self._journal.record((event,), "surroundings", now.wall_ms)
+                self._journal.record((event,), causes.SURROUNDINGS, now.wall_ms)
 
     def _changed_conditions(self) -> Iterator[tuple[SightLost | EffectsFailing, int]]:
         """The changes of conditions that are not in the log yet, and when to record each (Unix ms)."""

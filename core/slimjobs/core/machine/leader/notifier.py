@@ -23,6 +23,7 @@ from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.machine.problems.known import KnownProblems
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.notifications import (
     GiveUpReason,
     NotificationDelivered,
@@ -119,7 +120,7 @@ class Notifier:
             self._receivers[name] = _Receiver()
         for events in (self._results, self._expired, self._released, self._overflow):
             while batch := tuple(islice(events(now), EVENTS_PER_RECORD)):
-                if not self._journal.record(batch, "notifications", now.wall_ms):
+                if not self._journal.record(batch, causes.NOTIFICATIONS, now.wall_ms):
                     return
                 self._forget(batch)
         for queue in queues.values():

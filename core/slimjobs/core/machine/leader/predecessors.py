@@ -18,6 +18,7 @@ from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.outputs import StartEffect
 from slimjobs.core.machine.problems.known import KnownProblems
 from slimjobs.core.supervisor.supervisor import Supervisor
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged, HeldSlots
 from slimjobs.eventlog.events.levels import blocking
 from slimjobs.eventlog.events.names import object_prefix
@@ -61,7 +62,7 @@ class Predecessors:
             event.clusters != state.foreign_clusters and now.monotonic_ns >= self._next_record_ns
         ):
             events = (event, *_admissions(state, held, dependencies_seen))
-            self._is_record_due = not self._journal.record(events, "orchestrator", now.wall_ms)
+            self._is_record_due = not self._journal.record(events, causes.ORCHESTRATOR, now.wall_ms)
             self._next_record_ns = now.monotonic_ns + RECORD_INTERVAL_NS
         else:
             self._is_record_due = event.clusters != state.foreign_clusters

@@ -22,6 +22,7 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import SIDECARS_TO_STOP, Job, Phase
 from slimjobs.core.supervisor.plan import Step
 from slimjobs.core.supervisor.supervisor import RunLookup, Supervisor
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunFailed, RunId, job_object_name
@@ -164,7 +165,7 @@ class RunReconciler:
         if not events:
             return
         all_events = with_consequences(state, events, dependencies_seen, self._memory.limits_for_ended_runs())
-        if not self._follow_ups.record(all_events, "orchestrator", dependencies_seen, now):
+        if not self._follow_ups.record(all_events, causes.ORCHESTRATOR, dependencies_seen, now):
             self._supervisor.requeue(run)
 
     def _events(self, state: State, run: RunId) -> tuple[Event, ...]:

@@ -29,6 +29,7 @@ from slimjobs.core.decide.schedules.management import correct_next_due, retiming
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import Actor, ActorKind, RecordActors, sole_actor
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.record import Event
@@ -116,7 +117,7 @@ class Scheduler:
             schedule = self._journal.state.schedules.by_id.get(self._to_recheck.pop())
             if schedule is not None:
                 events = correct_next_due(schedule, self._timetables(schedule.plan), at)
-                self._journal.record(events, "time zones", now.wall_ms)
+                self._journal.record(events, causes.TIME_ZONES, now.wall_ms)
 
     def _catch_up(self, context: FiringContext, seen: Collection[str], now: Now) -> None:
         """Make up for the instants that waited for a run which has ended. Without disk space they stay skipped."""
@@ -125,7 +126,7 @@ class Scheduler:
             schedule = self._journal.state.schedules.by_id.get(each)
             if schedule and (events := decide_catch_up(schedule, context, self._run_factory(schedule, seen, now))):
                 actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=each, instant=blocked_instant(schedule) or 0))
-                cause = f"schedule {schedule_id_text(each)}"
+                cause = causes.SCHEDULE_PREFIX + schedule_id_text(each)
                 self._journal.append(events, cause, now.wall_ms, new_work=True, actors=actors)
 
     def _unblocked(self) -> list[ScheduleId]:
@@ -147,9 +148,9 @@ class Scheduler:
         decide_run = self._run_factory(schedule, seen, now)
         timetable = self._timetables(schedule.plan)
         if schedule.needs_retiming:
-            return self._journal.record((retiming(schedule, timetable),), "clock reset", now.wall_ms)
+            return self._journal.record((retiming(schedule, timetable),), causes.CLOCK_RESET, now.wall_ms)
         replaced = runs_to_replace(schedule, timetable, context, decide_run)
-        cause = f"schedule {schedule_id_text(schedule.schedule)}"
+        cause = causes.SCHEDULE_PREFIX + schedule_id_text(schedule.schedule)
         instant = timetable.latest(context.at, schedule.next_due)
         actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=schedule.schedule, instant=instant))
         if not all(self._delete(schedule.job, run, seen, cause, actors, now) for run in replaced):

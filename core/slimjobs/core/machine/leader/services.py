@@ -14,6 +14,7 @@ from slimjobs.core.machine.outputs import StartScaling
 from slimjobs.core.ports import DiscoveryEvent, Outcome
 from slimjobs.core.supervisor.autoscaler import Autoscaler
 from slimjobs.core.supervisor.service_cache import ServiceCache
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.cluster import DependencyReleased, DependencyWoken
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.projections.queues.restrictions import needed_now
@@ -79,7 +80,7 @@ class ServiceTracker:
         self.observed.intersection_update(names)
         for name in names:
             ready, reason = self._readiness(name)
-            if not self._journal.record(record_readiness(state, name, ready, reason), "surroundings", now.wall_ms):
+            if not self._journal.record(record_readiness(state, name, ready, reason), causes.SURROUNDINGS, now.wall_ms):
                 self.observed.discard(name)
                 recorded = False
                 continue
@@ -87,7 +88,7 @@ class ServiceTracker:
             self.observed.add(name)
             if ready and (is_new or self._is_dirty):
                 admitted = admit_waiting_for(state, name, self.observed)
-                recorded &= self._journal.record(admitted, "surroundings", now.wall_ms)
+                recorded &= self._journal.record(admitted, causes.SURROUNDINGS, now.wall_ms)
         self._is_dirty = not recorded
 
     def _readiness(self, name: str) -> tuple[bool, str]:
@@ -115,7 +116,7 @@ class ServiceTracker:
         if state.level > FIRST_LEVEL and woken != state.woken:
             added = [DependencyWoken(name) for name in sorted(woken - state.woken)]
             released = [DependencyReleased(name) for name in sorted(state.woken - woken)]
-            if not self._journal.record([*released, *added], "surroundings", now.wall_ms):
+            if not self._journal.record([*released, *added], causes.SURROUNDINGS, now.wall_ms):
                 return False
             if added:
                 self._woken_index = self._journal.seal()

@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import Final
 
 from slimjobs.core.decide.commands import Transferred
+from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import NotPossible
 from slimjobs.core.machine.cluster.members import NO_NODE, Members, pod_ordinal
 from slimjobs.core.machine.cluster.reports import MemberReports
@@ -17,6 +18,8 @@ from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.eventlog.events.cluster import LeaderTransferRequested
+from slimjobs.eventlog.events.levels import blocking
 from slimjobs.eventlog.raft import NodeId, Raft
 from slimjobs.eventlog.raft.membership import majority
 
@@ -78,16 +81,17 @@ class LeadershipTransfer:
         """The node is about to stop."""
         self._is_stopping = True
 
-    def request(self, to: str) -> Transferred | NotPossible:
-        """Handle an operator's request. Without a name, choose `best_successor`."""
-        node = self._journal.state.members.get(to, NO_NODE) if to else self.best_successor()
-        if node == self._raft.id:
-            return Transferred(to)
-        if node not in self._raft.membership.voters or not self._members.is_connected(node):
-            subject = f"'{to}' is not a voter" if to else "There is no other voter"
-            return NotPossible(f"{subject} that can be reached; {self._name} remains the leader.")
-        self._successor = node
-        return Transferred(self._members.name_of(node))
+    def decide_transfer(self, to: str) -> Decision | NotPossible:
+        """Choose the successor that an operator names, or `best_successor` without a name."""
+        state = self._journal.state
+        node = state.members.get(to, NO_NODE) if to else self.best_successor()
+        if node != self._raft.id:
+            if node not in self._raft.membership.voters or not self._members.is_connected(node):
+                reason = f"'{to}' is not a voter" if to else "There is no other voter"
+                return NotPossible(f"{reason} that can be reached; {self._name} remains the leader.")
+            self._successor, to = node, self._members.name_of(node)
+        event = LeaderTransferRequested(self._name, to)
+        return Decision(Transferred(to), () if to == self._name or blocking(event, state.level) else (event,))
 
     # Records carry the leader's time, which only a reset can move back. So a leader with a wrong clock must not write.
     def step_down_if_skewed(self) -> bool:

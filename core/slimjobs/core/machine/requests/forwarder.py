@@ -28,7 +28,7 @@ from slimjobs.core.machine.requests.queries import (
     ShowRun,
     ShowStatus,
 )
-from slimjobs.core.machine.requests.reads import read
+from slimjobs.core.machine.requests.query_server import QueryServer
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.raft import Index, NodeId, Raft, Role
 from slimjobs.eventlog.raft.splitmix import SplitMix64
@@ -67,6 +67,7 @@ class Forwarder:
         members: Members,
         gate: LevelGate,
         dispatcher: RequestDispatcher,
+        queries: QueryServer,
         outbox: Outbox,
         settings: MachineSettings,
         seed: int,
@@ -76,6 +77,7 @@ class Forwarder:
         self._members = members
         self._gate = gate
         self._dispatcher = dispatcher
+        self._queries = queries
         self._outbox = outbox
         # Half of the timeout: long enough for a slow response, and a lost request can be retried once.
         self._retry_interval_ns = int(settings.request_timeout_seconds * 500_000_000)
@@ -155,13 +157,9 @@ class Forwarder:
         )
 
     def _read_locally(self, request: PendingRequest, message: QueryRequest, now: Now) -> None:
-        if isinstance(message.query, ShowCluster):
-            self._outbox.respond(request.token, self._journal.applied_index, self._members.view())
-        else:
-            assert not isinstance(message.query, CheckTrigger), "only the leader decides a trigger"
-            state = self._journal.state
-            view = read(state, message.query, state.dependencies, self._dispatcher.problems.describe, now.wall_ms)
-            self._outbox.respond(request.token, self._journal.applied_index, self._dispatcher.memory.admit_view(view))
+        assert not isinstance(message.query, CheckTrigger), "only the leader decides a trigger"
+        view = self._queries.read_locally(message.query, self._journal.state.dependencies, now)
+        self._outbox.respond(request.token, self._journal.applied_index, view)
 
     # Forwarding -----------------------------------------------------------------------------------------------------
 

@@ -13,27 +13,15 @@ from typing import Protocol, TypeVar
 
 import msgspec
 
-from slimjobs.core.decide.commands import (
-    CancelRun,
-    Command,
-    DeleteRun,
-    EndRuns,
-    RestrictQueue,
-    Result,
-    RunSchedule,
-    ScheduleCommand,
-    Trigger,
-)
+from slimjobs.core.decide.commands import Command, Result
 from slimjobs.core.decide.errors import NoLeader, OutcomeUnknown, Refusal
+from slimjobs.core.decide.table import COMMANDS
 from slimjobs.core.machine.inputs import CommandRequest, QueryRequest, Token
 from slimjobs.core.machine.requests.queries import Query, ShowRun, View
 from slimjobs.eventlog.events.actors import Actor
-from slimjobs.eventlog.events.runs import RunId
 
 Value = Result | View | Refusal
 """The value of a response."""
-
-_Repeatable = Trigger | DeleteRun | RestrictQueue | CancelRun | EndRuns | ScheduleCommand
 
 
 class PendingRequest(msgspec.Struct, frozen=True, gc=False):
@@ -66,11 +54,11 @@ class PendingRequest(msgspec.Struct, frozen=True, gc=False):
 def as_retry(request: PendingRequest) -> PendingRequest:
     """The request as a retry after a lost response. It is harmless if the first copy was applied.
 
-    Triggers have their ids, and such commands are marked as repeated (see `DeleteRun`). A caller that waited for a
+    A command keeps its ids, and is marked as repeated if it can be (see `Command`). A caller that waited for a
     change of a run gets its current status, since it may have missed the change.
     """
     match request.message:
-        case CommandRequest(token, command, cause, actor) if isinstance(command, _Repeatable):
+        case CommandRequest(token, command, cause, actor) if COMMANDS[type(command)].is_repeatable:
             message: CommandRequest | QueryRequest = CommandRequest(
                 token, msgspec.structs.replace(command, repeated=True), cause, actor
             )
@@ -85,16 +73,7 @@ def timeout_error(request: PendingRequest, reason: str = "") -> Refusal:
     """The error at the deadline. Only a command that was forwarded may have been applied."""
     if not request.was_forwarded or isinstance(request.message, QueryRequest):
         return NoLeader(reason) if reason else NoLeader()
-    return OutcomeUnknown(_run_ids_of(request.message.command))
-
-
-def _run_ids_of(command: Command) -> tuple[RunId, ...]:
-    match command:
-        case Trigger():
-            return tuple(each.run for each in command.runs)
-        case RunSchedule():
-            return (command.run,)
-    return ()
+    return OutcomeUnknown(request.message.command.new_runs())
 
 
 class HasRequest(Protocol):

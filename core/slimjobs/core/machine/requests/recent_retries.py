@@ -22,6 +22,10 @@ class RecentRetries:
     """The runs that were retried after the log index `known_after`, with the index of each retry."""
 
     def __init__(self, known_after: int) -> None:
+        self.reset(known_after)
+
+    def reset(self, known_after: int) -> None:
+        """Forget all retries, and start again at this log index."""
         self._known_after = known_after
         self._indexes = array("Q")
         self._originals = bytearray()

@@ -1,0 +1,229 @@
+"""The table of commands. A row says everything that a node needs to forward, check and decide one type of command."""
+
+from __future__ import annotations
+
+import operator
+from collections.abc import Callable, Collection, Iterable
+from functools import reduce
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+
+import msgspec
+
+from slimjobs.core.decide import archives, clock, commands, definitions, validation
+from slimjobs.core.decide.decision import Decision, Limits
+from slimjobs.core.decide.errors import SELECTION_OUTDATED, Refusal
+from slimjobs.core.decide.runs import cancellation, deletion, restrictions, trigger
+from slimjobs.core.decide.schedules import make_up, management, restore
+from slimjobs.eventlog.events.schedules import Author
+from slimjobs.projections.state import State
+
+C = TypeVar("C", bound=commands.Command)
+
+
+class LeaderContext(msgspec.Struct, frozen=True):
+    """What the leader knows besides the state: its settings, its recent retries, and the condition of the members."""
+
+    calendar: management.Calendar
+    image_required: bool
+    is_selection_outdated: Callable[[commands.Trigger], bool]
+    limits_for_ended_runs: Callable[[], Limits]
+    memory_refusal: Callable[[], Refusal | None]
+    decide_transfer: Callable[[str], Decision | Refusal]
+    decide_removal: Callable[[str], Decision | Refusal]
+
+
+class DecisionContext(msgspec.Struct, frozen=True, gc=False):
+    """What a decision may depend on. `observed`: the dependencies whose readiness this leader has seen itself."""
+
+    state: State
+    limits: Limits
+    observed: Collection[str]
+    wall_ms: int
+    leader: LeaderContext
+
+
+class CommandSpec(msgspec.Struct, Generic[C], frozen=True):
+    """One row. No field has a default, so none can be forgotten."""
+
+    command: type[C]
+    result: type[commands.Result]
+    decide: Callable[[C, DecisionContext], Decision | Refusal]
+    """Must not change the state. While memory is short, it is called a second time with lower limits."""
+    validate: Callable[[C], str] | None
+    """What is wrong with the form of a forwarded command (see `validation`). None: only its types are checked."""
+    is_repeatable: bool
+    """The command has the field `repeated` (see `Command`). Any other is sent again unchanged."""
+    is_new_work: bool
+    """New work is refused when the disk is nearly full. Other commands may use the space that is reserved."""
+
+
+def _decide_trigger(
+    command: commands.Trigger, ctx: DecisionContext, author: Author | None = None
+) -> Decision | Refusal:
+    if command.selected_at is not None and ctx.leader.is_selection_outdated(command):
+        return trigger.previous_outcome(ctx.state, command, max(ctx.state.at, ctx.wall_ms)) or SELECTION_OUTDATED
+    return trigger.decide_trigger(
+        ctx.state, command, ctx.limits, ctx.observed, ctx.leader.image_required, ctx.wall_ms, author=author
+    )
+
+
+def _decide_schedule_run(command: commands.RunSchedule, ctx: DecisionContext) -> Decision | Refusal:
+    def decide_run(run: commands.Trigger) -> Decision | Refusal:
+        return _decide_trigger(run, ctx, ctx.state.schedules.by_id[command.schedule].overrides_author)
+
+    if command.instant is not None:
+        return make_up.decide_make_up(ctx.state, command, ctx.limits, ctx.leader.calendar, decide_run, ctx.wall_ms)
+    run = management.trigger_of(ctx.state, command, ctx.wall_ms)
+    return decide_run(run) if isinstance(run, commands.Trigger) else run
+
+
+def _decide_restore(command: commands.RestoreBackup, ctx: DecisionContext) -> Decision | Refusal:
+    refusal = ctx.leader.memory_refusal() if command.expected is None else None
+    return refusal or restore.decide_restore(ctx.state, command, ctx.leader.calendar, ctx.wall_ms)
+
+
+def _by_type(rows: Iterable[CommandSpec[Any]]) -> dict[type, CommandSpec[Any]]:
+    return {row.command: row for row in rows}
+
+
+_ROWS: Final = (
+    CommandSpec(
+        commands.Trigger,
+        commands.RunsAccepted,
+        decide=_decide_trigger,
+        validate=validation.validate_trigger,
+        is_repeatable=True,
+        is_new_work=True,
+    ),
+    CommandSpec(
+        commands.DeleteRun,
+        commands.Deleted,
+        decide=lambda command, ctx: deletion.decide_deletion(ctx.state, command, ctx.observed),
+        validate=lambda command: validation.validate_run_id(command.job, command.run),
+        is_repeatable=True,
+        is_new_work=False,
+    ),
+    CommandSpec(
+        commands.CancelRun,
+        commands.Deleted,
+        decide=lambda command, ctx: cancellation.decide_cancellation(
+            ctx.state, command, ctx.observed, ctx.leader.limits_for_ended_runs()
+        ),
+        validate=validation.validate_cancellation,
+        is_repeatable=True,
+        is_new_work=False,
+    ),
+    CommandSpec(
+        commands.EndRuns,
+        commands.RunsEnded,
+        decide=lambda command, ctx: cancellation.decide_ending(
+            ctx.state, command, ctx.observed, ctx.leader.limits_for_ended_runs()
+        ),
+        validate=validation.validate_ending,
+        is_repeatable=True,
+        is_new_work=False,
+    ),
+    CommandSpec(
+        commands.RestrictQueue,
+        commands.QueueRestricted,
+        decide=lambda command, ctx: restrictions.decide_restriction(ctx.state, command, ctx.observed, ctx.wall_ms),
+        validate=lambda command: restrictions.validate_restriction(command.change),
+        is_repeatable=True,
+        is_new_work=False,
+    ),
+    CommandSpec(
+        commands.Configure,
+        commands.Configured,
+        decide=lambda command, ctx: definitions.decide_configuration(
+            ctx.state, command, ctx.observed, ctx.leader.calendar, ctx.wall_ms
+        ),
+        validate=None,
+        is_repeatable=False,
+        is_new_work=True,
+    ),
+    CommandSpec(
+        commands.AddSchedule,
+        commands.ScheduleCreated,
+        decide=lambda command, ctx: management.decide_add_schedule(
+            ctx.state, command, ctx.limits, ctx.leader.calendar, ctx.leader.image_required, ctx.wall_ms
+        ),
+        validate=validation.validate_add_schedule,
+        is_repeatable=True,
+        is_new_work=True,
+    ),
+    CommandSpec(
+        commands.RemoveSchedule,
+        commands.ScheduleUpdated,
+        decide=lambda command, ctx: management.decide_remove_schedule(
+            ctx.state, command, ctx.leader.calendar, ctx.wall_ms
+        ),
+        validate=lambda command: validation.validate_schedule_id(command.job, command.schedule),
+        is_repeatable=True,
+        is_new_work=False,
+    ),
+    CommandSpec(
+        commands.PauseSchedule,
+        commands.ScheduleUpdated,
+        decide=lambda command, ctx: management.decide_pause(ctx.state, command, ctx.leader.calendar, ctx.wall_ms),
+        validate=lambda command: validation.validate_schedule_id(command.job, command.schedule),
+        is_repeatable=True,
+        is_new_work=False,
+    ),
+    CommandSpec(
+        commands.RunSchedule,
+        commands.RunsAccepted,
+        decide=_decide_schedule_run,
+        validate=validation.validate_schedule_run,
+        is_repeatable=True,
+        is_new_work=True,
+    ),
+    CommandSpec(
+        commands.RestoreBackup,
+        commands.Restored,
+        decide=_decide_restore,
+        validate=restore.validate_restore,
+        is_repeatable=False,
+        is_new_work=True,
+    ),
+    CommandSpec(
+        commands.TransferLeadership,
+        commands.Transferred,
+        decide=lambda command, ctx: ctx.leader.decide_transfer(command.to),
+        validate=None,
+        is_repeatable=False,
+        is_new_work=False,
+    ),
+    CommandSpec(
+        commands.RemoveMember,
+        commands.Removed,
+        decide=lambda command, ctx: ctx.leader.decide_removal(command.name),
+        validate=None,
+        is_repeatable=False,
+        is_new_work=False,
+    ),
+    CommandSpec(
+        commands.ResetClock,
+        commands.ClockResetResult,
+        decide=lambda _, ctx: clock.decide_clock_reset(ctx.state, ctx.wall_ms),
+        validate=None,
+        is_repeatable=False,
+        is_new_work=False,
+    ),
+    CommandSpec(
+        commands.UpdateArchive,
+        commands.ArchiveUpdated,
+        decide=lambda command, ctx: archives.decide_archive(ctx.state, command),
+        validate=archives.validate_archive,
+        is_repeatable=False,
+        is_new_work=False,
+    ),
+)
+COMMANDS: Final = _by_type(_ROWS)
+
+# A decoder needs the union of all subclasses. A type checker cannot compute it, and gets the base class.
+if TYPE_CHECKING:
+    AnyCommand = commands.Command
+    AnyResult = commands.Result
+else:
+    AnyCommand = reduce(operator.or_, COMMANDS)
+    AnyResult = reduce(operator.or_, (row.result for row in _ROWS))

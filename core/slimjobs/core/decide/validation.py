@@ -1,0 +1,120 @@
+"""Checks the form of commands about runs and schedules that arrive from another node.
+
+The HTTP layer has checked them too, but without TLS anybody can connect to the peer port. Each `validate_` function
+returns what is wrong, or an empty string. None reads the state: what depends on it is up to the decision.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from slimjobs.core.configuration.cron import CronError, is_time_zone, parse_cron
+from slimjobs.core.configuration.cron.instants import LAST_SECOND
+from slimjobs.core.configuration.names import dependency_name_error
+from slimjobs.core.configuration.quantities import QuantityError, parse_quantity
+from slimjobs.core.decide import commands
+from slimjobs.eventlog.events.definitions import Overrides, Resources
+from slimjobs.eventlog.events.names import is_job_name
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
+from slimjobs.eventlog.events.schedules import Plan, ScheduleId
+
+_NO_OVERRIDES: Final = Overrides()
+
+
+def validate_trigger(command: commands.Trigger) -> str:
+    runs = command.runs
+    if not runs and not command.problems and command.key is None:  # a bulk retry that matches nothing uses its key
+        return "a trigger without runs"
+    for each in runs:
+        if not are_valid_ids(each.job, each.run) or (each.retry_of is not None and len(each.retry_of) != RUN_ID_BYTES):
+            return "a trigger with an invalid job name or run id"
+        if each.scheduled_at is not None and not 0 <= each.scheduled_at <= 1000 * LAST_SECOND:
+            return "a trigger with an invalid instant"
+        if each.overrides != _NO_OVERRIDES and (error := validate_overrides(each.overrides, bool(command.problems))):
+            return error
+        if (
+            each.path
+            and not command.problems
+            and (error := validate_text(each.path, "path", commands.MAX_PATH_CHARACTERS))
+        ):
+            return error
+    if len(runs) > 1 and len({each.run for each in runs}) < len(runs):
+        return "a trigger with a duplicate run id"
+    return _validate_key(command.key)
+
+
+def validate_cancellation(command: commands.CancelRun) -> str:
+    return "" if len(command.run) == RUN_ID_BYTES else "a request with an invalid run id"
+
+
+def validate_ending(command: commands.EndRuns) -> str:
+    is_valid = len(command.runs) <= commands.MAX_RUNS_TO_END and all(len(run) == RUN_ID_BYTES for run in command.runs)
+    return "" if is_valid else "a request with too many runs or an invalid run id"
+
+
+def validate_add_schedule(command: commands.AddSchedule) -> str:
+    return (
+        validate_schedule_id(command.job, command.schedule)
+        or _validate_key(command.key)
+        or validate_plan(command.plan)
+        or validate_overrides(command.plan.overrides, refused=bool(command.problems))
+    )
+
+
+def validate_schedule_run(command: commands.RunSchedule) -> str:
+    if error := validate_schedule_id(command.job, command.schedule) or validate_run_id(command.job, command.run):
+        return error
+    return "a request with an invalid instant" if (command.instant or 0) < 0 else _validate_key(command.key)
+
+
+def validate_run_id(job: str, run: RunId) -> str:
+    return "" if are_valid_ids(job, run) else "a request with an invalid job name or run id"
+
+
+def validate_schedule_id(job: str, schedule: ScheduleId) -> str:
+    return "" if are_valid_ids(job, schedule) else "a request with an invalid job name or schedule id"
+
+
+def validate_plan(plan: Plan) -> str:
+    try:
+        parse_cron(plan.expression)
+    except CronError as error:
+        return f"a schedule with an invalid expression: {error}"
+    return "" if is_time_zone(plan.time_zone) else "a schedule with an unknown time zone"
+
+
+def _validate_key(key: commands.IdempotencyKey | None) -> str:
+    well_formed = key is None or len(key.key) == len(key.body) == commands.DIGEST_BYTES
+    return "" if well_formed else "an idempotency key of the wrong length"
+
+
+# A request with validation errors will be refused, so its names and texts are forwarded unchecked.
+def validate_overrides(overrides: Overrides, refused: bool) -> str:
+    resources = overrides.resources
+    if resources is not None and (error := _validate_resources(resources)):
+        return error
+    if refused:
+        return ""
+    if (overrides.not_before or 0) < 0:
+        return "a run with an invalid instant"
+    if overrides.depends_on and any(map(dependency_name_error, overrides.depends_on)):
+        return "a run with an invalid dependency name"
+    names = () if resources is None else (*resources.requests, *resources.limits)
+    texts = "".join((overrides.image or "", *(overrides.args or ()), *names))
+    return "a run with a NUL character" if "\0" in texts else ""
+
+
+def _validate_resources(resources: Resources) -> str:
+    try:
+        amounts = [*map(parse_quantity, (*resources.requests.values(), *resources.limits.values()))]
+    except QuantityError as error:
+        return f"a run with invalid resources: {error}"
+    return "a run with a negative resource quantity" if any(amount.nanos < 0 for amount in amounts) else ""
+
+
+def validate_text(text: str, label: str, max_length: int) -> str:
+    return f"a {label} of {len(text)} characters" if len(text) > max_length or "\0" in text else ""
+
+
+def are_valid_ids(job: str, run_or_schedule: bytes) -> bool:
+    return len(run_or_schedule) == RUN_ID_BYTES and is_job_name(job)

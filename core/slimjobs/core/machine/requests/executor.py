@@ -1,0 +1,174 @@
+"""Executes commands on the leader: decides each by its row of the table, appends its events, and holds its response."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+import msgspec
+
+from slimjobs.core.decide.commands import CancelRun, Command, Deleted, DeleteRun, RunSchedule, Transferred, Trigger
+from slimjobs.core.decide.decision import Decision
+from slimjobs.core.decide.errors import DiskFull, OutcomeUnknown, Refusal
+from slimjobs.core.decide.runs.dry_run import dry_run_of
+from slimjobs.core.decide.table import COMMANDS, DecisionContext, LeaderContext
+from slimjobs.core.machine.cluster.level_gate import LevelGate
+from slimjobs.core.machine.cluster.members import Members
+from slimjobs.core.machine.disk_gauge import DEMAND_WAIT_NS
+from slimjobs.core.machine.inputs import CommandRequest, Now, Token
+from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.core.machine.leader.transfer import LeadershipTransfer
+from slimjobs.core.machine.memory_gauge import MemoryGauge
+from slimjobs.core.machine.outbox import Outbox
+from slimjobs.core.machine.requests.pending import PendingRequest, Value
+from slimjobs.core.machine.requests.queries import CheckTrigger
+from slimjobs.core.machine.requests.recent_retries import RecentRetries
+from slimjobs.core.machine.requests.responses import PendingResponses
+from slimjobs.core.machine.requests.waiters import RunWaiters
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.supervisor.supervisor import Supervisor
+from slimjobs.eventlog.events.actors import RecordActors, sole_actor
+from slimjobs.eventlog.raft import Index, Term
+
+_DELETION_UNCONFIRMED = Deleted(promised=False)
+
+
+class _DeletionWait(msgspec.Struct, frozen=True):
+    """`index` and `term`: the entry that contains the deletion."""
+
+    request: PendingRequest
+    index: Index
+    term: Term
+
+
+class CommandExecutor:
+    """`deletion_waits` has the callers that wait until the orchestrator has accepted a deletion or cancellation."""
+
+    def __init__(
+        self,
+        *,
+        journal: Journal,
+        supervisor: Supervisor,
+        members: Members,
+        transfer: LeadershipTransfer,
+        gate: LevelGate,
+        memory: MemoryGauge,
+        timetables: TimetableCache,
+        responses: PendingResponses,
+        outbox: Outbox,
+        settings: MachineSettings,
+    ) -> None:
+        self.deletion_waits: RunWaiters[_DeletionWait] = RunWaiters()
+        self._journal = journal
+        self._supervisor = supervisor
+        self._gate = gate
+        self._memory = memory
+        self._responses = responses
+        self._outbox = outbox
+        self._timeout_ns = int(settings.request_timeout_seconds * 1e9)
+        self._retries = RecentRetries(journal.state.index)
+        self._leader = LeaderContext(
+            calendar=timetables,
+            image_required=settings.image_required,
+            is_selection_outdated=self._retries.is_outdated,
+            limits_for_ended_runs=memory.limits_for_ended_runs,
+            memory_refusal=memory.refusal,
+            decide_transfer=transfer.decide_transfer,
+            decide_removal=members.decide_removal,
+        )
+
+    def on_elected(self) -> None:
+        """Start to lead, with a state that has all earlier records."""
+        self._retries.reset(self._journal.state.index)
+
+    def execute(
+        self, request: PendingRequest, message: CommandRequest, dependencies_seen: Collection[str], now: Now
+    ) -> bool:
+        """Execute a command. Returns False if it must wait for the disk, and be executed again later."""
+        command, journal = message.command, self._journal
+        level = journal.state.level
+        decision = self._gate.refusal(command, level) or self._decide(command, dependencies_seen, now)
+        if isinstance(decision, Decision):
+            decision = self._gate.refusal(command, level, decision.events) or decision
+        if not isinstance(decision, Decision):
+            self._hold(request, decision)
+        elif type(decision.result) is Transferred:
+            # Respond at once. If the response were held, the next leader would get the same request, and transfer too.
+            # The record reaches the successor before it takes over. On a full disk, the transfer goes unrecorded.
+            journal.record(decision.events, message.cause, now.wall_ms, _actors_of(message))
+            self._outbox.respond(request.token, journal.committed, decision.result)
+        elif decision.events:
+            return self._append(request, message, decision, now)
+        elif decision.result == _DELETION_UNCONFIRMED:
+            self._wait_for_deletion(request, command, journal.seal())
+        else:
+            self._hold(request, decision.result)
+        return True
+
+    def dry_run(self, query: CheckTrigger, dependencies_seen: Collection[str], now: Now) -> Value:
+        """Decide a trigger without appending anything."""
+        journal = self._journal
+        decision = self._gate.refusal(query, journal.state.level) or self._decide(query.trigger, dependencies_seen, now)
+        if not isinstance(decision, Decision):
+            return decision
+        if decision.events and (journal.disk.is_full or journal.quorum_lacks_space):
+            return DiskFull()
+        return dry_run_of(journal.state, query.trigger, decision)
+
+    def _decide(self, command: Command, dependencies_seen: Collection[str], now: Now) -> Decision | Refusal:
+        decide, state = COMMANDS[type(command)].decide, self._journal.state
+        return self._memory.decide_new_work(
+            lambda limits: decide(command, DecisionContext(state, limits, dependencies_seen, now.wall_ms, self._leader))
+        )
+
+    def _append(self, request: PendingRequest, message: CommandRequest, decision: Decision, now: Now) -> bool:
+        command = message.command
+        new_work, actors = COMMANDS[type(command)].is_new_work, _actors_of(message)
+        position = self._journal.append(decision.events, message.cause, now.wall_ms, new_work=new_work, actors=actors)
+        if position is None and self._may_wait_for_disk(request, now):
+            return False
+        if position is None:
+            self._hold(request, DiskFull())
+            return True
+        if type(command) is Trigger:
+            self._retries.add(command, position.index)
+        if type(decision.result) is Deleted and not decision.result.promised:
+            self._wait_for_deletion(request, command, position.index)
+        else:
+            self._responses.hold_until_committed(request, position.index, position.term, decision.result)
+        return True
+
+    # Later requests wait behind this one, reads too. So the wait for compaction ends well before they time out.
+    def _may_wait_for_disk(self, request: PendingRequest, now: Now) -> bool:
+        disk, waited_ns = self._journal.disk, now.monotonic_ns + self._timeout_ns - request.until_ns
+        return disk.is_behind or (disk.is_reclaiming and waited_ns < DEMAND_WAIT_NS)
+
+    def _hold(self, request: PendingRequest, value: Value) -> None:
+        self._responses.hold_read(request, self._journal.seal(), value)
+
+    def _wait_for_deletion(self, request: PendingRequest, command: Command, index: Index) -> None:
+        assert isinstance(command, DeleteRun | CancelRun), "no other command has the result `Deleted`"
+        wait = _DeletionWait(request, index, self._journal.term)
+        self.deletion_waits.add(request.token, command.run, request.until_ns, wait)
+
+    def complete_deletions(self, now: Now) -> None:
+        """Respond to the deletions that the orchestrator has accepted, or that have timed out."""
+        if not self.deletion_waits:
+            return
+        for token, run, wait in self.deletion_waits.all():
+            if self._journal.is_committed(wait.index, wait.term) and self._supervisor.deletion_accepted(run):
+                self._end_deletion_wait(token, wait, Deleted(promised=True))
+        for token, run, wait in self.deletion_waits.overdue(now.monotonic_ns):
+            done = self._journal.is_committed(wait.index, wait.term)
+            self._end_deletion_wait(token, wait, Deleted(promised=False) if done else OutcomeUnknown((run,)))
+
+    def _end_deletion_wait(self, token: Token, wait: _DeletionWait, value: Value) -> None:
+        self.deletion_waits.drop(token)
+        self._outbox.respond(token, min(wait.index, self._journal.committed), value)
+
+
+def _actors_of(message: CommandRequest) -> RecordActors:
+    """The actor of a command, for its record. A run of a schedule that was started manually also names the schedule."""
+    if message.actor is not None and type(message.command) is RunSchedule:
+        return sole_actor(msgspec.structs.replace(message.actor, schedule=message.command.schedule))
+    return sole_actor(message.actor)

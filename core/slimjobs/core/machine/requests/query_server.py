@@ -1,0 +1,144 @@
+"""Serves queries on the leader, and holds long polls until their run changes its status."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+
+import msgspec
+
+from slimjobs.core.machine.cluster.members import Members
+from slimjobs.core.machine.inputs import Now, QueryRequest, Token
+from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.memory_gauge import MemoryGauge
+from slimjobs.core.machine.problems.known import KnownProblems
+from slimjobs.core.machine.requests.executor import CommandExecutor
+from slimjobs.core.machine.requests.pending import PendingRequest, Value, as_retry
+from slimjobs.core.machine.requests.queries import CheckTrigger, ShowCluster, ShowRun
+from slimjobs.core.machine.requests.reads import Readable, read
+from slimjobs.core.machine.requests.responses import PendingResponses
+from slimjobs.core.machine.requests.waiters import RunWaiters
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.supervisor.supervisor import Supervisor
+from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.eventlog.events.runs import RunId, parse_run_id
+from slimjobs.projections.runs.listing import status_of
+from slimjobs.projections.views import RunDetail, RunStatus, Why, WhyKind
+
+_FINAL = frozenset({RunStatus.SUCCEEDED, RunStatus.FAILED})
+_OMITTED_DEFINITION = Definition()
+
+
+class _StatusWait(msgspec.Struct, frozen=True):
+    request: PendingRequest
+    until_ns: int
+    query: ShowRun
+    status: RunStatus
+
+
+class QueryServer:
+    """`status_waits` has the long polls."""
+
+    def __init__(
+        self,
+        *,
+        journal: Journal,
+        supervisor: Supervisor,
+        members: Members,
+        memory: MemoryGauge,
+        problems: KnownProblems,
+        executor: CommandExecutor,
+        responses: PendingResponses,
+        settings: MachineSettings,
+    ) -> None:
+        self.status_waits: RunWaiters[_StatusWait] = RunWaiters()
+        self._journal = journal
+        self._supervisor = supervisor
+        self._members = members
+        self._memory = memory
+        self._problems = problems
+        self._executor = executor
+        self._responses = responses
+        self._timeout_ns = int(settings.request_timeout_seconds * 1e9)
+
+    def serve(
+        self, request: PendingRequest, message: QueryRequest, dependencies_seen: Collection[str], now: Now
+    ) -> None:
+        """Compute the view and hold it until it may be sent, or begin a long poll."""
+        query, stale = message.query, message.stale
+        if isinstance(query, CheckTrigger):
+            self._hold_view(request, self._executor.dry_run(query, dependencies_seen, now), now, stale=stale)
+            return
+        view = self._view(query, dependencies_seen, now)
+        if isinstance(query, ShowRun) and query.wait_seconds > 0 and isinstance(view, RunDetail):
+            if view.row.status not in _FINAL:
+                until = now.monotonic_ns + int(query.wait_seconds * 1e9)
+                self.status_waits.add(
+                    request.token, query.run, until, _StatusWait(request, until, query, view.row.status)
+                )
+                return
+            view = _without_definition(view)
+        self._hold_view(request, view, now, stale=stale)
+
+    def _hold_view(self, request: PendingRequest, view: Value, now: Now, *, stale: bool) -> None:
+        fresh = PendingRequest(request.message, now.monotonic_ns + self._timeout_ns, request.was_forwarded)
+        if stale:
+            self._responses.hold_stale_read(fresh, self._journal.seal(), view)
+        else:
+            self._responses.hold_read(fresh, self._journal.seal(), view)
+
+    def read_locally(self, query: Readable | ShowCluster, dependencies_seen: Collection[str], now: Now) -> Value:
+        """The view of this node's state as it is now. Followers use this too."""
+        if isinstance(query, ShowCluster):
+            return self._members.view()
+        view = read(self._journal.state, query, dependencies_seen, self._problems.describe, now.wall_ms)
+        return self._memory.admit_view(view)
+
+    def _view(self, query: Readable | ShowCluster, dependencies_seen: Collection[str], now: Now) -> Value:
+        view = self.read_locally(query, dependencies_seen, now)
+        if isinstance(query, ShowRun) and isinstance(view, RunDetail) and view.row.status not in _FINAL:
+            return msgspec.structs.replace(view, why=(*view.why, *self._retry_reasons(query.run, view)))
+        return view
+
+    # An admitted run keeps its slot while its effects are retried, and its view shows the error. A deleted run has no
+    # view, so its error is shown for the runs that wait for its slot.
+    def _retry_reasons(self, run: RunId, view: RunDetail) -> Iterator[Why]:
+        if (held_back := self._supervisor.held_back.get(run)) is not None:
+            yield held_back
+        runs: list[tuple[RunId, tuple[str, ...]]] = [(run, ())]
+        for text in next((why.ids for why in view.why if why.kind in (WhyKind.CAP, WhyKind.LIMIT)), ()):
+            holder = parse_run_id(text)
+            if holder is not None and holder in self._journal.state.deleted:
+                runs.append((holder, (text,)))
+        for each, ids in runs:
+            error, since_ms = self._supervisor.error(each)
+            if error:
+                yield Why(WhyKind.RETRY, error, since_ms, ids)
+
+    def notify_waiters(self, changed_runs: Collection[RunId], dependencies_seen: Collection[str], now: Now) -> None:
+        """Respond to the long polls whose run has changed its status, or whose time is over."""
+        if not self.status_waits:
+            return
+        state = self._journal.state
+        for token, run, wait in self.status_waits.for_runs(changed_runs):
+            if status_of(state, run) is not wait.status:
+                self._end_status_wait(token, wait, dependencies_seen, now)
+        for token, _, wait in self.status_waits.overdue(now.monotonic_ns):
+            self._end_status_wait(token, wait, dependencies_seen, now)
+
+    def _end_status_wait(self, token: Token, wait: _StatusWait, dependencies_seen: Collection[str], now: Now) -> None:
+        self.status_waits.drop(token)
+        query = msgspec.structs.replace(wait.query, wait_seconds=0.0)
+        request = PendingRequest(QueryRequest(token, query), wait.request.until_ns)
+        self._hold_view(request, _without_definition(self._view(query, dependencies_seen, now)), now, stale=False)
+
+    def on_step_down(self) -> list[PendingRequest]:
+        """End all long polls. Returns their requests, to be sent to the next leader."""
+        return [
+            msgspec.structs.replace(as_retry(wait.request), until_ns=wait.until_ns + self._timeout_ns)
+            for _, _, wait in self.status_waits.clear()
+        ]
+
+
+def _without_definition(view: Value) -> Value:
+    """The view for a caller that has waited for a change (see `ShowRun`)."""
+    return msgspec.structs.replace(view, definition=_OMITTED_DEFINITION) if isinstance(view, RunDetail) else view

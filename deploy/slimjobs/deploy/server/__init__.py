@@ -1,6 +1,11 @@
 """The composition root: builds a node or a runner from its parts. It may not import `cli` or `demo`.
 
-Read `serve` (checks before the start, exit codes), then `assembly` (the parts and their order), then `runner`. A
-cluster adds `peer_discovery`, `peering`, `peer_addresses` and `scaling`. The other modules each prepare one resource:
-`directory`, `installation`, `heap`, `log_messages` and `process`.
+The other packages get their collaborators as arguments. This one chooses them from the settings, starts them as trio
+tasks, and turns their failures into exit codes. Parts that a node does not use are not imported, to save memory.
+
+    serve: check the settings, find the peers -> assembly: open the log and the `backend`, start the tasks, serve HTTP
+
+On SIGTERM a node first hands over leadership, then closes its HTTP server, and then stops the other parts. `runner` is
+the same for `slimjobs runner`. A cluster adds `peer_discovery`, `peering`, `peer_addresses` and `scaling`. The other
+modules each prepare one resource: `directory`, `installation`, `job_url`, `heap`, `log_messages` and `process`.
 """

@@ -6,10 +6,8 @@ directory (lock) -> log and snapshot -> state -> machine -> disk thread -> runne
 from __future__ import annotations
 
 import sys
-from collections.abc import AsyncIterator, Mapping
-from contextlib import asynccontextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 import structlog
@@ -18,6 +16,7 @@ import trio
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.job_context import Variables
+from slimjobs.core.machine.cluster.messages import PeerMessage
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.backup_task import back_up_forever, restorable_backup
@@ -25,7 +24,7 @@ from slimjobs.core.node.backups.folder import BackupFolder
 from slimjobs.core.node.clock import SystemClock
 from slimjobs.core.node.configuration_source import ConfigurationSource
 from slimjobs.core.node.configuration_task import propose_forever
-from slimjobs.core.node.declared_services import Declaration, DeclaredServices
+from slimjobs.core.node.declared_services import Declaration
 from slimjobs.core.node.full_backup import FullBackups
 from slimjobs.core.node.history.backfill import Backfill
 from slimjobs.core.node.history.live import LiveHistory
@@ -34,20 +33,20 @@ from slimjobs.core.node.program import Node
 from slimjobs.core.node.startup import OpenedNode, open_machine
 from slimjobs.core.node.webhook_task import WebhookTask
 from slimjobs.core.orchestrators.kubernetes.access import Access
-from slimjobs.core.ports import Authenticator, Discovery, NullAuthenticator
-from slimjobs.core.ports import Orchestrator as JobsOrchestrator
+from slimjobs.core.ports import Authenticator
 from slimjobs.core.version import VERSION
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.local_token import write_local_token
-from slimjobs.deploy.server.directory import lock_directory, prepare_directory
+from slimjobs.deploy.server.backend import open_backend
+from slimjobs.deploy.server.directory import prepare_directory
 from slimjobs.deploy.server.heap import memory_budget
 from slimjobs.deploy.server.job_url import service_variables
 from slimjobs.deploy.server.peer_discovery import OwnPod
 from slimjobs.deploy.server.peering import create_transport, has_peers, listen_for_peers, peers_by_name, update_peers
 from slimjobs.deploy.server.process import raise_descriptor_limit
-from slimjobs.eventlog.histogram import Histogram
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import StorageOptions
+from slimjobs.eventlog.transport.transport import Transport
 from slimjobs.http.application import create_app
 from slimjobs.http.context import ApiSettings, api_settings
 from slimjobs.http.metrics.process import ProcessMetrics
@@ -63,7 +62,8 @@ if TYPE_CHECKING:
 SWITCH_INTERVAL_SECONDS: Final = 0.0005
 
 VOLUME_BYTES_PER_KEY: Final = 512
-"""Keys are never removed for space. At this rate, those in two snapshots take a quarter of a small volume."""
+"""A small volume allows one idempotency key for so many bytes, since keys cannot be removed to free space. The keys in
+two snapshots then take a quarter of the volume."""
 
 RESERVED_DESCRIPTORS: Final = 256
 """For the log, the runner's jobs and their output, and connections that are being refused."""
@@ -102,9 +102,7 @@ async def run_node(
     """
     sys.setswitchinterval(SWITCH_INTERVAL_SECONDS)
     tokens = _access_tokens(settings)
-    certificate = None
-    if settings.http_tls_certificate is not None and settings.http_tls_key is not None:
-        certificate = ServerCertificate(settings.http_tls_certificate, settings.http_tls_key)
+    certificate = _certificate(settings)
     listeners = await listen(settings.http_host, settings.http_port)
     running = RunningNode(_url(settings, port_of(listeners)), trio.Event(), trio.Event())
     peer_listeners = await listen_for_peers(settings) if has_peers(settings) or pod is not None else []
@@ -133,24 +131,13 @@ async def run_node(
         stateful_set = _stateful_set_peers(pod, settings, backend.api)
         watches_peers = pod is not None and pod.stateful_set.namespace == settings.namespace
         if peer_listeners:
-            peer_transport = create_transport(node, settings, backend.authenticator if watches_peers else None)
-            await nursery.start(peer_transport.run, peer_listeners)
-            backfill = Backfill(history, node.hello.node, lambda: opened.machine.backfill_peers, peer_transport.send)
-            node.on_backfill = backfill.receive
-            nursery.start_soon(backfill.run)
-            if stateful_set is not None:
-                nursery.start_soon(stateful_set.watch, partial(update_peers, node, peer_transport))
-        webhooks = WebhookTask(node, source)
-        node.send_notification = webhooks.send
-        nursery.start_soon(webhooks.run)
-        await nursery.start(node.run)
-        await nursery.start(history.run)
-        nursery.start_soon(propose_forever, node, source, declaration, settings.job_default_time_zone)
-        if folder is not None:
-            nursery.start_soon(back_up_forever, node, folder, settings.node_name, settings.backup_interval_seconds)
-        if tokens is not None:
-            nursery.start_soon(tokens.reload_forever, node.report_access_token_problems)
-        nursery.start_soon(log_problems_forever, node.problems)
+            transport = create_transport(node, settings, backend.authenticator if watches_peers else None)
+            await nursery.start(transport.run, peer_listeners)
+            _start_peer_tasks(nursery, node, opened.machine, history, transport, stateful_set)
+        await _start_node(nursery, node, history, source)
+        _start_periodic_tasks(
+            nursery, node, settings, source=source, declaration=declaration, folder=folder, tokens=tokens
+        )
         nursery.start_soon(_set_ready, node, running)
         api_options = limit_connections(api_settings(settings, _local_token(settings) if in_pod else None, tokens))
         task_status.started(running)
@@ -165,6 +152,56 @@ async def run_node(
         await serve(app, listeners, api_options.connections, closing, metrics, certificate)
         nursery.cancel_scope.cancel()
     running.ended.set()
+
+
+def _start_peer_tasks(
+    nursery: trio.Nursery,
+    node: Node,
+    machine: Machine,
+    history: LiveHistory,
+    transport: Transport[PeerMessage],
+    stateful_set: StatefulSetPeers | None,
+) -> None:
+    """Fill the gaps of the history from peers, and follow the scaling of the StatefulSet."""
+    backfill = Backfill(history, node.hello.node, lambda: machine.backfill_peers, transport.send)
+    node.on_backfill = backfill.receive
+    nursery.start_soon(backfill.run)
+    if stateful_set is not None:
+        nursery.start_soon(stateful_set.watch, partial(update_peers, node, transport))
+
+
+async def _start_node(nursery: trio.Nursery, node: Node, history: LiveHistory, source: ConfigurationSource) -> None:
+    """Start the sender of notifications, the machine and the history. Afterwards the node takes requests."""
+    webhooks = WebhookTask(node, source)
+    node.send_notification = webhooks.send
+    nursery.start_soon(webhooks.run)
+    await nursery.start(node.run)
+    await nursery.start(history.run)
+
+
+def _start_periodic_tasks(
+    nursery: trio.Nursery,
+    node: Node,
+    settings: Settings,
+    *,
+    source: ConfigurationSource,
+    declaration: Declaration,
+    folder: BackupFolder | None,
+    tokens: AccessTokens | None,
+) -> None:
+    """Keep reloading the configuration and the tokens, writing backups, and logging new problems."""
+    nursery.start_soon(propose_forever, node, source, declaration, settings.job_default_time_zone)
+    if folder is not None:
+        nursery.start_soon(back_up_forever, node, folder, settings.node_name, settings.backup_interval_seconds)
+    if tokens is not None:
+        nursery.start_soon(tokens.reload_forever, node.report_access_token_problems)
+    nursery.start_soon(log_problems_forever, node.problems)
+
+
+def _certificate(settings: Settings) -> ServerCertificate | None:
+    if settings.http_tls_certificate is None or settings.http_tls_key is None:
+        return None
+    return ServerCertificate(settings.http_tls_certificate, settings.http_tls_key)
 
 
 def _access_tokens(settings: Settings) -> AccessTokens | None:
@@ -224,76 +261,6 @@ def _url(settings: Settings, port: int) -> str:
     host = settings.http_host or "127.0.0.1"
     scheme = "http" if settings.http_tls_certificate is None else "https"
     return f"{scheme}://{f'[{host}]' if ':' in host else host}:{port}"
-
-
-class Backend(NamedTuple):
-    """A node's orchestrator, service discovery and authenticator, and on Kubernetes their API client."""
-
-    orchestrator: JobsOrchestrator
-    discovery: Discovery
-    authenticator: Authenticator
-    api: Api | None = None
-
-    @property
-    def calls(self) -> Mapping[tuple[str, str], Histogram]:
-        """Durations of calls to the API server."""
-        return {} if self.api is None else self.api.durations
-
-
-@asynccontextmanager
-async def open_kubernetes(
-    access: Access, namespace: str, installation: str, machine: Machine
-) -> AsyncIterator[Backend]:
-    """The backend for one namespace of a Kubernetes cluster."""
-    # Imported only here: it takes 0.7 MiB, which a node that runs processes saves.
-    from slimjobs.core.orchestrators.kubernetes.api import open_api
-    from slimjobs.core.orchestrators.kubernetes.authenticator import open_authenticator
-    from slimjobs.core.orchestrators.kubernetes.discovery import open_discovery
-    from slimjobs.core.orchestrators.kubernetes.jobs import open_jobs
-    from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
-
-    async with (
-        open_api(access) as api,
-        open_jobs(
-            api, namespace, lambda: Ownership(machine.state.cluster, installation), machine.attempt_starts
-        ) as jobs,
-        open_discovery(api, namespace) as discovery,
-        open_authenticator(api, namespace) as authenticator,
-    ):
-        yield Backend(jobs, discovery, authenticator, api)
-
-
-@asynccontextmanager
-async def open_backend(
-    settings: Settings, opened: OpenedNode, declaration: Declaration, access: Access | None, stop: trio.Event
-) -> AsyncIterator[Backend]:
-    """Open Kubernetes if `access` is given, else the shared runner, else the node's own.
-
-    The node's own runner locks its folder in the node's directory, so that no `slimjobs runner` can use that.
-    """
-    if access is not None:
-        async with open_kubernetes(access, settings.namespace, settings.installation or "", opened.machine) as backend:
-            yield backend
-        return
-
-    # Imported only here, for the same reason as Kubernetes above.
-    from slimjobs.core.orchestrators.process import open_runner
-    from slimjobs.core.orchestrators.shared import claim_runner, open_remote
-    from slimjobs.deploy.server.runner import runner_settings
-
-    if settings.runner is not None:
-        with claim_runner(settings.runner, opened.incarnation):
-            async with open_remote(settings.runner) as remote:
-                yield Backend(remote, DeclaredServices(remote, declaration), NullAuthenticator())
-    else:
-        runner_directory = settings.directory / "runner"
-        async with (
-            lock_directory(runner_directory),
-            open_runner(
-                runner_directory, runner_settings(settings), lock_fd=opened.lock_fd, volume=opened.volume, closing=stop
-            ) as runner,
-        ):
-            yield Backend(runner, DeclaredServices(runner, declaration), NullAuthenticator())
 
 
 def storage_options(settings: Settings) -> StorageOptions:

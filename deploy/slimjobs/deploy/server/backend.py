@@ -1,0 +1,91 @@
+"""Opens what executes a node's runs: Kubernetes, a shared runner, or the node's own runner."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING, NamedTuple
+
+import trio
+
+from slimjobs.core.configuration.settings import Settings
+from slimjobs.core.machine.machine import Machine
+from slimjobs.core.node.declared_services import Declaration, DeclaredServices
+from slimjobs.core.node.startup import OpenedNode
+from slimjobs.core.orchestrators.kubernetes.access import Access
+from slimjobs.core.ports import Authenticator, Discovery, NullAuthenticator, Orchestrator
+from slimjobs.deploy.server.directory import lock_directory
+from slimjobs.eventlog.histogram import Histogram
+
+if TYPE_CHECKING:
+    from slimjobs.core.orchestrators.kubernetes.api import Api
+
+
+class Backend(NamedTuple):
+    """A node's orchestrator, service discovery and authenticator, and on Kubernetes their API client."""
+
+    orchestrator: Orchestrator
+    discovery: Discovery
+    authenticator: Authenticator
+    api: Api | None = None
+
+    @property
+    def calls(self) -> Mapping[tuple[str, str], Histogram]:
+        """Durations of calls to the API server."""
+        return {} if self.api is None else self.api.durations
+
+
+@asynccontextmanager
+async def open_kubernetes(
+    access: Access, namespace: str, installation: str, machine: Machine
+) -> AsyncIterator[Backend]:
+    """The backend for one namespace of a Kubernetes cluster."""
+    # Imported only here: it takes 0.7 MiB, which a node that runs processes saves.
+    from slimjobs.core.orchestrators.kubernetes.api import open_api
+    from slimjobs.core.orchestrators.kubernetes.authenticator import open_authenticator
+    from slimjobs.core.orchestrators.kubernetes.discovery import open_discovery
+    from slimjobs.core.orchestrators.kubernetes.jobs import open_jobs
+    from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
+
+    async with (
+        open_api(access) as api,
+        open_jobs(
+            api, namespace, lambda: Ownership(machine.state.cluster, installation), machine.attempt_starts
+        ) as jobs,
+        open_discovery(api, namespace) as discovery,
+        open_authenticator(api, namespace) as authenticator,
+    ):
+        yield Backend(jobs, discovery, authenticator, api)
+
+
+@asynccontextmanager
+async def open_backend(
+    settings: Settings, opened: OpenedNode, declaration: Declaration, access: Access | None, stop: trio.Event
+) -> AsyncIterator[Backend]:
+    """Open Kubernetes if `access` is given, else the shared runner, else the node's own.
+
+    The node's own runner locks its folder in the node's directory, so that no `slimjobs runner` can use that.
+    """
+    if access is not None:
+        async with open_kubernetes(access, settings.namespace, settings.installation or "", opened.machine) as backend:
+            yield backend
+        return
+
+    # Imported only here, for the same reason as Kubernetes above.
+    from slimjobs.core.orchestrators.process import open_runner
+    from slimjobs.core.orchestrators.shared import claim_runner, open_remote
+    from slimjobs.deploy.server.runner import runner_settings
+
+    if settings.runner is not None:
+        with claim_runner(settings.runner, opened.incarnation):
+            async with open_remote(settings.runner) as remote:
+                yield Backend(remote, DeclaredServices(remote, declaration), NullAuthenticator())
+    else:
+        runner_directory = settings.directory / "runner"
+        async with (
+            lock_directory(runner_directory),
+            open_runner(
+                runner_directory, runner_settings(settings), lock_fd=opened.lock_fd, volume=opened.volume, closing=stop
+            ) as runner,
+        ):
+            yield Backend(runner, DeclaredServices(runner, declaration), NullAuthenticator())

@@ -20,7 +20,7 @@ def validate_archive(command: UpdateArchive) -> str:
 
 
 def decide_archive(state: State, command: UpdateArchive) -> Decision | Refusal:
-    """No events for a report that is known or outdated, and for forgetting an unknown archive."""
+    """Record an archive's progress, or forget the archive. A request that changes nothing gives no events."""
     change = command.change
     known = state.archives.get(change.archive)
     if isinstance(change, ArchiveForgotten):

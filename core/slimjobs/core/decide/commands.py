@@ -84,7 +84,7 @@ class IdempotencyKey(msgspec.Struct, frozen=True, array_like=True, gc=False):
 class Trigger(Command, frozen=True, tag="Trigger"):
     """Enqueue these runs, all or none. A single trigger over HTTP is a batch of one.
 
-    `problems` were found when the request was read. If there are any, the trigger is refused with these and all others.
+    `problems` are the errors in the request's body. If there are any, the leader adds its own and refuses the trigger.
     With `selected_at`, the trigger is refused with `SELECTION_OUTDATED` if a run that it
     repeats may have got another retry after this log index.
     """
@@ -272,7 +272,10 @@ class RunsAccepted(Result, frozen=True, tag="Accepted"):
 
 
 class Deleted(Result, frozen=True, tag="Deleted"):
-    """The run is deleted or cancelled. `promised`: nothing of it can start; otherwise the orchestrator must confirm."""
+    """The run is deleted or cancelled.
+
+    With `promised`, no attempt can start any more. Without it, the orchestrator has not accepted the change yet.
+    """
 
     promised: bool
 

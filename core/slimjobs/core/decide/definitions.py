@@ -177,10 +177,12 @@ def _plans(state: State, found: Mapping[str, FoundDefinition], time_zone: str) -
             plans[name] = [plan for plan in last if each.is_suspended or plan in written]
         # A job that was moved into the configuration together with its schedules must not fire twice.
         if name in plans and _source(state, name) is Source.CONFIGURATION:
-            configured = [_occasion(schedule.plan) for schedule in known if schedule.source is Source.CONFIGURATION]
-            plans[name] = [plan for plan in plans[name] if _occasion(plan) not in configured]
+            configured = [
+                _times_and_overrides(schedule.plan) for schedule in known if schedule.source is Source.CONFIGURATION
+            ]
+            plans[name] = [plan for plan in plans[name] if _times_and_overrides(plan) not in configured]
     return plans
 
 
-def _occasion(plan: Plan) -> tuple[object, Overrides]:
+def _times_and_overrides(plan: Plan) -> tuple[object, Overrides]:
     return due_times(parse_cron(plan.expression), plan.time_zone), plan.overrides

@@ -41,7 +41,7 @@ def recover(state: State, cluster: str, name: str, node: NodeId) -> tuple[Event,
         *(FollowUpDropped(each.parent, each.target, _OUTCOME_UNKNOWN) for each in due_follow_ups(state, failed)),
         *(RunGone(run) for run in state.deleted),
         *(MemberDropped(member) for member in state.members if member != name),
-        *map(ArchiveForgotten, sorted(state.archives)),  # they cannot continue, so retention would wait for ever
+        *map(ArchiveForgotten, sorted(state.archives)),  # or retention would wait for these archives for ever
         ClusterFounded(cluster, state.checks_peer_addresses),
         MemberNamed(name, node),
     )
@@ -77,6 +77,7 @@ def _past_instants(schedule: Schedule, calendar: Calendar, at: int) -> Iterator[
         yield ScheduleRetimed(schedule.schedule, due, schedule.job)
     if due != NEVER and due <= at:
         yield skip_until_restore(schedule.schedule, schedule.job, timetable, due, at)
-    elif blocked_instant(schedule) is not None:  # adding it again makes it forget the instant that it would make up for
+    elif blocked_instant(schedule) is not None:
+        # The old cluster may have made up for the blocked instant. Adding the schedule again clears that instant.
         progress = schedule.last_fired, schedule.paused_since, tuple(schedule.unfinished), schedule.author
         yield ScheduleAdded(schedule.schedule, schedule.job, schedule.source, schedule.plan, due, *progress)

@@ -17,7 +17,7 @@ from slimjobs.eventlog.storage.batch import footprint_of
 from slimjobs.eventlog.storage.requests import Persist, Persisted, Ticket, VolumeUsage
 
 HEADROOM_BYTES = 1 << 20
-"""Reserved for the ends, bindings and deletions of existing runs. It is smaller with small segments."""
+"""Writable bytes that new work must leave for the records of existing runs. Small segments have less headroom."""
 
 FLOOR_SHARE = 16
 """This fraction (1/16) of the headroom is closed to all records. It is kept for a new leader's no-op entry, without
@@ -207,5 +207,5 @@ class DiskGauge:
 
 
 def _growth(size: int, events: int) -> int:
-    """The most that a record adds to a snapshot. An admitted run has its overrides twice: also in its history."""
+    """The most that a record adds to a snapshot. An admitted run keeps its overrides in its events too."""
     return 2 * size + events * EVENT_STATE_BYTES

@@ -128,7 +128,7 @@ class Journal:
 
     @property
     def has_replayed(self) -> bool:
-        """Whether the state has all that is left of the log that this node started with."""
+        """Whether this node has applied the entries that it had at its start, except those that were truncated."""
         return not self._is_loading and self.applied_index >= min(self._last_index_at_start, self._raft.last_index)
 
     # After a snapshot of another node, the disk restarts its log. Until it has, it still contains the old one.
@@ -165,7 +165,7 @@ class Journal:
         self._restart_timed_checkpoints()
 
     def _restart_timed_checkpoints(self) -> None:
-        """The snapshot that the state comes from may be the first one after a record."""
+        """After loading a snapshot, assume that it was only the first of the `TIMED_CHECKPOINTS` after a record."""
         self.checkpoints_needed = TIMED_CHECKPOINTS - 1 if self.state.index else 0
         self.step_start_ms = self.state.at
 
@@ -209,7 +209,7 @@ class Journal:
         return position
 
     def record(self, events: Sequence[Event], cause: str, wall_ms: int, actors: RecordActors = ()) -> bool:
-        """Append events that follow from the state. False if there is no space for them."""
+        """Append events that are not new work, and may use the headroom. False if there is no space for them."""
         return not events or self.append(events, cause, wall_ms, new_work=False, actors=actors) is not None
 
     # In a record with actors, a decision without one would be attributed to the actor before it.
@@ -264,9 +264,12 @@ class Journal:
             self.committed_level = max(raised, default=self.committed_level)
         return None if _is_enqueue_only(applied.record.events) else applied
 
+    # `ArchiveAdvanced` and `HistoryDropped` do not count. A checkpoint leads to more of them, so an idle cluster would
+    # never stop writing.
     def _count(self, record: Record, payload: bytes) -> None:
+        """Count a record towards the next checkpoint."""
         kind = type(record.events[0])
-        if kind is ArchiveAdvanced:  # like the next, it causes no checkpoint, so an idle cluster stops writing
+        if kind is ArchiveAdvanced:
             return
         self.index_to_archive = self.state.index
         if kind is HistoryDropped:

@@ -67,7 +67,7 @@ class MemoryGauge:
         """Store a measurement."""
         self._measured, self._view_bytes = measured, 0
 
-    # Ledgers grow without any request that could be refused, so they count as full.
+    # The outcomes that schedules remember grow without a request that could be refused, so their space is set aside.
     @property
     def free(self) -> int | None:
         """The bytes by which the state may grow on this node; None without a budget."""

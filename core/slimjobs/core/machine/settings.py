@@ -16,7 +16,7 @@ class MachineSettings(msgspec.Struct, frozen=True):
     `hold_event_level`: it does not let the cluster's level rise.
 
     `installation`: the label of this installation's Jobs, which may be empty. None if the orchestrator has no labels;
-    objects of other clusters are then ignored. `retention_days`: None if history does not age out by a timer.
+    objects of other clusters are then ignored. `retention_days`: None if the retained log has no age limit.
     `max_pending_notifications` is for all webhooks together.
     `owns_services`: nobody else starts the services, so they are stopped when idle without a record of who woke them.
     `service_variables`: the environment by which a job reaches this service.

@@ -115,7 +115,7 @@ def over_byte_limit(state: State, limits: Limits, leaving: Sequence[RunId]) -> l
 
 
 def record_readiness(state: State, name: str, ready: bool, reason: str) -> tuple[Event, ...]:
-    """The event for this readiness; none if the state has it already."""
+    """The event that records a dependency's readiness; none if it is unchanged."""
     known = state.dependencies.get(name)
     if known is not None and (known.ready, known.reason) == (ready, reason):
         return ()

@@ -27,13 +27,13 @@ def start_deadline(state: State, run: Run, *, on_kubernetes: bool) -> int | None
 def fail_start(state: State, run: Run, cause: str) -> RunFailed | RunStopping:
     """The event for a run whose start deadline has passed. `cause` is what the orchestrator reports, if anything."""
     seconds = state.versions[run.definition].definition.start_deadline_seconds
-    subject = f"attempt {run.attempt + 1}" if run.attempt else "it"
-    detail = f"{subject} did not start within {seconds} s: {cause or 'the orchestrator reported no reason'}"
+    attempt = f"attempt {run.attempt + 1}" if run.attempt else "it"
+    detail = f"{attempt} did not start within {seconds} s: {cause or 'the orchestrator reported no reason'}"
     return (RunStopping if run.uid else RunFailed)(run.run, START_DEADLINE_EXCEEDED, detail)
 
 
 def give_up_overdue_pulls(state: State, at: int) -> tuple[ImageGivenUp, ...]:
-    """The runs whose deadline has passed at this time."""
+    """Give up the runs that have waited for their image beyond the deadline."""
     due = [run for run in state.without_image if _deadline(state, run) <= at]
     return tuple(ImageGivenUp(run) for run in sorted(due))
 

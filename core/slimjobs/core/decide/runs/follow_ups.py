@@ -95,5 +95,5 @@ def _refusal(state: State, due: DueFollowUp, requests: tuple[RunRequest, ...], d
     if error := visibility_error(due.definition, due.target, state.versions[state.current[due.target]].definition):
         return error
     decision = decide(Trigger(requests, internal=True), due.definition.visibility is Visibility.PRIVATE)
-    # The rest of a refusal tells a caller to try again.
+    # Keep only the first sentence. The rest advises a caller to try again, and a follow-up has no caller.
     return "" if isinstance(decision, Decision) else decision.detail.partition(". ")[0]

@@ -1,5 +1,9 @@
 """Decisions about schedules. Pure, like all of `decide`: the time and the timetables are arguments.
 
-Reading order: `management` (add, pause, remove, declare), `firing` (due instants), `make_up` (missed instants),
-`restore` (backups).
+The state has the next instant of each schedule. When it is due, one record fires or skips it and sets the following
+one, so the log accounts for every instant. The id of a fired run is derived from its instant: two leaders that fire the
+same instant create the same run.
+
+`management` adds, pauses and removes schedules, and `firing` decides due instants. `make_up` runs a missed instant on
+request, and `restore` adds the schedules of a backup.
 """

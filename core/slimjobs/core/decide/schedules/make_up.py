@@ -5,8 +5,8 @@
     made up before                                      the same run again
     skipped, or older than the schedule                 a new run
 
-The ledger says what happened at an instant. A long series of requests displaces its own rows there, so each is also
-recorded as an idempotency key.
+A schedule remembers only a limited number of outcomes, and many requests in a row push out the earlier ones. So each
+instant that was made up for is also recorded as an idempotency key.
 """
 
 from __future__ import annotations

@@ -119,7 +119,7 @@ class Compaction:
             self._count_snapshot(now)
 
     def check(self, now: Now) -> None:
-        """On every node, after the state has changed for the last time in a call."""
+        """Update the disk's condition and demands. Every node calls this after the call's last change of the state."""
         disk = self._disk
         if (space := disk.space) is None:
             return
@@ -299,7 +299,8 @@ class Compaction:
             free_bytes = space.free + lacking + lacking // 4 + space.margin // 8 if lacking > 0 else 0
             self.space_demand = SpaceDemand(free_bytes, is_tight=True)
 
-    # A leader needs space only when it has a record to write. Of other nodes, it needs to hear that they are not full.
+    # A leader needs space only when it has a record to write. A full follower needs it at once, since the leader
+    # refuses new work while a majority reports a full disk.
     def _lacking_bytes(self, space: VolumeUsage, now: Now) -> float:
         """How much more free space the log needs for its next record."""
         disk, is_leader = self._disk, self._raft.role is Role.LEADER
@@ -337,12 +338,12 @@ def _could_fit(size: int, space: VolumeUsage) -> bool:
 
 
 def _waiting_bytes(demand: Demand, space: VolumeUsage, now: Now) -> int:
-    """The size of a reasonable record that waits for space, or was refused a moment ago; 0 if there is none."""
+    """The size of the record that waits for space or was just refused; 0 if there is none, or it could never fit."""
     size = demand.size or (demand.refused if now.monotonic_ns < demand.refused_ns + REFUSAL_DEMANDED_NS else 0)
     return size if _could_fit(size, space) else 0
 
 
 def _is_refused(demand: Demand, supply: float, space: VolumeUsage, now: Now) -> bool:
-    """Whether a record of a reasonable size was refused recently, and would be again."""
+    """Whether a record that fits an empty directory was refused recently, and would be again."""
     is_recent = now.monotonic_ns < demand.refused_ns + REFUSAL_REPORTED_NS
     return demand.refused > max(supply, 0) and is_recent and _could_fit(demand.refused, space)

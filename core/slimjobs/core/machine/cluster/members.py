@@ -123,7 +123,8 @@ class Members:
             checks_addresses=self._checks_addresses or self._journal.state.checks_peer_addresses,
         )
 
-    # The last founding in the log counts, whether or not it is known to be committed. The state may be behind it.
+    # After a recovery, the log has several `ClusterFounded` events, and the last one counts. Until the state has caught
+    # up, use the id that was read from the log at the start.
     @property
     def cluster(self) -> str:
         """The cluster to which this node belongs; empty if there is none yet."""
@@ -170,7 +171,7 @@ class Members:
         differ = f"the clocks of '{hello.name}' and '{self._settings.name}' differ by more than {limit_seconds:g} s"
         return f"{differ}; no cluster is founded until they agree"
 
-    # A node may get another name, but not while one with its old name is expected: as copies, both would vote.
+    # A node may be renamed, unless its old name is still in use. It might be a copy then, and one id would vote twice.
     def _is_present(self, node: NodeId, name: str) -> bool:
         """Whether that node, under this name, is this one or is connected."""
         return any((each.node, each.name) == (node, name) for each in (self.hello, *self._connected.values()))
@@ -262,7 +263,7 @@ class Members:
                 return (MemberNamed(hello.name, hello.node),)
         return ()
 
-    # A removed node from which the cluster was recovered has a name again, and is no former member.
+    # A cluster can be recovered from a removed node's directory. That node is then in both tables, and is a member.
     def _is_former(self, node: NodeId) -> bool:
         state = self._journal.state
         return node in state.former_members and node not in state.members.values()

@@ -1,13 +1,13 @@
 """Applies `SlimData__RetentionDays` on an idle node, and records what the members have dropped.
 
-The disk drops history only up to a snapshot, and never beyond the second newest. So after any record, the leader writes
+The disk drops segments only up to a snapshot, never beyond the second newest. So after any record, the leader writes
 three checkpoints, a step of the retention period apart: the first ends the record's segment, the second is a start for
 the log beyond that segment, and the third makes the second droppable.
 
 Members report where their logs start, and the leader writes `HistoryDropped` when that is later than the state says.
 That event counts towards no checkpoint. So it causes no further drop, and an idle cluster stops writing.
 
-The settings drop nothing that an archive still lacks. A full disk does.
+Segments that an archive still lacks are kept beyond the retention period, unless the disk is full.
 """
 
 from __future__ import annotations
@@ -60,7 +60,10 @@ class RetentionTimer:
                 journal.record((HistoryDropped(name, start.dropped, start.reason),), causes.RETENTION, now.wall_ms)
 
     def write_checkpoint_if_due(self, now: Now) -> None:
-        """As a leader, after all other records of the call. It waits for the second check, so a start writes none."""
+        """As a leader, after all other records of the call: write the next timed checkpoint.
+
+        Nothing is written before the timer of `apply_if_due` first expires, so a restart alone causes no checkpoint.
+        """
         journal = self._journal
         if self._step_seconds is None or self.next_wake_ns is None or now.monotonic_ns < self.next_wake_ns:
             return

@@ -27,7 +27,7 @@ SPARE_FACTOR: Final = 16
 """Output is kept only while the volume has this many times its size to spare, so that it never displaces triggers."""
 
 
-class OutputKeeper:
+class OutputRecorder:
     """Finds the attempts whose output is wanted, starts the reads, and records their results."""
 
     def __init__(self, journal: Journal, supervisor: Supervisor, outbox: Outbox) -> None:
@@ -51,9 +51,8 @@ class OutputKeeper:
         if request.max_bytes:
             self._reads.add(request, now.monotonic_ns)
         else:
-            self._reads.finish(
-                run, cached.job.attempts[-1].number
-            )  # even if a later version of the definition keeps output
+            # The definition keeps no output. Mark all attempts as done, so that a later version does not read them.
+            self._reads.finish(run, cached.job.attempts[-1].number)
 
     def start_reads(self, now: Now) -> None:
         """Start as many reads as may be under way."""
@@ -86,7 +85,7 @@ def _next_failed_attempt(job: ObservedJob, after: int, is_stopped: bool) -> int 
 
 
 def _read_for(state: State, job: ObservedJob, attempt: int) -> ReadOutput | None:
-    """None at event level 1, for a deleted run, and while the log does not have the attempt's end."""
+    """The read of an attempt's output. None at event level 1, for a deleted run, and before its end is recorded."""
     if state.level == FIRST_LEVEL:
         return None
     if (run := state.active_or_finished(job.run)) is not None:

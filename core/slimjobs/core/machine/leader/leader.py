@@ -300,7 +300,7 @@ class Leader:
         if agreement is not None and self._journal.record((agreement,), causes.CHECKPOINT, now.wall_ms):
             self._reports.on_agreed(agreement.index)
 
-    # Conditions are in the log so that every node can report them, and the history shows when a watch was down.
+    # Conditions are in the log so that every node can report them, and the events show when a watch was down.
     def _record_conditions(self, now: Now) -> None:
         for event, due_ms in self._changed_conditions():
             if due_ms <= now.wall_ms:

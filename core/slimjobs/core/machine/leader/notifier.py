@@ -82,7 +82,7 @@ class _Receiver:
 
 
 class Notifier:
-    """`problems` knows which webhooks this node has."""
+    """Delivers notifications. It reads this node's webhooks from `KnownProblems.webhooks`."""
 
     def __init__(self, journal: Journal, outbox: Outbox, problems: KnownProblems, settings: MachineSettings) -> None:
         self._journal = journal

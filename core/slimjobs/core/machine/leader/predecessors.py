@@ -1,5 +1,7 @@
 """The leader's work on Jobs of other clusters: it records them, and counts those of predecessors against the caps.
 
+A *predecessor* is an earlier cluster of this installation, whose log was lost or recovered. Its Jobs may still run.
+
 The record lets every node list them as a problem, and makes admission leave their slots alone. But a run can be
 admitted before that: before the first list of Jobs arrives, or below event level 2, where nothing is recorded. Such a
 run stays pending, and its own Job is created only once the cap allows it.
@@ -29,7 +31,7 @@ from slimjobs.projections.state import State
 from slimjobs.projections.views import Why
 
 RECORD_INTERVAL_NS: Final = 10_000_000_000
-"""Changes that affect no slot are recorded at most this often. A live neighbour would otherwise fill the log."""
+"""Changes that affect no slot are recorded at most this often. Another active cluster could fill the log."""
 
 
 class Predecessors:

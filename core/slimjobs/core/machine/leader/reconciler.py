@@ -11,7 +11,7 @@ from slimjobs.core.job_context import Variables, run_context
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.leader.follow_ups import FollowUpRecorder
-from slimjobs.core.machine.leader.kept_output import OutputKeeper
+from slimjobs.core.machine.leader.kept_output import OutputRecorder
 from slimjobs.core.machine.leader.predecessors import Predecessors
 from slimjobs.core.machine.memory_gauge import MemoryGauge
 from slimjobs.core.machine.outbox import Outbox
@@ -54,13 +54,13 @@ class RunReconciler:
         self._lookup = lookup_in(journal, settings.service_variables)
         self._on_kubernetes = settings.image_required
         self._predecessors = Predecessors(journal, supervisor, problems, outbox)
-        self._output_keeper = OutputKeeper(journal, supervisor, outbox)
+        self._output_recorder = OutputRecorder(journal, supervisor, outbox)
         self._orphans: dict[RunId, int] = {}
 
     def reconcile(self, dependencies_seen: Collection[str], now: Now) -> None:
         """Reconcile every run that is due."""
         self._predecessors.reconcile(dependencies_seen, now)
-        self._output_keeper.record_results(now)
+        self._output_recorder.record_results(now)
         # An unknown Job may belong to a run that a newer leader admitted. So it is deleted only after a quorum read,
         # begun after the Job was observed, confirms that its run does not need it.
         while self._supervisor.has_capacity and (run := self._confirmed_orphan()) is not None:
@@ -69,7 +69,7 @@ class RunReconciler:
                 self._start(run, Step.DELETE, now)
         for run in self._supervisor.due(now.monotonic_ns):
             self._record(run, dependencies_seen, now)
-            self._output_keeper.reconcile(run, now)
+            self._output_recorder.reconcile(run, now)
             step = self._supervisor.step(run, now.monotonic_ns)
             if step is Step.CHECK_ORPHAN:
                 self._orphans.pop(run, None)  # so that it goes to the end, as barriers rise
@@ -79,7 +79,7 @@ class RunReconciler:
                 self._supervisor.expire_later(run, self._lookup, now.monotonic_ns)
             elif step is not Step.NOTHING:
                 self._start(run, step, now)
-        self._output_keeper.start_reads(now)
+        self._output_recorder.start_reads(now)
         while (run := self._supervisor.next_to_expire(now.monotonic_ns)) is not None:
             if self._supervisor.step(run, now.monotonic_ns) is Step.EXPIRE:
                 self._start(run, Step.EXPIRE, now)

@@ -61,7 +61,7 @@ class NewWorkLimiter(Protocol):
 
 
 class Scheduler:
-    """The schedules, by the leader's clock."""
+    """Checks the schedules against the leader's clock. `has_more`: the last call left work for the next."""
 
     def __init__(
         self, journal: SchedulerJournal, timetables: TimetableCache, memory: NewWorkLimiter, settings: MachineSettings

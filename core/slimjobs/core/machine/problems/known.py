@@ -77,7 +77,7 @@ class KnownProblems:
         return self._is_log_ahead and not was_ahead
 
     def describe(self, state: State) -> tuple[str, ...]:
-        """All problems of this node's configuration, and those that are in the log."""
+        """All problems of this node, and those that are in the log."""
         return tuple(self._all(state))
 
     def _all(self, state: State) -> Iterator[str]:
@@ -109,12 +109,12 @@ class KnownProblems:
             yield from (f"CronJob '{name}': {problem}" for problem in problems)
         for resource, condition in sorted(state.conditions.items()):
             if condition.detail:
-                subject = (
+                failure = (
                     "A write to the orchestrator has been failing"
                     if resource == EFFECTS
                     else f"{resource} cannot be read"
                 )
-                yield f"{subject} since {_format_time(condition.since)}: {condition.detail}"
+                yield f"{failure} since {_format_time(condition.since)}: {condition.detail}"
 
 
 def _describe_foreign_jobs(row: ForeignCluster) -> str:

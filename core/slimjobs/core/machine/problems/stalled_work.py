@@ -84,11 +84,11 @@ class StalledWork:
             if not each.is_paused and (each.schedule in invalid or each.refused_at > since)
         ]
         for schedule in stalled[:LISTED_PER_KIND]:
-            subject = f"Schedule {schedule_id_text(schedule.schedule)} of job '{schedule.job}'"
+            name = f"Schedule {schedule_id_text(schedule.schedule)} of job '{schedule.job}'"
             if reason := self._validate_schedule(state, schedule):
-                yield f"{subject} cannot fire: {reason}"
+                yield f"{name} cannot fire: {reason}"
             else:
-                yield f"{subject} was refused when it was last due; 'slimjobs schedule audit' shows why"
+                yield f"{name} was refused when it was last due; 'slimjobs schedule audit' shows why"
         if len(stalled) > LISTED_PER_KIND:
             yield f"{len(stalled) - LISTED_PER_KIND} more schedules do not fire"
 

@@ -1,5 +1,12 @@
 """Client requests, from arrival to response. No I/O, as in the whole machine.
 
-Read `pending`, then `dispatcher` and `responses` for the leader, and `forwarder` and `forwarded_order` for a follower.
-`queries` and `reads` are the read side; `waiters` holds long polls. `recent_retries` serialises bulk retries.
+                 on the leader   commands: `executor`     -> `responses`: held until the record is committed
+    `dispatcher`                 queries: `query_server`  -> `responses`: held until a quorum confirms the leader
+    (the queue)  on a follower   `forwarder`: sends it to the leader, or reads locally after a ReadIndex request
+
+Every request has a deadline (`pending`). If the leader changes, the request returns to the queue of the node that
+received it. At the deadline it fails with `NoLeader` if it certainly was not applied, else with `OutcomeUnknown`.
+
+`queries` has the types of queries, and `reads` computes their views. `waiters` holds callers that wait for a run.
+`forwarded_order` drops overtaken requests, and `recent_retries` keeps two bulk retries from repeating one run.
 """

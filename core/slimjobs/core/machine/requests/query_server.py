@@ -36,7 +36,7 @@ class _StatusWait(msgspec.Struct, frozen=True):
 
 
 class QueryServer:
-    """`status_waits` has the long polls."""
+    """Computes views from the state. `status_waits` has the long polls."""
 
     def __init__(
         self,

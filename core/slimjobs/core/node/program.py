@@ -67,6 +67,7 @@ from slimjobs.core.node.selection import select_runs
 from slimjobs.core.node.service import Reply, SelectedRuns
 from slimjobs.core.ports import Discovery, Orchestrator
 from slimjobs.core.supervisor.output_reads import ReadOutput
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
@@ -174,7 +175,7 @@ class Node:
 
     async def command(self, command: Command, actor: Actor | None = None) -> Reply:
         """See `NodeService`."""
-        cause = "internal" if getattr(command, "internal", True) else "external"
+        cause = causes.INTERNAL if getattr(command, "internal", True) else causes.EXTERNAL
         return await self._request(lambda token: CommandRequest(token, command, cause, actor))
 
     async def query(self, query: Query, stale: bool = False) -> Reply:

@@ -17,6 +17,7 @@ import msgspec
 
 from slimjobs.core.decide.recovery import hold_back, recover
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text, sole_actor
 from slimjobs.eventlog.events.levels import without_optional
 from slimjobs.eventlog.events.queues import QueuePaused
@@ -92,7 +93,7 @@ def _recover(storage: Storage, name: str, is_backup: bool) -> Recovered:
     batches = [held[start : start + EVENTS_PER_RECORD] for start in range(0, len(held), EVENTS_PER_RECORD)]
     payloads = [(EntryKind.CONFIGURATION, encode_membership(Membership((node,))))]
     for events in (*batches, recover(state, cluster, name, node)):
-        record = without_optional(Record(at, "recover", events, actors), state.level)
+        record = without_optional(Record(at, causes.RECOVER, events, actors), state.level)
         payloads.append((EntryKind.RECORD, encode_record(record)))
     storage.write_hard_state(HardState(term, node))
     numbered = enumerate(payloads, storage.last_index + 1)

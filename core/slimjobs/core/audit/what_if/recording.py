@@ -21,6 +21,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from slimjobs.core.audit.what_if.figures import DurationCounts, JobFigures, PeriodMeter
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.cluster import (
     ClockReset,
     ClusterFounded,
@@ -219,12 +220,12 @@ class Recording:
                 live.facts.admitted_at = live.held_since = at
                 # A change of readiness explains the admissions in the next record. Otherwise the leader was late.
                 changed_in, changed = self._last_change
-                is_late = record.cause == "surroundings" and not (
+                is_late = record.cause == causes.SURROUNDINGS and not (
                     changed_in == index - 1 and changed in live.depends_on
                 )
                 for name in live.depends_on:
                     self._note_observed(name, index, at, is_new=is_late)
-                return is_late or record.cause == "leader"
+                return is_late or record.cause == causes.LEADER
             case RunBound(run):
                 self._live[run].facts.is_bound = True
             case RunSucceeded(run):
@@ -245,7 +246,7 @@ class Recording:
                 self._leave(run, RecordedEnd.DELETED, index, at)
             case RunDue(run):
                 self._note_due(run, index, record)
-                return record.cause != "time"  # it was due when it was triggered
+                return record.cause != causes.TIME  # it was due when it was triggered
             case ScheduleFired(_, instant, run):
                 self._note_timer(instant, index, at)
                 if run in self._live:
@@ -293,7 +294,7 @@ class Recording:
 
     def _note_due(self, run: RunId, index: int, record: Record) -> None:
         due, self._live[run].not_before = self._live[run].not_before, None
-        if due is not None and record.cause == "time":
+        if due is not None and record.cause == causes.TIME:
             self._add_timer(TimerKind.DELAY, due, RecordedTimer(index, record.at, due))
 
     def _note_timer(self, instant: int, index: int, at: int) -> None:
@@ -382,7 +383,7 @@ class Recording:
 
 
 def _is_by_scheduler(record: Record) -> bool:
-    return record.cause.startswith("schedule ")
+    return record.cause.startswith(causes.SCHEDULE_PREFIX)
 
 
 def _is_decided_by_leader(run: RunId, record: Record) -> bool:

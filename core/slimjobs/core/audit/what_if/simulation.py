@@ -52,6 +52,7 @@ from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.leader.scheduler import Scheduler
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import RecordActors
 from slimjobs.eventlog.events.cluster import (
     ClockReset,
@@ -335,7 +336,7 @@ class WhatIfSimulation:
         for event in events:
             match event:
                 case RunEnqueued():
-                    self._trigger(event, internal=record.cause != "external", was_due=event.run in due)
+                    self._trigger(event, internal=record.cause != causes.EXTERNAL, was_due=event.run in due)
                 case RunDeleted(run) | RunStopping(run) | RunFailed(run):
                     withdrawn.append(run)
                 case RunAdmitted() if event is events[-1]:  # a leader has observed a dependency, or caught up

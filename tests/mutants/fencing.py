@@ -61,9 +61,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "run-is-released-before-its-binding-is-committed",
         "core/machine/leader/reconciler.py",
-        '        if not self._follow_ups.record(all_events, "orchestrator", dependencies_seen, now):\n'
+        "        if not self._follow_ups.record(all_events, causes.ORCHESTRATOR, dependencies_seen, now):\n"
         "            self._supervisor.requeue(run)",
-        '        if not self._follow_ups.record(all_events, "orchestrator", dependencies_seen, now):\n'
+        "        if not self._follow_ups.record(all_events, causes.ORCHESTRATOR, dependencies_seen, now):\n"
         "            self._supervisor.requeue(run)\n"
         "        else:\n"
         "            from slimjobs.eventlog.events.record import Record\n"

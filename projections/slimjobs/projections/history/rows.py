@@ -136,15 +136,17 @@ class StoredTrigger(msgspec.Struct, array_like=True, gc=False):
 
 
 class StoredDependency(msgspec.Struct, array_like=True, gc=False):
-    """A dependency became ready or unready, or a pause or limit of a queue began or ended (see `restrictions`)."""
+    """A dependency became ready or unready, or a pause or limit of a queue began or ended (see `queues.history`)."""
 
     seq: int
     at: int
     event: DependencyChanged
 
 
-class Subject(msgspec.Struct, array_like=True, gc=False):
-    """The event that made a definition, schedule or member what it was at `index`. A change is relative to it.
+class CurrentValue(msgspec.Struct, array_like=True, gc=False):
+    """The event that last set a definition, schedule, member or restriction, as of `index`.
+
+    The next change shows it as its old value. These rows are in the table `subjects`.
 
     `private`: the job of a schedule was private then. Its values stay hidden when the job is removed or made public.
     """
@@ -155,7 +157,10 @@ class Subject(msgspec.Struct, array_like=True, gc=False):
 
 
 class StoredChange(msgspec.Struct, array_like=True, gc=False):
-    """A change, as the events that describe its subject before and after. `private`: for internal callers only."""
+    """A change, with its old and its new value as events.
+
+    `private`: it is for internal callers only. `partial`: the old value is unknown.
+    """
 
     seq: int
     at: int
@@ -211,6 +216,6 @@ def kind_of_cause(cause: str) -> ActorKind | None:
     return _KINDS.get(cause.partition(" ")[0])
 
 
-def subject_key(kind: ChangeSubject, name: str) -> str:
-    """The key of a `Subject`."""
+def value_key(kind: ChangeSubject, name: str) -> str:
+    """The key of a `CurrentValue`."""
     return f"{kind}/{name}"

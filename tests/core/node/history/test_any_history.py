@@ -17,7 +17,7 @@ from slimjobs.core.node.history.schema import wal_of
 from slimjobs.core.node.history.tables import Tables
 from slimjobs.core.node.history.trimming import trim_by_age, trim_by_size
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
-from slimjobs.projections.history import mapping
+from slimjobs.projections.history import rules
 from slimjobs.projections.history.views import HistoryStart, RunFilter
 from tests.core.decide.support.log_builder import CONFIGURATIONS, LogBuilder
 from tests.core.node.history.support.logs import LoggedDirectory
@@ -116,7 +116,7 @@ def play(rounds):
     with (
         tempfile.TemporaryDirectory() as directory,
         closing(LoggedDirectory(Path(directory), builder)) as log,
-        patch.object(mapping, "SLICE_EVENTS", 5),
+        patch.object(rules, "SLICE_EVENTS", 5),
     ):
         for steps, fault, number in rounds:
             builder.run_steps(steps)

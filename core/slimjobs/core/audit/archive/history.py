@@ -12,8 +12,9 @@ from slimjobs.core.audit.archive.parts import ArchiveGap
 from slimjobs.core.node.history.schema import open_for_reading, open_for_writing
 from slimjobs.core.node.history.tables import Meta, Tables
 from slimjobs.eventlog.events.record import Record
-from slimjobs.projections.history.mapping import RowMapper, locate, slices
+from slimjobs.projections.history.mapping import RowMapper
 from slimjobs.projections.history.rows import HistoryProgress
+from slimjobs.projections.history.rules import locate, map_events, slices
 from slimjobs.projections.history.views import HistoryStart
 
 
@@ -44,7 +45,7 @@ def build_history(
         for events in slices(locate(records())):
             mapper = RowMapper(tables, progress)
             connection.execute("BEGIN IMMEDIATE")
-            tables.save(mapper.map(events))
+            tables.save(map_events(mapper, events))
             progress.index = events[-1][0] - 1  # the next slice may continue that record
             tables.add_sums(mapper.sums.values())
             connection.execute("COMMIT")

@@ -11,12 +11,13 @@ from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.projections.history.mapping import Located, NewRows, RowMapper
 from slimjobs.projections.history.merging import merged_run
 from slimjobs.projections.history.rows import OUTCOME_UNKNOWN, HistoryProgress, StoredRun, StoredTrigger
+from slimjobs.projections.history.rules import map_events
 from slimjobs.projections.history.views import HistoryOutput, HistoryStatus
 
 
 def save_snapshot_runs(tables: Tables, mapper: RowMapper, events: Sequence[Located], through: int) -> None:
     """Store the runs of a snapshot, given their events up to an index. A stored row contributes its details."""
-    rows = mapper.map(events)
+    rows = map_events(mapper, events)
     ids = [event.run for _, _, _, event in events if type(event) is RunEnqueued]
     stored, positions = {row.id: row for row in tables.runs(ids)}, _Positions(tables, rows.runs.values())
     triggers, rows.triggers = {each.seq: each for each in rows.triggers}, []

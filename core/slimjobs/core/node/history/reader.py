@@ -24,7 +24,6 @@ from slimjobs.core.node.history.tables import EACH, LAST_SEQ, Tables, Value, jso
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.runs import CANCELLED, FollowUpEvent, RunBound, RunEnqueued, RunId, run_id_text
-from slimjobs.projections.history.restrictions import with_restrictions
 from slimjobs.projections.history.rows import (
     OUTCOME_UNKNOWN,
     POSITION_BITS,
@@ -64,6 +63,7 @@ from slimjobs.projections.history.waiting import (
     split_at_delay,
     waits_of,
 )
+from slimjobs.projections.queues.history import with_restrictions
 from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.runs.why import MAX_IDS
 

@@ -25,7 +25,7 @@ from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history.mapping import NewRows
-from slimjobs.projections.history.rows import HistoryProgress, StoredRun, Subject, kind_of_cause
+from slimjobs.projections.history.rows import CurrentValue, HistoryProgress, StoredRun, kind_of_cause
 from slimjobs.projections.history.statistics import DAY_MS, Sums
 
 _T = TypeVar("_T")
@@ -138,9 +138,9 @@ class Tables:
         found = self.bodies(DefinitionDeclared, "SELECT body FROM definitions WHERE number = ?", (number,))
         return found[0] if found else None
 
-    def subject(self, key: str) -> Subject | None:
+    def current_value(self, key: str) -> CurrentValue | None:
         """See `RowSource`."""
-        return next(iter(self.bodies(Subject, "SELECT body FROM subjects WHERE key = ?", (key,))), None)
+        return next(iter(self.bodies(CurrentValue, "SELECT body FROM subjects WHERE key = ?", (key,))), None)
 
     # Writing --------------------------------------------------------------------------------------------------------
 
@@ -203,8 +203,8 @@ class Tables:
         self._insert("REPLACE INTO definitions (number, name, has_template, args, body)", definitions)
         for number, seq in rows.replaced.items():
             self.connection.execute("UPDATE definitions SET replaced = ? WHERE number = ?", (seq, number))
-        self._insert("REPLACE INTO subjects", [(key, _encode(each)) for key, each in rows.subjects.items() if each])
-        if removed := [key for key, each in rows.subjects.items() if each is None]:
+        self._insert("REPLACE INTO subjects", [(key, _encode(each)) for key, each in rows.values.items() if each])
+        if removed := [key for key, each in rows.values.items() if each is None]:
             self.connection.execute(f"DELETE FROM subjects WHERE key IN {EACH}", (json_array(removed),))
         changes = [
             (

@@ -26,8 +26,9 @@ from slimjobs.eventlog.storage.files import Files
 from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, Page, PageReader
 from slimjobs.eventlog.storage.retention import SizeBudget
 from slimjobs.eventlog.storage.snapshots import SnapshotReader, snapshot_indices
-from slimjobs.projections.history.mapping import RowMapper, locate, slices
+from slimjobs.projections.history.mapping import RowMapper
 from slimjobs.projections.history.rows import HistoryProgress
+from slimjobs.projections.history.rules import locate, map_events, slices
 from slimjobs.projections.snapshot import restore, run_histories
 from slimjobs.projections.state import State
 
@@ -140,7 +141,7 @@ class HistoryWriter:
             located = islice(locate(self._records(page.entries)), self.progress.events_ahead, None)
             left = max(1, max_bytes // EVENT_BYTES)
             for events in slices(islice(located, left if is_large else None)):
-                self.tables.save(mapper.map(events))
+                self.tables.save(map_events(mapper, events))
                 self.progress.events_ahead += len(events)
             if next(located, None) is not None:
                 return

@@ -1,19 +1,22 @@
-"""Pauses and limits in the history's account of a run's wait.
+"""Pauses and limits in the history: as changes, and as reasons why a run waited.
 
-Each is stored like a dependency of all runs in its queue, which is not ready while the restriction lasts. So it is
-indexed, trimmed and copied to peers with the real ones. Its name has a slash, which no real one has.
+For the waits, a restriction is stored as a dependency of all runs in its queue, which is unready while it lasts. So it
+needs no table of its own. Its name has a slash, as in `report/Paused`, and cannot collide with a real dependency.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Final
 
 import msgspec
 
+from slimjobs.eventlog.events import queues
 from slimjobs.eventlog.events.cluster import DependencyChanged
-from slimjobs.eventlog.events.queues import QueueEvent
+from slimjobs.projections.definitions.history import add_dependency
+from slimjobs.projections.history.mapping import Located, RowMapper, Rules
 from slimjobs.projections.history.rows import POSITION_BITS, StoredDependency, StoredRun
-from slimjobs.projections.history.views import HistoryWait
+from slimjobs.projections.history.views import ChangeSubject, HistoryWait
 from slimjobs.projections.history.waiting import Holders, queue_exit
 from slimjobs.projections.queues.restrictions import describe_restriction, kind_of, restriction_of
 from slimjobs.projections.views import WhyKind
@@ -27,12 +30,37 @@ def restriction_name(kind: WhyKind, queue: str) -> str:
     return f"{queue}/{kind}"
 
 
-def as_dependency(event: QueueEvent) -> DependencyChanged:
+def as_dependency(event: queues.QueueEvent) -> DependencyChanged:
     """The stored form of a change of a restriction."""
     name, restriction = restriction_name(kind_of(event), event.job), restriction_of(event, 0)
     if restriction is None:
         return DependencyChanged(name, ready=True)
     return DependencyChanged(name, ready=False, reason=describe_restriction(event.job, restriction))
+
+
+def _restrict(mapper: RowMapper, located: Located, event: queues.QueueEvent) -> None:
+    index, _, record, _ = located
+    topic, job, stored = ChangeSubject.QUEUE, event.job, as_dependency(event)
+    add_dependency(mapper, located, stored)
+    before, is_unknown = mapper.previous(topic, stored.name, index)
+    after = None if restriction_of(event, record.at) is None else event
+    mapper.set_current(topic, stored.name, index, after, private=False)
+    if isinstance(event, queues.QueueLimitChanged):
+        action = "LimitRemoved" if after is None else "Limited"
+    else:
+        action = "Resumed" if after is None else "Paused"
+    # The queue of a removed definition does not take on the visibility of Default.
+    private = mapper.is_job_private(job, index, may_use_default=False)
+    mapper.add_change(
+        located, topic, job, action=action, job=job, before=before, after=after, private=private, partial=is_unknown
+    )
+
+
+RULES: Final[Rules] = {
+    queues.QueuePaused: _restrict,
+    queues.QueueResumed: _restrict,
+    queues.QueueLimitChanged: _restrict,
+}
 
 
 def with_restrictions(

@@ -124,7 +124,7 @@ class AccessTokens:
 
 
 def _stray_character(line: bytes) -> str:
-    """Names a character that its writer cannot see or tell from another. No token has one, so this reveals none."""
+    """Names an invisible or look-alike character in a line. Valid tokens are ASCII, so this reveals no secret."""
     stray = [each for each in line.decode(errors="replace") if not each.isascii() and visible(each) != each]
     return f"it contains {visible(stray[0])}" if stray else ""
 

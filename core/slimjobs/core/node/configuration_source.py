@@ -1,7 +1,6 @@
 """Where the jobs configuration comes from: a variable, or a file that is checked for changes.
 
-The only module of this package that reads the file. If a reload fails, the last valid configuration stays in force and
-`problems` says why.
+If a reload fails, the last valid configuration stays in force and `problems` says why.
 """
 
 from __future__ import annotations

@@ -26,7 +26,7 @@ REQUEST_MARGIN_BYTES: Final = 2 << 20
 """Requests are refused this much earlier than new work, so that open connections alone do not stop triggers."""
 
 BYTES_PER_CONNECTION: Final = 6 * 1024
-"""What the process's own figures lack: the kernel's memory for a socket, and what it takes to close all at once."""
+"""Added to the measured use: the kernel's memory for the socket, and a reserve for closing all connections at once."""
 
 GROWTH_BYTES_PER_SECOND: Final = 100 << 20
 """The fastest growth that is expected. The nearer the limit, the more often a node measures."""
@@ -96,7 +96,7 @@ class MemoryBudget:
         return 0 if self.limit is None else self.limit - RESERVE_BYTES
 
     def used(self) -> int:
-        """The bytes that the kernel cannot reclaim: anonymous memory and sockets. Mapped program files are not."""
+        """The bytes that the kernel cannot reclaim: anonymous memory and sockets. It can reclaim mapped files."""
         _, resident, of_files, _ = os.pread(_statm(), 256, 0).split(maxsplit=3)
         sockets = self._socket_bytes + BYTES_PER_CONNECTION * self.connections()
         return (int(resident) - int(of_files)) * _PAGE_BYTES + sockets

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from slimjobs.projections.history.views import HistoryGap, HistoryStart
 
 MAX_GAPS: Final = 32
-"""If there are more, the oldest ones count as one."""
+"""Beyond this number, the oldest gaps are joined into one, together with the periods between them."""
 
 
 def gaps_of(start: HistoryStart) -> list[HistoryGap]:
@@ -61,7 +61,7 @@ def parts_within(gap: HistoryGap, others: Iterable[HistoryGap]) -> list[HistoryG
 
 
 def has_lost_rows(earlier: HistoryStart, later: HistoryStart, from_ms: int) -> bool:
-    """Whether a history has lost rows from this time on, between two moments at which it had these starts."""
+    """Whether `later` lacks a period after `from_ms` that `earlier` still had."""
     known = gaps_of(earlier)
     return any(
         gap.to_ms > from_ms and not any(each.from_ms <= gap.from_ms and gap.to_ms <= each.to_ms for each in known)

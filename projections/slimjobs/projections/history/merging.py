@@ -13,7 +13,7 @@ from slimjobs.projections.history.views import HistoryStatus
 
 
 def closed_run(row: StoredRun, at: int) -> StoredRun:
-    """The row of a run that left the lists during a gap, which began at this time."""
+    """The row of a run that expired or was deleted during a gap. `at` is the time at which the gap began."""
     closed = replace(row, listed=False, holds_slot=False)
     if row.ended_at < 0:
         closed.status, closed.reason = HistoryStatus.DELETED, OUTCOME_UNKNOWN
@@ -22,7 +22,7 @@ def closed_run(row: StoredRun, at: int) -> StoredRun:
 
 
 def merged_run(own: StoredRun, other: StoredRun, through: int) -> StoredRun:
-    """The own row with what the other adds. Events after the index `through` are left out: the log will bring them."""
+    """Complete `own` from `other`. Events after the index `through` are not taken: the log will bring them."""
     knows_more = other.reason != OUTCOME_UNKNOWN or other.end_index > own.end_index
     if own.reason == OUTCOME_UNKNOWN and knows_more and other.ended_at >= 0:
         row, rest = replace(other, listed=False, holds_slot=False), own

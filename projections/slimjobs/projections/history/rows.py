@@ -60,8 +60,10 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
       `ahead` counts due runs of at least its priority, and becomes -1 at the end of a delay
     - `trusted`: its overrides are known not to be written by an external caller
     - `delay_ms`: the time until its `RunDue`; `is_delayed`: that has not come yet
-    - `overtaken`: the runs of a higher priority that were admitted while it was due. Until its own admission, those
-      before it was due
+    - `overtaken`: how many runs of a higher priority were admitted while it was due. While it is still queued, this is
+      the queue's count of such admissions when it became due; its own admission replaces that by the difference
+    - `listed`: it has neither expired nor been deleted, so the routes under /job still have it
+    - `partial`: it comes from a snapshot, its definition is unknown, or it had too many events to keep all
     """
 
     seq: int
@@ -189,11 +191,14 @@ class QueueLoad(msgspec.Struct, array_like=True):
 class HistoryProgress(msgspec.Struct):
     """The rows reflect the log up to `index`, at the time `at`, and `events_ahead` events of the next record.
 
-    Up to `snapshot_index`, records precede the snapshot that the rows began with, so what they change may be unknown.
-    `dropped` is where the history could begin at the earliest, after what was trimmed; with
-    `dropped_unfinished`, that included runs which had not ended. `loads` and `last_ended` are by definition.
-    `backfill` is the position of an unfinished copy from a peer, and `revision` grows with all that copies add.
-    `lacks_space`: a full disk has cost rows that are not refilled yet. It last did so at the time `space_lost_at`.
+    - `snapshot_index`: the snapshot at which the store last began or continued. If the log has records before it, the
+      old values of their changes may be unknown
+    - `dropped`: rows before this were trimmed, and are not copied back. `dropped_unfinished`: some had not ended
+    - `loads`, `last_ended`: by the name of the definition
+    - `backfill`: the position of an unfinished copy from a peer
+    - `revision`: grows when a copy adds something, so that peers know when to ask again
+    - `lacks_space`: rows were dropped or not copied because the disk was full, and their refill has not begun
+    - `space_lost_at`: when rows were last dropped for that reason
     """
 
     index: int = 0

@@ -26,7 +26,10 @@ def queue_exit(row: StoredRun) -> tuple[int, int] | None:
 
 
 def split_at_delay(row: StoredRun, not_before: int | None) -> tuple[list[HistoryWait], StoredRun | None]:
-    """The wait for a run's `NotBefore`, and the run as if it was enqueued when that ended; None if it never was due."""
+    """Split a run's time in the queue at its `NotBefore`.
+
+    Returns the wait for that time, and a row as if the run was enqueued then. The row is None if it never became due.
+    """
     if not_before is None:
         return [], row
     count = sum(isinstance(each.event, RunDue) for each in row.events)
@@ -106,7 +109,7 @@ def _unready(row: StoredRun, name: str, changes: Sequence[StoredDependency], lef
 
 
 def rebased(wait: HistoryWait, resets: Iterable[HistoryRunEvent]) -> HistoryWait:
-    """The wait with no time after that of a later clock reset, as in the state."""
+    """The wait with its start lowered to the time of any later clock reset, as the state does it."""
     earliest = min((each.at for each in resets if each.index > wait.index), default=wait.since)
     return msgspec.structs.replace(wait, since=min(wait.since, earliest, wait.since if wait.until < 0 else wait.until))
 

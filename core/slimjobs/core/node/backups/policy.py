@@ -37,7 +37,7 @@ def next_action(
     """The action for the log's `own` schedules. `found` is the backup in the folder; None if it cannot be read."""
     if not exists:
         return BackupAction.WRITE if own.count else BackupAction.LEAVE
-    if found is not None and found.cluster == SLIMFAAS:  # it has more than was restored: ids, and invalid entries
+    if found is not None and found.cluster == SLIMFAAS:  # keep it: a restore omits its ids and invalid entries
         if own.count or (restored is not None and restored.cluster == SLIMFAAS):
             return BackupAction.SET_ASIDE
         is_empty = isinstance(found, BackupSummary) and not (found.count or found.errors)

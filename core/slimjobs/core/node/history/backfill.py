@@ -120,7 +120,7 @@ class Backfill:
 
     async def _request_chunk(self, peer: NodeId, request: bytes) -> bytes:
         with suppress(trio.WouldBlock):
-            self._responses.receive_nowait()  # it came just as its wait ended
+            self._responses.receive_nowait()  # discard a response that arrived just as the last request timed out
         self._number += 1
         self._awaited = peer, self._number
         self._send([BackfillRequest(self._node, peer, self._number, request)])

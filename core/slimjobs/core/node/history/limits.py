@@ -34,8 +34,11 @@ EMPTY_STORE_BYTES: Final = 160 * 1024
 """What the files take without any rows."""
 
 VOLUME_SHARE: Final = 4
+"""The store takes at most a quarter of the volume."""
+
 RESERVE_SHARE: Final = 5
-"""A store is neither created nor filled from peers while less than this share of the volume, or 32 MiB, is free."""
+"""A store is neither created nor filled from peers while less than the reserve is free: a fifth of the volume, and at
+most 32 MiB."""
 
 BALLAST_BYTES: Final = 512 * 1024
 TRIM_FREE_BYTES, WRITE_FREE_BYTES = 128 * 1024, 256 * 1024
@@ -71,18 +74,18 @@ class NodeState(NamedTuple):
 
 
 def size_limit(volume: Volume, budget_bytes: int) -> int:
-    """The bytes that the store may take, with its write-ahead log, if the log leaves this much of the size limit."""
+    """The limit of the store with its write-ahead log. `budget_bytes`: what the log leaves of the retention's size."""
     share = (volume.total - volume.allowance) // VOLUME_SHARE
     return max(MIN_STORE_BYTES, min(UNCOUNTED_STORE_BYTES + max(0, budget_bytes), share))
 
 
 def _spare_bytes(volume: Volume, reserves: float = 1) -> float:
-    """The free space beyond so many times the reserve."""
+    """The free space minus `reserves` times the reserve (see `RESERVE_SHARE`)."""
     return volume.free - volume.allowance - reserves * min(volume.total // RESERVE_SHARE, 4 * SEGMENT_BYTES)
 
 
 class _Release(NamedTuple):
-    """Since a time, the store shrinks for the log, from a size and by at most so many bytes."""
+    """One period of shrinking for the log: its start, the size of the store then, and the most that it gives up."""
 
     since_ms: int
     from_bytes: int
@@ -210,7 +213,7 @@ class BoundedWriter(HistoryWriter):
 
     def _find_space(self, node: NodeState) -> bool:
         """Take one step towards the space for new records. Returns False if there is enough. Raises `NoSpace`."""
-        if self._log.files.volume().free >= WRITE_FREE_BYTES:  # what was freed for the log is not used again
+        if self._log.files.volume().free >= WRITE_FREE_BYTES:  # but space that was freed for the log is left to it
             if self._release is None or self._release.from_bytes <= self._lasting_bytes():
                 return False
         elif self._free_without_loss() or (not node.demanded_bytes and self._shrink(PAGE_BYTES, node.now_ms)):
@@ -254,7 +257,7 @@ class BoundedWriter(HistoryWriter):
                 os.posix_fallocate(file, 0, BALLAST_BYTES)
 
     def _begin_refill(self) -> None:
-        """Want all that was dropped again. What the other limits forbid is then trimmed anew."""
+        """Forget what was trimmed, so that it is copied back. Rows beyond the age or size limit are trimmed again."""
         progress = self.progress
         progress.lacks_space, progress.dropped, progress.dropped_unfinished = False, HistoryStart(), False
         self.go_back_to_snapshot()

@@ -114,7 +114,7 @@ class LiveHistory:
         self, query: Callable[[HistoryQueries], _T], *, internal: bool, stale: bool = False, wait: bool = True
     ) -> _T:
         """See `HistoryService`."""
-        with suppress(HistoryDamaged):  # a short log is read again within the time that a query waits
+        with suppress(HistoryDamaged):  # a small store is rebuilt within the wait of the second try
             return await self._read(query, internal, stale, wait)
         return await self._read(query, internal, stale, wait)
 

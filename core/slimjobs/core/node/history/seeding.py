@@ -3,8 +3,8 @@
 This is how a store begins when the log no longer starts at index 1, and how it continues when the log no longer has its
 next record. What lies between the store's end and the snapshot becomes a gap.
 
-1. What the log is going to bring again is removed. There is any only if the snapshot is older than the store's end.
-2. Every run that was in the lists is closed, as if it had left them during the gap.
+1. If the store is ahead of the snapshot, its later runs are removed, since the log will bring them again.
+2. Every run that had not expired is closed, as if it had expired during the gap.
 3. The runs of the snapshot are stored. They replace the closed rows of the same runs, and keep their details.
 
 All steps work in small transactions, and may be repeated after a crash.
@@ -36,8 +36,8 @@ ROWS_PER_TRANSACTION: Final = 50
 ROW_BYTES: Final = 10 * EVENT_BYTES
 
 LATE_EVENTS_MS: Final = 3_600_000
-"""A run may get its output and notifications after it has left the lists. Those that ended this long before a gap are
-copied again."""
+"""A run may get its output and notifications after it has expired. So runs that ended up to this long before a gap
+are copied again."""
 
 Transaction = Callable[[], AbstractContextManager[RowMapper]]
 

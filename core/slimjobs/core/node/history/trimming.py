@@ -40,7 +40,7 @@ def trim_by_age(writer: HistoryWriter, before_ms: int, log_first_index: int) -> 
 def trim_by_size(writer: HistoryWriter, excess_bytes: int) -> bool:
     """Drop some of the oldest rows, up to about `excess_bytes`. Returns whether there were any.
 
-    Runs that have left the lists go first, then changes, and only then the other runs.
+    Expired and deleted runs go first, then changes, and only then the other runs.
     """
     tables = writer.tables
     sizes = f"SELECT seq, ended_at, {RUN_BYTES} + {INDEX_BYTES} AS size FROM runs"

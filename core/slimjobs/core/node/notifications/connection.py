@@ -30,7 +30,7 @@ ADDRESS_SECONDS: Final = 2.0
 """How long to wait for one address of a host that has more."""
 
 MIN_HASHED_CERTIFICATES: Final = 50
-"""A directory with fewer is taken for an addition to the system's bundle, not for a copy of it."""
+"""A directory with fewer certificates probably lacks the public authorities, so the system's bundle is loaded too."""
 
 CONNECTION_ERRORS: Final = (OSError, ValueError, trio.BrokenResourceError, h11.ProtocolError)
 

@@ -19,12 +19,11 @@ from slimjobs.core.node.backups.document import (
     errors_of,
     head_of,
     read,
-    read_any,
     split,
 )
 from slimjobs.core.node.backups.policy import BackupAction, next_action
+from slimjobs.core.node.backups.reading import read_any, read_summary
 from slimjobs.core.node.backups.slimfaas_cron import warnings_of
-from slimjobs.core.node.backups.summary import read_summary
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.log import LOG_ERRORS, open_replayer, retry_if_compacted
 from slimjobs.deploy.cli.options import FileName, client_options, directory_options

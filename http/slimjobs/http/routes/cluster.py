@@ -24,7 +24,8 @@ from slimjobs.core.decide.commands import (
 )
 from slimjobs.core.decide.errors import Invalid, NotPossible, OutcomeUnknown, QueueFull
 from slimjobs.core.machine.requests.queries import ClusterView, ShowCluster
-from slimjobs.core.node.backups.document import BackupHead, UnusableBackup, errors_of, read, read_any
+from slimjobs.core.node.backups.document import BackupHead, UnusableBackup, errors_of, read
+from slimjobs.core.node.backups.reading import read_any
 from slimjobs.core.node.backups.slimfaas_cron import warnings_of
 from slimjobs.core.node.service import Reply
 from slimjobs.http.context import ApiContext, BadRequest, RequestContext

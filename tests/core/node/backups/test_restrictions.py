@@ -13,7 +13,7 @@ from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.node.backup_task import restorable_backup
 from slimjobs.core.node.backups.document import UnusableBackup, document, head_of, read, read_head, split
 from slimjobs.core.node.backups.folder import BackupFolder
-from slimjobs.core.node.backups.summary import read_summary
+from slimjobs.core.node.backups.reading import read_summary
 from slimjobs.eventlog.events.cluster import ClusterFounded, DefinitionDeclared, LevelRaised
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed

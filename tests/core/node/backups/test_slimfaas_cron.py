@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from slimjobs.core.node.backups.document import errors_of, head_of, read, read_any
+from slimjobs.core.node.backups.document import errors_of, head_of, read
+from slimjobs.core.node.backups.reading import read_any
 from slimjobs.core.node.backups.slimfaas_cron import MAX_WARNINGS, warnings_of
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from tests.core.node.backups.support.slimfaas import NULL, backup_file, integer, members, text

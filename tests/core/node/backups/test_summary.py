@@ -8,7 +8,7 @@ import pytest
 
 from slimjobs.core.node.backups.document import UnusableBackup, document, head_of, read_head
 from slimjobs.core.node.backups.folder import BackupFolder
-from slimjobs.core.node.backups.summary import BackupSummary, read_summary
+from slimjobs.core.node.backups.reading import BackupSummary, read_summary
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule

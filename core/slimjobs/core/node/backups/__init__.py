@@ -1,12 +1,13 @@
-"""The two kinds of backup.
+"""The file formats of the two kinds of backup.
 
-A full backup has the state and the history. `blocks` is its file format, and `api` what a node offers to its route.
-`node/full_backup.py` sends one, and `node/restoration.py` makes a directory from it.
+A *full backup* has the state and the history, and is made on request. It contains what a new member would be sent, as a
+chain of checksummed `blocks`. `node.full_backup` streams one through `api`, and `node.restoration` makes a data
+directory from it.
 
-The backup of schedules has those that callers added, and the pauses and limits of queues. Only `folder` does I/O, and
-`node/backup_task.py` calls it.
+The *backup of schedules* has what the configuration cannot bring back: the schedules that callers added, and the pauses
+and limits of queues. It is a JSON `document`, which `node.backup_task` keeps up to date in a `folder` and restores into
+a new cluster. `policy` keeps a new, empty cluster from overwriting it.
 
-Reading order: `document` (the file format), `policy` (when to overwrite), `folder`, `summary` (a streaming check).
-`slimfaas` and `memory_pack` convert the backup of SlimFaas, and are imported only when there is one.
-`slimfaas_cron` warns of its schedules that fire at other times here.
+`reading` also accepts the backup of SlimFaas. `slimfaas` and `memory_pack` convert it, and are imported only when there
+is one. `slimfaas_cron` warns of its schedules that fire at other times here.
 """

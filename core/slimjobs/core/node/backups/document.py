@@ -7,9 +7,7 @@ is intact. The schedules are parsed and validated like those of the configuratio
 from __future__ import annotations
 
 import hashlib
-import re
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import suppress
 from itertools import chain
 from typing import Annotated, Any, Final
 
@@ -44,7 +42,6 @@ FORMAT: Final = 3
 SLIMFAAS: Final = "SlimFaas"
 """The cluster of a backup that was converted from SlimFaas' format."""
 
-_SLIMFAAS_START: Final = re.compile(rb'\s*\{\s*"Hashsets"')
 
 NEVER: Final = -1
 MAX_TIME_MS: Final = 2**53 - 1
@@ -189,17 +186,6 @@ def _strict_json(content: bytes, edited: bool) -> bytes:
         if edited or len(content) <= MAX_COMMENTED_BYTES:
             return without_trailing_commas(without_comments(content))
     return content
-
-
-def read_any(content: bytes, now_ms: int, *, edited: bool = False) -> BackupHead:
-    """As `read_head`, but also converts a backup of SlimFaas, whose schedules are due from `now_ms`."""
-    with suppress(EncodingError):  # `read_head` reports it
-        content = to_utf8(content)
-    if not _SLIMFAAS_START.match(content):
-        return read_head(content, edited=edited)
-    from slimjobs.core.node.backups.slimfaas import convert  # few nodes ever need it
-
-    return convert(content, now_ms)
 
 
 def errors_of(head: BackupHead) -> tuple[str, ...]:

@@ -15,9 +15,9 @@ from typing import BinaryIO, Final, TypeVar
 import msgspec
 import structlog
 
-from slimjobs.core.node.backups.document import SLIMFAAS, BackupHead, UnusableBackup, document_parts, read_any
+from slimjobs.core.node.backups.document import SLIMFAAS, BackupHead, UnusableBackup, document_parts
 from slimjobs.core.node.backups.policy import BackupAction, next_action
-from slimjobs.core.node.backups.summary import BackupSummary, read_summary
+from slimjobs.core.node.backups.reading import BackupSummary, read_any, read_summary
 from slimjobs.eventlog.events.schedules import BackupRestored
 from slimjobs.eventlog.storage.files import write_atomically
 

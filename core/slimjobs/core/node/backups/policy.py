@@ -18,7 +18,7 @@ from __future__ import annotations
 import enum
 
 from slimjobs.core.node.backups.document import SLIMFAAS, BackupHead
-from slimjobs.core.node.backups.summary import BackupSummary
+from slimjobs.core.node.backups.reading import BackupSummary
 from slimjobs.eventlog.events.schedules import BackupRestored
 
 

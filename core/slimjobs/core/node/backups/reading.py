@@ -1,15 +1,22 @@
-"""Reads a backup's header and verifies its checksum, one line at a time. A node does that every minute."""
+"""Reads a backup of schedules in our format or in SlimFaas', whole or as a summary.
+
+A node verifies its backup every minute, so the summary is made one line at a time.
+"""
 
 from __future__ import annotations
 
 import hashlib
+import re
+from contextlib import suppress
 from itertools import islice
 from typing import BinaryIO, Final
 
 import msgspec
 
-from slimjobs.core.node.backups.document import BackupHead, UnusableBackup, errors_of, read_any, read_head
+from slimjobs.core.json.characters import EncodingError, to_utf8
+from slimjobs.core.node.backups.document import BackupHead, UnusableBackup, errors_of, read_head
 
+_SLIMFAAS_START: Final = re.compile(rb'\s*\{\s*"Hashsets"')
 _HEAD_LINES: Final = 6
 _QUEUES: Final = b'"Queues"'
 _END: Final = b"]}\n"
@@ -24,6 +31,17 @@ class BackupSummary(msgspec.Struct, frozen=True):
     sha256: str
     count: int
     errors: tuple[str, ...] = ()
+
+
+def read_any(content: bytes, now_ms: int, *, edited: bool = False) -> BackupHead:
+    """As `read_head`, but also converts a backup of SlimFaas, whose schedules are due from `now_ms`."""
+    with suppress(EncodingError):  # `read_head` reports it
+        content = to_utf8(content)
+    if not _SLIMFAAS_START.match(content):
+        return read_head(content, edited=edited)
+    from slimjobs.core.node.backups.slimfaas import convert  # few nodes ever need it
+
+    return convert(content, now_ms)
 
 
 def read_summary(file: BinaryIO) -> BackupSummary:

@@ -13,6 +13,7 @@ from slimjobs.core.node.backups.blocks import FORMAT, BlockKind, BlockReader, Bl
 from slimjobs.core.node.history.offline import open_history
 from slimjobs.core.node.restoration import restore_directory
 from slimjobs.deploy.cli.log import open_replayer
+from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.projections.history.views import ChangeFilter, RunFilter
 
 BACKUPS = Path(__file__).with_name("full_backups")
@@ -47,5 +48,5 @@ def test_backup_is_restored_whole(file, tmp_path):
             ("long", "Failed", "ClusterRecovered"),
             ("fail", "Failed", "BackoffLimitExceeded"),
         ]
-        assert (runs.start.at, history.output(runs.value[-1].id).value.output) == (0, b"it broke\n")
+        assert (runs.start.at, history.output(parse_run_id(runs.value[-1].id)).value.output) == (0, b"it broke\n")
         assert len(history.changes(ChangeFilter(job="report"), 10).value) == 3

@@ -31,7 +31,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "retry-makes-external-overrides-trusted",
-        "projections/history/mapping.py",
+        "projections/runs/history.py",
         "original is not None and original.trusted",
         "True",
         ("http/routes/test_run_actions.py::test_retries_give_external_text_no_internal_rights",),

@@ -5,11 +5,12 @@ import sqlite3
 from contextlib import closing, suppress
 
 import pytest
+from msgspec.structs import replace
 
 from slimjobs.core.node.history.api import HistoryError
 from slimjobs.core.node.history.reader import HistoryReader
 from slimjobs.core.node.history.schema import STORE_NAME, open_for_reading, remove_store
-from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.projections.history.views import ChangeFilter, RunFilter
 from tests.deploy.cluster.support.machines import cluster
@@ -31,8 +32,9 @@ def history_of(machine):
         while True:
             page = reader.runs(RunFilter(), 100, before)
             for row in page.value:
-                detail = reader.run(row.id).value
-                runs[run_id_text(row.id)] = detail.run, detail.events, reader.output(row.id, None).value
+                run = parse_run_id(row.id)
+                detail, stored = replace(reader.run(run).value, waits=()), reader.row(run).value
+                runs[row.id] = detail, stored.listed, reader.output(run, None).value
             if (before := page.next) is None:
                 return page.start, runs, reader.changes(ChangeFilter(), 1000, None).value
     return None
@@ -78,7 +80,7 @@ def test_history_is_backfilled_after_a_snapshot(tmp_path):
         replaced.start()
         found = assert_catches_up(nodes, replaced, 32)
         assert found[failed][2].output == b"it broke\n"
-        assert found[in_flight][0].actor is not None
+        assert found[in_flight][0].caller.address is not None
 
         lagging.kill()  # a gap in the middle
         fill(nodes.leader(), 30)

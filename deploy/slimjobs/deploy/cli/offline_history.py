@@ -16,9 +16,6 @@ from slimjobs.core.node.history.offline import open_history
 from slimjobs.core.node.history.rendering import (
     ChangeJson,
     HistoryRunJson,
-    change_json,
-    history_detail_json,
-    history_run_json,
     last_lines,
     why_no_output,
 )
@@ -29,15 +26,14 @@ from slimjobs.deploy.cli.log import LOG_ERRORS
 from slimjobs.deploy.cli.offline import parse_job_name, plain_json
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import progress
-from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.storage.errors import NewerFormat, NotALog
 from slimjobs.projections.history.gaps import gaps_of
 from slimjobs.projections.history.views import (
     ChangeFilter,
-    ChangeSubject,
+    ChangeTopic,
     HistoryResult,
-    HistoryRunDetail,
     HistoryStatus,
     RunFilter,
 )
@@ -77,21 +73,21 @@ class OfflineHistory(HistorySource):
         return (change_csv(page, header=not number) for number, page in enumerate(self._changes(where, limit)))
 
     def run(self, run_id: str) -> Row | None:
-        detail = self._detail(run_id)
-        return None if detail is None else plain_json(history_detail_json(detail, internal=True))
+        detail = self._find(self._queries.run, run_id)
+        return None if detail is None else plain_json(detail)
 
     def output(self, run_id: str, attempt: int | None, tail: int | None) -> Iterator[bytes]:
-        if (detail := self._detail(run_id)) is None:
+        if (row := self._find(self._queries.row, run_id)) is None:
             raise OutputNotFound(f"The history no longer has the run {run_id}.")
-        kept = self._value(self._queries.output(detail.run.id, attempt))
+        kept = self._value(self._queries.output(row.id, attempt))
         if kept is None or kept.error:
-            raise OutputNotFound(why_no_output(detail, attempt, kept, internal=True, offline=True))
+            raise OutputNotFound(why_no_output(row, attempt, kept, internal=True, offline=True))
         self.truncated, self.kept_attempt = kept.truncated, kept.attempt
         yield last_lines(kept.output, tail)
 
-    def _detail(self, run_id: str) -> HistoryRunDetail | None:
+    def _find(self, query: Callable[[RunId], HistoryResult[_T | None]], run_id: str) -> _T | None:
         parsed = parse_run_id(run_id)
-        return None if parsed is None else self._value(self._queries.run(parsed))
+        return None if parsed is None else self._value(query(parsed))
 
     def _runs(self, where: HistoryFilter, limit: int | None) -> Iterator[list[HistoryRunJson]]:
         schedule = None if where.schedule is None else parse_run_id(where.schedule)
@@ -110,14 +106,12 @@ class OfflineHistory(HistorySource):
             caller=where.caller,
             text=where.text,
         )
-        for page in self._pages(partial(self._queries.runs, run_filter), limit):
-            yield [history_run_json(run) for run in page]
+        yield from self._pages(partial(self._queries.runs, run_filter), limit)
 
     def _changes(self, where: HistoryFilter, limit: int | None) -> Iterator[list[ChangeJson]]:
-        job, kind = where.job and parse_job_name(where.job), ChangeSubject(where.kind) if where.kind else None
+        job, kind = where.job and parse_job_name(where.job), ChangeTopic(where.kind) if where.kind else None
         change_filter = ChangeFilter(job, kind, where.since, where.until, where.caller)
-        for page in self._pages(partial(self._queries.changes, change_filter), limit):
-            yield [change_json(change) for change in page]
+        yield from self._pages(partial(self._queries.changes, change_filter), limit)
 
     def _pages(
         self, read: Callable[[int, int | None], HistoryResult[list[_T]]], limit: int | None

@@ -32,7 +32,7 @@ from slimjobs.http.schemas.responses import (
     StatusJson,
     definition_json,
 )
-from slimjobs.projections.history.views import ChangeSubject, HistoryStatus, HistoryWait
+from slimjobs.projections.history.views import ChangeTopic, HistoryStatus, HistoryWait
 from slimjobs.projections.views import Fire, FireOutcome, RunEvent, RunRow, RunStatus, Why, WhyKind
 
 ID: Final = "aaaaaaaaaaaaaaaa"
@@ -149,6 +149,6 @@ STATS: Final = StatsJson(
     PercentilesJson(2500, 3100, 4000, 4000),
 )
 CHANGE: Final = ChangeJson(
-    7, AT, ChangeSubject.SCHEDULE, ID, "fibonacci", "Paused", CALLER, [FieldChangeJson("Paused", False, True)], False
+    7, AT, ChangeTopic.SCHEDULE, ID, "fibonacci", "Paused", CALLER, [FieldChangeJson("Paused", False, True)], False
 )
 BACKUP: Final = BackupHead(1, "c1", 7, AT, checksum([]), [])

@@ -20,7 +20,9 @@ from slimjobs.core.node.history.rendering import (
     HistoryEventJson,
     HistoryRunDetailJson,
     HistoryRunJson,
+    OutcomeJson,
     PercentilesJson,
+    RecentJson,
     StatsJson,
 )
 from slimjobs.eventlog.events.actors import ActorKind
@@ -50,7 +52,6 @@ from slimjobs.http.openapi.wire import (
 )
 from slimjobs.http.routes.archives import ArchiveJson, ArchiveReportRequest
 from slimjobs.http.routes.identity import WhoAmIJson
-from slimjobs.http.routes.overview import OutcomeJson, RecentJson
 from slimjobs.http.routes.schedule_preview import PreviewJson
 from slimjobs.http.routes.slimfaas_status import SlimFaasJobJson, SlimFaasRunJson, SlimFaasScheduleJson
 from slimjobs.http.schemas.responses import (
@@ -63,7 +64,7 @@ from slimjobs.http.schemas.responses import (
     ScheduleJson,
     StatusJson,
 )
-from slimjobs.projections.history.views import ChangeSubject, HistoryCondition, HistoryStatus, HistoryWait, JobLoad
+from slimjobs.projections.history.views import ChangeTopic, HistoryCondition, HistoryStatus, HistoryWait, JobLoad
 from slimjobs.projections.views import Fire, FireOutcome, FollowUp, RunEvent, RunRow, RunStatus, Why, WhyKind
 
 SCHEMA_NAMES: Final[Mapping[type, str]] = {
@@ -74,7 +75,7 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     CallerJson: "Caller",
     ActorKind: "CallerKind",
     ChangeJson: "Change",
-    ChangeSubject: "ChangeKind",
+    ChangeTopic: "ChangeKind",
     ClockResetJson: "ClockResetResult",
     ClusterJson: "Cluster",
     ConcurrencyPolicy: "ConcurrencyPolicy",

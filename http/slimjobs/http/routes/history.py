@@ -6,8 +6,8 @@ The history store decides what an external caller sees. `Route.respond` turns it
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Callable, Sequence
+from typing import Final, TypeVar
 
 import msgspec
 
@@ -34,11 +34,7 @@ from slimjobs.core.node.history.rendering import (
     HistoryRunDetailJson,
     HistoryRunJson,
     StatsJson,
-    change_json,
-    history_detail_json,
-    history_run_json,
     last_lines,
-    stats_json,
     why_no_output,
     why_no_run,
 )
@@ -75,10 +71,8 @@ from slimjobs.http.routes.runs import (
 )
 from slimjobs.projections.history.views import (
     ChangeFilter,
-    ChangeSubject,
+    ChangeTopic,
     HistoryResult,
-    HistoryRun,
-    HistoryRunDetail,
     HistoryStart,
     HistoryStatus,
     RunFilter,
@@ -89,6 +83,9 @@ MAX_TEXT_CHARACTERS: Final = 1000
 MAX_IDS: Final = 200
 HOUR_MS: Final = 3_600_000
 MAX_STEP_MS: Final = 366 * 24 * HOUR_MS
+
+_T = TypeVar("_T")
+_Run = TypeVar("_Run", bound=HistoryRunJson)
 
 
 def _text(name: str, example: str, description: str) -> Parameter[str | None]:
@@ -121,7 +118,7 @@ CALLER: Final = _text(
     "alice",
     "Only if the kind, user, address, pod, service account or name of `Caller` equals this. For internal callers.",
 )
-KIND: Final = one_of("kind", list(ChangeSubject), "Definition", "Only changes of this kind.")
+KIND: Final = one_of("kind", list(ChangeTopic), "Definition", "Only changes of this kind.")
 STATUSES: Final[Parameter[tuple[HistoryStatus, ...]]] = Parameter(
     "status",
     "query",
@@ -217,9 +214,9 @@ async def search_runs(
     return await HistoryList(
         "runs",
         lambda history, limit, before: history.runs(where, limit, before),
-        lambda run: history_run_json(run, _position(api, run)),
         run_csv,
         max(where.from_ms or 0, where.active_at or 0, where.queued_at or 0),
+        add_state=lambda run: _with_position(api, run),
     ).respond(api, context, arguments)
 
 
@@ -238,11 +235,11 @@ async def search_runs(
     description="For an external caller, a run of a private job does not exist.",
 )
 async def show_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    found = await _find_run(api, context, arguments)
+    found = await _find_run(api, context, arguments, lambda history, run: history.run(run))
     if isinstance(found, HttpResponse):
         return found
-    detail = history_detail_json(found.value, context.caller.internal, _position(api, found.value.run))
-    if detail.position_in_queue > 0 and (start := api.service.estimated_start(found.value.run.id)) is not None:
+    detail, run = _with_position(api, found.value), parse_run_id(found.value.id)
+    if run and detail.position_in_queue > 0 and (start := api.service.estimated_start(run)) is not None:
         detail = msgspec.structs.replace(detail, estimated_start_timestamp=start)
     return json_response(200, detail, found.index, start_headers(found.start))
 
@@ -263,10 +260,11 @@ async def show_run(api: ApiContext, context: RequestContext, arguments: RouteArg
 async def show_output(
     api: ApiContext, context: RequestContext, arguments: RouteArguments
 ) -> HttpResponse | StreamingResponse:
-    found, internal = await _find_run(api, context, arguments), context.caller.internal
+    internal = context.caller.internal
+    found = await _find_run(api, context, arguments, lambda history, run: history.row(run))
     if isinstance(found, HttpResponse):
         return found
-    run, uid, attempt, headers = found.value.run, found.value.uid, arguments[ATTEMPT], start_headers(found.start)
+    run, uid, attempt, headers = found.value, found.value.uid, arguments[ATTEMPT], start_headers(found.start)
     missing = None
     if run.listed and uid:
         try:
@@ -292,7 +290,7 @@ async def show_output(
     if missing is not None:
         response = output_problem(missing, context)
     else:
-        response = plain_problem(404, why_no_output(found.value, attempt, kept, internal), context.path)
+        response = plain_problem(404, why_no_output(run, attempt, kept, internal), context.path)
     return msgspec.structs.replace(response, headers=(*response.headers, *headers), index=result.index)
 
 
@@ -321,7 +319,7 @@ async def show_stats(api: ApiContext, context: RequestContext, arguments: RouteA
 
     def encoded(history: HistoryQueries) -> HttpResponse:  # in the query's thread: there may be 10,000 steps
         result = history.stats(where)
-        steps = b",".join(msgspec.json.encode(stats_json(step)) for step in result.value)
+        steps = b",".join(msgspec.json.encode(step) for step in result.value)
         return HttpResponse(200, b"[%b]" % steps, JSON, start_headers(result.start), result.index)
 
     return await api.service.history.read(encoded, internal=context.caller.internal, stale=arguments[STALE])
@@ -347,7 +345,6 @@ async def list_changes(
     return await HistoryList(
         "changes",
         lambda history, limit, before: history.changes(where, limit, before),
-        change_json,
         change_csv,
         where.from_ms or 0,
     ).respond(api, context, arguments)
@@ -389,18 +386,23 @@ async def _check_filters(
     return None if job is None else await api.forbidden(job, context, arguments[STALE])
 
 
-def _position(api: ApiContext, run: HistoryRun) -> int:
-    return api.service.queue_position(run.id) if run.status is HistoryStatus.QUEUED else -1
+def _with_position(api: ApiContext, shown: _Run) -> _Run:
+    if shown.status is HistoryStatus.QUEUED and (run := parse_run_id(shown.id)):
+        return msgspec.structs.replace(shown, position_in_queue=api.service.queue_position(run))
+    return shown
 
 
 async def _find_run(
-    api: ApiContext, context: RequestContext, arguments: RouteArguments
-) -> HistoryResult[HistoryRunDetail] | HttpResponse:
+    api: ApiContext,
+    context: RequestContext,
+    arguments: RouteArguments,
+    query: Callable[[HistoryQueries, RunId], HistoryResult[_T | None]],
+) -> HistoryResult[_T] | HttpResponse:
     """The run in the path, or the 404."""
     if (run := parse_run_id(arguments[RUN])) is None:
         return invalid_id(arguments[RUN], context)
     internal, stale = context.caller.internal, arguments[STALE]
-    found = await api.service.history.read(lambda history: history.run(run), internal=internal, stale=stale)
+    found = await api.service.history.read(lambda history: query(history, run), internal=internal, stale=stale)
     if found.value is not None:
         return HistoryResult(found.value, found.start, found.index)
     return no_such_run(run, found.start, found.index, context)

@@ -47,7 +47,6 @@ LIMIT: Final = integer(
 )
 LIST_PARAMETERS: Final[tuple[Parameter[object], ...]] = (LIMIT, CONTINUE, FORMAT, STALE)
 
-_Row = TypeVar("_Row")
 _Item = TypeVar("_Item")
 
 
@@ -63,14 +62,17 @@ def start_headers(start: HistoryStart) -> tuple[Header, ...]:
     return tuple(headers)
 
 
-class HistoryList(msgspec.Struct, Generic[_Row, _Item], frozen=True):
-    """A filtered list at the path `/name`. Its filter excludes everything that ended before `from_ms`."""
+class HistoryList(msgspec.Struct, Generic[_Item], frozen=True):
+    """A filtered list at the path `/name`. Its filter excludes everything that ended before `from_ms`.
+
+    `query` runs in a thread. `add_state` runs in the event loop, and adds what only the node's state knows.
+    """
 
     name: str
-    query: Callable[[HistoryQueries, int, int | None], HistoryResult[list[_Row]]]
-    to_json: Callable[[_Row], _Item]
+    query: Callable[[HistoryQueries, int, int | None], HistoryResult[list[_Item]]]
     to_csv: Callable[[Sequence[_Item], bool], bytes]
     from_ms: int
+    add_state: Callable[[_Item], _Item] = lambda item: item
 
     async def respond(
         self, api: ApiContext, context: RequestContext, arguments: RouteArguments
@@ -89,7 +91,7 @@ class HistoryList(msgspec.Struct, Generic[_Row, _Item], frozen=True):
                 )
             page = await self._page(api, context, limit or DEFAULT_ROWS, before, stale)
             link = next_link(f"/{self.name}", arguments, None if page.next is None else str(page.next))
-            items = [self.to_json(row) for row in page.value]
+            items = list(map(self.add_state, page.value))
             return json_response(200, items, page.index, (*headers, *start_headers(page.start), *link))
         # The first page decides the status and the headers.
         limit = 1 if arguments.request.method == "HEAD" else limit or MAX_EXPORTED
@@ -106,20 +108,26 @@ class HistoryList(msgspec.Struct, Generic[_Row, _Item], frozen=True):
 
     async def _page(
         self, api: ApiContext, context: RequestContext, limit: int, before: int | None, stale: bool
-    ) -> HistoryResult[list[_Row]]:
+    ) -> HistoryResult[list[_Item]]:
         return await api.service.history.read(
             lambda history: self.query(history, limit, before), internal=context.caller.internal, stale=stale
         )
 
     async def _export(
-        self, api: ApiContext, context: RequestContext, page: HistoryResult[list[_Row]], remaining: int, *, as_csv: bool
+        self,
+        api: ApiContext,
+        context: RequestContext,
+        page: HistoryResult[list[_Item]],
+        remaining: int,
+        *,
+        as_csv: bool,
     ) -> AsyncGenerator[bytes, None]:
         """This page and all further ones, with at most `remaining` rows together."""
         encoder, is_first, first_start = msgspec.json.Encoder(), True, page.start
         api.exports[context.caller.internal] += 1  # counted here: a generator that never starts has no `finally`
         try:
             while True:
-                items = [self.to_json(row) for row in page.value]
+                items = list(map(self.add_state, page.value))
                 yield self.to_csv(items, is_first) if as_csv else encoder.encode_lines(items)
                 remaining, is_first = remaining - len(items), False
                 if page.next is None and has_lost_rows(first_start, page.start, self.from_ms):

@@ -9,7 +9,7 @@ import msgspec
 
 from slimjobs.core.node.history.api import HistoryQueries
 from slimjobs.core.node.history.filters import TIME_FORMS
-from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.core.node.history.rendering import OutcomeJson, RecentJson
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.openapi import examples
 from slimjobs.http.responses import HttpResponse, json_response
@@ -17,34 +17,12 @@ from slimjobs.http.routes.declaration import JSON_TYPE, ResponseSpec, RouteGroup
 from slimjobs.http.routes.history import JOB_FILTER, REFUSALS, START_HEADERS
 from slimjobs.http.routes.history_lists import start_headers
 from slimjobs.http.routes.parameters import STALE, RouteArguments, bad_request, instant, integer
-from slimjobs.projections.history.views import HistoryStatus, JobLoad, RecentOutcome
+from slimjobs.projections.history.views import HistoryStatus, JobLoad
 
 LIMIT: Final = integer("limit", 1, 100, 20, 20, "The most runs for each definition.")
 TIME: Final = msgspec.structs.replace(instant("time", "The moment."), required=True)
 
 group: Final = RouteGroup("history")
-
-
-class OutcomeJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
-    """A run that succeeded or failed. `StartTimestamp` is -1 if it never got a slot."""
-
-    id: str
-    job: str
-    status: HistoryStatus
-    reason: str
-    start_timestamp: int
-    finish_timestamp: int
-
-
-class RecentJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """The last outcomes of the definition `Job`, latest first."""
-
-    job: str
-    runs: Sequence[OutcomeJson]
-
-
-def _outcome_json(run: RecentOutcome) -> OutcomeJson:
-    return OutcomeJson(run_id_text(run.id), run.job, run.status, run.reason, run.admitted_at, run.ended_at)
 
 
 _EXAMPLE: Final = OutcomeJson(examples.ID, "fibonacci", HistoryStatus.SUCCEEDED, "", examples.AT, examples.AT + 900)
@@ -67,8 +45,7 @@ _EXAMPLE: Final = OutcomeJson(examples.ID, "fibonacci", HistoryStatus.SUCCEEDED,
 async def list_recent(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     def encoded(history: HistoryQueries) -> HttpResponse:  # in the query's thread
         result = history.recent(arguments[LIMIT])
-        shown = [RecentJson(name, list(map(_outcome_json, runs))) for name, runs in result.value.items()]
-        return json_response(200, shown, result.index, start_headers(result.start))
+        return json_response(200, result.value, result.index, start_headers(result.start))
 
     return await api.service.history.read(encoded, internal=context.caller.internal, stale=arguments[STALE])
 

@@ -43,7 +43,7 @@ from slimjobs.http.routes.parameters import (
     switch,
 )
 from slimjobs.http.schemas.responses import run_json, status_json
-from slimjobs.projections.history.views import HistoryRun
+from slimjobs.projections.history.rows import StoredRun
 from slimjobs.projections.runs.listing import MAX_STATUS_ROWS
 from slimjobs.projections.views import DefinitionStatus, RunDetail, RunPage, RunRow, RunStatus, Status
 
@@ -256,7 +256,7 @@ async def show_status(api: ApiContext, context: RequestContext, arguments: Route
     return json_response(200, status_json(status, context.caller.internal), reply.index)
 
 
-def _with_last_ended(status: DefinitionStatus, run: HistoryRun | None) -> DefinitionStatus:
+def _with_last_ended(status: DefinitionStatus, run: StoredRun | None) -> DefinitionStatus:
     if run is None or (status.last_ended is not None and status.last_ended.finish_timestamp >= run.ended_at):
         return status
     name, times = job_object_name(run.job, run.id), (run.enqueued_at, run.admitted_at, run.ended_at)
@@ -286,9 +286,9 @@ async def _refusal(api: ApiContext, reply: Reply, context: RequestContext) -> Ht
         past = (
             None
             if unknown.history
-            else await _from_history(api, context, lambda history: history.run(unknown.run).value)
+            else await _from_history(api, context, lambda history: history.row(unknown.run).value)
         )
-        if unknown.history or (past is not None and past.run.job == unknown.job):
+        if unknown.history or (past is not None and past.job == unknown.job):
             path = f"/runs/{run_id_text(unknown.run)}"
             response = problem(
                 PROBLEM_TYPES[UnknownRun],

@@ -93,7 +93,7 @@ async def wait_for_end(
 async def _from_history(api: ApiContext, run: RunId, internal: bool) -> CreatedJson | None:
     """The outcome of a run that was deleted, or has expired before its request was repeated."""
     with suppress(HistoryError):
-        past = await api.service.history.read(lambda history: history.run(run).value, internal=internal)
+        past = await api.service.history.read(lambda history: history.row(run).value, internal=internal)
         if past is not None:
-            return CreatedJson(run_id_text(run), past.run.status, past.run.reason)
+            return CreatedJson(run_id_text(run), past.status, past.reason)
     return None

@@ -7,11 +7,11 @@ from typing import Final
 from slimjobs.eventlog.events import archives, cluster, foreign_jobs, retention
 from slimjobs.projections.history.gaps import without_times_after
 from slimjobs.projections.history.mapping import Located, RowMapper, Rules, operation
-from slimjobs.projections.history.views import ChangeSubject
+from slimjobs.projections.history.views import ChangeTopic
 
 
 def _change_member(mapper: RowMapper, located: Located, event: cluster.MemberNamed | cluster.MemberDropped) -> None:
-    topic, index = ChangeSubject.MEMBER, located[0]
+    topic, index = ChangeTopic.MEMBER, located[0]
     before, is_unknown = mapper.previous(topic, event.name, index)
     after = event if isinstance(event, cluster.MemberNamed) else None
     mapper.set_current(topic, event.name, index, after, private=True)
@@ -21,18 +21,18 @@ def _change_member(mapper: RowMapper, located: Located, event: cluster.MemberNam
 def _reset_clock(mapper: RowMapper, located: Located, event: cluster.ClockReset) -> None:
     mapper.progress.start = without_times_after(mapper.progress.start, event.to_ms)
     mapper.progress.dropped = without_times_after(mapper.progress.dropped, event.to_ms)
-    mapper.add_change(located, ChangeSubject.CLUSTER, "", action="ClockReset", after=event)
+    mapper.add_change(located, ChangeTopic.CLUSTER, "", action="ClockReset", after=event)
 
 
 RULES: Final[Rules] = {
     cluster.MemberNamed: _change_member,
     cluster.MemberDropped: _change_member,
     cluster.ClockReset: _reset_clock,
-    cluster.ClusterFounded: operation(ChangeSubject.CLUSTER, "Founded", name_field="cluster"),
-    cluster.LevelRaised: operation(ChangeSubject.CLUSTER, "LevelRaised"),
-    cluster.LeaderTransferRequested: operation(ChangeSubject.CLUSTER, "LeaderTransferred"),
-    retention.HistoryDropped: operation(ChangeSubject.CLUSTER, "HistoryDropped", name_field="name"),
-    archives.ArchiveForgotten: operation(ChangeSubject.CLUSTER, "ArchiveForgotten", name_field="archive"),
+    cluster.ClusterFounded: operation(ChangeTopic.CLUSTER, "Founded", name_field="cluster"),
+    cluster.LevelRaised: operation(ChangeTopic.CLUSTER, "LevelRaised"),
+    cluster.LeaderTransferRequested: operation(ChangeTopic.CLUSTER, "LeaderTransferred"),
+    retention.HistoryDropped: operation(ChangeTopic.CLUSTER, "HistoryDropped", name_field="name"),
+    archives.ArchiveForgotten: operation(ChangeTopic.CLUSTER, "ArchiveForgotten", name_field="archive"),
     archives.ArchiveAdvanced: None,
     cluster.Checkpoint: None,
     cluster.CheckpointAgreed: None,

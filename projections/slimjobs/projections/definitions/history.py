@@ -9,11 +9,11 @@ from slimjobs.projections.history.mapping import Located, RowMapper, Rules, is_p
 from slimjobs.projections.history.rows import (
     StoredDependency,
 )
-from slimjobs.projections.history.views import ChangeSubject
+from slimjobs.projections.history.views import ChangeTopic
 
 
 def _change(mapper: RowMapper, located: Located, event: cluster.DefinitionDeclared | cluster.DefinitionRemoved) -> None:
-    topic, name, index = ChangeSubject.DEFINITION, event.name, located[0]
+    topic, name, index = ChangeTopic.DEFINITION, event.name, located[0]
     before, is_unknown = mapper.previous(topic, name, index)
     after = event if isinstance(event, cluster.DefinitionDeclared) else None
     mapper.set_current(topic, name, index, after, private=mapper.is_job_private(name, index))

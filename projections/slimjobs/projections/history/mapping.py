@@ -27,7 +27,7 @@ from slimjobs.projections.history.rows import (
     value_key,
 )
 from slimjobs.projections.history.statistics import HOUR_MS, Sums
-from slimjobs.projections.history.views import ChangeSubject, HistoryOutput, HistoryStatus
+from slimjobs.projections.history.views import ChangeTopic, HistoryOutput, HistoryStatus
 from slimjobs.projections.state import DEFAULT_DEFINITION
 
 Located = tuple[int, int, Record, Event]
@@ -114,12 +114,12 @@ class RowMapper:
 
     # Changes --------------------------------------------------------------------------------------------------------
 
-    def current(self, topic: ChangeSubject, name: str) -> CurrentValue | None:
+    def current(self, topic: ChangeTopic, name: str) -> CurrentValue | None:
         """The latest known value of a definition, schedule, member or restriction."""
         key = value_key(topic, name)
         return self.rows.values[key] if key in self.rows.values else self.stored.current_value(key)
 
-    def previous(self, topic: ChangeSubject, name: str, index: int) -> tuple[Event | None, bool]:
+    def previous(self, topic: ChangeTopic, name: str, index: int) -> tuple[Event | None, bool]:
         """The value that an event at this index replaces, if there is one, and whether that is unknown.
 
         It can be unknown only in a log that begins before its oldest snapshot.
@@ -128,21 +128,21 @@ class RowMapper:
         is_unknown = index <= self.progress.snapshot_index and (known is None or known.index > index)
         return None if known is None or is_unknown else known.event, is_unknown
 
-    def set_current(self, topic: ChangeSubject, name: str, index: int, event: Event | None, *, private: bool) -> None:
+    def set_current(self, topic: ChangeTopic, name: str, index: int, event: Event | None, *, private: bool) -> None:
         """Remember the value with which the next change is compared. None removes it."""
         self.rows.values[value_key(topic, name)] = None if event is None else CurrentValue(index, event, private)
 
     def is_job_private(self, job: str, index: int, *, may_use_default: bool = True) -> bool:
         """Whether a job was private at this index. If its definition is unknown, it counts as private."""
-        own = self.current(ChangeSubject.DEFINITION, job)
+        own = self.current(ChangeTopic.DEFINITION, job)
         if own is None and job and may_use_default and index > self.progress.snapshot_index:
-            own = self.current(ChangeSubject.DEFINITION, DEFAULT_DEFINITION)
+            own = self.current(ChangeTopic.DEFINITION, DEFAULT_DEFINITION)
         return own is None or own.index > index or is_private(own.event)
 
     def add_change(
         self,
         located: Located,
-        topic: ChangeSubject,
+        topic: ChangeTopic,
         name: str,
         *,
         action: str = "",
@@ -178,7 +178,7 @@ Rules = Mapping[type, Rule | None]
 """The rule for each type of event. None: the history does not show it."""
 
 
-def operation(topic: ChangeSubject, action: str, *, name_field: str = "") -> Rule:
+def operation(topic: ChangeTopic, action: str, *, name_field: str = "") -> Rule:
     """The rule that lists an event among the changes, with its caller and its fields.
 
     `name_field` is the event's field that names what it acts on. External callers see the change only if the event has

@@ -16,9 +16,9 @@ from slimjobs.eventlog.events.cluster import DependencyChanged
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.runs import RunBound, RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
-from slimjobs.projections.history.views import ChangeSubject, HistoryRunEvent, HistoryStart, HistoryStatus
+from slimjobs.projections.history.views import ChangeTopic, HistoryRunEvent, HistoryStart, HistoryStatus
 
 POSITION_BITS: Final = 22
 """`seq` is `index << POSITION_BITS | position`."""
@@ -111,6 +111,16 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
         return bool(self.seq & UNKNOWN_POSITIONS)
 
     @property
+    def lacks_details(self) -> bool:
+        """Whether its caller, its definition, some of its events or its outcome are unknown."""
+        return self.partial or self.reason == OUTCOME_UNKNOWN
+
+    @property
+    def uid(self) -> str:
+        """The uid of its object; empty if it never had one."""
+        return next((each.event.uid for each in self.events if isinstance(each.event, RunBound)), "")
+
+    @property
     def end_index(self) -> int:
         """The index of the record with which it ended; that of its last event if it has not."""
         ending = (each for each in self.events if self.recorded_at + each.at == self.ended_at)
@@ -135,6 +145,10 @@ class StoredTrigger(msgspec.Struct, array_like=True, gc=False):
     overrides: Overrides
     path: str
     declared: bool = False
+
+
+NO_TRIGGER: Final = StoredTrigger(0, Overrides(), "")
+"""Stands in for the row of a run that has neither overrides nor a path."""
 
 
 class StoredDependency(msgspec.Struct, array_like=True, gc=False):
@@ -166,7 +180,7 @@ class StoredChange(msgspec.Struct, array_like=True, gc=False):
 
     seq: int
     at: int
-    kind: ChangeSubject
+    kind: ChangeTopic
     name: str
     job: str
     action: str
@@ -221,6 +235,6 @@ def kind_of_cause(cause: str) -> ActorKind | None:
     return _KINDS.get(cause.partition(" ")[0])
 
 
-def value_key(kind: ChangeSubject, name: str) -> str:
+def value_key(kind: ChangeTopic, name: str) -> str:
     """The key of a `CurrentValue`."""
     return f"{kind}/{name}"

@@ -20,7 +20,7 @@ from slimjobs.projections.history.rows import (
     StoredDependency,
     value_key,
 )
-from slimjobs.projections.history.views import ChangeSubject
+from slimjobs.projections.history.views import ChangeTopic
 from slimjobs.projections.queues.history import as_dependency
 from slimjobs.projections.queues.restrictions import event_of
 from slimjobs.projections.state import DEFAULT_DEFINITION, HistoryEvent, State, caller_bytes
@@ -35,23 +35,23 @@ def rows_of_state(state: State, first_index: int) -> Iterator[NewRows]:
         declared = DefinitionDeclared(version.number, version.name, version.source, version.definition)
         rows = NewRows(definitions={version.number: declared})
         if state.current.get(version.name) == version.number:
-            rows.values[value_key(ChangeSubject.DEFINITION, version.name)] = CurrentValue(state.index, declared)
+            rows.values[value_key(ChangeTopic.DEFINITION, version.name)] = CurrentValue(state.index, declared)
         else:
             rows.replaced[version.number] = state.index << POSITION_BITS
         yield rows
     for each in state.schedules.by_id.values():
         added = ScheduleAdded(each.schedule, each.job, each.source, each.plan, each.next_due, author=each.author)
-        key = value_key(ChangeSubject.SCHEDULE, schedule_id_text(each.schedule))
+        key = value_key(ChangeTopic.SCHEDULE, schedule_id_text(each.schedule))
         number = state.current.get(each.job, state.current.get(DEFAULT_DEFINITION))
         private = number is None or state.versions[number].definition.visibility is not Visibility.PUBLIC
         yield NewRows(values={key: CurrentValue(state.index, added, private)})
     rows = NewRows()
     for name, node in state.members.items():
-        rows.values[value_key(ChangeSubject.MEMBER, name)] = CurrentValue(state.index, MemberNamed(name, node))
+        rows.values[value_key(ChangeTopic.MEMBER, name)] = CurrentValue(state.index, MemberNamed(name, node))
     restrictions = (*state.restrictions.pauses.items(), *state.restrictions.limits.items())
     for position, (name, restriction) in enumerate(restrictions, UNKNOWN_POSITIONS + len(state.dependencies)):
         stored = as_dependency(change := event_of(name, restriction))
-        rows.values[value_key(ChangeSubject.QUEUE, stored.name)] = CurrentValue(state.index, change)
+        rows.values[value_key(ChangeTopic.QUEUE, stored.name)] = CurrentValue(state.index, change)
         if first_index == state.index + 1:
             seq = state.index << POSITION_BITS | position
             rows.dependencies.append(StoredDependency(seq, restriction.since, stored))

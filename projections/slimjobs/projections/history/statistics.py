@@ -6,14 +6,14 @@ Durations are counted by their first two digits. That is at most 5 % off, and ta
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from itertools import accumulate
 from typing import Final
 
 import msgspec
 
 from slimjobs.eventlog.events.runs import CANCELLED
-from slimjobs.projections.history.views import HistoryStatus, Percentiles, StepStats
+from slimjobs.projections.history.views import HistoryStatus
 
 HOUR_MS: Final = 3_600_000
 DAY_MS: Final = 24 * HOUR_MS
@@ -71,13 +71,6 @@ class Sums(msgspec.Struct, array_like=True, gc=False):
                 else:
                     mine.pop(duration, None)
 
-    def stats(self) -> StepStats:
-        """The sums as readers get them."""
-        outcomes = self.succeeded, self.failed, self.deleted
-        end = self.start + self.step
-        durations = _percentiles(self.waited), _percentiles(self.ran)
-        return StepStats(self.job, self.start, end, *outcomes, *durations, self.cancelled)
-
 
 def sums_prefix(step: int, start: int) -> str:
     """The beginning of the keys of sums with this step and start."""
@@ -89,11 +82,8 @@ def rounded(duration_ms: int) -> int:
     return duration_ms if duration_ms < 100 else round(duration_ms, 2 - len(str(duration_ms)))
 
 
-def _percentiles(counts: Mapping[int, int]) -> Percentiles | None:
-    """By the nearest-rank method, so each is the duration of some run."""
-    if not counts:
-        return None
+def percentiles(counts: Mapping[int, int], percents: Iterable[int]) -> list[int]:
+    """Percentiles of at least one counted duration, by the nearest-rank method: each is the duration of some run."""
     durations = sorted(counts)
     ranks = list(accumulate(map(counts.__getitem__, durations)))
-    p50, p90, p99 = (durations[bisect_left(ranks, ranks[-1] * percent / 100)] for percent in (50, 90, 99))
-    return Percentiles(p50, p90, p99, durations[-1])
+    return [durations[bisect_left(ranks, ranks[-1] * percent / 100)] for percent in percents]

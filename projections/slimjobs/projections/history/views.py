@@ -1,4 +1,4 @@
-"""Filters and results of history queries, as plain structs. Times are Unix ms, -1 for none."""
+"""The values that the history shares with its callers: statuses, gaps and filters. Times are Unix ms, -1 for none."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Generic, TypeVar
 import msgspec
 
 from slimjobs.eventlog.events.actors import Actor
-from slimjobs.eventlog.events.definitions import Definition, Overrides
+from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId
@@ -115,39 +115,6 @@ class RunFilter(msgspec.Struct, frozen=True):
     strict_from: bool = False
 
 
-class HistoryRun(msgspec.Struct, frozen=True):
-    """A run, live or expired. `args` and `image` are the effective ones; `exit_code` is that of the last attempt.
-
-    `index` is that of the record that enqueued it. `listed`: the routes under /job still have it. `partial`: it was
-    enqueued before the history begins, or its definition is unknown, so its actor or arguments may be missing; or
-    it had too many events to keep all. `cause` is that of the record. For external callers, `actor` is None and
-    `cause` is empty, and `args` is empty if the arguments may come from a pod template. `retried`: it has a retry.
-    """
-
-    id: RunId
-    job: str
-    status: HistoryStatus
-    index: int
-    enqueued_at: int
-    admitted_at: int
-    ended_at: int
-    reason: str
-    attempts: int
-    exit_code: int | None
-    args: tuple[str, ...]
-    image: str
-    path: str
-    overrides: Overrides
-    cause: str
-    actor: Actor | None
-    schedule: ScheduleId | None
-    instant: int
-    listed: bool
-    partial: bool
-    retry_of: RunId | None = None
-    retried: bool = False
-
-
 class RetrySource(msgspec.Struct, frozen=True, gc=False):
     """What a retry needs of a run. `external`: an external caller is known to have triggered it.
 
@@ -199,17 +166,6 @@ class HistoryRunEvent(msgspec.Struct, frozen=True):
     actor: Actor | None = None
 
 
-class HistoryAttempt(msgspec.Struct, frozen=True):
-    """One pod or process of a run. `has_output`: the end of its output is kept."""
-
-    number: int
-    started_at: int = -1
-    ended_at: int = -1
-    exit_code: int | None = None
-    reason: str = ""
-    has_output: bool = False
-
-
 class HistoryWait(msgspec.Struct, frozen=True, rename="pascal"):
     """What held a queued run back from `since` to `until` (-1: it still does), from the record at `index` on."""
 
@@ -219,22 +175,6 @@ class HistoryWait(msgspec.Struct, frozen=True, rename="pascal"):
     since: int
     until: int = -1
     index: int = 0
-
-
-class HistoryRunDetail(msgspec.Struct, frozen=True):
-    """Everything about one run. `definition` is the effective one, None if unknown. `uid` is that of its object.
-
-    Texts from the orchestrator and the definition are not redacted for external callers; rendering does that.
-    """
-
-    run: HistoryRun
-    uid: str
-    definition: Definition | None
-    events: tuple[HistoryRunEvent, ...]
-    attempts: tuple[HistoryAttempt, ...]
-    waits: tuple[HistoryWait, ...]
-    retries: tuple[RunId, ...] = ()
-    parent: RunId | None = None
 
 
 class HistoryOutput(msgspec.Struct, frozen=True):
@@ -258,33 +198,7 @@ class StatsFilter(msgspec.Struct, frozen=True):
     job: str | None = None
 
 
-class Percentiles(msgspec.Struct, frozen=True, gc=False):
-    """Durations in ms, rounded to two significant digits."""
-
-    p50: int
-    p90: int
-    p99: int
-    max: int
-
-
-class StepStats(msgspec.Struct, frozen=True, gc=False):
-    """The runs of a job that ended in one step. Durations are of runs that succeeded or failed; None without any.
-
-    Runs that were `cancelled` do not count as failed.
-    """
-
-    job: str
-    from_ms: int
-    to_ms: int
-    succeeded: int
-    failed: int
-    deleted: int
-    waited: Percentiles | None
-    ran: Percentiles | None
-    cancelled: int = 0
-
-
-class ChangeSubject(enum.StrEnum):
+class ChangeTopic(enum.StrEnum):
     """What was changed. `Cluster` stands for operations on the service as a whole."""
 
     DEFINITION = "Definition"
@@ -298,52 +212,10 @@ class ChangeFilter(msgspec.Struct, frozen=True):
     """Selects changes. `from_ms` is inclusive, `to_ms` exclusive; `caller` is as in `RunFilter`."""
 
     job: str | None = None
-    kind: ChangeSubject | None = None
+    kind: ChangeTopic | None = None
     from_ms: int | None = None
     to_ms: int | None = None
     caller: str | None = None
-
-
-class FieldChange(msgspec.Struct, frozen=True):
-    """A field such as `Image` or `Resources.Limits.cpu`, and its JSON values. None: the field was absent."""
-
-    field: str
-    before: object
-    after: object
-
-
-class HistoryChange(msgspec.Struct, frozen=True):
-    """A change. `name` is that of the definition or member, or the id of the schedule or cluster.
-
-    `action` is Added, Changed, Removed, Paused or Resumed; for a queue also Limited or LimitRemoved; for the cluster
-    Founded, Restored, LevelRaised, ClockReset, LeaderTransferred, HistoryDropped or ArchiveForgotten. `partial`: the
-    previous value is unknown.
-
-    External callers get no `actor` and no `cause`, and fields as they see them in events.
-    """
-
-    index: int
-    position: int
-    at: int
-    kind: ChangeSubject
-    name: str
-    job: str
-    action: str
-    cause: str
-    actor: Actor | None
-    fields: tuple[FieldChange, ...]
-    partial: bool = False
-
-
-class RecentOutcome(msgspec.Struct, frozen=True, gc=False):
-    """A run that succeeded or failed."""
-
-    id: RunId
-    job: str
-    status: HistoryStatus
-    reason: str
-    admitted_at: int
-    ended_at: int
 
 
 class JobLoad(msgspec.Struct, frozen=True, rename="pascal", gc=False):

@@ -1,14 +1,14 @@
-"""What a run waited for in its queue, and its attempts, from its row and the changes of its dependencies."""
+"""What a run waited for in its queue, from its row and the changes of its dependencies."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 
-from slimjobs.eventlog.events.runs import AttemptEnded, AttemptStarted, RunDue
+from slimjobs.eventlog.events.runs import RunDue
 from slimjobs.projections.history.rows import POSITION_BITS, StoredDependency, StoredRun
-from slimjobs.projections.history.views import HistoryAttempt, HistoryRunEvent, HistoryWait
+from slimjobs.projections.history.views import HistoryRunEvent, HistoryWait
 from slimjobs.projections.runs.why import delay_detail
 from slimjobs.projections.views import WhyKind
 
@@ -112,19 +112,3 @@ def rebased(wait: HistoryWait, resets: Iterable[HistoryRunEvent]) -> HistoryWait
     """The wait with its start lowered to the time of any later clock reset, as the state does it."""
     earliest = min((each.at for each in resets if each.index > wait.index), default=wait.since)
     return msgspec.structs.replace(wait, since=min(wait.since, earliest, wait.since if wait.until < 0 else wait.until))
-
-
-def attempts_of(events: Iterable[HistoryRunEvent], with_output: Collection[int]) -> tuple[HistoryAttempt, ...]:
-    """The attempts that the events of a run mention."""
-    attempts: dict[int, HistoryAttempt] = {}
-    for event in (each.event for each in events):
-        if isinstance(event, AttemptStarted | AttemptEnded):
-            known = attempts.get(event.attempt, HistoryAttempt(event.attempt, has_output=event.attempt in with_output))
-            if isinstance(event, AttemptStarted):
-                known = msgspec.structs.replace(known, started_at=event.started_at_ms)
-            else:
-                known = msgspec.structs.replace(
-                    known, ended_at=event.ended_at_ms, exit_code=event.exit_code, reason=event.reason
-                )
-            attempts[event.attempt] = known
-    return tuple(attempts.values())

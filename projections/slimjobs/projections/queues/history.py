@@ -16,7 +16,7 @@ from slimjobs.eventlog.events.cluster import DependencyChanged
 from slimjobs.projections.definitions.history import add_dependency
 from slimjobs.projections.history.mapping import Located, RowMapper, Rules
 from slimjobs.projections.history.rows import POSITION_BITS, StoredDependency, StoredRun
-from slimjobs.projections.history.views import ChangeSubject, HistoryWait
+from slimjobs.projections.history.views import ChangeTopic, HistoryWait
 from slimjobs.projections.history.waiting import Holders, queue_exit
 from slimjobs.projections.queues.restrictions import describe_restriction, kind_of, restriction_of
 from slimjobs.projections.views import WhyKind
@@ -40,7 +40,7 @@ def as_dependency(event: queues.QueueEvent) -> DependencyChanged:
 
 def _restrict(mapper: RowMapper, located: Located, event: queues.QueueEvent) -> None:
     index, _, record, _ = located
-    topic, job, stored = ChangeSubject.QUEUE, event.job, as_dependency(event)
+    topic, job, stored = ChangeTopic.QUEUE, event.job, as_dependency(event)
     add_dependency(mapper, located, stored)
     before, is_unknown = mapper.previous(topic, stored.name, index)
     after = None if restriction_of(event, record.at) is None else event

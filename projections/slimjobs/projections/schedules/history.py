@@ -8,12 +8,12 @@ from typing import Any, Final
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.projections.history.mapping import Located, RowMapper, Rules, operation
-from slimjobs.projections.history.views import ChangeSubject
+from slimjobs.projections.history.views import ChangeTopic
 
 
 def has_trusted_author(mapper: RowMapper, schedule: schedules.ScheduleId) -> bool:
     """Whether a schedule is known not to come from an external caller."""
-    known = mapper.current(ChangeSubject.SCHEDULE, schedules.schedule_id_text(schedule))
+    known = mapper.current(ChangeTopic.SCHEDULE, schedules.schedule_id_text(schedule))
     if known is None or not isinstance(known.event, schedules.ScheduleAdded):
         return False
     return known.event.source is not Source.API or known.event.author is schedules.Author.INTERNAL
@@ -27,7 +27,7 @@ def _fire(mapper: RowMapper, _: Located, event: schedules.ScheduleFired | schedu
 
 def _change(mapper: RowMapper, located: Located, event: Any, action: str = "") -> None:
     """With an `action`, the change shows no values. Without one, the event replaces or removes the schedule."""
-    topic, name, index = ChangeSubject.SCHEDULE, schedules.schedule_id_text(event.schedule), located[0]
+    topic, name, index = ChangeTopic.SCHEDULE, schedules.schedule_id_text(event.schedule), located[0]
     before, is_unknown = mapper.previous(topic, name, index)
     job = event.job or getattr(before, "job", "")
     known, is_job_private = mapper.current(topic, name), mapper.is_job_private(job, index)
@@ -47,7 +47,7 @@ RULES: Final[Rules] = {
     schedules.ScheduleResumed: partial(_change, action="Resumed"),
     schedules.ScheduleFired: _fire,
     schedules.ScheduleMadeUp: _fire,
-    schedules.BackupRestored: operation(ChangeSubject.CLUSTER, "Restored"),
+    schedules.BackupRestored: operation(ChangeTopic.CLUSTER, "Restored"),
     schedules.ScheduleRetimed: None,
     schedules.ScheduleSkipped: None,
     schedules.BackupExpected: None,

@@ -10,6 +10,7 @@ from unittest.mock import patch
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.node.history import transfer
@@ -21,7 +22,7 @@ from slimjobs.projections.history import rules
 from slimjobs.projections.history.views import HistoryStart, RunFilter
 from tests.core.decide.support.log_builder import CONFIGURATIONS, LogBuilder
 from tests.core.node.history.support.logs import LoggedDirectory
-from tests.core.node.history.support.oracle import all_pages, assert_equals_fold
+from tests.core.node.history.support.oracle import all_pages, assert_equals_fold, ids_of
 from tests.seeds import seeds
 
 LIMITS = Limits(queued_jobs=12, finished_jobs=3)
@@ -153,6 +154,11 @@ def test_store_equals_fold_of_long_history(seed):
     play([(random_steps(rng, 8), rng.randrange(len(FAULTS)), rng.randrange(21)) for _ in range(30)])
 
 
+def runs_without_waits(reader):
+    runs = ids_of(all_pages(reader.runs, RunFilter()))
+    return [(replace(reader.run(run).value, waits=()), reader.row(run).value.listed) for run in runs]
+
+
 @pytest.mark.parametrize("level", [2, 3])
 @pytest.mark.parametrize("keeps_store", [False, True])
 @pytest.mark.parametrize("seed", seeds(10, fast=1))
@@ -167,7 +173,7 @@ def test_backfill_gives_the_history_of_the_whole_log(tmp_path, seed, keeps_store
         first = log.snapshot() + 1
         builder.run_steps(random_steps(rng, 30))
         with closing(log.peer()) as peer, peer.reading() as reader:
-            whole = [reader.run(row.id).value for row in all_pages(reader.runs, RunFilter())]
+            whole = runs_without_waits(reader)
         log.drop_before(first)
         with log.history() as reader:
             assert assert_equals_fold(reader, log.records).index == first
@@ -175,6 +181,6 @@ def test_backfill_gives_the_history_of_the_whole_log(tmp_path, seed, keeps_store
         backfill(log, level=level)
         with log.history() as reader:
             assert assert_equals_fold(reader, log.records) == HistoryStart()
-            copied = [reader.run(row.id).value for row in all_pages(reader.runs, RunFilter())]
-        assert [(each.run, each.events) for each in copied] == [(each.run, each.events) for each in whole]
+            copied = runs_without_waits(reader)
+        assert copied == whole
         assert not transfer.wanted_gaps(log.store.writer.progress)

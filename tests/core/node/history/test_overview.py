@@ -18,7 +18,7 @@ from slimjobs.eventlog.events.runs import CANCELLED, RunFailed
 from slimjobs.projections.history.views import HistoryStatus, JobLoad, RunFilter
 from tests.core.decide.support.log_builder import FIB, LogBuilder
 from tests.core.node.history.support.logs import LoggedDirectory
-from tests.core.node.history.support.oracle import all_pages, fold_runs
+from tests.core.node.history.support.oracle import all_pages, fold_runs, ids_of
 
 ONE_SLOT = msgspec.structs.replace(FIB, number_parallel_job=1)
 PRIVATE = msgspec.structs.replace(ONE_SLOT, visibility=Visibility.PRIVATE)
@@ -45,8 +45,12 @@ def ended(builder, job, exit_code=0):
     return run
 
 
+def recent(history, limit):
+    return {each.job: each.runs for each in history.recent(limit).value}
+
+
 def recent_ids(history, limit):
-    return {name: [run.id for run in runs] for name, runs in history.recent(limit).value.items()}
+    return {name: ids_of(runs) for name, runs in recent(history, limit).items()}
 
 
 def test_recent_spans_versions_of_a_definition(log, builder, monkeypatch):
@@ -58,7 +62,7 @@ def test_recent_spans_versions_of_a_definition(log, builder, monkeypatch):
     builder.append((RunFailed(cancelled, CANCELLED, ""),))
     with log.history() as history:
         assert recent_ids(history, 9) == {"default": [other], "fib": [last, failed, oldest]}
-        assert [run.status for run in history.recent(2).value["fib"]] == [HistoryStatus.SUCCEEDED, HistoryStatus.FAILED]
+        assert [run.status for run in recent(history, 2)["fib"]] == [HistoryStatus.SUCCEEDED, HistoryStatus.FAILED]
         monkeypatch.setattr(overview, "MAX_OUTCOMES", 2)
         assert recent_ids(history, 9) == {"default": [other], "fib": [last]}
 
@@ -90,7 +94,7 @@ def test_recent_reads_few_rows_of_a_long_history(log, builder):
         for public in (None, public_jobs(builder.state)):
             history = HistoryReader(connection, public)
             connection.set_progress_handler(lambda: steps.append(100), 100)
-            assert len(history.recent(5).value["fib"]) == 5
+            assert len(recent(history, 5)["fib"]) == 5
         assert sum(steps) < 5000
 
 
@@ -110,9 +114,9 @@ def test_loads_and_queued_runs_match_the_fold(log, builder, seed, monkeypatch):
             expected = [JobLoad(job, counts[job, True], counts[job, False]) for job in sorted({j for j, _ in counts})]
             assert history.loads(at).value == expected
             assert history.loads(at, "fib").value == [each for each in expected if each.job == "fib"]
-            assert {run.id for run in all_pages(history.runs, RunFilter(queued_at=at))} == queued
+            assert set(ids_of(all_pages(history.runs, RunFilter(queued_at=at)))) == queued
             most_queued = max(most_queued, len(queued))
-        started = {run.id for run in all_pages(history.runs, RunFilter(started=True))}
+        started = set(ids_of(all_pages(history.runs, RunFilter(started=True))))
         assert started == {id for id, run in runs.items() if run["admitted_at"] >= 0} != runs.keys()
     assert most_queued > 2
 

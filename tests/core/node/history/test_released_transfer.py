@@ -11,7 +11,7 @@ from slimjobs.projections.history.views import HistoryStart, RunFilter
 from tests.compatibility.mixed_versions.builds import SECOND_CODE, extract_release
 from tests.core.decide.support.log_builder import FIB, LogBuilder
 from tests.core.node.history.support.logs import LoggedDirectory
-from tests.core.node.history.support.oracle import assert_equals_fold
+from tests.core.node.history.support.oracle import assert_equals_fold, ids_of
 
 pytestmark = pytest.mark.slow
 
@@ -96,4 +96,4 @@ def test_release_keeps_a_store_with_a_gap_and_copies_from_this_code(tree, log):
     assert released.returncode == 0
     with log.store.reading() as reader:
         page = reader.runs(RunFilter(), 100)
-    assert (page.start, {row.id for row in page.value}) == (HistoryStart(), {run for _, run in log.builder.runs})
+    assert (page.start, set(ids_of(page.value))) == (HistoryStart(), {run for _, run in log.builder.runs})

@@ -12,7 +12,7 @@ from slimjobs.eventlog.events.queues import QueueLimitChanged
 from slimjobs.eventlog.events.record import Event
 from slimjobs.projections.history.mapping import operation
 from slimjobs.projections.history.rules import RULES
-from slimjobs.projections.history.views import ChangeFilter, ChangeSubject
+from slimjobs.projections.history.views import ChangeFilter, ChangeTopic
 from tests.core.decide.support.log_builder import FIB, LogBuilder
 from tests.core.node.history.support.logs import LoggedDirectory
 
@@ -22,8 +22,8 @@ def test_every_event_has_a_rule_or_is_left_out_on_purpose():
 
 
 def test_one_row_lists_an_operation_for_those_who_may_see_its_job(tmp_path, monkeypatch):
-    monkeypatch.setitem(RULES, QueueLimitChanged, operation(ChangeSubject.QUEUE, "Throttled", name_field="job"))
-    builder, of_queues = LogBuilder(), ChangeFilter(kind=ChangeSubject.QUEUE)
+    monkeypatch.setitem(RULES, QueueLimitChanged, operation(ChangeTopic.QUEUE, "Throttled", name_field="job"))
+    builder, of_queues = LogBuilder(), ChangeFilter(kind=ChangeTopic.QUEUE)
     builder.append((LevelRaised(2),))
     builder.configure({"fib": FIB, "secret": replace(FIB, visibility=Visibility.PRIVATE)})
     builder.append((QueueLimitChanged("fib", 1), QueueLimitChanged("secret", 1)))

@@ -33,7 +33,7 @@ from slimjobs.projections.state import State
 from tests.core.decide.support.log_builder import FIB, LogBuilder
 from tests.core.node.history.support.logs import LoggedDirectory, UnsyncedDirectory
 from tests.core.node.history.support.month import write_month
-from tests.core.node.history.support.oracle import all_pages, assert_equals_fold
+from tests.core.node.history.support.oracle import all_pages, assert_equals_fold, ids_of
 
 MIB = 1 << 20
 
@@ -169,7 +169,7 @@ def test_huge_record_stays_within_limit(tmp_path):
             assert settle(writer, log, tmp_path) <= 1.25 * size_limit(log.files.volume(), 0)
         with logged.store.reading() as reader:
             newest = reader.runs(RunFilter(), 1)
-            assert (newest.value[0].id, newest.start.partial) == (builder.runs[-1][1], True)
+            assert (ids_of(newest.value)[0], newest.start.partial) == (builder.runs[-1][1], True)
 
 
 @contextmanager

@@ -3,27 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable
-from typing import NamedTuple, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol, TypeVar
 
 from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.node.history.rendering import ChangeJson, HistoryRunDetailJson, HistoryRunJson, RecentJson, StatsJson
 from slimjobs.eventlog.events.runs import RunId
+from slimjobs.projections.history.rows import StoredRun
 from slimjobs.projections.history.views import (
     ChangeFilter,
-    HistoryChange,
     HistoryCondition,
     HistoryOutput,
     HistoryResult,
-    HistoryRun,
-    HistoryRunDetail,
     JobLoad,
-    RecentOutcome,
     RetryCounts,
     RetrySelection,
     RetrySkips,
     RunFilter,
     StatsFilter,
-    StepStats,
 )
+
+TOO_SLOW: Final = "The query took too long and was cancelled. Narrow it by job or by time."
 
 _T = TypeVar("_T")
 
@@ -67,11 +66,14 @@ class HistoryQueries(Protocol):
     fewer than `limit`, so only `next` says whether more follow.
     """
 
-    def runs(self, where: RunFilter, limit: int, before: int | None = None) -> HistoryResult[list[HistoryRun]]:
+    def runs(self, where: RunFilter, limit: int, before: int | None = None) -> HistoryResult[list[HistoryRunJson]]:
         """A page of runs."""
 
-    def run(self, run: RunId) -> HistoryResult[HistoryRunDetail | None]:
-        """One run."""
+    def run(self, run: RunId) -> HistoryResult[HistoryRunDetailJson | None]:
+        """One run, with its events, attempts and waits."""
+
+    def row(self, run: RunId) -> HistoryResult[StoredRun | None]:
+        """One run as it is stored. Nothing in it is redacted."""
 
     def listed_ids(self, where: RunFilter, limit: int) -> HistoryResult[bytearray]:
         """The concatenated ids of the runs that have not expired, oldest first. Raises `HistoryTooLarge`."""
@@ -87,19 +89,19 @@ class HistoryQueries(Protocol):
     def output(self, run: RunId, attempt: int | None = None) -> HistoryResult[HistoryOutput | None]:
         """The kept output of a failed attempt, by default of the last one that has any."""
 
-    def last_ended(self) -> HistoryResult[dict[str, HistoryRun]]:
-        """For each definition, its run that succeeded or failed last, without overrides and path: they may be large."""
+    def last_ended(self) -> HistoryResult[dict[str, StoredRun]]:
+        """For each definition, the `row` of its run that succeeded or failed last."""
 
-    def recent(self, limit: int) -> HistoryResult[dict[str, list[RecentOutcome]]]:
+    def recent(self, limit: int) -> HistoryResult[list[RecentJson]]:
         """For each definition, its last runs that succeeded or failed, latest first, without cancelled ones."""
 
     def loads(self, at: int, job: str | None = None) -> HistoryResult[list[JobLoad]]:
         """The jobs that had queued or admitted runs at this time, by name. Raises `HistoryTooLarge`."""
 
-    def stats(self, where: StatsFilter) -> HistoryResult[list[StepStats]]:
+    def stats(self, where: StatsFilter) -> HistoryResult[list[StatsJson]]:
         """The steps in which runs ended, by time and job. Raises `HistoryTooLarge`."""
 
-    def changes(self, where: ChangeFilter, limit: int, before: int | None = None) -> HistoryResult[list[HistoryChange]]:
+    def changes(self, where: ChangeFilter, limit: int, before: int | None = None) -> HistoryResult[list[ChangeJson]]:
         """A page of changes."""
 
 

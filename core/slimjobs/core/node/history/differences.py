@@ -11,7 +11,6 @@ from slimjobs.core.node.event_feed.cursor import OLDEST
 from slimjobs.core.node.event_feed.rendering import render_event
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.projections.history.rows import StoredChange
-from slimjobs.projections.history.views import FieldChange
 
 _NOT_SETTINGS: Final = frozenset(
     {"Index", "At", "Cause", "Type", "Job", "Name", "Number", "Schedule"}
@@ -20,8 +19,8 @@ _NOT_SETTINGS: Final = frozenset(
 _UNWRAPPED: Final = ("Definition.", "Plan.Overrides.", "Plan.")
 
 
-def changed_fields(change: StoredChange, *, internal: bool) -> tuple[FieldChange, ...]:
-    """The fields that differ. External callers get only what they see of the events."""
+def changed_fields(change: StoredChange, *, internal: bool) -> Iterator[tuple[str, object, object]]:
+    """Each field that differs, with its old and new value. External callers get only what they see of the events."""
     before, after = _fields(change.before, internal), _fields(change.after, internal)
     if change.action in ("Paused", "Resumed"):  # a paused queue may be paused again, with another end or reason
         paused = change.action == "Paused"
@@ -34,8 +33,8 @@ def changed_fields(change: StoredChange, *, internal: bool) -> tuple[FieldChange
         for name in parents & fields.keys():
             if fields[name] in ([], {}):
                 del fields[name]
-    return tuple(
-        FieldChange(name, before.get(name), after.get(name))
+    return (
+        (name, before.get(name), after.get(name))
         for name in names
         if before.get(name) != after.get(name) and not (is_whole and [] in (before.get(name), after.get(name)))
     )

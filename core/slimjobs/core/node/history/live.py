@@ -23,6 +23,7 @@ from slimjobs.core.machine.inputs import HistoryReport
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.node.history import transfer
 from slimjobs.core.node.history.api import (
+    TOO_SLOW,
     HistoryDamaged,
     HistoryError,
     HistoryHealth,
@@ -32,9 +33,10 @@ from slimjobs.core.node.history.api import (
     HistoryTimeout,
     HistoryUnavailable,
 )
+from slimjobs.core.node.history.conditions import PublicJobs
 from slimjobs.core.node.history.limits import BoundedWriter, NodeState, NoSpace, StoreDisplaced, ballast_of
 from slimjobs.core.node.history.problems import NO_SPACE, Losses, StoreFacts
-from slimjobs.core.node.history.reader import TOO_SLOW, HistoryReader, PublicJobs
+from slimjobs.core.node.history.reader import HistoryReader
 from slimjobs.core.node.history.schema import (
     STORE_NAME,
     is_damage,

@@ -17,6 +17,7 @@ from typing import Final, TypeVar
 
 from slimjobs.core.node.history.api import HistoryDamaged, HistoryError, HistoryQueries, HistoryUnavailable
 from slimjobs.core.node.history.reader import HistoryReader
+from slimjobs.core.node.history.rendering import ChangeJson, HistoryRunDetailJson, HistoryRunJson
 from slimjobs.core.node.history.schema import STORE_NAME, is_damage, open_for_reading, remove_store, wal_of
 from slimjobs.core.node.history.tables import Meta, Tables
 from slimjobs.core.node.history.transfer import import_chunk
@@ -28,13 +29,10 @@ from slimjobs.eventlog.storage.identity import read_identity
 from slimjobs.eventlog.storage.log_reader import LogReader, read_log
 from slimjobs.eventlog.storage.pages import PageReader
 from slimjobs.eventlog.storage.snapshots import snapshot_indices
-from slimjobs.projections.history.rows import POSITION_BITS
+from slimjobs.projections.history.rows import POSITION_BITS, StoredRun
 from slimjobs.projections.history.views import (
     ChangeFilter,
-    HistoryChange,
     HistoryResult,
-    HistoryRun,
-    HistoryRunDetail,
     RunFilter,
 )
 
@@ -113,16 +111,20 @@ class _RebuildingReader(HistoryReader):
         self.tables = Tables(self._rebuild())
         return super().transact(query)
 
-    def run(self, run: RunId) -> HistoryResult[HistoryRunDetail | None]:
+    def run(self, run: RunId) -> HistoryResult[HistoryRunDetailJson | None]:
         result = super().run(run)
         return super().run(run) if result.value is None and self._restore_trimmed() else result
 
-    def runs(self, where: RunFilter, limit: int, before: int | None = None) -> HistoryResult[list[HistoryRun]]:
+    def row(self, run: RunId) -> HistoryResult[StoredRun | None]:
+        result = super().row(run)
+        return super().row(run) if result.value is None and self._restore_trimmed() else result
+
+    def runs(self, where: RunFilter, limit: int, before: int | None = None) -> HistoryResult[list[HistoryRunJson]]:
         result = super().runs(where, limit, before)
         is_short = self._may_lack_rows(result.next, max(where.from_ms or 0, where.active_at or 0))
         return super().runs(where, limit, before) if is_short and self._restore_trimmed() else result
 
-    def changes(self, where: ChangeFilter, limit: int, before: int | None = None) -> HistoryResult[list[HistoryChange]]:
+    def changes(self, where: ChangeFilter, limit: int, before: int | None = None) -> HistoryResult[list[ChangeJson]]:
         result = super().changes(where, limit, before)
         is_short = self._may_lack_rows(result.next, where.from_ms or 0)
         return super().changes(where, limit, before) if is_short and self._restore_trimmed() else result

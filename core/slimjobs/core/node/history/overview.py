@@ -1,20 +1,24 @@
-"""Queries about all jobs at once: their recent outcomes, and their queues at a past moment."""
+"""Queries about all jobs at once: their recent outcomes, their queues at a past moment, and statistics."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
-from slimjobs.core.node.history.api import HistoryTooLarge
+from slimjobs.core.node.history.api import TOO_SLOW, HistoryTimeout, HistoryTooLarge
+from slimjobs.core.node.history.conditions import LAST_MS, Conditions, PublicJobs, of_runs, visible
+from slimjobs.core.node.history.rendering import OutcomeJson, RecentJson, StatsJson, stats_json
 from slimjobs.core.node.history.schema import IS_OUTCOME
-from slimjobs.core.node.history.tables import Tables, Value
-from slimjobs.eventlog.events.runs import RunId
-from slimjobs.projections.history.views import HistoryStatus, JobLoad, RecentOutcome
+from slimjobs.core.node.history.tables import Tables
+from slimjobs.eventlog.events.runs import CANCELLED, RunId, run_id_text
+from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS, Sums, sums_prefix
+from slimjobs.projections.history.views import HistoryStatus, JobLoad, RunFilter, StatsFilter
 
 MAX_OUTCOMES: Final = 5000
 """The most runs in one result. With many definitions, each gets fewer than were asked for."""
 
+MAX_STATS_ROWS: Final = 10_000
 MAX_JOBS: Final = 10_000
 CHUNK_ROWS: Final = 5000
 """SQLite sorts the rows of a GROUP BY in memory, so it gets this many at a time."""
@@ -30,43 +34,41 @@ _OUTCOMES: Final = f"""SELECT * FROM runs INDEXED BY runs_by_outcome WHERE {IS_O
 ) ORDER BY ended_at DESC LIMIT ?3"""
 
 
-def recent_outcomes(
-    tables: Tables, limit: int, is_public: Callable[[str], bool] | None
-) -> dict[str, list[RecentOutcome]]:
-    """See `HistoryQueries.recent`. `is_public` is None for an internal caller."""
-    is_visible = is_public or (lambda _: True)
+def recent_outcomes(tables: Tables, public: PublicJobs | None, limit: int) -> list[RecentJson]:
+    """See `HistoryQueries.recent`."""
+    is_visible = (public or PublicJobs(frozenset(), inverted=True)).includes
     names = [name for (name,) in tables.tuples(tuple[str], "name", "SELECT DISTINCT name FROM definitions")]
     names = sorted(filter(is_visible, names))
     limit = max(1, min(limit, MAX_OUTCOMES // max(1, len(names))))
-    recent = {}
+    recent = []
     for name in names:
         rows = tables.tuples(
             tuple[int, int, str, str, int, str, int],
             "ended_at, seq, hex(id), job, status, coalesce(reason, ''), coalesce(admitted_at, -1)",
             _OUTCOMES,
-            (name, is_public is None, limit),
+            (name, public is None, limit),
         )
         if outcomes := [
-            RecentOutcome(RunId(bytes.fromhex(run)), job, _STATUSES[status], reason, admitted_at, ended_at)
+            OutcomeJson(run_id_text(RunId(bytes.fromhex(run))), job, _STATUSES[status], reason, admitted_at, ended_at)
             for ended_at, _, run, job, status, reason, admitted_at in sorted(rows, reverse=True)
             if is_visible(job)
         ]:
-            recent[name] = outcomes
+            recent.append(RecentJson(name, outcomes))
     return recent
 
 
-def loads_at(tables: Tables, at: int, unfinished: Callable[[int | None], tuple[str, Sequence[Value]]]) -> list[JobLoad]:
-    """See `HistoryQueries.loads`. `unfinished` gives the WHERE clause for the runs of that moment before a `seq`."""
+def loads_at(tables: Tables, public: PublicJobs | None, at: int, only_job: str | None) -> list[JobLoad]:
+    """See `HistoryQueries.loads`."""
     queued, occupied, before = Counter[str](), Counter[str](), None
     while True:
-        sql, parameters = unfinished(before)
-        chunk = f"""SELECT seq, job, coalesce(admitted_at <= ?, 0) AS held FROM runs NOT INDEXED WHERE {sql}
+        where = of_runs(tables, public, RunFilter(only_job, from_ms=at + 1, to_ms=at + 1), before)
+        chunk = f"""SELECT seq, job, coalesce(admitted_at <= ?, 0) AS held FROM runs NOT INDEXED WHERE {where.sql}
             ORDER BY seq DESC LIMIT {CHUNK_ROWS}"""
         rows = tables.tuples(
             tuple[int, str, int, int],
             "first, job, total, held",
             f"SELECT min(seq) AS first, job, count(*) AS total, sum(held) AS held FROM ({chunk}) GROUP BY job",
-            (at, *parameters),
+            (at, *where.parameters),
         )
         for _, job, total, held in rows:
             queued[job] += total - held
@@ -76,3 +78,92 @@ def loads_at(tables: Tables, at: int, unfinished: Callable[[int | None], tuple[s
         if sum(total for _, _, total, _ in rows) < CHUNK_ROWS:
             return [JobLoad(job, queued[job], occupied[job]) for job in sorted(queued)]
         before = min(rows)[0]
+
+
+def stats(
+    tables: Tables, public: PublicJobs | None, where: StatsFilter, is_cancelled: Callable[[], bool]
+) -> list[StatsJson]:
+    """See `HistoryQueries.stats`."""
+    step = where.step_ms
+    start = min(LAST_MS, max(0, where.from_ms) // step * step)
+    end = min(LAST_MS, max(0, -(-where.to_ms // step) * step))
+    steps: list[StatsJson] = []
+    current: dict[str, Sums] = {}
+
+    def next_chunk() -> Conditions:
+        if is_cancelled():
+            raise HistoryTimeout(TOO_SLOW)
+        conditions = visible(public)
+        if where.job is not None:
+            conditions.add("job = ?", where.job)
+        return conditions
+
+    def finish_step() -> None:
+        steps.extend(stats_json(current[job]) for job in sorted(current))
+        current.clear()
+
+    step_start = -1
+    read = _sums_of_runs if step % HOUR_MS else _stored_sums
+    for part in read(tables, next_chunk, step, start, end):
+        if part.start // step * step != step_start:
+            step_start = part.start // step * step
+            finish_step()
+        if (sums := current.get(part.job)) is not None:
+            sums.add(part)
+            continue
+        part.step, part.start, current[part.job] = step, step_start, part
+        if len(steps) + len(current) > MAX_STATS_ROWS:
+            raise HistoryTooLarge(
+                f"The result would have more than {MAX_STATS_ROWS} rows. "
+                "Choose a longer step, a shorter range or one job."
+            )
+    finish_step()
+    return steps
+
+
+def _stored_sums(
+    tables: Tables, next_chunk: Callable[[], Conditions], step_ms: int, start: int, end: int
+) -> Iterator[Sums]:
+    step = HOUR_MS if step_ms % DAY_MS else DAY_MS
+    after = sums_prefix(step, start)
+    while True:
+        where = next_chunk()
+        where.add("key > ? AND key < ?", after, sums_prefix(step, end))
+        select = f"SELECT body FROM sums WHERE {where.sql} ORDER BY key LIMIT 100"
+        rows = {each.key: each for each in tables.bodies(Sums, select, where.parameters)}
+        if not rows:
+            return
+        after = max(rows)
+        yield from (rows[key] for key in sorted(rows))
+
+
+def _sums_of_runs(
+    tables: Tables, next_chunk: Callable[[], Conditions], step_ms: int, start: int, end: int
+) -> Iterator[Sums]:
+    after = start, -1
+    while True:
+        where = next_chunk()
+        where.add("ended_at >= ? AND (ended_at > ? OR seq > ?) AND ended_at < ?", after[0], *after, end)
+        rows = tables.tuples(
+            tuple[int, int, str, int, int, int, int],
+            f"ended_at, seq, job, status, reason IS '{CANCELLED}', enqueued_at + delay_ms, ifnull(admitted_at, 0)",
+            f"SELECT * FROM runs INDEXED BY runs_by_end WHERE {where.sql} ORDER BY ended_at, seq LIMIT 2000",
+            where.parameters,
+        )
+        if not rows:
+            return
+        rows.sort()
+        after = rows[-1][:2]
+        yield from _sums_by_step(rows, step_ms)
+
+
+def _sums_by_step(rows: Iterable[tuple[int, int, str, int, int, int, int]], step: int) -> Iterable[Sums]:
+    sums: dict[tuple[int, str], Sums] = {}
+    for ended_at, _, job, status, is_cancelled, due_at, admitted_at in rows:
+        key = ended_at // step * step, job
+        if key not in sums:
+            sums[key] = Sums(step, *key, private=False)
+        sums[key].count(
+            CANCELLED if is_cancelled else _STATUSES[status], max(admitted_at - due_at, 0), ended_at - admitted_at
+        )
+    return sums.values()

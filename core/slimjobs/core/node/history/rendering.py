@@ -1,26 +1,29 @@
 """History rows as users get them, from REST and from offline commands alike. Timestamps are Unix ms, -1 for none.
 
-The store leaves out the rows, actors and arguments that an external caller may not see. This module also hides the
-values in definitions, and texts of the orchestrator that may name a Secret.
+The queries leave out the rows that an external caller may not see. Within a row, `internal=False` hides the caller,
+arguments that may come from a pod template, and texts of the orchestrator that may name a Secret.
 """
 
 from __future__ import annotations
 
 import io
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, TypeAlias
 
 import msgspec
 
-from slimjobs.core.configuration.rendering import render_definition
 from slimjobs.core.node.event_feed.cursor import Cursor
 from slimjobs.core.node.event_feed.redaction import redacted
 from slimjobs.core.node.event_feed.rendering import render_event
+from slimjobs.core.node.history.differences import changed_fields
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import ClockReset
+from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.record import Record, type_name
 from slimjobs.eventlog.events.runs import (
+    AttemptEnded,
+    AttemptStarted,
     RunDeleted,
     RunEnqueued,
     RunFailed,
@@ -32,23 +35,18 @@ from slimjobs.eventlog.events.runs import (
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.history.gaps import gaps_of
-from slimjobs.projections.history.rows import kind_of_cause
+from slimjobs.projections.history.rows import POSITION_BITS, StoredChange, StoredRun, kind_of_cause
+from slimjobs.projections.history.statistics import Sums, percentiles
 from slimjobs.projections.history.views import (
-    ChangeSubject,
-    HistoryChange,
+    ChangeTopic,
     HistoryGap,
     HistoryOutput,
-    HistoryRun,
-    HistoryRunDetail,
     HistoryRunEvent,
     HistoryStart,
     HistoryStatus,
     HistoryWait,
-    Percentiles,
-    StepStats,
 )
 from slimjobs.projections.queues.restrictions import without_note
-from slimjobs.projections.runs.follow_ups import follow_ups_of
 from slimjobs.projections.runs.listing import event_detail, or_unset
 from slimjobs.projections.views import FollowUp, WhyKind
 
@@ -62,6 +60,7 @@ OUTPUT_TRUNCATED: Final = "X-SlimFaas-Truncated"
 JsonValue: TypeAlias = Any  # msgspec neither decodes nor describes `object`
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_NO_DEFINITION: Final = Definition()
 _REQUESTED: Final = (RunEnqueued, RunStopping, RunFailed, RunDeleted)
 
 
@@ -189,7 +188,7 @@ class ChangeJson(msgspec.Struct, frozen=True, rename="pascal"):
 
     index: int
     at: int
-    kind: ChangeSubject
+    kind: ChangeTopic
     name: str
     job: str
     action: str
@@ -198,71 +197,83 @@ class ChangeJson(msgspec.Struct, frozen=True, rename="pascal"):
     partial: bool
 
 
-def history_run_json(run: HistoryRun, position_in_queue: int = -1) -> HistoryRunJson:
-    """A run in a list. Only a node's state knows positions in the queue."""
+class OutcomeJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
+    """A run that succeeded or failed. `StartTimestamp` is -1 if it never got a slot."""
+
+    id: str
+    job: str
+    status: HistoryStatus
+    reason: str
+    start_timestamp: int
+    finish_timestamp: int
+
+
+class RecentJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """The last outcomes of the definition `Job`, latest first."""
+
+    job: str
+    runs: Sequence[OutcomeJson]
+
+
+def run_json(
+    row: StoredRun, overrides: Overrides, definition: Definition | None, *, retried: bool, internal: bool
+) -> HistoryRunJson:
+    """A run in a list. Its position in the queue is -1, since only a node's state knows that."""
+    definition, args = definition or _NO_DEFINITION, overrides.args
+    if args is None:
+        args = definition.args if internal or definition.pod_template is None else ()
     return HistoryRunJson(
-        id=run_id_text(run.id),
-        name=job_object_name(run.job, run.id),
-        status=run.status,
-        position_in_queue=position_in_queue,
-        in_queue_timestamp=run.enqueued_at,
-        start_timestamp=run.admitted_at,
-        finish_timestamp=run.ended_at,
-        reason=run.reason,
-        attempts=run.attempts,
-        job=run.job,
-        args=run.args,
-        image=run.image,
-        exit_code=run.exit_code,
-        schedule="" if run.schedule is None else schedule_id_text(run.schedule),
-        caller=_caller_json(run.actor, run.cause),
-        partial=run.partial,
-        retry_of="" if run.retry_of is None else run_id_text(run.retry_of),
-        retried=run.retried,
-        priority=or_unset(run.overrides.priority),
-        not_before_timestamp=or_unset(run.overrides.not_before),
-        scheduled_timestamp=run.instant if run.instant >= 0 else msgspec.UNSET,
+        id=run_id_text(row.id),
+        name=job_object_name(row.job, row.id),
+        status=row.status,
+        position_in_queue=-1,
+        in_queue_timestamp=row.enqueued_at,
+        start_timestamp=row.admitted_at,
+        finish_timestamp=row.ended_at,
+        reason=row.reason,
+        attempts=row.attempts,
+        job=row.job,
+        args=args,
+        image=overrides.image or definition.image,
+        exit_code=row.exit_code,
+        schedule="" if row.schedule is None else schedule_id_text(row.schedule),
+        caller=_caller_json(row.actor, row.cause) if internal else None,
+        partial=row.lacks_details,
+        retry_of="" if row.retry_of is None else run_id_text(row.retry_of),
+        retried=retried,
+        priority=or_unset(overrides.priority),
+        not_before_timestamp=or_unset(overrides.not_before),
+        scheduled_timestamp=row.instant if row.instant >= 0 else msgspec.UNSET,
     )
 
 
-def history_detail_json(detail: HistoryRunDetail, internal: bool, position_in_queue: int = -1) -> HistoryRunDetailJson:
-    """One run, as this caller may see it."""
-    run = detail.run
-    left_queue_at = run.admitted_at if run.admitted_at >= 0 else run.ended_at
-    return HistoryRunDetailJson(
-        **msgspec.structs.asdict(history_run_json(run, position_in_queue)),
-        path=run.path,
-        definition=None if detail.definition is None else render_definition(detail.definition, internal),
-        events=[
-            HistoryEventJson(
-                each.index,
-                each.at,
-                type_name(each.event),
-                redacted(event_detail(each.event), internal),
-                _caller_json(each.actor, each.cause) if isinstance(each.event, _REQUESTED) else None,
-            )
-            for each in detail.events
-        ],
-        attempt_list=[
-            AttemptJson(
-                each.number,
-                each.started_at,
-                each.ended_at,
-                each.exit_code,
-                redacted(each.reason, internal),
-                each.has_output,
-            )
-            for each in detail.attempts
-        ],
-        wait_milliseconds=-1 if left_queue_at < 0 else max(0, left_queue_at - run.enqueued_at),
-        waits=[
-            msgspec.structs.replace(each, detail=wait_detail(each.kind, each.detail, internal)) for each in detail.waits
-        ],
-        parent="" if detail.parent is None else run_id_text(detail.parent),
-        follow_ups=follow_ups_of(each.event for each in detail.events),
-        log_events=[_log_event(each, run.job, internal) for each in detail.events],
-        retries=list(map(run_id_text, detail.retries)),
+def event_json(each: HistoryRunEvent, internal: bool) -> HistoryEventJson:
+    """An event of a run, summarised in one line of text."""
+    return HistoryEventJson(
+        index=each.index,
+        at=each.at,
+        type=type_name(each.event),
+        detail=redacted(event_detail(each.event), internal),
+        caller=_caller_json(each.actor, each.cause) if isinstance(each.event, _REQUESTED) else None,
     )
+
+
+def attempts_json(row: StoredRun, with_output: Collection[int], internal: bool) -> list[AttemptJson]:
+    """The attempts that the events of a run mention. `with_output`: the numbers of those whose output is kept."""
+    events = [each.event for each in row.events if isinstance(each.event, AttemptStarted | AttemptEnded)]
+    starts = {each.attempt: each.started_at_ms for each in events if isinstance(each, AttemptStarted)}
+    ends = {each.attempt: each for each in events if isinstance(each, AttemptEnded)}
+    return [
+        AttemptJson(
+            number=number,
+            start_timestamp=starts.get(number, -1),
+            finish_timestamp=ends[number].ended_at_ms if number in ends else -1,
+            exit_code=ends[number].exit_code if number in ends else None,
+            reason=redacted(ends[number].reason, internal) if number in ends else "",
+            output_kept=number in with_output,
+        )
+        for number in dict.fromkeys(each.attempt for each in events)
+    ]
 
 
 def wait_detail(kind: WhyKind, detail: str, internal: bool) -> str:
@@ -272,29 +283,44 @@ def wait_detail(kind: WhyKind, detail: str, internal: bool) -> str:
     return redacted(detail, internal or kind is not WhyKind.RETRY)
 
 
-def _log_event(each: HistoryRunEvent, job: str, internal: bool) -> Mapping[str, JsonValue]:
+def log_event_json(each: HistoryRunEvent, job: str, internal: bool) -> Mapping[str, JsonValue]:
+    """An event of a run with all its fields, as in `/events`."""
     record = Record(each.at, each.cause, (), () if each.actor is None else ((0, each.actor),))
     of_job = None if isinstance(each.event, ClockReset) else job
     return render_event(Cursor(Index(each.index), each.position), record, each.event, of_job, internal=internal)
 
 
-def stats_json(step: StepStats) -> StatsJson:
+def stats_json(sums: Sums) -> StatsJson:
     """One step of one job."""
-    waited, ran = _percentiles_json(step.waited), _percentiles_json(step.ran)
-    outcomes = step.succeeded, step.failed, step.deleted
-    return StatsJson(step.job, step.from_ms, step.to_ms, *outcomes, waited, ran, step.cancelled)
+    return StatsJson(
+        job=sums.job,
+        from_ms=sums.start,
+        to_ms=sums.start + sums.step,
+        succeeded=sums.succeeded,
+        failed=sums.failed,
+        deleted=sums.deleted,
+        wait_milliseconds=_percentiles_json(sums.waited),
+        run_milliseconds=_percentiles_json(sums.ran),
+        cancelled=sums.cancelled,
+    )
 
 
-def _percentiles_json(each: Percentiles | None) -> PercentilesJson | None:
-    return None if each is None else PercentilesJson(each.p50, each.p90, each.p99, each.max)
+def _percentiles_json(counts: Mapping[int, int]) -> PercentilesJson | None:
+    return PercentilesJson(*percentiles(counts, (50, 90, 99, 100))) if counts else None
 
 
-def change_json(change: HistoryChange) -> ChangeJson:
-    """One change."""
-    fields = [FieldChangeJson(each.field, each.before, each.after) for each in change.fields]
-    caller = _caller_json(change.actor, change.cause)
+def change_json(row: StoredChange, internal: bool) -> ChangeJson:
+    """One change, with the fields that differ."""
     return ChangeJson(
-        change.index, change.at, change.kind, change.name, change.job, change.action, caller, fields, change.partial
+        index=row.seq >> POSITION_BITS,
+        at=row.at,
+        kind=row.kind,
+        name=row.name,
+        job=row.job,
+        action=row.action,
+        caller=_caller_json(row.actor, row.cause) if internal else None,
+        fields=[FieldChangeJson(*each) for each in changed_fields(row, internal=internal)],
+        partial=row.partial,
     )
 
 
@@ -324,18 +350,17 @@ def why_no_run(run: RunId, start: HistoryStart) -> str:
 
 
 def why_no_output(
-    detail: HistoryRunDetail, attempt: int | None, kept: HistoryOutput | None, internal: bool, *, offline: bool = False
+    run: StoredRun, attempt: int | None, kept: HistoryOutput | None, internal: bool, *, offline: bool = False
 ) -> str:
     """The error for a run that has no live output, and no kept one or only the reason why it could not be read.
 
     `offline`: nobody looked for live output, so it may still exist.
     """
-    run = detail.run
     if kept is not None:
         return f"The output of attempt {kept.attempt} could not be kept: {redacted(kept.error, internal)}"
-    if not detail.uid and run.ended_at < 0:
+    if not run.uid and run.ended_at < 0:
         return f"The run is {run.status} and has not written anything yet."
-    if not detail.uid and not run.partial:
+    if not run.uid and not run.lacks_details:
         return "The run never started, so it has written nothing."
     if attempt is not None and attempt > run.attempts:
         return f"The run has no attempt {attempt}; it had {run.attempts}."

@@ -2,13 +2,15 @@
 
 from collections import Counter
 
+from msgspec.structs import asdict
+
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
-from slimjobs.eventlog.events.runs import KeyUsed, RunDeleted, RunsExpired, run_id_text
+from slimjobs.eventlog.events.runs import KeyUsed, RunDeleted, RunsExpired, parse_run_id, run_id_text
 from slimjobs.projections.fold import apply_events, begin_record
 from slimjobs.projections.history.gaps import gaps_of
-from slimjobs.projections.history.rows import OUTCOME_UNKNOWN
+from slimjobs.projections.history.rows import OUTCOME_UNKNOWN, StoredTrigger
 from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS
-from slimjobs.projections.history.views import ChangeFilter, ChangeSubject, RunFilter, StatsFilter
+from slimjobs.projections.history.views import ChangeFilter, ChangeTopic, RunFilter, StatsFilter
 from slimjobs.projections.runs.listing import detail_of_run
 from slimjobs.projections.state import State
 
@@ -21,6 +23,11 @@ def all_pages(query, where, limit=7):
         page = query(where, limit, page.next)
         rows += page.value
     return rows
+
+
+def ids_of(runs):
+    """The binary ids of runs in a query's result."""
+    return [parse_run_id(run.id) for run in runs]
 
 
 def fold_runs(records):
@@ -54,9 +61,12 @@ def assert_equals_fold(reader, records):
     first = reader.runs(RunFilter(), 1)
     start, progress = first.start, reader.progress
     expected, changes = fold_runs((index, record) for index, record in records if index <= first.index)
-    stored = all_pages(reader.runs, RunFilter())
-    ids = {row.id for row in stored}
-    assert len(ids) == len(stored)
+    listed = all_pages(reader.runs, RunFilter())
+    ids = dict(zip(ids_of(listed), listed, strict=True))
+    assert len(ids) == len(listed)
+    rows = {row.id: row for row in reader.tables.runs(ids)}
+    stored = [rows[run] for run in ids]
+    paths = {each.seq: each.path for each in reader.tables.at(StoredTrigger, "triggers", (row.seq for row in stored))}
     assert [row.index for row in stored] == sorted((row.index for row in stored), reverse=True)
     gaps = gaps_of(start)
 
@@ -66,13 +76,17 @@ def assert_equals_fold(reader, records):
 
     for row in stored:
         if row.reason == OUTCOME_UNKNOWN:
-            assert reader.run(row.id).value.run.partial
+            assert reader.run(row.id).value.partial
             assert is_in_gap(expected[row.id]["end"]), f"{run_id_text(row.id)} has no outcome, and {start} no such gap"
             continue
         wanted = {key: value for key, value in expected[row.id].items() if key != "end"}
         if row.partial and reader.run(row.id).value.definition is None:
             del wanted["args"]
-        assert {key: getattr(row, key) for key in wanted} == wanted, run_id_text(row.id)
+        item = ids[row.id]
+        found = asdict(item) | {"index": row.index, "listed": row.listed, "path": paths.get(row.seq, "")}
+        found |= {"enqueued_at": item.in_queue_timestamp, "admitted_at": item.start_timestamp}
+        found |= {"ended_at": item.finish_timestamp}
+        assert {key: found[key] for key in wanted} == wanted, item.id
     for run, known in expected.items():
         is_in_range = known["end"] is None or known["end"] >= start.index or known["ended_at"] > start.at
         may_be_lost = progress.dropped_unfinished or (known["end"] or first.index + 1) <= progress.snapshot_index
@@ -81,7 +95,7 @@ def assert_equals_fold(reader, records):
         if is_in_range and not (start.partial and known["index"] < start.index and may_be_lost):
             assert run in ids, f"{run_id_text(run)} is missing from a history that begins at {start}: {known}"
     assert start.index > 1 or (start.at, start.partial) == (0, False)
-    shown = [(each.index, each.name) for each in all_pages(reader.changes, ChangeFilter(kind=ChangeSubject.DEFINITION))]
+    shown = [(each.index, each.name) for each in all_pages(reader.changes, ChangeFilter(kind=ChangeTopic.DEFINITION))]
     is_covered = {index: not any(gap.first <= index < gap.end for gap in gaps) for index, _ in (*shown, *changes)}
     assert [each for each in shown[::-1] if is_covered[each[0]]] == [each for each in changes if is_covered[each[0]]]
     for step in (60_000, HOUR_MS, DAY_MS):

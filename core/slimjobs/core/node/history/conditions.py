@@ -1,0 +1,135 @@
+"""Turns filters and a caller's rights into SQL conditions. Users' values are always bound parameters.
+
+`public` is None for an internal caller, who sees all rows.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from slimjobs.core.node.history.schema import NOT_SUCCEEDED, PERIOD_MS, STATUS_CODES
+from slimjobs.core.node.history.tables import EACH, LAST_SEQ, Tables, Value, json_array
+from slimjobs.projections.history.views import (
+    HistoryStatus,
+    RunFilter,
+)
+
+LAST_MS: Final = 10**17
+
+MAX_INDEXED_CALLERS: Final = 32
+"""A name that more callers have, such as `Internal`, is found faster by a scan."""
+
+
+class PublicJobs(NamedTuple):
+    """The jobs that external callers may see: these `names`, or with `inverted` all others."""
+
+    names: frozenset[str]
+    inverted: bool
+
+    def includes(self, job: str) -> bool:
+        return (job in self.names) != self.inverted
+
+
+class Conditions:
+    """A WHERE clause and its parameters."""
+
+    def __init__(self) -> None:
+        self.sql = "1"
+        self.parameters: list[Value] = []
+
+    def add(self, sql: str, *parameters: Value) -> None:
+        self.sql += f" AND {sql}"
+        self.parameters += map(bindable, parameters)
+
+
+def visible(public: PublicJobs | None) -> Conditions:
+    """Selects the rows that a caller may see. A row of a private job stays hidden when the job becomes public."""
+    where = Conditions()
+    if public is not None:
+        among = "NOT IN" if public.inverted else "IN"
+        where.add(f"NOT private AND +job {among} {EACH}", json_array(public.names))
+    return where
+
+
+def add_caller(where: Conditions, public: PublicJobs | None, name: str) -> None:
+    """Select the rows that this name requested. For an external caller, that matches none."""
+    if public is None:
+        where.add("caller IN (SELECT caller FROM callers WHERE name = ?)", name.casefold())
+    else:
+        where.add("caller IS NOT NULL AND caller IS NULL")
+
+
+def index_for(tables: Tables, public: PublicJobs | None, where: RunFilter) -> str:
+    """The index that probably leaves the fewest rows. The file has no statistics for SQLite's planner."""
+    if where.ids:
+        return "INDEXED BY runs_by_id"
+    if where.schedule is not None:
+        return "INDEXED BY runs_by_schedule"
+    if where.reason:
+        return "INDEXED BY runs_by_reason"
+    if where.statuses and HistoryStatus.SUCCEEDED not in where.statuses:
+        return "INDEXED BY runs_by_status"
+    if where.caller is not None and public is None:
+        count = "SELECT count(*) FROM callers WHERE name = ?"
+        if tables.number(count, (bindable(where.caller.casefold()),)) <= MAX_INDEXED_CALLERS:
+            return "INDEXED BY runs_by_caller"
+    return "NOT INDEXED" if where.job is None else "INDEXED BY runs_by_job"
+
+
+def of_runs(tables: Tables, public: PublicJobs | None, selected: RunFilter, before: int | None = None) -> Conditions:
+    """Selects the visible runs that match a filter and have a `seq` below `before`."""
+    where = visible(public)
+    for column, value in (
+        ("job", selected.job),
+        ("reason", selected.reason or None),
+        ("schedule", selected.schedule),
+    ):
+        if value is not None:
+            where.add(f"{column} = ?", value)
+    if selected.ids:
+        where.add(f"id IN ({', '.join('?' * len(selected.ids))})", *selected.ids)
+    if selected.statuses:
+        where.add(f"status IN ({', '.join(sorted({str(STATUS_CODES[each]) for each in selected.statuses}))})")
+        if HistoryStatus.SUCCEEDED not in selected.statuses:
+            where.add(NOT_SUCCEEDED)
+    if selected.caller is not None:
+        add_caller(where, public, selected.caller)
+    if selected.text:
+        shown = "1" if public is None else "NOT has_template"
+        where.add(
+            f"""coalesce(
+                (SELECT instr(args, ?) FROM triggers WHERE triggers.seq = runs.seq),
+                definition IN (SELECT number FROM definitions WHERE {shown} AND instr(args, ?)))""",
+            *[selected.text.casefold()] * 2,
+        )
+    ended_from, enqueued_before = selected.from_ms, selected.to_ms
+    if selected.strict_from and selected.from_ms is not None:
+        where.add("(ended_at IS NOT NULL OR enqueued_at >= ?)", selected.from_ms)
+    if selected.started is not None:
+        where.add("(admitted_at IS NOT NULL) = ?", selected.started)
+    for sql, at in (("admitted_at <= ?", selected.active_at), ("coalesce(admitted_at > ?, 1)", selected.queued_at)):
+        if at is not None:
+            where.add(sql, at)
+            ended_from = max(at + 1, ended_from or 0)
+            enqueued_before = min(at + 1, LAST_MS if enqueued_before is None else enqueued_before)
+    low, high = 0, LAST_SEQ if before is None else before - 1
+    if ended_from is not None:
+        where.add("(ended_at IS NULL OR ended_at >= ?)", ended_from)
+        period = bindable(ended_from // PERIOD_MS)
+        low = min(
+            tables.number("SELECT min(first_ended) FROM periods WHERE period >= ?", (period,), LAST_SEQ),
+            tables.number("SELECT min(seq) FROM runs WHERE ended_at IS NULL", (), LAST_SEQ),
+        )
+    if enqueued_before is not None:
+        where.add("enqueued_at < ?", enqueued_before)
+        period = bindable(enqueued_before // PERIOD_MS)
+        high = min(high, tables.number("SELECT max(last_enqueued) FROM periods WHERE period <= ?", (period,)))
+    where.add("seq BETWEEN ? AND ?", low, high)
+    return where
+
+
+def bindable(value: Value) -> Value:
+    """The nearest value that SQLite can take: integers have 64 bits, and texts no lone surrogates."""
+    if isinstance(value, int):
+        return max(-LAST_SEQ, min(LAST_SEQ, value))
+    return value.encode(errors="backslashreplace").decode() if isinstance(value, str) else value

@@ -1,0 +1,143 @@
+"""The query for everything about one run: its events, attempts and retries, and what it waited for."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Final
+
+from msgspec.structs import asdict, replace
+
+from slimjobs.core.configuration.rendering import render_definition
+from slimjobs.core.node.event_feed.rendering import OUTSIDE
+from slimjobs.core.node.history import rendering
+from slimjobs.core.node.history.conditions import LAST_MS, PublicJobs, visible
+from slimjobs.core.node.history.tables import LAST_SEQ, Tables
+from slimjobs.eventlog.events.cluster import ClockReset
+from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.eventlog.events.runs import FollowUpEvent, RunEnqueued, RunId, run_id_text
+from slimjobs.projections.history import waiting
+from slimjobs.projections.history.rows import (
+    NO_TRIGGER,
+    OUTCOME_UNKNOWN,
+    POSITION_BITS,
+    StoredChange,
+    StoredDependency,
+    StoredRun,
+    StoredTrigger,
+)
+from slimjobs.projections.history.views import (
+    ChangeTopic,
+    HistoryRunEvent,
+    HistoryWait,
+)
+from slimjobs.projections.queues.history import with_restrictions
+from slimjobs.projections.runs.effective import effective
+from slimjobs.projections.runs.follow_ups import follow_ups_of
+from slimjobs.projections.runs.why import MAX_IDS
+
+MAX_DEPENDENCY_CHANGES: Final = 200
+"""For each dependency of a run, the last changes during its wait that are considered."""
+
+MAX_RETRIES_SHOWN: Final = 100
+
+
+def run_detail(
+    tables: Tables,
+    public: PublicJobs | None,
+    row: StoredRun,
+    defined: Definition | None,
+    summary: rendering.HistoryRunJson,
+) -> rendering.HistoryRunDetailJson:
+    """Extend the `summary` that lists show of a run. `defined` is its definition without overrides, if known."""
+    internal, trigger = public is None, next(iter(tables.at(StoredTrigger, "triggers", [row.seq])), NO_TRIGGER)
+    definition = None if defined is None else effective(defined, trigger.overrides)
+    resets = _clock_resets(tables, row)
+    events = _events(row, trigger, resets, internal)
+    delay, due = waiting.split_at_delay(row, trigger.overrides.not_before)
+    waits = [waiting.rebased(wait, resets) for wait in delay]
+    if definition is not None and due is not None and (due.events or row.reason != OUTCOME_UNKNOWN):
+        waits += (waiting.rebased(wait, resets) for wait in _waits(tables, public, due, definition))
+        waits += waiting.overtaking_of(due)
+    kept = tables.tuples(tuple[int], "attempt", "SELECT attempt FROM outputs WHERE seq = ? AND NOT failed", (row.seq,))
+    left_queue_at = row.admitted_at if row.admitted_at >= 0 else row.ended_at
+    return rendering.HistoryRunDetailJson(
+        **asdict(summary),
+        path=trigger.path,
+        definition=None if definition is None else render_definition(definition, internal),
+        events=[rendering.event_json(each, internal) for each in events],
+        attempt_list=rendering.attempts_json(row, {attempt for (attempt,) in kept}, internal),
+        wait_milliseconds=-1 if left_queue_at < 0 else max(0, left_queue_at - row.enqueued_at),
+        waits=[replace(each, detail=rendering.wait_detail(each.kind, each.detail, internal)) for each in waits],
+        parent=run_id_text(row.parent) if internal and row.parent is not None else "",
+        follow_ups=follow_ups_of(each.event for each in events),
+        log_events=[rendering.log_event_json(each, row.job, internal) for each in events],
+        retries=_retries(tables, public, row.id),
+    )
+
+
+def _events(
+    row: StoredRun, trigger: StoredTrigger, resets: list[HistoryRunEvent], internal: bool
+) -> list[HistoryRunEvent]:
+    """The events of a run that this caller may see, in the order of the log."""
+    enqueued = RunEnqueued(row.id, row.job, row.definition, trigger.overrides, trigger.path, retry_of=row.retry_of)
+    position = 0 if row.is_from_snapshot else row.seq % (1 << POSITION_BITS)
+    events = HistoryRunEvent(row.index, position, row.recorded_at, row.cause, enqueued, row.actor), *row.later_events()
+    if internal:
+        return sorted((*events, *resets), key=lambda each: each.index)
+    return [
+        replace(each, cause=OUTSIDE if each.cause == OUTSIDE else "", actor=None)
+        for each in events
+        if not isinstance(each.event, FollowUpEvent)  # the follow-up's job may be private
+    ]
+
+
+def _retries(tables: Tables, public: PublicJobs | None, run: RunId) -> list[str]:
+    where = visible(public)
+    where.add("retry_of = ?", run)
+    select = f"SELECT * FROM runs INDEXED BY runs_by_original WHERE {where.sql} ORDER BY seq DESC LIMIT ?"
+    rows = tables.tuples(tuple[int, str], "seq, hex(id)", select, (*where.parameters, MAX_RETRIES_SHOWN))
+    return [run_id_text(RunId(bytes.fromhex(digits))) for _, digits in sorted(rows)]
+
+
+def _clock_resets(tables: Tables, row: StoredRun) -> list[HistoryRunEvent]:
+    """The clock resets before a run expired. They explain why its times go backwards."""
+    last_index = row.index + (row.events[-1].index if row.events else 0)
+    end = LAST_SEQ if row.listed else last_index << POSITION_BITS
+    select = "SELECT body FROM changes WHERE seq BETWEEN ? AND ? AND kind = ?"
+    return [
+        HistoryRunEvent(each.seq >> POSITION_BITS, 0, each.at, each.cause, each.after, each.actor)
+        for each in tables.bodies(StoredChange, select, (row.seq, end, ChangeTopic.CLUSTER.value))
+        if isinstance(each.after, ClockReset)
+    ]
+
+
+def _waits(tables: Tables, public: PublicJobs | None, row: StoredRun, definition: Definition) -> list[HistoryWait]:
+    left = waiting.queue_exit(row)
+    first, end = row.index + 1 << POSITION_BITS, LAST_SEQ if left is None else left[0] + 1 << POSITION_BITS
+    select = """SELECT body FROM dependencies WHERE name = ?1 AND seq < ?3
+        AND seq >= coalesce((SELECT max(seq) FROM dependencies WHERE name = ?1 AND seq < ?2), 0)
+        ORDER BY seq DESC LIMIT ?4"""
+
+    def changes(name: str) -> list[StoredDependency]:
+        found = tables.bodies(StoredDependency, select, (name, first, end, MAX_DEPENDENCY_CHANGES))
+        return sorted(found, key=lambda change: change.seq)
+
+    dependencies = {name: changes(name) for name in definition.depends_on}
+    holders = partial(_holders, tables, public, row)
+    waits = waiting.waits_of(row, definition.number_parallel_job, dependencies, holders)
+    return with_restrictions(row, waits, changes, holders)
+
+
+def _holders(tables: Tables, public: PublicJobs | None, row: StoredRun, since: int, until: int) -> tuple[str, ...]:
+    holders: list[StoredRun] = []
+    ended = ("ended_at BETWEEN ? AND ?", since, LAST_MS if until < 0 else until)
+    for sql, *parameters in (ended,) if until >= 0 else (ended, ("ended_at IS NULL",)):
+        where = visible(public)
+        where.add(str(sql), *parameters)
+        where.add("admitted_at <= ? AND id != ?", since, row.id)
+        where.add("definition IN (SELECT number FROM definitions WHERE name = ?)", row.queue or row.job)
+        select = f"SELECT body FROM runs INDEXED BY runs_by_end WHERE {where.sql} LIMIT {MAX_IDS}"
+        holders += tables.bodies(StoredRun, select, where.parameters)
+    # Several runs may pass through a slot within one millisecond, so the log's order decides.
+    held = (each for each in holders if each.ended_at < 0 or each.end_index > row.index)
+    return tuple(run_id_text(each.id) for each in sorted(held, key=lambda each: each.seq)[:MAX_IDS])

@@ -12,6 +12,16 @@ from tests.timing import run_with_idle_clock
 
 E2E = Path(__file__).parent / "e2e"
 
+# pytest shows the values in a failed assertion only in test files, and in these helpers.
+pytest.register_assert_rewrite(
+    "tests.core.configuration.support",
+    "tests.core.decide.support.index_checker",
+    "tests.core.decide.support.schedule_clock",
+    "tests.core.machine.support.cluster_steps",
+    "tests.core.machine.support.stored_steps",
+    "tests.http.support.event_node",
+)
+
 settings.register_profile("untimed", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("untimed")
 

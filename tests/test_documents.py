@@ -30,14 +30,13 @@ from slimjobs.projections.metrics.counters import REASONS
 from slimjobs.projections.runs.desired import DesiredPhase
 from slimjobs.projections.runs.states import RUN_STATES
 from slimjobs.projections.views import WhyKind
+from tests.support.documents import REPOSITORY, blocks, read, table
 
-REPOSITORY: Final = Path(__file__).parent.parent
 SETTINGS_PAGE: Final = REPOSITORY / "docs" / "settings.md"
 METRICS_PAGE: Final = REPOSITORY / "docs" / "metrics.md"
 PAGES: Final = sorted((*REPOSITORY.glob("*.md"), *REPOSITORY.glob("docs/**/*.md")))
 GUIDES: Final = ("README.md", *sorted(str(page.relative_to(REPOSITORY)) for page in REPOSITORY.glob("docs/*.md")))
 
-BLOCK: Final = re.compile(r"^```(?P<language>\w*)\n(?P<text>.*?)^```$", re.M | re.S)
 LINK: Final = re.compile(r"\[(?P<text>[^\]]+)\]\((?P<target>[^)#\s]+)(?:#[^)]*)?\)")
 SECTION: Final = re.compile(r"\]\((?P<page>[^)#\s]*)#(?P<heading>[^)]+)\)")
 NAME: Final = re.compile(r"`(\w+)`")
@@ -98,15 +97,6 @@ The values of `limit`:
 """
 
 
-def read(path: str) -> str:
-    return (REPOSITORY / path).read_text(encoding="utf-8")
-
-
-def blocks(page: str, language: str) -> Iterator[str]:
-    """The texts of a page's fenced blocks in this language."""
-    return (block["text"] for block in BLOCK.finditer(read(page)) if block["language"] == language)
-
-
 def commands(page: str) -> Iterator[list[str]]:
     """Every command at a prompt in a page, as words. Of `kubectl exec ... -- COMMAND`, only the part in the pod."""
     for text in blocks(page, "console"):
@@ -121,18 +111,6 @@ def _split_at_operators(words: Iterable[str]) -> Iterator[list[str]]:
         if not is_operator:
             command = list(group)
             yield command[command.index("--") + 1 :] if command[0] == "kubectl" and "--" in command else command
-
-
-def table(page: str, *header: str) -> list[list[str]]:
-    """The rows of all tables with this header in the page, without code marks."""
-    lines = iter(read(page).splitlines())
-    rows = []
-    while f"| {' | '.join(header)} |" in lines:
-        assert set(next(lines)) == {"|", "-"}
-        while (line := next(lines, "")).startswith("|"):
-            rows.append([cell.strip().strip("`") for cell in line.strip("|").split(" | ")])
-    assert rows, header
-    return rows
 
 
 def settings_page() -> str:
@@ -244,11 +222,11 @@ def test_documented_configurations_and_json_parse() -> None:
 
 
 def test_settings_page_is_current() -> None:
-    assert SETTINGS_PAGE.read_text(encoding="utf-8") == settings_page(), "write it: python tests/test_documents.py"
+    assert SETTINGS_PAGE.read_text(encoding="utf-8") == settings_page(), "write it: python -m tests.test_documents"
 
 
 def test_metrics_page_is_current() -> None:
-    assert METRICS_PAGE.read_text(encoding="utf-8") == metrics_page(), "write it: python tests/test_documents.py"
+    assert METRICS_PAGE.read_text(encoding="utf-8") == metrics_page(), "write it: python -m tests.test_documents"
 
 
 def test_every_setting_is_used() -> None:

@@ -25,6 +25,8 @@ REGISTRY: Final = re.compile(r"\b(pypi|pythonhosted|npmjs|crates|proxy\.golang|m
 PIN: Final = re.compile(
     r"^(?P<name>[A-Za-z0-9._-]+)==(?P<version>[^\s;]+)[^\\\n]*(?P<hashes>(\\\n +--hash=sha256:[0-9a-f]{64} ?)*)$", re.M
 )
+IMPORT: Final = re.compile(r"^ *(?:from (?:tests|\.)\S* import (?:\([^)]*\)|.*)|import tests.*)", re.M)
+TEST_MODULE: Final = re.compile(r"\b(test_\w+|conftest)\b")
 POSSESSIVE_GROUP: Final = re.compile(r"\)[*+?]\+")
 
 
@@ -110,6 +112,14 @@ def test_no_file_names_a_registry_or_local_path() -> None:
     seen = {path: path.read_text(encoding="utf-8", errors="replace") for path in files()}
     assert REPOSITORY / "Makefile" in seen
     assert [path for path, text in seen.items() if REGISTRY.search(text) or MACHINE_PATH.search(text)] == []
+
+
+def test_no_file_imports_a_test_file() -> None:
+    # What several test files need belongs in a `support` folder.
+    sources = (REPOSITORY / "tests").rglob("*.py")
+    imports = [(path, line) for path in sources for line in IMPORT.findall(path.read_text(encoding="utf-8"))]
+    assert imports
+    assert [(path, line) for path, line in imports if TEST_MODULE.search(line)] == []
 
 
 def test_make_reports_a_missing_python(tmp_path: Path) -> None:

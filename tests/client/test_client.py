@@ -35,7 +35,7 @@ from slimjobs.core.decide.runs.idempotency import SHORT_KEY_LIFETIME_MS
 from tests.client.support.relay import BAD_GATEWAY, PASS, cut_after, foreign, problem, refuse_with, relay, replace_with
 from tests.deploy.cluster.support.machines import free_ports
 from tests.deploy.support.nodes import node, until
-from tests.test_documents import blocks, table
+from tests.support.documents import blocks, table
 
 PAGE = "docs/python-client.md"
 DEFINITIONS = {

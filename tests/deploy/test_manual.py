@@ -12,7 +12,7 @@ import pytest
 
 from tests.deploy.cluster.support.machines import free_ports
 from tests.deploy.support.nodes import environment
-from tests.test_documents import blocks
+from tests.support.documents import blocks
 
 pytestmark = pytest.mark.slow
 

@@ -31,7 +31,7 @@ from slimjobs.core.ports import (
 )
 from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
-from tests.core.orchestrators.kubernetes.test_cron_jobs import FIBONACCI
+from tests.core.orchestrators.kubernetes.support.cron_jobs import FIBONACCI
 from tests.e2e.support.namespaces import temporary_namespace
 
 SECONDS: Final = 60.0

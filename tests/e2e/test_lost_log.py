@@ -6,10 +6,9 @@ import pytest
 
 from slimjobs.core.orchestrators.kubernetes.objects import MAX_TTL_SECONDS
 from tests.deploy.support.nodes import configuration, slimjobs, until
-from tests.e2e.support.manifests import DEMO, NAMESPACE, apply, built, one, read
+from tests.e2e.support.manifests import DEMO, NAMESPACE, PRINTED, apply, built, one, read
 from tests.e2e.support.namespaces import await_account, remove_namespace
 from tests.e2e.support.node_pods import only_pod
-from tests.e2e.test_specification import PRINTED
 
 JOBS = f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs"
 

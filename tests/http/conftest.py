@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from ipaddress import ip_network
 
 import pytest
 import trio.testing
 
 from slimjobs.http.context import ApiSettings
-from tests.http.support.client import Client, running
+from tests.http.support.client import LOOPBACK, Client, running
 from tests.http.support.memory_service import MemoryService
-
-LOOPBACK = (ip_network("127.0.0.0/8"),)
 
 
 @pytest.fixture

@@ -3,8 +3,7 @@
 import h11
 
 from slimjobs.http.context import ApiSettings
-from tests.http.conftest import LOOPBACK
-from tests.http.support.client import read_response, running
+from tests.http.support.client import LOOPBACK, read_response, running
 
 SETTINGS = ApiSettings(trusted_networks=LOOPBACK, max_body_bytes=1000, max_batch_bytes=2000)
 

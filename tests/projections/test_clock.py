@@ -5,24 +5,17 @@ from hypothesis import strategies as st
 
 from slimjobs.core.decide.errors import DiskFull
 from slimjobs.core.decide.runs.deadlines import next_pull_deadline
-from slimjobs.eventlog.events.cluster import ClockReset, LevelRaised, SightLost
-from slimjobs.eventlog.events.record import Record, encode_record
+from slimjobs.eventlog.events.cluster import LevelRaised, SightLost
 from slimjobs.eventlog.events.runs import ImageNotPulled, RunBound
-from slimjobs.projections.fold import apply
 from slimjobs.projections.runs.listing import tombstone_of
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.state import queued_numbers, unpack_finished
-from tests.core.decide.schedules.test_firing import HOUR, NOON, Clock
+from tests.core.decide.support.index_checker import check_indexes
 from tests.core.decide.support.log_builder import FIB, LogBuilder
-from tests.core.decide.test_random_histories import check_indexes
-from tests.projections.test_fold import STEPS, history_of, image
+from tests.core.decide.support.schedule_clock import HOUR, NOON, Clock
+from tests.projections.support.random_logs import STEPS, history_of, image, reset
 
 YEAR = 365 * 86_400_000
-
-
-def reset(state, at):
-    record = Record(at, "test", (ClockReset(state.at, at),))
-    apply(state, state.index + 1, encode_record(record), record)
 
 
 def times(state):

@@ -16,45 +16,21 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import CHAIN_START, decode_record, extend_chain
 from slimjobs.eventlog.events.runs import DEFAULT_KEY_LIFETIME_MS, KeyUsed
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.projections.fold import (
-    HISTORY_HEAD,
-    HISTORY_TAIL,
-    apply,
-    begin_record,
-)
+from slimjobs.projections.fold import HISTORY_HEAD, HISTORY_TAIL, apply, begin_record
 from slimjobs.projections.runs.desired import Desired, desired_of
 from slimjobs.projections.runs.listing import first_page, page_of_runs, tombstone_of
 from slimjobs.projections.runs.tables import TOMBSTONES_KEPT
-from slimjobs.projections.snapshot import (
-    FRAME_BYTES,
-    UnreadableSnapshot,
-    restore,
-    snapshot_frames,
-    state_hash,
-)
+from slimjobs.projections.snapshot import FRAME_BYTES, UnreadableSnapshot, restore, snapshot_frames, state_hash
 from slimjobs.projections.state import Run, RunHead, State
-from tests.core.decide.support.log_builder import CONFIGURATIONS, FIB, JOBS, LogBuilder, WrittenRecord
-from tests.core.decide.test_random_histories import check_indexes
-
-SMALL = Limits(queued_jobs=12, queued_bytes=200, idempotency_keys=3, finished_jobs=3)
-STEPS = st.lists(st.tuples(st.integers(0, 13), st.integers(0, 20), st.integers(0, 20)), min_size=5, max_size=100)
-
-
-def history_of(steps: Iterable[tuple[int, int, int]]) -> LogBuilder:
-    builder = LogBuilder(SMALL)
-    builder.configure(CONFIGURATIONS[0])
-    builder.run_steps(steps)
-    return builder
+from tests.core.decide.support.index_checker import check_indexes
+from tests.core.decide.support.log_builder import FIB, JOBS, LogBuilder, WrittenRecord
+from tests.projections.support.random_logs import STEPS, history_of, image
 
 
 def fold(state: State, log: Iterable[WrittenRecord]) -> State:
     for written in log:
         apply(state, written.index, written.payload, decode_record(written.payload))
     return state
-
-
-def image(state: State) -> bytes:
-    return b"".join(snapshot_frames(state))
 
 
 @settings(max_examples=100, deadline=None)

@@ -14,7 +14,7 @@ from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleFired, ScheduleRemoved, ScheduleSkipped, SkipReason
 from slimjobs.projections.schedules.tables import Schedules
-from tests.core.decide.schedules.test_firing import HOUR, ID, MINUTE, NOON, Clock
+from tests.core.decide.support.schedule_clock import HOUR, ID, MINUTE, NOON, Clock
 
 END = int(datetime(2030, 1, 1, tzinfo=UTC).timestamp() * 1000)
 RUN = RunId(b"0123456789")

@@ -9,32 +9,11 @@ import pytest
 
 from slimjobs.core.configuration.host import Environment
 from slimjobs.core.configuration.setting_types import LoopbackAddress, Peer, UnixAddress
-from slimjobs.core.configuration.settings import (
-    SETTINGS,
-    LogFormat,
-    LogLevel,
-    OrchestratorKind,
-    Settings,
-    SettingsResult,
-    read_settings,
-)
+from slimjobs.core.configuration.settings import SETTINGS, LogFormat, LogLevel, OrchestratorKind, Settings
 from slimjobs.core.node.host import detect_environment
+from tests.core.configuration.support.settings import LAPTOP, read_result, settings
 
-LAPTOP = Environment(host_name="laptop", on_terminal=True)
 POD = Environment(host_name="slimfaas-0", in_pod=True, namespace="slimfaas-demo")
-
-
-def read_result(
-    host: Environment = LAPTOP, flags: dict[str, str] | None = None, /, **environment: str
-) -> SettingsResult:
-    return read_settings(environment, flags or {}, host)
-
-
-def settings(host: Environment = LAPTOP, flags: dict[str, str] | None = None, /, **environment: str) -> Settings:
-    read = read_result(host, flags, **environment)
-    assert read.problems == ()
-    assert read.settings is not None
-    return read.settings
 
 
 def problem(**environment: str) -> str:

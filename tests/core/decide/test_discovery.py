@@ -8,64 +8,21 @@ import pytest
 from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
 from slimjobs.core.configuration.schedules import DeclaredSchedule
-from slimjobs.core.decide.commands import Configure, DeclaredDefinition
-from slimjobs.core.decide.definitions import (
-    HIDDEN,
-    MAX_PROBLEM_LENGTH,
-    MAX_PROBLEMS,
-    decide_configuration,
-    decide_discovery,
-)
-from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.core.decide.definitions import HIDDEN, MAX_PROBLEM_LENGTH, MAX_PROBLEMS
 from slimjobs.core.orchestrators.kubernetes.cron_jobs import found_definition
 from slimjobs.core.ports import FoundDefinition
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved, DiscoveryRefused, LevelRaised
-from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
-from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.runs import RunAdmitted
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.snapshot import restore, snapshot_frames
-from tests.core.decide.support.log_builder import LogBuilder
-from tests.core.orchestrators.kubernetes.support.cron_jobs import ADOPT, cron_job
-from tests.core.orchestrators.kubernetes.test_cron_jobs import read
-
-ONE, TWO = Definition(command=("one",)), Definition(command=("two",), number_parallel_job=2)
-
-
-class Cluster:
-    """A log, into which the configuration and the CronJobs found in the cluster are put."""
-
-    def __init__(self) -> None:
-        self.log = LogBuilder()
-        self.configure()
-
-    def configure(self, schedules=None, **definitions: Definition) -> None:
-        declared = {name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in definitions.items()}
-        command = Configure(
-            {"default": DeclaredDefinition(BUILT_IN_DEFAULT, Source.BUILT_IN)} | declared, schedules or {}
-        )
-        decision = decide_configuration(self.log.state, command, self.log.observed, TimetableCache(), self.log.now)
-        self.log.append(decision.events)
-
-    def find(self, *found: FoundDefinition) -> tuple[Event, ...]:
-        events = decide_discovery(self.log.state, found, self.log.observed, TimetableCache(), "UTC", self.log.now)
-        self.log.append(events)
-        return events
-
-    def in_force(self, name: str) -> tuple[Source, Definition] | None:
-        number = self.log.state.current.get(name)
-        return (
-            None if number is None else (lambda each: (each.source, each.definition))(self.log.state.versions[number])
-        )
+from tests.core.decide.support.discovery import ONE, TWO, Cluster, valid
+from tests.core.orchestrators.kubernetes.support.cron_jobs import ADOPT, cron_job, read
 
 
 @pytest.fixture
 def cluster() -> Cluster:
     return Cluster()
-
-
-def valid(name: str, definition: Definition = ONE, *schedules: DeclaredSchedule) -> FoundDefinition:
-    return FoundDefinition(name, definition, schedules)
 
 
 def broken(name: str, *problems: str) -> FoundDefinition:

@@ -15,9 +15,9 @@ from slimjobs.eventlog.events.cluster import DefinitionDeclared, LeaderTransferR
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.raft import EntryKind
+from tests.core.machine.support.cluster_steps import three_nodes
+from tests.core.machine.support.failing_attempts import run_id, wait, work
 from tests.core.machine.support.world import World, definition
-from tests.core.machine.test_cluster_scenarios import three_nodes
-from tests.core.machine.test_kept_output import run_id, wait, work
 
 
 def attributed(entries, kind):

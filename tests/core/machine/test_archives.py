@@ -9,9 +9,9 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.storage.log_reader import LogReader
 from slimjobs.projections.state import State
-from tests.core.machine.test_cluster_disk_faults import accept, three_nodes
-from tests.core.machine.test_cluster_scenarios import NAMES, delete, leader_of
-from tests.core.machine.test_retention import DAYS
+from tests.core.machine.support.cluster_steps import NAMES, leader_of
+from tests.core.machine.support.requests import delete
+from tests.core.machine.support.stored_steps import DAYS, accept, three_nodes
 
 ID = "9f86d081884c7d65"
 

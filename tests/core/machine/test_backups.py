@@ -7,37 +7,19 @@ import pytest
 
 from slimjobs.core.decide.commands import AddSchedule, RestoreBackup, Restored, ScheduleCreated
 from slimjobs.core.machine.leader.leader import BACKUP_WAIT_NS
-from slimjobs.core.machine.requests.queries import ListSchedules, ShowBackup, ShowStatus
+from slimjobs.core.machine.requests.queries import ListSchedules, ShowBackup
 from slimjobs.eventlog.events.queues import QueuePaused
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored, Plan, ScheduleId
 from slimjobs.eventlog.raft import EntryKind
 from slimjobs.eventlog.transport.hello import BackupMark
 from slimjobs.projections.schedules.backups import Backup, BackupView
-from slimjobs.projections.views import ScheduleList, Status
+from slimjobs.projections.views import ScheduleList
+from tests.core.machine.support.backup_steps import is_ready, new_world, problems
 from tests.core.machine.support.cluster_world import ClusterWorld
-from tests.core.machine.support.world import definition
 
-NAMES = ("node-0", "node-1", "node-2")
-DEFINITIONS = {"fib": definition(cap=2)}
 MINUTELY = Plan("* * * * *", "UTC")
 ID = ScheduleId(b"schedule-1")
-LATER_SECONDS = 150
-
-
-def new_world(seed: int, **backups: Backup) -> ClusterWorld:
-    """Three empty nodes, some of them with a backup. `node_1` is the backup of node-1."""
-    world = ClusterWorld(NAMES, dict(DEFINITIONS), seed)
-    for name, backup in backups.items():
-        world.hosts[name.replace("_", "-")].backup = BackupMark(backup.at, backup.index, backup.cluster)
-    if backups:
-        world.run_for(LATER_SECONDS)
-    world.boot_all()
-    return world
-
-
-def is_ready(world: ClusterWorld) -> bool:
-    return all(host.process is not None and host.machine.ready for host in world.hosts.values())
 
 
 def view(world: ClusterWorld, name: str) -> BackupView:
@@ -50,12 +32,6 @@ def restorations(world: ClusterWorld) -> list[BackupRestored]:
     records = [entry.payload for entry in world.consistency.entries if entry.kind is EntryKind.RECORD]
     events = [event for payload in records for event in decode_record(payload).events]
     return [event for event in events if isinstance(event, BackupRestored)]
-
-
-def problems(world: ClusterWorld) -> tuple[str, ...]:
-    views = world.request("node-0", ShowStatus(internal=True))
-    assert isinstance(views, Status)
-    return views.problems
 
 
 @pytest.fixture(scope="module")

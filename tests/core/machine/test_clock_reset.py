@@ -28,16 +28,15 @@ from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import BackupExpected, Plan, ScheduleFired, ScheduleId, ScheduleSkipped
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from slimjobs.projections.schedules.tables import Schedules
-from tests.core.decide.schedules.test_firing import NOON, WITH_ARGUMENTS, Clock
+from tests.core.decide.support.schedule_clock import NOON, WITH_ARGUMENTS, Clock
+from tests.core.machine.support.backup_steps import is_ready, new_world, problems
+from tests.core.machine.support.cluster_steps import NAMES, all_ready, followers, leader_of, three_nodes, upgraded
 from tests.core.machine.support.invariants import CheckCounter
+from tests.core.machine.support.requests import records_of
 from tests.core.machine.support.schedule_checker import ScheduleChecker
 from tests.core.machine.support.timeline import MILLISECOND
 from tests.core.machine.support.world import World, definition
-from tests.core.machine.test_backups import is_ready, new_world, problems
-from tests.core.machine.test_cluster_scenarios import NAMES, all_ready, followers, leader_of, three_nodes
-from tests.core.machine.test_level_gate import upgraded
-from tests.core.machine.test_schedules import records_of
-from tests.projections.test_clock import reset
+from tests.projections.support.random_logs import reset
 
 MINUTE, HOUR, DAY = 60_000, 3_600_000, 86_400_000
 MIDNIGHT = 20_000 * DAY

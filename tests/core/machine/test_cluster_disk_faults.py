@@ -12,13 +12,11 @@ import itertools
 import os
 from collections.abc import Callable, Iterator
 
-import msgspec
 import pytest
 
 from slimjobs.core.decide.commands import RunsAccepted
 from slimjobs.core.decide.errors import DiskFull
 from slimjobs.core.machine.cluster.messages import SnapshotChunk
-from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.raft import Index, Role
 from slimjobs.eventlog.raft.messages import Append, PreVoteRequest, VoteResponse
 from slimjobs.eventlog.storage import snapshots
@@ -29,13 +27,7 @@ from slimjobs.eventlog.storage.slots import HARD_STATE, SLOT_OFFSETS
 from slimjobs.eventlog.storage.snapshots import snapshot_indices, snapshot_name
 from slimjobs.projections.views import RunDetail
 from tests.core.machine.support.chaos import DEFINITIONS, NAMES
-from tests.core.machine.support.cluster_world import ClusterWorld, Host
-from tests.core.machine.support.disk_chaos import DiskChaos
-from tests.core.machine.support.reporting import run_or_report, traces
-from tests.core.machine.support.stored_world import StoredWorld
-from tests.core.machine.support.timeline import SECOND
-from tests.core.machine.test_cluster_scenarios import (
-    BIG,
+from tests.core.machine.support.cluster_steps import (
     FREQUENT_SNAPSHOTS,
     all_ready,
     assert_converged,
@@ -44,19 +36,20 @@ from tests.core.machine.test_cluster_scenarios import (
     is_caught_up,
     leader_of,
     led_by,
-    run_of,
     scale,
     seconds_until,
-    show,
-    trigger,
 )
+from tests.core.machine.support.cluster_world import ClusterWorld, Host
+from tests.core.machine.support.disk_chaos import DiskChaos
+from tests.core.machine.support.reporting import run_or_report, traces
+from tests.core.machine.support.requests import BIG, run_of, show, trigger
+from tests.core.machine.support.stored_steps import RARE_SNAPSHOTS, accept, three_nodes
+from tests.core.machine.support.stored_world import StoredWorld
+from tests.core.machine.support.timeline import SECOND
 from tests.eventlog.storage.support.simulated_files import SimulatedFiles
 from tests.seeds import seeds
 
 SEEDS = 2_000 if os.environ.get("SLIMJOBS_SOAK") else 10
-
-
-RARE_SNAPSHOTS = MachineSettings()
 
 
 @pytest.fixture(autouse=True)
@@ -64,23 +57,6 @@ def collect_worlds() -> Iterator[None]:
     """Collect each world at once. It is a cycle of few objects with megabytes, too few to trigger a collection."""
     yield
     gc.collect()
-
-
-def three_nodes(settings: MachineSettings = RARE_SNAPSHOTS, seed: int = 0) -> StoredWorld:
-    """A cluster that is ready. Every node has these settings, and its own name."""
-    world = StoredWorld(NAMES, dict(DEFINITIONS), seed)
-    for host in world.hosts.values():
-        own = host.settings
-        host.settings = msgspec.structs.replace(settings, name=own.name, peers=own.peers, version=own.version)
-    world.boot_all()
-    world.run_until(lambda: all_ready(world) and is_caught_up(world))
-    return world
-
-
-def accept(world: StoredWorld, at: Host, *runs: int, big: bool = False) -> None:
-    """Trigger these runs one after the other. All must be accepted."""
-    for run in runs:
-        assert world.request(at.name, trigger(run, overrides=BIG if big else None)) == RunsAccepted((run_of(run),))
 
 
 def assert_durable_and_converged(world: StoredWorld, *acknowledged: int) -> None:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from itertools import pairwise
 
 import msgspec
@@ -13,15 +11,12 @@ from slimjobs.core.decide.commands import (
     AddSchedule,
     Command,
     Deleted,
-    DeleteRun,
     PauseSchedule,
     Removed,
     RemoveMember,
-    RunRequest,
     RunsAccepted,
     TransferLeadership,
     Transferred,
-    Trigger,
 )
 from slimjobs.core.decide.errors import DiskFull, NoLeader, NotPossible, OutcomeUnknown
 from slimjobs.core.machine.cluster.messages import (
@@ -32,99 +27,44 @@ from slimjobs.core.machine.cluster.messages import (
     SnapshotChunk,
 )
 from slimjobs.core.machine.disk_gauge import HEADROOM_BYTES
-from slimjobs.core.machine.inputs import HandOver, PeersExpected
+from slimjobs.core.machine.inputs import HandOver
 from slimjobs.core.machine.machine import MAX_READY_LAG
 from slimjobs.core.machine.outputs import StopReason
-from slimjobs.core.machine.requests.queries import ListRuns, ShowRun
+from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Create, Job
 from slimjobs.eventlog.events.definitions import Overrides
-from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
+from slimjobs.eventlog.events.runs import job_object_name, run_id_text
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId
 from slimjobs.eventlog.raft import NodeId
 from slimjobs.eventlog.raft.messages import Append, TimeoutNow
 from slimjobs.eventlog.transport.hello import PROTOCOL, Hello, PeerConnected
 from slimjobs.projections.views import RunDetail, RunPage
+from tests.core.machine.support.cluster_steps import (
+    DEFINITIONS,
+    FREQUENT_SNAPSHOTS,
+    NAMES,
+    OLDER,
+    all_ready,
+    assert_converged,
+    followers,
+    full_disks,
+    has_new_leader,
+    intercept_first,
+    is_caught_up,
+    leader_of,
+    led_by,
+    new_world,
+    scale,
+    seconds_until,
+    three_nodes,
+)
 from tests.core.machine.support.cluster_world import ClusterWorld, Host
+from tests.core.machine.support.requests import BIG, delete, run_of, show, trigger
 from tests.core.machine.support.timeline import SECOND
-from tests.core.machine.support.world import definition
 
-NAMES = ("node-0", "node-1", "node-2")
 LATER = ("node-3", "node-4")
-DEFINITIONS = {"fib": definition(cap=2)}
-FREQUENT_SNAPSHOTS = MachineSettings(snapshot_interval_entries=20)
-OLDER = MachineSettings(event_level=1)
 NEWER = MachineSettings(event_level=2)
-BIG = Overrides(args=("x" * 20_000,))
-
-
-def run_of(number: int) -> RunId:
-    return RunId(number.to_bytes(10, "big"))
-
-
-def trigger(*runs: int, overrides: Overrides | None = None) -> Trigger:
-    return Trigger(tuple(RunRequest(run_of(run), "fib", overrides or Overrides()) for run in runs), internal=True)
-
-
-def delete(run: int) -> DeleteRun:
-    return DeleteRun("fib", run_of(run), True)
-
-
-def show(run: int, wait_seconds: float = 0.0) -> ShowRun:
-    return ShowRun("fib", run_of(run), True, wait_seconds)
-
-
-def new_world(settings: MachineSettings | None = None) -> ClusterWorld:
-    """Three hosts without processes. Every node has these settings, and its own name."""
-    world = ClusterWorld(NAMES, DEFINITIONS)
-    for host in world.hosts.values():
-        own = host.settings
-        host.settings = msgspec.structs.replace(settings or own, name=own.name, peers=own.peers, version=own.version)
-    return world
-
-
-def three_nodes(settings: MachineSettings | None = None) -> ClusterWorld:
-    """A cluster that is ready."""
-    world = new_world(settings)
-    world.boot_all()
-    world.run_until(lambda: all_ready(world) and is_caught_up(world))
-    return world
-
-
-def all_ready(world: ClusterWorld) -> bool:
-    return all(host.process is not None and host.process.ready for host in world.hosts.values())
-
-
-def is_caught_up(world: ClusterWorld) -> bool:
-    """Whether every live node has applied the whole log, and nothing is uncommitted."""
-    at = world.consistency.last_index
-    return all((host.machine.raft_status.applied_index, host.raft.last_index) == (at, at) for host in world.live)
-
-
-def assert_converged(world: ClusterWorld) -> None:
-    """Wait until all nodes are ready and caught up, and compare them with the log."""
-    world.run_until(lambda: all_ready(world) and is_caught_up(world))
-    for host in world.hosts.values():
-        world.consistency.assert_matches(host.machine)
-
-
-def leader_of(world: ClusterWorld) -> Host:
-    assert world.leader is not None
-    return world.leader
-
-
-def followers(world: ClusterWorld) -> list[Host]:
-    return [host for host in world.hosts.values() if host is not leader_of(world)]
-
-
-def seconds_until(world: ClusterWorld, happens: Callable[[], bool]) -> float:
-    begun = world.timeline.now_ns
-    world.run_until(happens)
-    return (world.timeline.now_ns - begun) / 1e9
-
-
-def has_new_leader(world: ClusterWorld, than: str) -> Callable[[], bool]:
-    return lambda: world.leader is not None and world.leader.name != than and world.leader.machine.is_leader
 
 
 # Forming a cluster --------------------------------------------------------------------------------------------------
@@ -179,23 +119,6 @@ def test_single_node_grows_to_three() -> None:
     world.boot_all()
     assert_converged(world)
     assert isinstance(world.request("node-2", show(1)), RunDetail)
-
-
-def scale(world: ClusterWorld, replicas: int) -> None:
-    """Change the number of expected nodes. A surplus node still expects itself and all nodes before it."""
-    for ordinal, host in enumerate(world.hosts.values()):
-        peers = {f"node-{each}": f"node-{each}:3262" for each in range(max(replicas, ordinal + 1))}
-        host.settings = msgspec.structs.replace(host.settings, peers=peers)
-        if host.process is not None:
-            world.deliver(host.name, PeersExpected(peers))
-
-
-def led_by(world: ClusterWorld, name: str) -> ClusterWorld:
-    """The same world, once this node leads."""
-    if leader_of(world).name != name:
-        world.request("node-0", TransferLeadership(name))
-        world.run_until(lambda: world.leader is world.hosts[name] and world.hosts[name].machine.is_leader)
-    return world
 
 
 def end_all_but_the_first(world: ClusterWorld) -> None:
@@ -583,33 +506,6 @@ def test_deletion_with_lost_response_succeeds() -> None:
     world.network.loses = loses_the_first
     assert world.request(name, delete(3)) == Deleted(promised=True)
     assert len(responses) == 2
-
-
-@contextmanager
-def full_disks(world: ClusterWorld, settling_seconds: float = 1.5) -> Iterator[None]:
-    """Let the leader refuse new work during the block, because its followers have no space for it."""
-    taken = {host.name: host.disk.writable_bytes - HEADROOM_BYTES for host in followers(world)}
-    for name, size in taken.items():
-        world.deliver(name, world.hosts[name].disk.grow(-size))
-    world.run_for(settling_seconds)
-    yield
-    for name, size in taken.items():
-        world.deliver(name, world.hosts[name].disk.grow(size))
-    world.run_for(settling_seconds)
-
-
-def intercept_first(world: ClusterWorld, kind: type[PeerMessage]) -> list[PeerMessage]:
-    """Keep the next message of this kind from arriving. Returns a list into which it is put."""
-    held: list[PeerMessage] = []
-
-    def holds(message: PeerMessage) -> bool:
-        if held or not isinstance(message, kind):
-            return False
-        held.append(message)
-        return True
-
-    world.network.loses = holds
-    return held
 
 
 def test_late_copy_of_refused_trigger_is_ignored() -> None:

@@ -16,15 +16,9 @@ from slimjobs.eventlog.storage.store import StorageOptions
 from slimjobs.eventlog.storage.writer import SEGMENT_BYTES
 from slimjobs.projections.snapshot import snapshot_frames
 from tests.core.machine.support import stored_disk
-from tests.core.machine.test_cluster_disk_faults import three_nodes
-from tests.core.machine.test_cluster_scenarios import (
-    assert_converged,
-    delete,
-    followers,
-    is_caught_up,
-    leader_of,
-    trigger,
-)
+from tests.core.machine.support.cluster_steps import assert_converged, followers, is_caught_up, leader_of
+from tests.core.machine.support.requests import delete, trigger
+from tests.core.machine.support.stored_steps import three_nodes
 
 pytestmark = pytest.mark.slow
 

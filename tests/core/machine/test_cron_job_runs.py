@@ -28,12 +28,13 @@ from slimjobs.core.ports import DefinitionsFound, FoundDefinition
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
+from tests.core.decide.support.schedule_clock import HOUR, ID
+from tests.core.machine.support.requests import run_of
+from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import World, definition
-from tests.core.machine.test_machine import SECOND, run_of
-from tests.core.machine.test_make_up import FIRST, HOUR
-from tests.core.machine.test_schedules import ID
+from tests.core.machine.support.world_steps import FIRST
 from tests.core.orchestrators.kubernetes.support.cron_jobs import ADOPT, TOKYO, cron_job
-from tests.core.orchestrators.kubernetes.test_cron_jobs import read as read_cron_job
+from tests.core.orchestrators.kubernetes.support.cron_jobs import read as read_cron_job
 
 PUBLIC = Definition(command=("run",), visibility=Visibility.PUBLIC)
 VARIABLE = Overrides(args=("$(TARGET)",))

@@ -7,9 +7,10 @@ from slimjobs.core.machine.cluster.messages import validate_request
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.projections.views import RunStatus
+from tests.core.machine.support.requests import run_of, trigger
+from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import World, definition
-from tests.core.machine.test_machine import SECOND, run_of, status_of, trigger
-from tests.core.machine.test_services import ASLEEP
+from tests.core.machine.support.world_steps import ASLEEP, status_of
 
 
 @pytest.fixture

@@ -12,9 +12,10 @@ from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides,
 from slimjobs.eventlog.events.queues import QueuePaused
 from slimjobs.eventlog.events.runs import FollowUpDropped, parse_run_id, run_id_text
 from slimjobs.projections.views import RunStatus
+from tests.core.machine.support.requests import delete, run_of, show, trigger
+from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import World, definition
-from tests.core.machine.test_machine import SECOND, delete, run_of, run_until, show, trigger
-from tests.core.machine.test_restrictions import configure
+from tests.core.machine.support.world_steps import configure, run_until
 
 ONE = definition(cap=1)
 PARENT = msgspec.structs.replace(definition(cap=2), on_success=("next", "other"), on_failure=("mend",))

@@ -17,41 +17,14 @@ from slimjobs.core.supervisor.output_reads import (
 )
 from slimjobs.core.supervisor.supervisor import OUTPUT_WAIT_SECONDS
 from slimjobs.eventlog.events.record import decode_record
-from slimjobs.eventlog.events.runs import OutputKept, RunFailed, RunId
+from slimjobs.eventlog.events.runs import OutputKept, RunFailed
 from slimjobs.eventlog.raft import EntryKind
 from slimjobs.eventlog.storage.requests import FreeSpace
 from slimjobs.projections.snapshot import snapshot_frames
+from tests.core.machine.support.failing_attempts import run_id, wait, work
 from tests.core.machine.support.orchestrator import output_of
+from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import KEPT, World, definition
-
-SECOND = 10**9
-
-
-def run_id(number):
-    return RunId(number.to_bytes(10))
-
-
-def work(world):
-    """Do all that needs neither time nor a read of output. Every attempt fails."""
-    while True:
-        moving = world.orchestrator.moving()
-        if world.disk.pending:
-            world.write()
-        elif world.in_flight:
-            world.arrive(world.in_flight[0])
-            world.reply(world.in_flight[0])
-        elif world.orchestrator.watch is not None and world.orchestrator.watch.ahead:
-            world.watch()
-        elif moving:
-            world.orchestrator.move(moving[0], succeeds=False)
-        else:
-            return
-
-
-def wait(world, seconds):
-    for _ in range(seconds):
-        world.pass_time(SECOND)
-        work(world)
 
 
 def failed(runs=1, ttl=KEPT, settings=None, **fields):

@@ -14,16 +14,17 @@ from slimjobs.eventlog.events.definitions import Definition, Overrides, Visibili
 from slimjobs.eventlog.events.levels import EVENT_LEVEL, added
 from slimjobs.eventlog.events.schedules import Author, Plan, ScheduleAdded, ScheduleId
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
-from tests.core.machine.test_cluster_scenarios import (
+from tests.core.machine.support.cluster_steps import (
     NAMES,
-    OLDER,
     all_ready,
     followers,
     leader_of,
     new_world,
+    restart,
     three_nodes,
+    upgraded,
 )
-from tests.core.machine.test_schedules import records_of
+from tests.core.machine.support.requests import records_of
 
 
 @added(2, name="eviction")
@@ -35,23 +36,6 @@ SCHEDULE, YEARLY = ScheduleId(b"schedule-1"), Plan("@yearly", "UTC")
 EVICT = Evict("nobody")
 DECIDED = "No member is named 'nobody'"
 REFUSED = "Event level 2 is required for eviction, but the cluster is at level 1; nothing was changed. "
-
-
-def restart(world, name, **settings):
-    world.crash(name)
-    host = world.hosts[name]
-    host.settings = msgspec.structs.replace(host.settings, **settings)
-    world.boot(name)
-    world.run_until(lambda: all_ready(world))
-
-
-def upgraded(count=3, **settings):
-    """A cluster of level 1 whose first nodes are upgraded."""
-    world = three_nodes(OLDER)
-    for name in NAMES[:count]:
-        restart(world, name, event_level=2, **settings)
-    world.run_for(3)
-    return world
 
 
 def forwarded(world):

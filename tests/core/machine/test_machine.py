@@ -7,14 +7,14 @@ import re
 import msgspec
 import pytest
 
-from slimjobs.core.decide.commands import Configure, Configured, Deleted, DeleteRun, RunRequest, RunsAccepted, Trigger
+from slimjobs.core.decide.commands import Configure, Configured, Deleted, RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.errors import DiskFull, Invalid, NoLeader, OutcomeUnknown, UnknownRun
 from slimjobs.core.machine.disk_gauge import HEADROOM_BYTES
 from slimjobs.core.machine.inputs import Abandoned, CommandRequest, ConfigurationRefused, JobObserved, Now, Tick, Token
 from slimjobs.core.machine.outputs import Response
 from slimjobs.core.machine.requests.dispatcher import MAX_WAITING
-from slimjobs.core.machine.requests.queries import ListRuns, ShowRun, ShowStatus
+from slimjobs.core.machine.requests.queries import ListRuns, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import (
     Changed,
@@ -29,32 +29,17 @@ from slimjobs.core.ports import (
 )
 from slimjobs.core.supervisor.supervisor import FAILURES_TO_REPORT
 from slimjobs.eventlog.events.definitions import Overrides
-from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
+from slimjobs.eventlog.events.runs import job_object_name, run_id_text
 from slimjobs.projections.runs.states import RunState
 from slimjobs.projections.runs.tables import MIN_LISTED_SECONDS
 from slimjobs.projections.snapshot import state_hash
 from slimjobs.projections.views import RunDetail, RunPage, RunStatus, Status, WhyKind
+from tests.core.machine.support.requests import delete, run_of, show, trigger
+from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import InFlight, World, definition
+from tests.core.machine.support.world_steps import DEFINITIONS, run_until, status_of
 
-SECOND = 10**9
-DEFINITIONS = {"fib": definition(cap=2), "web": definition(cap=1)}
 BIG = Overrides(args=("x" * 10_000,))
-
-
-def run_of(number: int) -> RunId:
-    return RunId(number.to_bytes(10, "big"))
-
-
-def trigger(*runs: int, job: str = "fib", overrides: Overrides | None = None) -> Trigger:
-    return Trigger(tuple(RunRequest(run_of(run), job, overrides or Overrides()) for run in runs), internal=True)
-
-
-def show(run: int, job: str = "fib", wait_seconds: float = 0.0) -> ShowRun:
-    return ShowRun(job, run_of(run), True, wait_seconds)
-
-
-def delete(run: int, job: str = "fib") -> DeleteRun:
-    return DeleteRun(job, run_of(run), True)
 
 
 @pytest.fixture
@@ -62,17 +47,6 @@ def world() -> World:
     world = World(DEFINITIONS)
     world.settle()
     return world
-
-
-def status_of(world: World, run: int) -> RunStatus:
-    detail = world.request(show(run))
-    assert isinstance(detail, RunDetail)
-    return detail.row.status
-
-
-def run_until(world: World, run: int, status: RunStatus) -> None:
-    while world.machine.state.active_or_finished(run_of(run)) is None or status_of(world, run) is not status:
-        next(step for step in world.possible() if step != world.wake)()
 
 
 def test_stalled_disk_is_logged_and_not_ready(world: World) -> None:

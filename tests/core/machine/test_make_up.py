@@ -29,12 +29,11 @@ from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from slimjobs.projections.schedules.tables import ROWS_KEPT, Schedules
+from tests.core.decide.support.schedule_clock import HOUR, ID
+from tests.core.machine.support.requests import records_of, run_of
+from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import World, definition
-from tests.core.machine.test_machine import SECOND, run_of
-from tests.core.machine.test_schedules import ID, records_of
-
-HOUR = 3_600_000
-FIRST = 1_700_002_800_000  # the first full hour of a world
+from tests.core.machine.support.world_steps import FIRST
 
 
 def new_world(**settings):

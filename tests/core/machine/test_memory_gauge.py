@@ -19,8 +19,9 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId
 from slimjobs.projections.schedules.tables import LedgerOutcome
 from slimjobs.projections.views import RunPage
+from tests.core.machine.support.cluster_steps import OLDER, followers, leader_of, three_nodes
+from tests.core.machine.support.requests import delete, run_of, trigger
 from tests.core.machine.support.world import World, definition
-from tests.core.machine.test_cluster_scenarios import OLDER, delete, followers, leader_of, run_of, three_nodes, trigger
 
 SHORT, PLENTY = MemoryMeasured(-1), MemoryMeasured(20 << 20)
 BLOCKED = Overrides(depends_on=("absent",))

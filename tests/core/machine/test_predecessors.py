@@ -15,8 +15,8 @@ from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.views import RunStatus, WhyKind
+from tests.core.machine.support.cluster_steps import NAMES, all_ready, new_world
 from tests.core.machine.support.world import World, definition
-from tests.core.machine.test_cluster_scenarios import NAMES, all_ready, new_world
 
 SECOND = 10**9
 HOUR_MS = 3_600_000

@@ -13,10 +13,11 @@ from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, Queu
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.views import RunStatus, WhyKind
+from tests.core.machine.support.cluster_steps import OLDER, followers, leader_of, three_nodes
+from tests.core.machine.support.requests import delete, run_of, show, trigger
+from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import DEFAULT, World, definition
-from tests.core.machine.test_cluster_scenarios import OLDER, followers, leader_of, three_nodes
-from tests.core.machine.test_machine import SECOND, delete, run_of, run_until, show, trigger
-from tests.core.machine.test_services import ASLEEP, ON_CACHE
+from tests.core.machine.support.world_steps import ASLEEP, ON_CACHE, configure, run_until
 
 PAUSE, RESUME = QueuePaused("fib"), QueueResumed("fib")
 
@@ -34,14 +35,6 @@ def change(world, event, repeated=False):
 
 def active(world):
     return [int.from_bytes(run) for run in world.machine.state.active]
-
-
-def configure(world, **definitions):
-    everything = {"default": DEFAULT, **definitions}
-    world.request(
-        Configure({name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in everything.items()})
-    )
-    world.pass_time(SECOND)
 
 
 def test_pause_holds_queued_runs_only(world):

@@ -7,12 +7,9 @@ from slimjobs.eventlog.events.cluster import Checkpoint, CheckpointAgreed
 from slimjobs.eventlog.events.retention import DropReason, HistoryDropped
 from slimjobs.eventlog.storage.log_reader import LogReader
 from slimjobs.eventlog.storage.segments import segment_name
-from tests.core.machine.test_cluster_disk_faults import accept, three_nodes
-from tests.core.machine.test_cluster_scenarios import NAMES, assert_converged, delete, leader_of
-from tests.core.machine.test_schedules import records_of
-
-DAYS = 30 / 86_400
-"""Makes a step of a second."""
+from tests.core.machine.support.cluster_steps import NAMES, assert_converged, leader_of
+from tests.core.machine.support.requests import delete, records_of
+from tests.core.machine.support.stored_steps import DAYS, accept, three_nodes
 
 
 def idle_cluster(**settings):

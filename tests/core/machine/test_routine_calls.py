@@ -28,12 +28,13 @@ from slimjobs.eventlog.raft import Index, NodeId
 from slimjobs.eventlog.raft.messages import Append, AppendResponse, CommitNotice
 from slimjobs.eventlog.storage.requests import FreeSpace
 from slimjobs.eventlog.transport.hello import PROTOCOL, Hello, PeerConnected
+from tests.core.machine.support.cluster_steps import three_nodes
 from tests.core.machine.support.cluster_world import ClusterWorld, Host
 from tests.core.machine.support.disk import SimulatedDisk
-from tests.core.machine.support.timeline import MILLISECOND
+from tests.core.machine.support.requests import run_of, show, trigger
+from tests.core.machine.support.timeline import MILLISECOND, SECOND
 from tests.core.machine.support.world import World, definition
-from tests.core.machine.test_cluster_scenarios import three_nodes
-from tests.core.machine.test_machine import DEFINITIONS, SECOND, run_of, show, trigger
+from tests.core.machine.support.world_steps import DEFINITIONS
 
 NAMES = ("node-0", "node-1", "node-2")
 

@@ -33,9 +33,9 @@ from slimjobs.eventlog.events.schedules import (
     schedule_id_text,
 )
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
+from tests.core.machine.support.requests import records_of
 from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import World
-from tests.core.machine.test_schedules import records_of
 
 ID = ScheduleId(b"schedule-1")
 PUBLIC = Definition(command=("run",), visibility=Visibility.PUBLIC)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from functools import partial
@@ -28,7 +28,6 @@ from slimjobs.core.decide.decision import Limits
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.requests.queries import ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.eventlog.events.record import Record, decode_record
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
 from slimjobs.eventlog.events.schedules import (
     ConcurrencyPolicy,
@@ -40,17 +39,17 @@ from slimjobs.eventlog.events.schedules import (
     ScheduleSkipped,
     SkipReason,
 )
-from slimjobs.eventlog.raft import Entry, EntryKind
 from slimjobs.projections.views import Status
 from tests.core.configuration.support.wall_clock import brute_force_instants, ms
+from tests.core.decide.support.schedule_clock import ID
 from tests.core.machine.support.cluster_world import ClusterWorld
 from tests.core.machine.support.invariants import CheckCounter
+from tests.core.machine.support.requests import records_of
 from tests.core.machine.support.schedule_checker import ScheduleChecker
 from tests.core.machine.support.timeline import MILLISECOND, SECOND
 from tests.core.machine.support.world import World, definition
 
 NAMES = ("node-0", "node-1", "node-2")
-ID = ScheduleId(b"schedule-1")
 QUARTER = timedelta(minutes=15)
 BEGIN = datetime(2026, 1, 1, tzinfo=UTC)
 END = datetime(2028, 1, 1, tzinfo=UTC)
@@ -113,10 +112,6 @@ def test_schedule_follows_overlap_policy(policy: str, fires: int) -> None:
     for record in records_of(world.disk.history.values()):
         schedule_checker.read(record)
     assert len(schedule_checker.fired) == fires
-
-
-def records_of(entries: Iterable[Entry]) -> list[Record]:
-    return [decode_record(entry.payload) for entry in entries if entry.kind is EntryKind.RECORD]
 
 
 def test_unknown_time_zone_blocks_only_its_schedule() -> None:

@@ -33,15 +33,14 @@ from slimjobs.core.ports import (
 )
 from slimjobs.core.supervisor.supervisor import FAILURES_TO_REPORT
 from slimjobs.eventlog.events.definitions import Overrides, Source
-from slimjobs.eventlog.events.runs import job_object_name
 from slimjobs.projections.views import RunDetail, RunStatus, Status, Why, WhyKind
+from tests.core.machine.support.requests import delete, run_of, trigger
+from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import World, definition
-from tests.core.machine.test_machine import SECOND, delete, run_of, status_of, trigger
+from tests.core.machine.support.world_steps import ASLEEP, NAME, ON_CACHE, ON_DB, pass_seconds, status_of
 
 DB = ObservedService("db", ready=True, replicas=1, version="v1")
-ASLEEP = ObservedService("cache", False, "it sleeps", 0, "v1", Scaling(1, 0, 300))
 AWAKE = ObservedService("cache", True, "", 1, "v2", ASLEEP.scaling)
-ON_DB, ON_CACHE = Overrides(depends_on=("db",)), Overrides(depends_on=("cache",))
 
 
 @pytest.fixture
@@ -412,18 +411,7 @@ def without_image(world: World, run: int) -> ObservedJob:
     return waiting
 
 
-NAME = job_object_name("fib", run_of(1))
 IMAGE_DEADLINE_SECONDS = 300
-
-
-def pass_seconds(world: World, seconds: int) -> None:
-    """Let time pass for the node, its disk and its requests. Objects do not change."""
-    for _ in range(seconds):
-        world.pass_time(SECOND)
-        world.settle_node()
-        for sent in list(world.in_flight):
-            world.arrive(sent)
-            world.reply(sent)
 
 
 def test_image_pull_failure_fails_run_at_deadline(world: World) -> None:

@@ -16,9 +16,10 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId, schedule_id_text
 from tests.core.decide.support.log_builder import LogBuilder
+from tests.core.machine.support.cluster_steps import NAMES, three_nodes
+from tests.core.machine.support.requests import trigger
 from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import World
-from tests.core.machine.test_cluster_scenarios import NAMES, three_nodes, trigger
 
 RUNNABLE = Definition(command=("run",))
 ID = ScheduleId(b"schedule-1")

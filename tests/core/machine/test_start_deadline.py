@@ -6,20 +6,13 @@ import pytest
 from slimjobs.core.machine.inputs import JobObserved
 from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.ports import (
-    SIDECARS_TO_STOP,
-    Changed,
-    Listed,
-    ObservedAttempt,
-    Phase,
-    Unavailable,
-    Unobserved,
-)
+from slimjobs.core.ports import SIDECARS_TO_STOP, Changed, Listed, ObservedAttempt, Phase, Unavailable, Unobserved
 from slimjobs.http.schemas.responses import run_json
 from slimjobs.projections.views import RunStatus
+from tests.core.machine.support.requests import run_of, trigger
+from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import World, definition
-from tests.core.machine.test_machine import SECOND, run_of, status_of, trigger
-from tests.core.machine.test_services import NAME, pass_seconds
+from tests.core.machine.support.world_steps import NAME, pass_seconds, status_of
 
 DEADLINE = 30
 NO_SECRET = {"reason": "CreateContainerConfigError", "detail": 'secret "db" not found'}

@@ -7,8 +7,8 @@ import pytest
 from slimjobs.core.machine.inputs import JobObserved, Now
 from slimjobs.core.machine.leader.transfer import INITIAL_TIMEOUT_SECONDS, MAX_TIMEOUT_SECONDS, WatchFailureTimer
 from slimjobs.core.ports import Unobserved
+from tests.core.machine.support.cluster_steps import three_nodes
 from tests.core.machine.support.cluster_world import ClusterWorld
-from tests.core.machine.test_cluster_scenarios import three_nodes
 
 SECOND = 10**9
 

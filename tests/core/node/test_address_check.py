@@ -13,7 +13,7 @@ from slimjobs.eventlog.storage.store import StorageOptions
 from slimjobs.eventlog.transport.hello import PROTOCOL, Hello, PeerConnected
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from tests.compatibility.samples.states import folded, records
-from tests.core.node.test_startup import PEERS, directory, no_op, node_in
+from tests.core.node.support.directories import PEERS, directory, no_op, node_in
 from tests.eventlog.storage.support.entries import append, opened, state
 from tests.eventlog.storage.support.simulated_files import SimulatedFiles
 

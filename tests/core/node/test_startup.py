@@ -7,42 +7,20 @@ import pytest
 
 from slimjobs.core.machine.cluster.other_clusters import REMEDY, REMEMBER_MS
 from slimjobs.core.machine.inputs import Now
-from slimjobs.core.machine.machine import Machine
-from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.node.startup import cluster_in_log, open_machine, start_of
+from slimjobs.core.node.startup import cluster_in_log, open_machine
 from slimjobs.eventlog.events.cluster import ClusterFounded, MemberNamed
 from slimjobs.eventlog.events.record import Event, Record, encode_record
 from slimjobs.eventlog.raft import Entry, EntryKind, Index, NodeId, Term
 from slimjobs.eventlog.storage.errors import DiskFailed
-from slimjobs.eventlog.storage.store import Storage, StorageOptions
-from slimjobs.projections.state import State
-from tests.eventlog.storage.support.entries import append, opened, state
+from slimjobs.eventlog.storage.store import StorageOptions
+from tests.core.node.support.directories import PEERS, directory, no_op, node_in
+from tests.eventlog.storage.support.entries import opened
 from tests.eventlog.storage.support.simulated_files import SimulatedFiles
-
-PEERS = MachineSettings(name="b", peers={"a": "a:1", "b": "b:1", "c": "c:1"})
 
 
 def founding(index: int, cluster: str, cause: str) -> Entry:
     events: tuple[Event, ...] = (ClusterFounded(cluster), MemberNamed("a", NodeId(7)))
     return Entry(Index(index), Term(1), EntryKind.RECORD, encode_record(Record(1, cause, events)))
-
-
-def no_op(index: int) -> Entry:
-    return Entry(Index(index), Term(1), EntryKind.NO_OP, b"")
-
-
-def directory(*entries: Entry) -> Storage:
-    """A directory with this log. Nothing in it is known to be committed."""
-    storage = opened(SimulatedFiles())
-    storage.write_hard_state(state(1))
-    append(storage, entries)
-    return storage
-
-
-def node_in(storage: Storage) -> Machine:
-    """The node of this directory, before any peer has connected."""
-    start, cluster = start_of(storage, seed=1), cluster_in_log(storage)
-    return Machine(start, State(), storage.writable_bytes, "new", PEERS, storage.is_blank, cluster)
 
 
 def test_hello_names_cluster_of_uncommitted_log() -> None:

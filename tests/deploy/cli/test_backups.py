@@ -18,10 +18,9 @@ from slimjobs.core.node.backups.folder import NAME
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
+from tests.deploy.cli.support.backups import REPORT, backed_up, problems, schedules
 from tests.deploy.cluster.support.machines import NAMES, ClusterMember, cluster
 from tests.deploy.support.nodes import Node, node, slimjobs, until
-
-REPORT = {"report": {"Command": ["/bin/true"]}}
 
 
 @pytest.fixture
@@ -29,25 +28,10 @@ def backup_settings(tmp_path: Path) -> Mapping[str, str]:
     return {"SlimData__BackupDirectory": str(tmp_path / "backup"), "SlimData__BackupIntervalSeconds": "0.1"}
 
 
-def schedules(running: Node) -> dict[str, Mapping[str, Any]]:
-    result = running.ready().client.request("GET", "/job-schedules/report").body
-    return {each["Id"]: each for each in result}
-
-
 def add(running: Node, expression: str, **more: Any) -> str:
     body = {"Schedule": expression, **more}
     created: str = running.ready().client.request("POST", "/job-schedules/report", body).body["Id"]
     return created
-
-
-def backed_up(folder: Path) -> set[str]:
-    file = folder / NAME
-    return {each["Id"] for each in json.loads(file.read_bytes())["Schedules"]} if file.exists() else set()
-
-
-def problems(running: Node) -> list[str]:
-    result: list[str] = running.client.request("GET", "/jobs/status").body["Problems"]
-    return result
 
 
 def test_schedules_are_restored_after_log_loss(tmp_path: Path, backup_settings: Mapping[str, str]) -> None:

@@ -19,8 +19,7 @@ from slimjobs.deploy.cli.client import connect
 from slimjobs.http.context import ApiSettings
 from slimjobs.projections.history.views import HistoryCondition
 from tests.deploy.support.nodes import slimjobs
-from tests.http.conftest import LOOPBACK
-from tests.http.support.client import running
+from tests.http.support.client import LOOPBACK, running
 from tests.http.support.memory_service import CLUSTER, MemoryService, member
 
 CLOSED_URL = "http://127.0.0.1:1"

@@ -6,21 +6,15 @@ import sys
 
 import pytest
 
+from tests.deploy.cli.support.memory import GROWTH_MIB, MEASURED
 from tests.deploy.support.nodes import environment, node
 
 pytestmark = pytest.mark.slow
 
-MEASURED = """
-import atexit, sys
-from slimjobs.deploy.entry import main
-atexit.register(lambda: print(open("/proc/self/status").read().split("VmHWM:")[1].split()[0], file=sys.stderr))
-main()
-"""
 RUNS = 20_000
 JOBS = [f"job{number}" for number in range(8)]
 SCHEDULES_PER_JOB = 50
 ARGUMENT = "x" * 16_000
-GROWTH_MIB = 3
 
 
 def measure(service, *arguments):

@@ -23,7 +23,7 @@ from slimjobs.eventlog.events.schedules import (
 from slimjobs.eventlog.raft.types import Entry, EntryKind, HardState
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage
-from tests.deploy.cli.test_listing_memory import GROWTH_MIB, MEASURED
+from tests.deploy.cli.support.memory import GROWTH_MIB, MEASURED
 from tests.deploy.support.nodes import environment
 
 START_MS, MINUTE_MS = 1_700_000_040_000, 60_000

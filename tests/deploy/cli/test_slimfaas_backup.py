@@ -16,7 +16,7 @@ from tests.core.node.backups.support.slimfaas import (
     members,
     text,
 )
-from tests.deploy.cli.test_backups import REPORT, backed_up, problems, schedules
+from tests.deploy.cli.support.backups import REPORT, backed_up, problems, schedules
 from tests.deploy.cluster.support.machines import cluster
 from tests.deploy.support.nodes import node, slimjobs, until
 

@@ -5,7 +5,7 @@ from http.client import HTTPConnection
 import pytest
 
 from slimjobs.deploy.server.assembly import machine_settings
-from tests.core.configuration.test_settings import settings
+from tests.core.configuration.support.settings import settings
 from tests.deploy.support.nodes import node
 from tests.timing import HANG_SECONDS
 

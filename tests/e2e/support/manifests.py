@@ -20,6 +20,7 @@ KUSTOMIZATIONS: Final = Path(__file__).parents[3] / "deploy" / "kubernetes"
 DEMO: Final = KUSTOMIZATIONS / "overlays" / "demo"
 NAMESPACE: Final = "slimfaas-demo"
 """The namespace of the demonstration."""
+PRINTED: Final = Path(__file__).parents[1] / "specification.yaml"
 
 
 class ManifestKind(NamedTuple):

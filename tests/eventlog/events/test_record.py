@@ -10,46 +10,7 @@ import msgspec
 import pytest
 
 from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
-from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
-from slimjobs.eventlog.events.cluster import (
-    Checkpoint,
-    CheckpointAgreed,
-    ClockReset,
-    ClusterFounded,
-    DefinitionDeclared,
-    DefinitionRemoved,
-    DependencyChanged,
-    DependencyReleased,
-    DependencyWoken,
-    DiscoveryRefused,
-    EffectsFailing,
-    LeaderTransferRequested,
-    LevelRaised,
-    MemberDropped,
-    MemberNamed,
-    SightLost,
-)
-from slimjobs.eventlog.events.definitions import (
-    Definition,
-    EnvironmentVariable,
-    NotifyOutcome,
-    Overrides,
-    Resources,
-    RestartPolicy,
-    Source,
-    Subscription,
-    Visibility,
-)
-from slimjobs.eventlog.events.foreign_jobs import ForeignCluster, ForeignJobsChanged, HeldSlots
-from slimjobs.eventlog.events.notifications import (
-    GiveUpReason,
-    NotificationDelivered,
-    NotificationGivenUp,
-    NotificationId,
-    NotificationReleased,
-    WebhookFailing,
-)
-from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
+from slimjobs.eventlog.events.cluster import Checkpoint, ClusterFounded
 from slimjobs.eventlog.events.record import (
     CHAIN_START,
     TYPE_NAMES,
@@ -63,189 +24,19 @@ from slimjobs.eventlog.events.record import (
     runs_of,
     type_name,
 )
-from slimjobs.eventlog.events.retention import DropReason, HistoryDropped
 from slimjobs.eventlog.events.runs import (
-    AttemptEnded,
-    AttemptStarted,
-    FollowUpDropped,
-    FollowUpEnqueued,
-    ImageGivenUp,
-    ImageNotPulled,
-    ImageWaitEnded,
-    KeyUsed,
-    OutputKept,
     RunAdmitted,
-    RunBound,
     RunDeleted,
-    RunDue,
-    RunEnqueued,
-    RunFailed,
-    RunGone,
     RunId,
     RunsExpired,
-    RunStopping,
-    RunSucceeded,
     job_object_name,
     parse_run_id,
     run_id_text,
 )
-from slimjobs.eventlog.events.schedules import (
-    Author,
-    BackupExpected,
-    BackupRestored,
-    ConcurrencyPolicy,
-    Plan,
-    ScheduleAdded,
-    ScheduleFired,
-    ScheduleId,
-    ScheduleMadeUp,
-    SchedulePaused,
-    ScheduleRemoved,
-    ScheduleResumed,
-    ScheduleRetimed,
-    ScheduleSkipped,
-    SkipReason,
-)
-from slimjobs.eventlog.raft.types import Index, NodeId
 from tests.compatibility.sample_coverage import missing_samples
+from tests.eventlog.events.support.samples import AT, CAUSE, EVENTS, RUN
 
 GOLDEN = Path(__file__).with_name("golden.txt")
-AT, CAUSE = 1_700_000_000_000, "test"
-
-RUN = RunId(b"0123456789")
-SCHEDULE = ScheduleId(b"abcdefghij")
-RESOURCES = Resources({"cpu": "400m"}, {"cpu": "1", "memory": "400Mi"})
-ENVIRONMENT = (EnvironmentVariable("A", "1"), EnvironmentVariable("B", value_from=b'{"fieldRef":{}}'))
-OVERRIDES = Overrides(("42",), "image:2", RESOURCES, ENVIRONMENT, ("db",), 3, 100, RestartPolicy.ON_FAILURE)
-DEFINITION = Definition(
-    image="image:1",
-    images_whitelist=("image:*",),
-    resources=RESOURCES,
-    depends_on=("db", "web"),
-    environments=ENVIRONMENT,
-    backoff_limit=2,
-    visibility=Visibility.PUBLIC,
-    number_parallel_job=3,
-    ttl_seconds_after_finished=36000,
-    restart_policy=RestartPolicy.ON_FAILURE,
-    args=("1",),
-    command=("fibonacci",),
-    pod_template=b"{}",
-    max_queued_jobs=10,
-    active_deadline_seconds=60,
-    image_pull_deadline_seconds=120,
-    allow_reference_overrides=True,
-)
-
-CHAINED = Definition(on_success=("report",), on_failure=("alert",), allow_public_parents=True)
-PLAN = Plan("0 0 * * 1", "Europe/Paris", OVERRIDES, ConcurrencyPolicy.REPLACE, 60)
-
-EVENTS: tuple[Event, ...] = (
-    ClusterFounded("c1"),
-    Checkpoint(),
-    MemberNamed("a", NodeId(1 << 59)),
-    MemberDropped("a"),
-    CheckpointAgreed(Index(50_000), b"h" * 32),
-    LevelRaised(2),
-    ClusterFounded("c1", checks_peer_addresses=True),
-    ClockReset(AT + 86_400_000, AT),
-    DefinitionDeclared(7, "fib", Source.CONFIGURATION, DEFINITION),
-    DefinitionDeclared(8, "default", Source.BUILT_IN, Definition()),
-    DefinitionDeclared(9, "cron", Source.ANNOTATION, Definition()),
-    DefinitionRemoved("fib"),
-    DependencyChanged("db", ready=True),
-    DependencyChanged("db", ready=False, reason="0 of 1 replicas"),
-    DiscoveryRefused("cron", ("spec.suspend: expected true",)),
-    DiscoveryRefused("cron", ()),
-    SightLost("Jobs", "403: forbidden"),
-    SightLost("Jobs", ""),
-    EffectsFailing("403: forbidden"),
-    ForeignJobsChanged((ForeignCluster("c0", True, 12, 1),), (HeldSlots("fib", 1),)),
-    *(HistoryDropped("node-1", Index(50_000), reason) for reason in DropReason),
-    ArchiveAdvanced("9f86d081884c7d65", Index(50_000)),
-    ArchiveAdvanced("9f86d081884c7d65", Index(50_000), 100, 200),
-    ArchiveForgotten("9f86d081884c7d65"),
-    RunEnqueued(RUN, "fib", 7),
-    RunEnqueued(RUN, "fib", 7, OVERRIDES, "a/path"),
-    RunEnqueued(RUN, "fib", 7, Overrides(depends_on=())),
-    RunAdmitted(RUN),
-    RunBound(RUN, "uid"),
-    AttemptStarted(RUN, 1, AT),
-    AttemptEnded(RUN, 1, AT, 137, "OOMKilled"),
-    AttemptEnded(RUN, 1, AT, None, "NodeLost"),
-    ImageNotPulled(RUN, "no such image"),
-    ImageWaitEnded(RUN),
-    ImageGivenUp(RUN),
-    RunSucceeded(RUN),
-    RunFailed(RUN, "JobVanished"),
-    RunFailed(RUN, "CreateRejected", "no such thing"),
-    RunDeleted(RUN),
-    RunGone(RUN),
-    FollowUpEnqueued(RUN, "report", RunId(b"9876543210")),
-    FollowUpDropped(RUN, "report", "the queue is full"),
-    QueuePaused("fib"),
-    QueuePaused("fib", AT, "maintenance"),
-    QueueResumed("fib"),
-    QueueLimitChanged("fib", 2, AT, "maintenance"),
-    QueueLimitChanged("fib"),
-    DefinitionDeclared(13, "fib", Source.CONFIGURATION, CHAINED),
-    RunsExpired((RUN, RunId(b"9876543210"))),
-    KeyUsed(b"k" * 16, b"b" * 16, RUN),
-    KeyUsed(b"k" * 16, b"b" * 16, RUN, "fib", 60_000),
-    ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("@daily", "UTC"), AT),
-    ScheduleAdded(SCHEDULE, "fib", Source.CONFIGURATION, PLAN, -1, AT, AT, unfinished=(RUN,)),
-    ScheduleRemoved(SCHEDULE, "fib"),
-    SchedulePaused(SCHEDULE, "fib"),
-    ScheduleResumed(SCHEDULE, AT, "fib"),
-    ScheduleRetimed(SCHEDULE, AT, "fib"),
-    ScheduleFired(SCHEDULE, AT, RUN, AT + 60_000),
-    ScheduleFired(SCHEDULE, AT, RUN, AT + 60_000, replaced=(RunId(b"9876543210"),)),
-    ScheduleSkipped(SCHEDULE, AT, AT + 60_000, 2, SkipReason.NO_LEADER, AT + 120_000, "", "fib"),
-    ScheduleSkipped(SCHEDULE, AT, AT, 1, SkipReason.REFUSED, -1, "the queue is full", "fib"),
-    ScheduleSkipped(SCHEDULE, AT, AT, 1, SkipReason.DEADLINE, AT + 60_000, "", "fib"),
-    ScheduleSkipped(SCHEDULE, AT, AT, 1, SkipReason.OVERLAP, AT + 60_000, "", "fib"),
-    ScheduleSkipped(SCHEDULE, AT, AT, 1, SkipReason.PAUSED, AT + 60_000, "", "fib"),
-    ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("@daily", "UTC", concurrency=ConcurrencyPolicy.FORBID), AT),
-    BackupExpected("node-1", 1_700_000_000_000, 50_000),
-    BackupRestored("c1", 50_000, 3),
-    DefinitionDeclared(10, "fib", Source.CONFIGURATION, Definition(allowed_overrides=("Args", "Environments/A_*"))),
-    DefinitionDeclared(11, "fib", Source.CONFIGURATION, Definition(allowed_overrides=())),
-    ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("@daily", "UTC"), AT, author=Author.INTERNAL),
-    ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("@daily", "UTC"), AT, author=Author.EXTERNAL),
-    RunStopping(RUN, "Cancelled"),
-    RunStopping(RUN, "StartDeadlineExceeded", "why"),
-    RunEnqueued(RUN, "fib", 1, retry_of=RunId(b"9876543210")),
-    LeaderTransferRequested("a", "b"),
-    ScheduleMadeUp(SCHEDULE, AT, RUN, "fib"),
-    RunEnqueued(RUN, "fib", 1, scheduled_at=AT),
-    RunEnqueued(RUN, "fib", 1, declared=True),
-    ScheduleAdded(SCHEDULE, "fib", Source.ANNOTATION, Plan("@daily", "UTC", catches_up=True), AT),
-    DefinitionDeclared(1, "a_b", Source.ANNOTATION, Definition(job_metadata=b"{}", pod_failure_policy=b"{}")),
-    ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("0 0 L * *", "UTC", calendar_day="L"), AT),
-    ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("0 0 * * 6-0", "UTC", range_to_sunday=True), AT),
-    DefinitionDeclared(13, "fib", Source.CONFIGURATION, Definition(start_deadline_seconds=60, stop_sidecars=True)),
-    OutputKept(RUN, "fib", 1, b"no database\n\xff", truncated=True),
-    OutputKept(RUN, "fib", 2, b"", error="the pod is gone"),
-    DefinitionDeclared(12, "fib", Source.CONFIGURATION, Definition(keep_failed_output_bytes=0)),
-    DefinitionDeclared(
-        13, "fib", Source.CONFIGURATION, Definition(notify=(Subscription("ops", tuple(NotifyOutcome)),))
-    ),
-    NotificationDelivered(RUN, "fib", NotificationId(b"n" * 10), "ops", NotifyOutcome.FAILED),
-    *(
-        NotificationGivenUp(
-            None, "fib", NotificationId(b"n" * 10), "ops", NotifyOutcome.SCHEDULE_SKIPPED, reason, "503"
-        )
-        for reason in GiveUpReason
-    ),
-    NotificationReleased("ops", "fib"),
-    WebhookFailing("ops", "503"),
-    DependencyWoken("db"),
-    DependencyReleased("db"),
-    DefinitionDeclared(13, "fib", Source.CONFIGURATION, Definition(max_priority=5, max_delay_seconds=60)),
-    RunEnqueued(RUN, "fib", 7, Overrides(priority=-3, not_before=AT)),
-    RunDue(RUN),
-)
-"""Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""
 
 
 class Line(msgspec.Struct, frozen=True):

@@ -12,8 +12,8 @@ from slimjobs.eventlog.storage.snapshots import snapshot_indices
 from slimjobs.eventlog.storage.store import Storage
 from slimjobs.eventlog.storage.writer import SEGMENT_BYTES
 from tests.eventlog.storage.support.entries import INCARNATION, header
+from tests.eventlog.storage.support.filling import MIB, open_storage, take_snapshot, write
 from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
-from tests.eventlog.storage.test_space import MIB, open_storage, take_snapshot, write
 
 
 @pytest.fixture(autouse=True)

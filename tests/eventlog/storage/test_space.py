@@ -24,33 +24,9 @@ from slimjobs.eventlog.storage.snapshots import snapshot_indices
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from slimjobs.eventlog.storage.worker import DiskWorker
 from slimjobs.eventlog.storage.writer import SEGMENT_BYTES
-from tests.eventlog.storage.support.entries import INCARNATION, header, state
+from tests.eventlog.storage.support.entries import INCARNATION, state
+from tests.eventlog.storage.support.filling import MIB, PAYLOAD, open_storage, take_snapshot, write
 from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
-
-MIB = 1 << 20
-PAYLOAD = bytes(100_000)
-
-
-def open_storage(files):
-    storage = Storage.open(files, INCARNATION)
-    storage.write_hard_state(state(1))
-    storage.preallocate()
-    return storage
-
-
-def write(storage, count):
-    for _ in range(count):
-        storage.append(None, [Entry(Index(storage.last_index + 1), Term(1), EntryKind.RECORD, PAYLOAD)])
-        storage.sync()
-        storage.reclaim()
-        storage.preallocate()
-
-
-def take_snapshot(storage):
-    writer = storage.snapshot_writer(header(storage.last_index))
-    writer.write(b"state")
-    assert writer.finish() is None
-    return storage.publish(storage.last_index)
 
 
 def with_history():

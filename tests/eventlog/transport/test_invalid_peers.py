@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import logging
-
 import msgspec
 import pytest
 import trio
@@ -18,30 +16,22 @@ from slimjobs.eventlog.transport.frames import frame
 from slimjobs.eventlog.transport.hello import PROTOCOL
 from slimjobs.eventlog.transport.limits import TransportLimits
 from slimjobs.eventlog.transport.sockets import PeerAddress
-from tests.eventlog.transport.support.nodes import SHORT_TIMEOUTS, TransportNode, logged, new_listener, running
-
-HELLO = frame(msgspec.msgpack.encode([PROTOCOL, "c", "b", 2, False, False, 1, "1"]))
-
-
-async def exchange(address: PeerAddress, data: bytes) -> bytes:
-    """Everything that comes back until the other side closes."""
-    stream = await trio.open_tcp_stream(address.host, address.port)
-    async with stream:
-        try:
-            await stream.send_all(data)
-            return b"".join([chunk async for chunk in stream])
-        except trio.BrokenResourceError:  # closed with unread data
-            return b""
+from tests.eventlog.transport.support.nodes import (
+    HELLO,
+    SHORT_TIMEOUTS,
+    TransportNode,
+    exchange,
+    logged,
+    new_listener,
+    running,
+    warnings,
+)
 
 
 async def send_slowly(stream: trio.SocketStream) -> None:
     for byte in HELLO:
         await stream.send_all(bytes([byte]))
         await trio.sleep(0.05)
-
-
-def warnings(caplog: pytest.LogCaptureFixture) -> list[str]:
-    return [record.getMessage() for record in caplog.records if record.levelno >= logging.WARNING]
 
 
 @pytest.mark.parametrize(

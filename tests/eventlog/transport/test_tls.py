@@ -12,8 +12,17 @@ import trio
 from slimjobs.eventlog.transport.sockets import PeerAddress
 from slimjobs.eventlog.transport.tls import Certificate, TlsFiles, TlsUnusable, certifies
 from tests.eventlog.transport.support.certificates import Authority
-from tests.eventlog.transport.support.nodes import Listener, TransportNode, logged, new_listener, rebind, running
-from tests.eventlog.transport.test_invalid_peers import HELLO, exchange, warnings
+from tests.eventlog.transport.support.nodes import (
+    HELLO,
+    Listener,
+    TransportNode,
+    exchange,
+    logged,
+    new_listener,
+    rebind,
+    running,
+    warnings,
+)
 
 
 @pytest.fixture(scope="module")

@@ -20,8 +20,7 @@ from slimjobs.http.metrics.table import LIMITS, METRICS, PREFIX
 from slimjobs.http.routes.table import UNMATCHED, route_of
 from slimjobs.http.server import ConnectionLimits
 from slimjobs.projections.metrics.counters import HIDDEN
-from tests.http.conftest import LOOPBACK
-from tests.http.support.client import Client, exchange, running
+from tests.http.support.client import LOOPBACK, Client, exchange, running
 from tests.http.support.live_node import LiveNode, live_node
 from tests.http.support.memory_service import MemoryService
 

@@ -14,9 +14,8 @@ from slimjobs.http.context import ApiSettings, RequestContext
 from slimjobs.http.middleware.request_log import ADDRESS_LINES_BURST, LINES_BURST, RequestLog
 from slimjobs.http.middleware.tracing import Trace
 from slimjobs.http.middleware.trust import SIDECAR, Caller, TrustPolicy
-from tests.http.conftest import LOOPBACK
-from tests.http.routes.test_events import client, events_of, external, node
-from tests.http.support.client import running
+from tests.http.support.client import LOOPBACK, running
+from tests.http.support.event_node import client, events_of, external, node
 
 __all__ = ["client", "external", "node"]
 

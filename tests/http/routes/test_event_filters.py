@@ -7,8 +7,8 @@ import trio
 
 from slimjobs.core.node.event_feed import feed
 from slimjobs.eventlog.storage.pages import PageReader
-from tests.http.routes.test_events import client, events_of, external, node, trigger, types
 from tests.http.support.event_client import open_event_stream
+from tests.http.support.event_node import client, events_of, external, node, trigger, types
 
 __all__ = ["client", "external", "node"]
 

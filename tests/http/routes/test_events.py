@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import json
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, Final
 
 import pytest
 import trio
 
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.node.program import Node
-from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Visibility
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.raft import EntryKind
 from slimjobs.eventlog.storage.log_reader import read_log
@@ -22,44 +18,13 @@ from slimjobs.http.context import ApiSettings
 from slimjobs.http.routes import events
 from slimjobs.projections.runs import tables
 from tests.deploy.support.nodes import slimjobs
-from tests.http.conftest import LOOPBACK
-from tests.http.support.client import Client, Response, running
+from tests.http.support.client import LOOPBACK, Client, running
 from tests.http.support.event_client import open_event_stream
+from tests.http.support.event_node import DEFINITIONS, Event, client, events_of, external, node, trigger, types
 from tests.http.support.live_node import node_on_disk
 from tests.http.support.memory_service import MemoryService
 
-PUBLIC: Final = Definition(
-    command=("fib",),
-    environments=(EnvironmentVariable("TOKEN", "hush"),),
-    visibility=Visibility.PUBLIC,
-    ttl_seconds_after_finished=36000,
-)
-DEFINITIONS: Final = (("default", Definition()), ("fib", PUBLIC), ("secret", Definition(command=("secret",))))
-
-Event = Mapping[str, Any]
-
-
-@pytest.fixture
-async def node(tmp_path: Path) -> AsyncIterator[Node]:
-    async with node_on_disk(tmp_path, DEFINITIONS) as node:
-        yield node
-
-
-@pytest.fixture
-async def client(node: Node) -> AsyncIterator[Client]:
-    async with running(node, ApiSettings(trusted_networks=LOOPBACK)) as client:
-        yield client
-
-
-@pytest.fixture
-async def external(node: Node) -> AsyncIterator[Client]:
-    async with running(node, ApiSettings()) as client:
-        yield client
-
-
-def events_of(response: Response) -> list[Event]:
-    assert (response.status, response.headers["content-type"]) == (200, "application/x-ndjson")
-    return [json.loads(line) for line in response.body.splitlines()]
+__all__ = ["client", "external", "node"]
 
 
 def on_disk(directory: Path) -> Iterator[tuple[str, str]]:
@@ -68,15 +33,6 @@ def on_disk(directory: Path) -> Iterator[tuple[str, str]]:
         if entry.kind is EntryKind.RECORD:
             for position, event in enumerate(decode_record(entry.payload).events):
                 yield f"{entry.index}.{position}", type(event).__name__
-
-
-def types(received: list[Event]) -> list[str]:
-    return [event["Type"] for event in received]
-
-
-async def trigger(client: Client, job: str = "fib", **overrides: object) -> str:
-    run: str = (await client.post(f"/job/{job}", overrides)).json["Id"]
-    return run
 
 
 # Past events ----------------------------------------------------------------------------------------------------------

@@ -5,7 +5,6 @@ import io
 import json
 import threading
 from contextlib import AsyncExitStack
-from ipaddress import ip_network
 
 import msgspec
 import pytest
@@ -18,14 +17,13 @@ from slimjobs.core.node.history.reader import TOO_SLOW, HistoryReader
 from slimjobs.core.ports import OutputUnavailable
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
-from slimjobs.http.context import ApiSettings
 from slimjobs.http.routes import history_lists
 from slimjobs.projections.history.views import HistoryGap, HistoryStart
 from slimjobs.projections.runs import tables
-from tests.http.support.client import Client, running, until_closed
+from tests.http.support.client import TRUSTING, Client, running, until_closed
 from tests.http.support.live_node import FakeOrchestrator, node_with_history
+from tests.http.support.runs import running_run, until
 
-TRUSTING = ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),))
 DEFINITIONS = [
     ("default", Definition()),
     ("brief", Definition(image="a:1", visibility=Visibility.PUBLIC, ttl_seconds_after_finished=0)),
@@ -53,19 +51,6 @@ async def node(tmp_path, orchestrator, monkeypatch):
 async def client(node):
     async with running(node, TRUSTING) as started:
         yield started
-
-
-async def until(client, target, holds):
-    with trio.fail_after(10):
-        while not holds(response := await client.get(target)):  # noqa: ASYNC110 - polls as a client does
-            await trio.sleep(0.01)
-    return response
-
-
-async def running_run(client, job, *args):
-    run = (await client.post(f"/job/{job}", {"Args": args})).json["Id"]
-    await until(client, f"/job/{job}/{run}", lambda response: response.json["Status"] == "Running")
-    return run
 
 
 async def expired_run(client, orchestrator, exit_code, *args):

@@ -5,8 +5,7 @@ import json
 import pytest
 
 from slimjobs.eventlog.events.definitions import Definition
-from tests.http.routes.test_history import TRUSTING
-from tests.http.support.client import running
+from tests.http.support.client import TRUSTING, running
 from tests.http.support.live_node import FakeOrchestrator, node_with_history
 
 ARGS = "the query parameter 'args' was ignored; 'Args' belongs in the JSON body"

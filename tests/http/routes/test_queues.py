@@ -9,9 +9,9 @@ import trio
 
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
-from tests.http.routes.test_history import TRUSTING, running_run, until
-from tests.http.support.client import Client, running
+from tests.http.support.client import TRUSTING, Client, running
 from tests.http.support.live_node import FakeOrchestrator, node_with_history
+from tests.http.support.runs import running_run, until
 
 DEFINITIONS = [
     ("default", Definition(image="a:1", visibility=Visibility.PUBLIC)),

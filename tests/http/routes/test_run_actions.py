@@ -22,6 +22,7 @@ from slimjobs.projections.history.views import HistoryStatus, RunFilter
 from slimjobs.projections.runs import tables
 from tests.http.support.client import Client, running
 from tests.http.support.live_node import FakeOrchestrator, node_with_history
+from tests.http.support.runs import in_status, started, trigger, until
 
 SLOW = Definition(image="b:1", visibility=Visibility.PUBLIC, number_parallel_job=1)
 DEFINITIONS = {
@@ -56,27 +57,6 @@ async def client(node):
 @pytest.fixture
 def external(client):
     return Client(client.port, client.stop, validated=True, address="127.0.0.9")
-
-
-async def until(client, target, holds):
-    with trio.fail_after(10):
-        while not holds(response := await client.get(target)):  # noqa: ASYNC110 - polls as a client does
-            await trio.sleep(0.01)
-    return response.json
-
-
-async def in_status(client, run, status):
-    return await until(client, f"/runs/{run}", lambda response: response.json["Status"] == status)
-
-
-async def trigger(client, target="slow", body=b""):
-    response = await client.post(f"/job/{target}", body)
-    assert response.status == 202, response.body
-    return response.json["Id"]
-
-
-async def started(client, target="slow", body=b""):
-    return (await in_status(client, await trigger(client, target, body), "Running"))["Id"]
 
 
 async def cancelled(client, target="slow", body=b""):

@@ -43,8 +43,7 @@ from slimjobs.http.schemas.requests import MAX_BATCH
 from slimjobs.http.server import ConnectionLimits
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES
 from slimjobs.projections.views import RunStatus
-from tests.http.conftest import LOOPBACK
-from tests.http.support.client import Client, Response, exchange, running, until_closed
+from tests.http.support.client import LOOPBACK, Client, Response, exchange, running, until_closed
 from tests.http.support.memory_service import MemoryService
 from tests.timing import until
 

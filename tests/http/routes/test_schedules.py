@@ -15,8 +15,7 @@ from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.http.context import ApiSettings
-from tests.http.conftest import LOOPBACK
-from tests.http.support.client import Client, Response, running
+from tests.http.support.client import LOOPBACK, Client, Response, running
 from tests.http.support.live_node import LiveNode, live_node
 
 FIBONACCI: Final = Definition(

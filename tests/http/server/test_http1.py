@@ -10,59 +10,24 @@ import math
 import socket
 import struct
 from collections import Counter
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import suppress
 from functools import partial
 
 import pytest
 import structlog
 import trio
 import trio.testing
-from hypercorn.typing import ASGIFramework, ASGIReceiveCallable, ASGISendCallable, Scope
+from hypercorn.typing import ASGIReceiveCallable, ASGISendCallable, Scope
 
-from slimjobs.http.server import (
-    AddressUnavailable,
-    ConnectionLimits,
-    listen,
-    port_of,
-    serve,
-)
+from slimjobs.http.server import AddressUnavailable, ConnectionLimits, listen, port_of, serve
 from slimjobs.http.server.adapter import HEAD_SECONDS
 from slimjobs.http.server.budgets import RESPONSE_BUDGET_BYTES, STALLED_SECONDS, ResponseBudget
 from slimjobs.http.server.client_stream import HALF_CLOSED_SECONDS, READ_BYTES, WRITE_SECONDS, ClientStream
 from slimjobs.http.server.listener import EVICTION_GRACE_SECONDS, GRACE_SECONDS
+from tests.http.support.applications import DEFAULT_LIMITS, HELLO, endless, fails_midway, hello, respond, serving
 from tests.http.support.client import Client, exchange, until_closed
 
-HELLO = b"hello"
-DEFAULT_LIMITS = ConnectionLimits()
 IDLE_SECONDS = DEFAULT_LIMITS.keep_alive_seconds
-TIMEOUT_SECONDS = 300.0  # more than any limit that a test waits for; most tests take milliseconds
-
-
-async def hello(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
-    """Read the whole request, then respond."""
-    while (event := await receive())["type"] == "http.request" and event["more_body"]:
-        pass
-    await respond(send, HELLO)
-
-
-async def respond(send: ASGISendCallable, body: bytes, *headers: tuple[bytes, bytes]) -> None:
-    length = (b"content-length", str(len(body)).encode())
-    await send({"type": "http.response.start", "status": 200, "headers": [length, *headers]})
-    await send({"type": "http.response.body", "body": body, "more_body": False})
-
-
-@asynccontextmanager
-async def serving(app: ASGIFramework, limits: ConnectionLimits = DEFAULT_LIMITS) -> AsyncIterator[Client]:
-    stop = trio.Event()
-    listeners = await listen("127.0.0.1", 0)
-    async with trio.open_nursery() as nursery:
-        nursery.start_soon(serve, app, listeners, limits, stop)
-        try:
-            with trio.fail_after(TIMEOUT_SECONDS):
-                yield Client(port_of(listeners), stop)
-        finally:
-            stop.set()
 
 
 def reset(stream: trio.SocketStream) -> None:
@@ -216,15 +181,6 @@ async def test_keep_alive_does_not_extend_head_timeout(clock: trio.abc.Clock) ->
                 assert (await until_closed(stream)).endswith(HELLO)
                 assert trio.current_time() - sent == pytest.approx(seconds, abs=0.5)
         stop.set()
-
-
-async def fails_midway(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
-    """Stream one part. Then fail, unless the path is /whole."""
-    await send({"type": "http.response.start", "status": 200, "headers": []})
-    await send({"type": "http.response.body", "body": HELLO, "more_body": True})
-    if scope["path"] != "/whole":
-        raise RuntimeError("midway")
-    await send({"type": "http.response.body", "body": b"", "more_body": False})
 
 
 async def test_failed_stream_lacks_its_last_chunk() -> None:
@@ -672,12 +628,6 @@ async def test_ipv6_is_served() -> None:
         async with await trio.open_tcp_stream("::1", port_of(listeners)) as stream:
             assert (await exchange(stream, "GET", "/")).body == HELLO
         stop.set()
-
-
-async def endless(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
-    await send({"type": "http.response.start", "status": 200, "headers": []})
-    while True:
-        await send({"type": "http.response.body", "body": bytes(65536), "more_body": True})
 
 
 async def refusal(client: Client) -> bool:

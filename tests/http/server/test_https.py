@@ -24,9 +24,8 @@ from slimjobs.http.server.client_stream import HANDSHAKE_SECONDS, WRITE_SECONDS
 from slimjobs.http.server.listener import GRACE_SECONDS
 from slimjobs.http.server.strict_h11 import HEAD_BYTES
 from tests.eventlog.transport.support.certificates import Authority, openssl
-from tests.http.conftest import LOOPBACK
-from tests.http.server.test_http1 import DEFAULT_LIMITS, HELLO, endless, fails_midway, hello, respond, serving
-from tests.http.support.client import Client, exchange, until_closed
+from tests.http.support.applications import DEFAULT_LIMITS, HELLO, endless, fails_midway, hello, respond, serving
+from tests.http.support.client import LOOPBACK, Client, exchange, until_closed
 from tests.http.support.http2_client import Http2Client
 
 

@@ -12,9 +12,8 @@ from slimjobs.http.metrics.process import MEMORY, ProcessMetrics
 from slimjobs.http.responses import CHUNK_BYTES, HttpResponse, json_array_response
 from slimjobs.http.server import ConnectionLimits, listen, port_of, serve
 from slimjobs.http.server.budgets import MINIMUM_BODY_BYTES, MINIMUM_CONNECTIONS, MINIMUM_RESPONSE_BYTES, ResponseBudget
-from tests.http.conftest import LOOPBACK
-from tests.http.server.test_http1 import hello
-from tests.http.support.client import Client, exchange, running, until_closed
+from tests.http.support.applications import hello
+from tests.http.support.client import LOOPBACK, Client, exchange, running, until_closed
 
 PLENTY, NONE_LEFT = 1 << 50, 1
 

@@ -6,6 +6,7 @@ import json
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from ipaddress import ip_network
 from typing import Any, Final
 
 import h11
@@ -20,6 +21,8 @@ from slimjobs.http.server import listen, port_of, serve
 from tests.http.openapi.support.conformance import check_response
 
 NONE: Final[Mapping[str, str]] = {}
+LOOPBACK = (ip_network("127.0.0.0/8"),)
+TRUSTING = ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),))
 
 
 @dataclass

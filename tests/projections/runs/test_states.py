@@ -35,8 +35,8 @@ from slimjobs.eventlog.events.runs import (
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.fold import BrokenLog, apply
 from slimjobs.projections.runs.states import RUN_STATES, RunState
+from tests.core.decide.support.index_checker import check_indexes
 from tests.core.decide.support.log_builder import FIB, LogBuilder, run_of
-from tests.core.decide.test_random_histories import check_indexes
 
 EVENTS: dict[type[Event], Callable[[RunId], Event]] = {
     RunDue: RunDue,

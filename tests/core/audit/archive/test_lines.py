@@ -36,7 +36,7 @@ from slimjobs.eventlog.events.runs import (
 )
 from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded
 from tests.core.audit.archive.support.archives import AT, KEY, run_id
-from tests.eventlog.events.test_record import EVENTS
+from tests.eventlog.events.support.samples import EVENTS
 
 GOLDEN = Path(__file__).with_name("golden.txt")
 PAGE = Path(__file__).parents[4] / "docs/archive-format.md"

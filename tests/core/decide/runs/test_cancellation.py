@@ -15,8 +15,8 @@ from slimjobs.eventlog.events.runs import CANCELLED, RunAdmitted, RunFailed
 from slimjobs.projections.runs.desired import Desired, desired_of
 from slimjobs.projections.runs.states import RunState
 from slimjobs.projections.snapshot import restore, snapshot_frames, state_hash
+from tests.core.decide.support.index_checker import check_indexes
 from tests.core.decide.support.log_builder import CONFIGURATIONS, FIB, LogBuilder
-from tests.core.decide.test_random_histories import check_indexes
 
 
 def with_runs(count, limits=Limits()):  # noqa: B008 - frozen

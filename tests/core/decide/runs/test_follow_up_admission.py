@@ -9,8 +9,8 @@ from slimjobs.core.decide.runs.trigger import decide_trigger
 from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.runs import FollowUpDropped, RunFailed
+from tests.core.decide.support.discovery import Cluster, valid
 from tests.core.decide.support.log_builder import FIB, LogBuilder
-from tests.core.decide.test_discovery import Cluster, valid
 
 
 def fail_together(builder, runs):

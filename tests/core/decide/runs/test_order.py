@@ -22,8 +22,8 @@ from slimjobs.projections.runs.listing import detail_of_run, first_page, page_of
 from slimjobs.projections.runs.why import why_queued
 from slimjobs.projections.snapshot import restore, snapshot_frames, state_hash
 from slimjobs.projections.views import RunStatus, Why, WhyKind
+from tests.core.decide.support.index_checker import check_indexes
 from tests.core.decide.support.log_builder import CONFIGURATIONS, FIB, LogBuilder, run_of
-from tests.core.decide.test_random_histories import check_indexes
 
 DAY_MS = 86_400_000
 

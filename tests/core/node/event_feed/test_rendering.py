@@ -15,7 +15,7 @@ from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.runs import RunAdmitted, RunDeleted
 from slimjobs.eventlog.raft.types import Index
-from tests.eventlog.events.test_record import AT, EVENTS, RUN
+from tests.eventlog.events.support.samples import AT, EVENTS, RUN
 
 HERE = Cursor(Index(7), 1)
 

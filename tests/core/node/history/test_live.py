@@ -18,7 +18,7 @@ from slimjobs.core.node.history.writer import HistoryWriter
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume
 from slimjobs.projections.history.views import RunFilter
 from tests.bench.callers import running_node, trigger
-from tests.core.node.history.test_offline import SPOILERS, damage_runs, remove
+from tests.core.node.history.support.damage import SPOILERS, damage_runs, remove
 
 
 @asynccontextmanager

@@ -1,7 +1,5 @@
 """The history of a data directory without a node."""
 
-import shutil
-import sqlite3
 import tarfile
 import tempfile
 from contextlib import closing
@@ -20,6 +18,7 @@ from slimjobs.eventlog.raft import Entry, EntryKind
 from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.projections.history.views import ChangeFilter, RunFilter
 from tests.core.decide.support.log_builder import FIB, LogBuilder
+from tests.core.node.history.support.damage import SPOILERS
 from tests.core.node.history.support.logs import LoggedDirectory
 from tests.core.node.history.support.oracle import all_pages, assert_equals_fold
 
@@ -87,36 +86,6 @@ def test_trimmed_rows_are_read_from_the_log(log, query):
         assert history.run(log.builder.runs[-1][1]).value is not None
         assert not reports, "the store has this run"
         assert query(history, first) == expected
-
-
-def remove(path):
-    path.unlink()
-
-
-def overwrite(path):
-    path.write_bytes(b"no database" * 1000)
-
-
-def damage_runs(path):
-    with closing(sqlite3.connect(path)) as connection:
-        (page,) = connection.execute("SELECT rootpage FROM sqlite_master WHERE name = 'runs'").fetchone()
-    with path.open("r+b") as file:
-        file.seek((page - 1) * 4096)
-        file.write(b"\xff" * 4096)
-
-
-def change_schema(path):
-    with closing(sqlite3.connect(path)) as connection:
-        connection.execute("PRAGMA user_version = 99")
-
-
-def replace_by_foreign(path):
-    with closing(LoggedDirectory(path.parent.with_name("other"), LogBuilder())) as other:
-        other.store.catch_up(other.write())
-    shutil.copy(other.store.path, path)
-
-
-SPOILERS = [remove, overwrite, damage_runs, change_schema, replace_by_foreign]
 
 
 @pytest.mark.parametrize("spoil", SPOILERS)

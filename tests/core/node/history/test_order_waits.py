@@ -9,8 +9,7 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.projections.history.statistics import HOUR_MS
 from slimjobs.projections.history.views import StatsFilter
 from tests.core.decide.support.log_builder import LogBuilder
-from tests.core.node.history.support.logs import LoggedDirectory
-from tests.core.node.history.test_reader import ONE_SLOT, finish
+from tests.core.node.history.support.logs import ONE_SLOT, LoggedDirectory, finish
 
 START = LogBuilder().now
 

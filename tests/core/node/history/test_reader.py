@@ -9,7 +9,7 @@ import pytest
 from slimjobs.core.node.history import reader as reader_module
 from slimjobs.core.node.history.api import HistoryTimeout, HistoryTooLarge
 from slimjobs.core.node.history.live import public_jobs
-from slimjobs.core.ports import ObservedAttempt, Phase
+from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import ClockReset, LevelRaised, MemberDropped, MemberNamed
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Resources, Source, Visibility
@@ -30,12 +30,11 @@ from slimjobs.projections.history.views import (
     StatsFilter,
 )
 from tests.core.decide.support.log_builder import FIB, LogBuilder, WrittenRecord
-from tests.core.node.history.support.logs import LoggedDirectory
+from tests.core.node.history.support.logs import ONE_SLOT, LoggedDirectory, finish
 from tests.core.node.history.support.oracle import all_pages
 
 ALICE = Actor(ActorKind.INTERNAL, "10.0.0.1", "request-1", "api-0", user="Alice")
 SCHEDULE = b"schedule-1"
-ONE_SLOT = msgspec.structs.replace(FIB, number_parallel_job=1)
 PRIVATE = msgspec.structs.replace(FIB, visibility=Visibility.PRIVATE)
 
 
@@ -65,12 +64,6 @@ def reset_clock(builder, at):
     builder.log.append(WrittenRecord(builder.state.index + 1, encode_record(record), record))
     apply(builder.state, builder.state.index + 1, encode_record(record), record)
     builder.now = at
-
-
-def finish(builder, run, phase=Phase.SUCCEEDED, seconds=1):
-    builder.wait(seconds)
-    builder.observe(run, phase, ObservedAttempt(1, 10, 20, *((0,) if phase is Phase.SUCCEEDED else (3, "Error"))))
-    return run
 
 
 def found(history, **conditions):

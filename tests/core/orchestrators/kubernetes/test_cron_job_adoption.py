@@ -8,8 +8,7 @@ from slimjobs.core.orchestrators.kubernetes.cron_jobs import found_definition
 from slimjobs.core.orchestrators.kubernetes.manifest import manifest
 from slimjobs.core.ports import Job
 from slimjobs.eventlog.events.runs import RunId, job_object_name
-from tests.core.orchestrators.kubernetes.support.cron_jobs import ADOPT, FAIL_ON_2, KUEUE_LABELS, TOKYO, cron_job
-from tests.core.orchestrators.kubernetes.test_cron_jobs import read
+from tests.core.orchestrators.kubernetes.support.cron_jobs import ADOPT, FAIL_ON_2, KUEUE_LABELS, TOKYO, cron_job, read
 
 AT_THREE = {"SlimFaas/Schedules": '[{"Schedule": "0 3 * * *"}]'}
 

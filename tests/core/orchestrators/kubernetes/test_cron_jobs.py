@@ -9,7 +9,7 @@ from typing import Any, Final
 import msgspec
 import pytest
 
-from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, found_definition
+from slimjobs.core.orchestrators.kubernetes.cron_jobs import found_definition
 from slimjobs.eventlog.events.definitions import (
     Definition,
     EnvironmentVariable,
@@ -18,47 +18,7 @@ from slimjobs.eventlog.events.definitions import (
     RestartPolicy,
     Visibility,
 )
-
-# The example in SlimFaas' documentation of jobs.
-FIBONACCI: Final[Mapping[str, Any]] = {
-    "apiVersion": "batch/v1",
-    "kind": "CronJob",
-    "metadata": {
-        "name": "fibonacci5",
-        "namespace": "slimfaas-demo",
-        "annotations": {
-            "SlimFaas/Job": "true",
-            "SlimFaas/DefaultVisibility": "Public",
-            "SlimFaas/NumberParallelJob": "1",
-            "SlimFaas/DependsOn": "fibonacci1,fibonacci2",
-        },
-    },
-    "spec": {
-        "schedule": "0 0 * * *",
-        "suspend": True,
-        "jobTemplate": {
-            "spec": {
-                "backoffLimit": 1,
-                "ttlSecondsAfterFinished": 60,
-                "template": {
-                    "spec": {
-                        "containers": [
-                            {
-                                "name": "fibonacci11",
-                                "image": "axaguildev/fibonacci-batch:latest",
-                                "resources": {
-                                    "requests": {"cpu": "400m", "memory": "400Mi"},
-                                    "limits": {"cpu": "400m", "memory": "400Mi"},
-                                },
-                            }
-                        ],
-                        "restartPolicy": "Never",
-                    }
-                },
-            }
-        },
-    },
-}
+from tests.core.orchestrators.kubernetes.support.cron_jobs import FIBONACCI, read
 
 
 def changed(path: str, value: object) -> dict[str, Any]:
@@ -73,10 +33,6 @@ def changed(path: str, value: object) -> dict[str, Any]:
     else:
         at[last] = value
     return made
-
-
-def read(written: Mapping[str, Any]) -> CronJob:
-    return msgspec.json.decode(msgspec.json.encode(written), type=CronJob)
 
 
 JOB: Final = "spec|jobTemplate|spec"

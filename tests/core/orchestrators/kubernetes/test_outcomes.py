@@ -22,22 +22,13 @@ from slimjobs.core.ports import (
     Rejected,
     Unavailable,
 )
-from tests.core.orchestrators.kubernetes.support.objects import CLUSTER, NAME, RUN, UID, condition, job_json
+from tests.core.orchestrators.kubernetes.support.objects import CLUSTER, NAME, RUN, UID, condition, job_json, status
 
 SUSPENDED = ObservedJob(NAME, UID, CLUSTER, RUN, Phase.SUSPENDED)
 QUOTA = f'jobs.batch "{NAME}" is forbidden: exceeded quota: few, requested: count/jobs.batch=1, used: 1, limited: 1'
 ENDING = (
     f'jobs.batch "{NAME}" is forbidden: unable to create new content in namespace demo because it is being terminated'
 )
-
-
-def status(reason: str, message: str, name: str = NAME, *fields: str) -> bytes:
-    """A Status. `fields` are those that its causes name."""
-    causes = [{"reason": "FieldValueInvalid", "message": "field is immutable", "field": field} for field in fields]
-    details = {"name": name, "group": "batch", "kind": "jobs", "causes": causes}
-    return msgspec.json.encode(
-        {"kind": "Status", "status": "Failure", "reason": reason, "message": message, "details": details}
-    )
 
 
 def encoded(written: object) -> bytes:

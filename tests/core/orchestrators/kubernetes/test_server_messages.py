@@ -12,8 +12,7 @@ from slimjobs.core.orchestrators.kubernetes.outcomes import create_outcome
 from slimjobs.core.orchestrators.kubernetes.phases import observed
 from slimjobs.core.orchestrators.kubernetes.workloads import WorkloadCondition
 from slimjobs.core.ports import Rejected, Unavailable
-from tests.core.orchestrators.kubernetes.support.objects import NAME, condition, container, job, pod, waiting
-from tests.core.orchestrators.kubernetes.test_outcomes import status
+from tests.core.orchestrators.kubernetes.support.objects import NAME, condition, container, job, pod, status, waiting
 
 LONG: Final = "a policy says no: " + 40_000 * "x"
 KEPT: Final = LONG[:999] + "…"

@@ -23,7 +23,7 @@ from tests.core.orchestrators.process.support.world import (
 )
 
 
-async def test_process_gets_a_minimal_environment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_process_gets_a_minimal_environment(open_world, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SECRET_OF_THE_NODE", "x")
     job = make_job("env", variables={"MINE": "a=b", "HOME": "/nowhere"}, path="some/path")
     async with open_world(tmp_path) as world:
@@ -37,26 +37,26 @@ async def test_process_gets_a_minimal_environment(tmp_path: Path, monkeypatch: p
         }
 
 
-async def test_process_has_empty_stdin_and_node_cwd(tmp_path: Path) -> None:
+async def test_process_has_empty_stdin_and_node_cwd(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         ended = await world.run(script_job('cat; pwd; echo "$# $1"'))
         assert await world.output(ended) == f"{Path.cwd()}\n0 \n".encode()
 
 
-async def test_process_leads_a_session_with_default_signals(tmp_path: Path) -> None:
+async def test_process_leads_a_session_with_default_signals(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         script = "import os, signal; print(os.getsid(0) == os.getpid(), signal.getsignal(signal.SIGTERM).name)"
         ended = await world.run(make_job("python3", "-c", script))
         assert await world.output(ended) == b"True SIG_DFL\n"
 
 
-async def test_process_ignores_and_blocks_no_signal(tmp_path: Path) -> None:
+async def test_process_ignores_and_blocks_no_signal(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         ended = await world.run(make_job("grep", "-E", "^Sig(Ign|Blk)", "/proc/self/status"))
         assert [int(mask, 16) for mask in (await world.output(ended)).split()[1::2]] == [0, 0]
 
 
-async def test_process_inherits_only_standard_descriptors(tmp_path: Path) -> None:
+async def test_process_inherits_only_standard_descriptors(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         ended = await world.run(make_job("ls", "/proc/self/fd"))
         assert (await world.output(ended)).split() == [b"0", b"1", b"2", b"3"]  # 3 is the directory that `ls` reads
@@ -82,14 +82,14 @@ async def test_start_failure_is_a_failed_attempt(tmp_path: Path, command: str, c
         assert (await world.output(ended)).startswith(f"slimjobs: cannot start {command}: ".encode())
 
 
-async def test_oversized_command_is_a_start_error(tmp_path: Path) -> None:
+async def test_oversized_command_is_a_start_error(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         ended = await world.run(make_job("echo", "x" * 200_000))
         assert ended.attempts[0].reason == "StartError"
         assert b"Argument list too long" in await world.output(ended)
 
 
-async def test_failures_retry_with_doubling_backoff(tmp_path: Path) -> None:
+async def test_failures_retry_with_doubling_backoff(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         ended = await world.run(script_job("echo $$; exit 3", backoff_limit=2))
         assert (ended.phase, ended.reason) == (Phase.FAILED, "BackoffLimitExceeded")
@@ -104,7 +104,7 @@ async def test_failures_retry_with_doubling_backoff(tmp_path: Path) -> None:
         assert len(outputs) == 3
 
 
-async def test_successful_retry_succeeds_the_run(tmp_path: Path) -> None:
+async def test_successful_retry_succeeds_the_run(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         ended = await world.run(script_job(f"mkdir {tmp_path}/once && exit 1; exit 0", backoff_limit=1))
         assert ended.phase is Phase.SUCCEEDED
@@ -153,7 +153,7 @@ async def test_clock_step_affects_no_deadline_or_backoff(
         assert (await world.ended(job)).phase is Phase.SUCCEEDED
 
 
-async def test_delete_allows_the_grace_period(tmp_path: Path) -> None:
+async def test_delete_allows_the_grace_period(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         script = (
             f'trap "echo bye > {tmp_path}/bye; exit 0" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'
@@ -184,7 +184,7 @@ async def test_delete_kills_after_the_grace_period(tmp_path: Path, mock_clock: t
         assert not alive(pid)
 
 
-async def test_delete_during_backoff_starts_nothing(tmp_path: Path) -> None:
+async def test_delete_during_backoff_starts_nothing(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path, RunnerSettings(backoff_seconds=3600)) as world:
         job = await world.start(make_job("false", backoff_limit=5))
         await until(lambda: world.jobs[job.name].reason == "BackOff")
@@ -192,7 +192,7 @@ async def test_delete_during_backoff_starts_nothing(tmp_path: Path) -> None:
         assert len((await world.gone(job)).attempts) == 1
 
 
-async def test_exit_kills_the_process_group(tmp_path: Path) -> None:
+async def test_exit_kills_the_process_group(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         job = await world.start(script_job(f"sleep 600 & echo $! > {tmp_path}/pid"))
         assert (await world.ended(job)).phase is Phase.SUCCEEDED
@@ -203,7 +203,7 @@ async def test_exit_kills_the_process_group(tmp_path: Path) -> None:
 ESCAPE = "(setsid env -i sh -c 'echo $$ > {path}/new; mv {path}/new {path}/pid; exec sleep 600' < /dev/null &);"
 
 
-async def test_exit_kills_escaped_descendants(tmp_path: Path) -> None:
+async def test_exit_kills_escaped_descendants(open_world, tmp_path: Path) -> None:
     escape = ESCAPE.format(path=tmp_path)
     async with open_world(tmp_path / "runner") as world:
         job = await world.start(script_job(f"{escape} while ! [ -e {tmp_path}/pid ]; do sleep 0.01; done"))
@@ -211,7 +211,7 @@ async def test_exit_kills_escaped_descendants(tmp_path: Path) -> None:
         assert not alive(await pid_in(tmp_path / "pid"))
 
 
-async def test_delete_kills_escaped_descendants(tmp_path: Path) -> None:
+async def test_delete_kills_escaped_descendants(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         job = await world.start(script_job(ESCAPE.format(path=tmp_path) + " exec sleep 600"))
         pid = await pid_in(tmp_path / "pid")

@@ -8,8 +8,18 @@ import sys
 import pytest
 
 from tests.core.orchestrators.process.support.service_world import free_port, serving
-from tests.core.orchestrators.process.support.world import alive, open_world, parent, pid_in, script_job, until
-from tests.core.orchestrators.process.test_crashes import HOST, only_job, start_host, unlocked
+from tests.core.orchestrators.process.support.world import (
+    HOST,
+    alive,
+    only_job,
+    open_world,
+    parent,
+    pid_in,
+    script_job,
+    start_host,
+    unlocked,
+    until,
+)
 
 
 def first_attempt_stays(path):

@@ -2,74 +2,32 @@
 
 from __future__ import annotations
 
-import fcntl
 import os
-import secrets
 import signal
-import subprocess
-import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 import trio
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.ports import ObservedJob, Phase
-from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.core.ports import Phase
 from tests.core.orchestrators.process.support.service_world import free_port, serving
 from tests.core.orchestrators.process.support.world import (
     TIMEOUT_SECONDS,
-    World,
     alive,
     is_sleeping,
+    only_job,
     open_world,
     parent,
     pid_in,
     script_job,
+    start_host,
+    unlocked,
     until,
 )
 
-HOST = Path(__file__).parent / "support" / "host.py"
 ESCAPE = "(setsid env -i sh -c 'echo $$ > {path}/new; mv {path}/new {path}/escaped; exec sleep 600' < /dev/null &);"
 STAY = "echo $$ > {path}/pid; exec sleep 600"
-
-
-@contextmanager
-def start_host(directory: Path, script: str, port: int | None = None) -> Iterator[subprocess.Popen[bytes]]:
-    """A node that runs this script as a job or, with a port, as a service."""
-    directory.mkdir(exist_ok=True)
-    what = str(port) if port else run_id_text(RunId(secrets.token_bytes(10)))
-    command = [sys.executable, str(HOST), str(directory), what, script]
-    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL, env=environment) as host:
-        try:
-            yield host
-        finally:
-            host.kill()
-
-
-async def unlocked(directory: Path) -> None:
-    """Wait until the directory's lock is free."""
-    fd = os.open(directory, os.O_RDONLY)
-    try:
-        await until(lambda: _is_free(fd))
-    finally:
-        os.close(fd)
-
-
-def _is_free(fd: int) -> bool:
-    try:
-        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
-
-
-async def only_job(world: World) -> ObservedJob:
-    await until(lambda: bool(world.jobs))
-    return next(iter(world.jobs.values()))
 
 
 async def test_killed_node_kills_children_and_loses_attempts(
@@ -131,7 +89,7 @@ async def test_sigterm_kills_children_that_ignore_it(tmp_path: Path, monkeypatch
         assert not alive(pid)
 
 
-async def test_attempt_survives_its_guard(tmp_path: Path) -> None:
+async def test_attempt_survives_its_guard(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         job = await world.start(
             script_job(f"echo $$ > {tmp_path}/pid; while ! [ -e {tmp_path}/go ]; do sleep 0.01; done")
@@ -154,7 +112,7 @@ async def test_killed_node_without_guard_kills_children(tmp_path: Path) -> None:
         assert not any(alive(pid) for pid in pids)
 
 
-async def test_killed_keeper_loses_the_attempt(tmp_path: Path) -> None:
+async def test_killed_keeper_loses_the_attempt(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         job = await world.start(script_job(ESCAPE.format(path=tmp_path) + STAY.format(path=tmp_path)))
         pids = [await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "escaped")]

@@ -29,7 +29,7 @@ from slimjobs.eventlog.events.definitions import EnvironmentVariable
 from tests.core.orchestrators.process.support.world import World, make_job, open_world, script_job, until
 
 
-async def test_object_is_suspended_until_released(tmp_path: Path) -> None:
+async def test_object_is_suspended_until_released(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         mark = tmp_path / "mark"
         created = await world.create(make_job("touch", str(mark)))
@@ -42,14 +42,14 @@ async def test_object_is_suspended_until_released(tmp_path: Path) -> None:
         assert mark.exists()
 
 
-async def test_name_is_taken_once(tmp_path: Path) -> None:
+async def test_name_is_taken_once(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = make_job("true")
         created = await world.create(job)
         assert await world.runner.carry_out(Create(job)) == AlreadyExists(created)
 
 
-async def test_racing_creates_have_one_winner(tmp_path: Path) -> None:
+async def test_racing_creates_have_one_winner(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job, outcomes = make_job("true"), []
 
@@ -63,7 +63,7 @@ async def test_racing_creates_have_one_winner(tmp_path: Path) -> None:
         assert len({outcome.job.uid for outcome in outcomes if isinstance(outcome, Created | AlreadyExists)}) == 1
 
 
-async def test_racing_releases_start_one_process(tmp_path: Path) -> None:
+async def test_racing_releases_start_one_process(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         job = await world.create(script_job(f"echo started >> {tmp_path}/starts"))
         async with trio.open_nursery() as nursery:
@@ -73,7 +73,7 @@ async def test_racing_releases_start_one_process(tmp_path: Path) -> None:
     assert (tmp_path / "starts").read_text() == "started\n"
 
 
-async def test_late_and_duplicate_requests_change_nothing(tmp_path: Path) -> None:
+async def test_late_and_duplicate_requests_change_nothing(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = await world.run(make_job("true"))
         assert await world.release(job) == Accepted()
@@ -89,7 +89,7 @@ async def test_late_and_duplicate_requests_change_nothing(tmp_path: Path) -> Non
         assert await world.delete(job) == Missing()
 
 
-async def test_reused_name_gets_a_new_uid(tmp_path: Path) -> None:
+async def test_reused_name_gets_a_new_uid(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = make_job("true")
         first = await world.create(job)
@@ -101,6 +101,7 @@ async def test_reused_name_gets_a_new_uid(tmp_path: Path) -> None:
 
 
 async def test_object_is_collected_only_after_its_ttl(
+    open_world,
     tmp_path: Path,
 ) -> None:
     async with open_world(tmp_path) as world:
@@ -130,14 +131,14 @@ async def test_invalid_variable_is_rejected(tmp_path: Path, variable: Environmen
         assert message in outcome.detail
 
 
-async def test_job_without_command_is_rejected(tmp_path: Path) -> None:
+async def test_job_without_command_is_rejected(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         outcome = await world.runner.carry_out(Create(make_job()))
         assert isinstance(outcome, Rejected)
         assert "no Command" in outcome.detail
 
 
-async def test_disk_error_is_unavailable_and_changes_nothing(tmp_path: Path) -> None:
+async def test_disk_error_is_unavailable_and_changes_nothing(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = make_job("true")
         # A directory at the place of the new file makes the write fail, even for root.
@@ -149,7 +150,7 @@ async def test_disk_error_is_unavailable_and_changes_nothing(tmp_path: Path) -> 
         assert (await world.run(job)).phase is Phase.SUCCEEDED
 
 
-async def test_disk_error_spares_changes_written_with_it(tmp_path: Path) -> None:
+async def test_disk_error_spares_changes_written_with_it(open_world, tmp_path: Path) -> None:
     jobs, outcomes = [make_job("true") for _ in range(5)], {}
     async with open_world(tmp_path) as world, trio.open_nursery() as nursery:
         (tmp_path / "objects" / f".{jobs[2].name}.json.new").mkdir()
@@ -164,7 +165,7 @@ async def test_disk_error_spares_changes_written_with_it(tmp_path: Path) -> None
     assert written == {job.name for job in jobs} - {jobs[2].name}
 
 
-async def test_idle_object_is_deleted_on_a_full_disk(tmp_path: Path) -> None:
+async def test_idle_object_is_deleted_on_a_full_disk(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = await world.run(make_job("true"))
         (tmp_path / "objects" / f".{job.name}.json.new").mkdir()
@@ -172,7 +173,7 @@ async def test_idle_object_is_deleted_on_a_full_disk(tmp_path: Path) -> None:
         await world.gone(job)
 
 
-async def test_exit_is_persisted_after_a_disk_error(tmp_path: Path) -> None:
+async def test_exit_is_persisted_after_a_disk_error(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         job = await world.start(script_job(f"while ! [ -e {tmp_path}/go ]; do sleep 0.01; done"))
         await world.reached(job, Phase.RUNNING)
@@ -188,7 +189,7 @@ async def test_exit_is_persisted_after_a_disk_error(tmp_path: Path) -> None:
         assert (await world.ended(job)).phase is Phase.SUCCEEDED
 
 
-async def test_objects_survive_a_restart(tmp_path: Path) -> None:
+async def test_objects_survive_a_restart(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         waiting = await world.create(make_job("true"))
         done = await world.run(make_job("echo", "kept"))
@@ -204,7 +205,7 @@ async def test_objects_survive_a_restart(tmp_path: Path) -> None:
         assert (await world.ended(waiting)).phase is Phase.SUCCEEDED
 
 
-async def test_damaged_object_error_names_the_file(tmp_path: Path) -> None:
+async def test_damaged_object_error_names_the_file(open_world, tmp_path: Path) -> None:
     (tmp_path / "objects").mkdir()
     (tmp_path / "objects" / "torn.json").write_bytes(b"{")
     with pytest.raises(DamagedObject, match=r"torn\.json"):
@@ -212,7 +213,7 @@ async def test_damaged_object_error_names_the_file(tmp_path: Path) -> None:
             pass
 
 
-async def test_newer_object_format_is_rejected(tmp_path: Path) -> None:
+async def test_newer_object_format_is_rejected(open_world, tmp_path: Path) -> None:
     (tmp_path / "objects").mkdir()
     (tmp_path / "objects" / "later.json").write_bytes(b'{"format": 99, "another": "shape"}')
     with pytest.raises(DamagedObject, match=r"later\.json: format 99 is newer than"):
@@ -220,7 +221,7 @@ async def test_newer_object_format_is_rejected(tmp_path: Path) -> None:
             pass
 
 
-async def test_watch_lists_then_reports_changes_in_order(tmp_path: Path) -> None:
+async def test_watch_lists_then_reports_changes_in_order(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         await until(lambda: len(world.seen) == 2)
         job = await world.run(script_job("exit 0"))
@@ -232,7 +233,7 @@ async def test_watch_lists_then_reports_changes_in_order(tmp_path: Path) -> None
         assert phases == [Phase.SUSPENDED, Phase.PENDING, Phase.RUNNING, Phase.SUCCEEDED]
 
 
-async def test_slow_watcher_gets_a_new_list(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_slow_watcher_gets_a_new_list(open_world, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watch, "BUFFER_SIZE", 3)
     async with open_world(tmp_path) as world:
         slow = world.runner.observe()
@@ -246,7 +247,7 @@ async def test_slow_watcher_gets_a_new_list(tmp_path: Path, monkeypatch: pytest.
         assert await anext(slow) == Changed(created)
 
 
-async def test_closing_runner_is_unavailable(tmp_path: Path) -> None:
+async def test_closing_runner_is_unavailable(open_world, tmp_path: Path) -> None:
     world: World
     async with open_world(tmp_path) as world:
         pass

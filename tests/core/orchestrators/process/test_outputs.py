@@ -14,7 +14,7 @@ from slimjobs.core.orchestrators.process.attempts import Attempt
 from slimjobs.core.orchestrators.process.guard import OutputRing
 from slimjobs.core.orchestrators.process.outputs import OutputFile
 from slimjobs.core.ports import OutputMissing, Phase
-from tests.core.orchestrators.process.support.world import make_job, open_world, script_job, until
+from tests.core.orchestrators.process.support.world import make_job, script_job, until
 
 
 def read(file: OutputFile, position: int = 0) -> bytes:
@@ -77,14 +77,14 @@ def test_overrun_reader_skips_ahead(tmp_path: Path) -> None:
     assert read(file, 11) == b"bcdef"
 
 
-async def test_stdout_and_stderr_keep_their_order(tmp_path: Path) -> None:
+async def test_stdout_and_stderr_keep_their_order(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         ended = await world.run(script_job("echo one; echo two >&2; echo three; printf end"))
         assert await world.output(ended) == b"one\ntwo\nthree\nend"
         assert await world.output(ended, tail=2) == b"three\nend"
 
 
-async def test_output_is_readable_while_running(tmp_path: Path) -> None:
+async def test_output_is_readable_while_running(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         script = f"echo early; touch {tmp_path}/said; while ! [ -e {tmp_path}/go ]; do sleep 0.01; done; echo late"
         job = await world.start(script_job(script))
@@ -95,7 +95,7 @@ async def test_output_is_readable_while_running(tmp_path: Path) -> None:
         assert await world.output(job) == b"early\nlate\n"
 
 
-async def test_follow_streams_until_the_end(tmp_path: Path) -> None:
+async def test_follow_streams_until_the_end(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         script = f"for n in 1 2 3; do echo line $n; while ! [ -e {tmp_path}/$n ]; do sleep 0.005; done; done"
         job = await world.start(script_job(script))
@@ -122,7 +122,7 @@ async def test_follow_finds_output_of_attempt_that_ends_during_the_open(tmp_path
     assert [chunk async for chunk in outputs.OutputStream(path, None, attempt, follow=True)] == [b"quick\n"]
 
 
-async def test_followers_are_independent(tmp_path: Path) -> None:
+async def test_followers_are_independent(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = await world.start(script_job("for n in $(seq 200); do echo $n; sleep 0.001; done"))
         await world.reached(job, Phase.RUNNING, Phase.SUCCEEDED)
@@ -141,7 +141,7 @@ async def test_followers_are_independent(tmp_path: Path) -> None:
         assert found == ["".join(f"{n}\n" for n in range(1, 201)).encode()] * 3
 
 
-async def test_delete_ends_a_follow(tmp_path: Path) -> None:
+async def test_delete_ends_a_follow(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = await world.start(script_job("echo begun; exec sleep 600"))
         await world.reached(job, Phase.RUNNING)
@@ -157,7 +157,7 @@ async def test_delete_ends_a_follow(tmp_path: Path) -> None:
         assert text == [b"begun\n"]
 
 
-async def test_flood_is_truncated_to_the_limit(tmp_path: Path) -> None:
+async def test_flood_is_truncated_to_the_limit(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path, RunnerSettings(max_output_bytes=1000)) as world:
         ended = await world.run(script_job("seq 1 100000"))
         text = await world.output(ended)
@@ -167,7 +167,7 @@ async def test_flood_is_truncated_to_the_limit(tmp_path: Path) -> None:
         assert (await world.output(ended, tail=2)) == b"99999\n100000\n"
 
 
-async def test_missing_output_has_a_reason(tmp_path: Path) -> None:
+async def test_missing_output_has_a_reason(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = await world.create(make_job("true"))
         with pytest.raises(OutputMissing, match=r"no attempt .* has started yet"):

@@ -12,15 +12,7 @@ import trio
 
 from slimjobs.core.configuration.services import Service
 from slimjobs.core.orchestrators.process import RunnerSettings, service_manager
-from slimjobs.core.ports import (
-    Accepted,
-    DefinitionsFound,
-    Missing,
-    ObservedService,
-    Scale,
-    Scaling,
-    ServicesListed,
-)
+from slimjobs.core.ports import Accepted, DefinitionsFound, Missing, ObservedService, Scale, Scaling, ServicesListed
 from tests.core.orchestrators.process.support.service_world import (
     free_port,
     gone,
@@ -37,7 +29,7 @@ GONE_9 = "its process ended with exit code 137, and is being restarted"
 # Waking and sleeping --------------------------------------------------------------------------------------------------
 
 
-async def test_declared_service_is_listed_asleep(tmp_path: Path) -> None:
+async def test_declared_service_is_listed_asleep(serving, tmp_path: Path) -> None:
     web = Service(("web",), 8081, replicas_at_start=2, sleep_after_seconds=60)
     async with serving(tmp_path, {"web": web}) as world:
         asleep = await world.asleep()
@@ -45,7 +37,7 @@ async def test_declared_service_is_listed_asleep(tmp_path: Path) -> None:
         assert asleep == ObservedService("web", False, "it is scaled to 0", 0, asleep.version, Scaling(2, 0, 60))
 
 
-async def test_service_wakes_and_sleeps(tmp_path: Path) -> None:
+async def test_service_wakes_and_sleeps(serving, tmp_path: Path) -> None:
     web = server_service(tmp_path)
     async with serving(tmp_path / "runner", {"web": web}) as world:
         await world.wake()
@@ -59,7 +51,7 @@ async def test_service_wakes_and_sleeps(tmp_path: Path) -> None:
         assert len(started(tmp_path)) == 2
 
 
-async def test_service_is_unready_until_it_listens(tmp_path: Path) -> None:
+async def test_service_is_unready_until_it_listens(serving, tmp_path: Path) -> None:
     program = "import os, sys, time\nwhile not os.path.exists(sys.argv[2] + '/go'): time.sleep(0.01)\n"
     program += "import socket\nwith socket.create_server(('127.0.0.1', int(sys.argv[1]))) as server: time.sleep(600)"
     web = server_service(tmp_path, program=program)
@@ -72,7 +64,7 @@ async def test_service_is_unready_until_it_listens(tmp_path: Path) -> None:
         await world.ready()
 
 
-async def test_scale_needs_the_latest_version(tmp_path: Path) -> None:
+async def test_scale_needs_the_latest_version(serving, tmp_path: Path) -> None:
     async with serving(tmp_path / "runner", {"web": server_service(tmp_path)}) as world:
         asleep = await world.asleep()
         assert await world.scale("web", 1, version=asleep.version) == Accepted()
@@ -82,7 +74,7 @@ async def test_scale_needs_the_latest_version(tmp_path: Path) -> None:
         assert await world.discovery.scale(Scale("other", awake.version, 1)) == Missing()
 
 
-async def test_version_of_former_runner_is_rejected(tmp_path: Path) -> None:
+async def test_version_of_former_runner_is_rejected(serving, tmp_path: Path) -> None:
     services = {"web": server_service(tmp_path)}
     async with serving(tmp_path / "runner", services) as world:
         former = await world.asleep()
@@ -90,7 +82,7 @@ async def test_version_of_former_runner_is_rejected(tmp_path: Path) -> None:
         assert await world.scale("web", 1, version=former.version) == Missing()
 
 
-async def test_wake_waits_for_the_stopping_process(tmp_path: Path) -> None:
+async def test_wake_waits_for_the_stopping_process(serving, tmp_path: Path) -> None:
     program = """
 import os, signal, socket, sys
 place = sys.argv[2]
@@ -118,7 +110,7 @@ with socket.create_server(("127.0.0.1", int(sys.argv[1]))) as server:
         assert (tmp_path / "told").read_text().split() == ["began", "ended", "began"]
 
 
-async def test_one_listening_replica_is_ready(tmp_path: Path) -> None:
+async def test_one_listening_replica_is_ready(serving, tmp_path: Path) -> None:
     async with serving(tmp_path / "runner", {"web": server_service(tmp_path)}) as world:
         await world.wake(replicas=2)
         await until(lambda: len(started(tmp_path)) == 2)
@@ -135,7 +127,7 @@ async def test_one_listening_replica_is_ready(tmp_path: Path) -> None:
 # What goes wrong ------------------------------------------------------------------------------------------------------
 
 
-async def test_dead_process_is_replaced(tmp_path: Path) -> None:
+async def test_dead_process_is_replaced(serving, tmp_path: Path) -> None:
     async with serving(tmp_path / "runner", {"web": server_service(tmp_path)}) as world:
         await world.wake()
         seen = len(world.events)
@@ -167,7 +159,7 @@ async def test_probe_of_a_dead_process_is_ignored(tmp_path: Path, monkeypatch: p
         assert "ready" not in world.reported()
 
 
-async def test_crash_loop_backs_off_with_one_reason(tmp_path: Path) -> None:
+async def test_crash_loop_backs_off_with_one_reason(serving, tmp_path: Path) -> None:
     program = "import os, sys, time\nopen(sys.argv[2] + '/at', 'a').write(f'{time.monotonic()}\\n')\nsys.exit(3)"
     settings = RunnerSettings(backoff_seconds=0.2)
     async with serving(tmp_path / "runner", {"web": server_service(tmp_path, program=program)}, settings) as world:
@@ -180,7 +172,7 @@ async def test_crash_loop_backs_off_with_one_reason(tmp_path: Path) -> None:
         assert world.reported()[1:] == ["its process ended with exit code 3, and is being restarted"]
 
 
-async def test_sleep_resets_the_backoff(tmp_path: Path) -> None:
+async def test_sleep_resets_the_backoff(serving, tmp_path: Path) -> None:
     program = "import sys\nopen(sys.argv[2] + '/at', 'a').write('once\\n')"
     settings = RunnerSettings(backoff_seconds=600)
     async with serving(tmp_path / "runner", {"web": server_service(tmp_path, program=program)}, settings) as world:
@@ -207,7 +199,7 @@ async def test_start_error_is_the_reason(tmp_path: Path, program: str, reason: s
         await world.wait_for_reason(f"its program cannot be started: {reason}")
 
 
-async def test_taken_port_blocks_the_start(tmp_path: Path) -> None:
+async def test_taken_port_blocks_the_start(serving, tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", free_port())) as other_listener:
         port = other_listener.getsockname()[1]
         async with serving(tmp_path / "runner", {"web": server_service(tmp_path, port)}) as world:
@@ -219,7 +211,7 @@ async def test_taken_port_blocks_the_start(tmp_path: Path) -> None:
             assert "ready" not in world.reported()[:-1]
 
 
-async def test_killed_keeper_kills_all_descendants(tmp_path: Path) -> None:
+async def test_killed_keeper_kills_all_descendants(serving, tmp_path: Path) -> None:
     stray = f"(setsid sh -c 'echo $$ > {tmp_path}/new; mv {tmp_path}/new {tmp_path}/stray; exec sleep 600' &);"
     script = f"{stray} echo $$ > {tmp_path}/pid; exec sleep 600"
     async with serving(tmp_path / "runner", {"web": Service(("sh", "-c", script), free_port())}) as world:
@@ -235,7 +227,7 @@ async def test_killed_keeper_kills_all_descendants(tmp_path: Path) -> None:
 # What is declared -----------------------------------------------------------------------------------------------------
 
 
-async def test_undeclared_service_is_stopped(tmp_path: Path) -> None:
+async def test_undeclared_service_is_stopped(serving, tmp_path: Path) -> None:
     web, other = server_service(tmp_path), Service(("other",), 8082)
     async with serving(tmp_path / "runner", {"web": web, "other": other}) as world:
         await world.wake()
@@ -248,7 +240,7 @@ async def test_undeclared_service_is_stopped(tmp_path: Path) -> None:
         assert len(started(tmp_path)) == 1
 
 
-async def test_changed_command_restarts_the_service(tmp_path: Path) -> None:
+async def test_changed_command_restarts_the_service(serving, tmp_path: Path) -> None:
     (tmp_path / "old").mkdir()
     (tmp_path / "new").mkdir()
     port = free_port()
@@ -263,7 +255,7 @@ async def test_changed_command_restarts_the_service(tmp_path: Path) -> None:
         assert world.services["web"].version != former.version
 
 
-async def test_new_sleep_time_keeps_the_process(tmp_path: Path) -> None:
+async def test_new_sleep_time_keeps_the_process(serving, tmp_path: Path) -> None:
     web = server_service(tmp_path)
     async with serving(tmp_path / "runner", {"web": web}) as world:
         former = await world.wake()
@@ -274,7 +266,7 @@ async def test_new_sleep_time_keeps_the_process(tmp_path: Path) -> None:
         assert [alive(pid) for pid in started(tmp_path)] == [True]
 
 
-async def test_same_declaration_changes_nothing(tmp_path: Path) -> None:
+async def test_same_declaration_changes_nothing(serving, tmp_path: Path) -> None:
     web = server_service(tmp_path)
     async with serving(tmp_path / "runner", {"web": web}) as world:
         former = await world.wake()
@@ -302,7 +294,7 @@ async def test_service_has_minimal_env_and_bounded_output(tmp_path: Path, monkey
         assert kept.stat().st_size < 11_000
 
 
-async def test_shutdown_allows_the_grace_period(tmp_path: Path) -> None:
+async def test_shutdown_allows_the_grace_period(serving, tmp_path: Path) -> None:
     script = f'trap "echo bye > {tmp_path}/bye; exit 0" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'
     async with serving(tmp_path / "runner", {"web": Service(("sh", "-c", script), free_port())}) as world:
         await world.scale("web", 1)
@@ -311,7 +303,7 @@ async def test_shutdown_allows_the_grace_period(tmp_path: Path) -> None:
     assert not alive(pid)
 
 
-async def test_shutdown_kills_services_that_ignore_sigterm(tmp_path: Path) -> None:
+async def test_shutdown_kills_services_that_ignore_sigterm(serving, tmp_path: Path) -> None:
     script = f'trap "" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'
     services = {"web": Service(("sh", "-c", script), free_port())}
     async with serving(tmp_path / "runner", services, RunnerSettings(grace_seconds=0.1)) as world:

@@ -2,67 +2,20 @@
 
 from __future__ import annotations
 
-import inspect
 import os
 import signal
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
-from contextlib import asynccontextmanager
 from pathlib import Path
 
 import pytest
 import trio
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
+from slimjobs.core.orchestrators.process import open_runner
 from slimjobs.core.orchestrators.shared import open_remote, protocol
-from slimjobs.core.ports import (
-    Accepted,
-    DefinitionsFound,
-    DiscoveryUnavailable,
-    Scale,
-    ServicesListed,
-    Unavailable,
-)
-from tests.core.orchestrators.process import test_services
-from tests.core.orchestrators.process.support.service_world import (
-    ServiceWorld,
-    gone,
-    server_service,
-    started,
-    watching_services,
-)
+from slimjobs.core.ports import Accepted, DefinitionsFound, DiscoveryUnavailable, Scale, ServicesListed, Unavailable
+from tests.core.orchestrators.process.support.service_world import gone, server_service, started, watching_services
 from tests.core.orchestrators.process.support.world import QUICK, alive, until
-from tests.core.orchestrators.shared.support.shared_world import free_address, served
-
-
-@asynccontextmanager
-async def shared_serving(
-    directory: Path, services: Mapping[str, Service], settings: RunnerSettings = QUICK
-) -> AsyncIterator[ServiceWorld]:
-    """As `serving`, but the runner is behind a socket."""
-    with free_address() as address:
-        async with (
-            open_runner(directory, settings) as runner,
-            served(runner, address),
-            open_remote(address) as remote,
-            watching_services(remote, services) as world,
-        ):
-            yield world
-
-
-def behaviours() -> Iterator[Callable[..., Awaitable[None]]]:
-    for name, test in inspect.getmembers(test_services, inspect.iscoroutinefunction):
-        if name.startswith("test_") and set(inspect.signature(test).parameters) == {"tmp_path"}:
-            yield test
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("test", list(behaviours()), ids=lambda test: test.__name__.removeprefix("test_"))
-async def test_shared_services_behave_like_local(
-    test: Callable[..., Awaitable[None]], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(test_services, "serving", shared_serving)
-    await test(tmp_path)
+from tests.core.orchestrators.shared.support.shared_world import free_address, served, shared_serving
 
 
 async def test_service_stays_awake_without_a_watcher(tmp_path: Path) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 
@@ -19,6 +20,7 @@ from slimjobs.eventlog.transport.tls import TlsFiles
 from slimjobs.eventlog.transport.transport import Transport
 
 SHORT_TIMEOUTS = TransportLimits(initial_redial_seconds=0.01, max_redial_seconds=0.05)
+HELLO = frame(msgspec.msgpack.encode([PROTOCOL, "c", "b", 2, False, False, 1, "1"]))
 
 
 class Note(msgspec.Struct, frozen=True, array_like=True):
@@ -150,3 +152,18 @@ async def running(*nodes: tuple[TransportNode, Sequence[trio.SocketListener]]) -
             await nursery.start(node.transport.run, listeners)
         yield
         nursery.cancel_scope.cancel()
+
+
+async def exchange(address: PeerAddress, data: bytes) -> bytes:
+    """Everything that comes back until the other side closes."""
+    stream = await trio.open_tcp_stream(address.host, address.port)
+    async with stream:
+        try:
+            await stream.send_all(data)
+            return b"".join([chunk async for chunk in stream])
+        except trio.BrokenResourceError:  # closed with unread data
+            return b""
+
+
+def warnings(caplog: pytest.LogCaptureFixture) -> list[str]:
+    return [record.getMessage() for record in caplog.records if record.levelno >= logging.WARNING]

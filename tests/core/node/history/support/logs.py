@@ -3,10 +3,13 @@
 import secrets
 from contextlib import closing, contextmanager
 
+import msgspec
+
 from slimjobs.core.node.history.reader import HistoryReader
 from slimjobs.core.node.history.schema import STORE_NAME, open_for_reading, remove_store
 from slimjobs.core.node.history.transfer import PeerCopy, export_chunk
 from slimjobs.core.node.history.writer import HistoryWriter, LogSource
+from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.raft import Entry, EntryKind, HardState, Membership
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
@@ -14,6 +17,9 @@ from slimjobs.eventlog.storage.pages import PageReader
 from slimjobs.eventlog.storage.requests import SnapshotHeader
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from slimjobs.projections.snapshot import snapshot_frames
+from tests.core.decide.support.log_builder import FIB
+
+ONE_SLOT = msgspec.structs.replace(FIB, number_parallel_job=1)
 
 
 class UnsyncedDirectory(DirectoryOnDisk):
@@ -122,3 +128,9 @@ class LoggedDirectory:
     def close(self):
         self.store.close()
         self.storage.close()
+
+
+def finish(builder, run, phase=Phase.SUCCEEDED, seconds=1):
+    builder.wait(seconds)
+    builder.observe(run, phase, ObservedAttempt(1, 10, 20, *((0,) if phase is Phase.SUCCEEDED else (3, "Error"))))
+    return run

@@ -150,3 +150,12 @@ def pod(
     seen = summarize_pod(read)
     assert seen is not None
     return seen
+
+
+def status(reason: str, message: str, name: str = NAME, *fields: str) -> bytes:
+    """A Status. `fields` are those that its causes name."""
+    causes = [{"reason": "FieldValueInvalid", "message": "field is immutable", "field": field} for field in fields]
+    details = {"name": name, "group": "batch", "kind": "jobs", "causes": causes}
+    return msgspec.json.encode(
+        {"kind": "Status", "status": "Failure", "reason": reason, "message": message, "details": details}
+    )

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 import secrets
-from collections.abc import AsyncIterator, Callable, Mapping
-from contextlib import asynccontextmanager
+import subprocess
+import sys
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 
 import trio
@@ -28,12 +31,13 @@ from slimjobs.core.ports import (
     Vanished,
 )
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
-from slimjobs.eventlog.events.runs import RunId, job_object_name
+from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
 from tests.timing import HANG_SECONDS
 
 TIMEOUT_SECONDS = HANG_SECONDS
 
 QUICK = RunnerSettings(backoff_seconds=0.05, grace_seconds=TIMEOUT_SECONDS / 2)
+HOST = Path(__file__).parent / "host.py"
 
 
 def make_job(
@@ -188,3 +192,39 @@ async def watched(runner: Orchestrator) -> AsyncIterator[World]:
 
 def descriptors() -> int:
     return len(os.listdir("/proc/self/fd"))
+
+
+@contextmanager
+def start_host(directory: Path, script: str, port: int | None = None) -> Iterator[subprocess.Popen[bytes]]:
+    """A node that runs this script as a job or, with a port, as a service."""
+    directory.mkdir(exist_ok=True)
+    what = str(port) if port else run_id_text(RunId(secrets.token_bytes(10)))
+    command = [sys.executable, str(HOST), str(directory), what, script]
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, env=environment) as host:
+        try:
+            yield host
+        finally:
+            host.kill()
+
+
+async def unlocked(directory: Path) -> None:
+    """Wait until the directory's lock is free."""
+    fd = os.open(directory, os.O_RDONLY)
+    try:
+        await until(lambda: _is_free(fd))
+    finally:
+        os.close(fd)
+
+
+def _is_free(fd: int) -> bool:
+    try:
+        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
+
+
+async def only_job(world: World) -> ObservedJob:
+    await until(lambda: bool(world.jobs))
+    return next(iter(world.jobs.values()))

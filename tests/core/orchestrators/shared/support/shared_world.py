@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import tempfile
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 
 import trio
 
+from slimjobs.core.configuration.services import Service
 from slimjobs.core.configuration.setting_types import RunnerAddress, UnixAddress
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from slimjobs.core.orchestrators.shared import listening, open_remote, serve_runner
 from slimjobs.core.ports import Missing, Outcome, Runner, Scale, ServiceWatch
+from tests.core.orchestrators.process.support.service_world import ServiceWorld, watching_services
 from tests.core.orchestrators.process.support.world import QUICK, World, watched
 
 
@@ -55,4 +57,19 @@ async def open_shared_world(directory: Path, settings: RunnerSettings = QUICK) -
     """Like `open_world`, but the runner is behind a socket."""
     with free_address() as address:
         async with open_runner(directory, settings) as runner, served(runner, address), open_client(address) as world:
+            yield world
+
+
+@asynccontextmanager
+async def shared_serving(
+    directory: Path, services: Mapping[str, Service], settings: RunnerSettings = QUICK
+) -> AsyncIterator[ServiceWorld]:
+    """As `serving`, but the runner is behind a socket."""
+    with free_address() as address:
+        async with (
+            open_runner(directory, settings) as runner,
+            served(runner, address),
+            open_remote(address) as remote,
+            watching_services(remote, services) as world,
+        ):
             yield world

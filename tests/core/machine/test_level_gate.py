@@ -7,6 +7,7 @@ from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.configuration.schedules import DeclaredSchedule
 from slimjobs.core.decide.commands import AddSchedule, RemoveMember, RestoreBackup, Restored, ScheduleCreated
 from slimjobs.core.decide.errors import NotPossible
+from slimjobs.core.decide.table import COMMANDS
 from slimjobs.core.machine.cluster.messages import ForwardedRequest
 from slimjobs.core.machine.requests.queries import ShowCluster, ShowStatus
 from slimjobs.core.ports import FoundDefinition
@@ -30,6 +31,11 @@ from tests.core.machine.support.requests import records_of
 @added(2, name="eviction")
 class Evict(RemoveMember, frozen=True, tag="RemoveMember"):
     """A command of level 2. The leader decides it like its base class."""
+
+
+@pytest.fixture(autouse=True)
+def row_for_evict(monkeypatch):
+    monkeypatch.setitem(COMMANDS, Evict, COMMANDS[RemoveMember])
 
 
 SCHEDULE, YEARLY = ScheduleId(b"schedule-1"), Plan("@yearly", "UTC")

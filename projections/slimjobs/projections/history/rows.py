@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import DependencyChanged
 from slimjobs.eventlog.events.definitions import Overrides
@@ -26,7 +27,15 @@ POSITION_BITS: Final = 22
 UNKNOWN_POSITIONS: Final = 1 << POSITION_BITS - 1
 """Positions from here on are for runs from a snapshot, which does not say where in its record a run was enqueued."""
 
-COMMON_CAUSES: Final = ("", "internal", "external", "orchestrator", "leader", "time", "surroundings")
+COMMON_CAUSES: Final = (
+    "",
+    causes.INTERNAL,
+    causes.EXTERNAL,
+    causes.ORCHESTRATOR,
+    causes.LEADER,
+    causes.TIME,
+    causes.SURROUNDINGS,
+)
 """A stored event has the position of its cause in this tuple, if it is here."""
 
 NO_RUN: Final = RunId(b"")

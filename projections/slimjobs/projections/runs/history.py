@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import msgspec
 
-from slimjobs.eventlog.events import runs
+from slimjobs.eventlog.events import causes, runs
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.projections.history.mapping import Located, RowMapper, Rules
@@ -69,7 +69,7 @@ def _enqueue(mapper: RowMapper, located: Located, event: runs.RunEnqueued) -> No
     elif row.schedule is not None:
         row.trusted = has_trusted_author(mapper, row.schedule)
     else:
-        row.trusted = record.cause not in ("", "external")  # a run from a snapshot has no cause
+        row.trusted = record.cause not in ("", causes.EXTERNAL)  # a run from a snapshot has no cause
     if event.path or event.overrides != _NO_OVERRIDES:
         mapper.rows.triggers.append(StoredTrigger(seq, event.overrides, event.path, event.declared))
 

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from slimjobs.core.machine.inputs import ConfigurationRefused, HandOver
+from slimjobs.core.machine.inputs import HandOver, ProblemsReported
 from slimjobs.core.ports import Outcome, Phase, Rejected, Unavailable
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import job_object_name
@@ -518,8 +518,8 @@ def reload(simulation: Simulation) -> None:
 def break_configuration(simulation: Simulation) -> None:
     """The configuration cannot be read for a while. What is in force stays."""
     for name in simulation.names:
-        simulation.world.deliver(name, ConfigurationRefused(("it is not YAML",)))
-        simulation.later((1000, 20_000), partial(simulation.world.deliver, name, ConfigurationRefused(())))
+        simulation.world.deliver(name, ProblemsReported("configuration", ("it is not YAML",)))
+        simulation.later((1000, 20_000), partial(simulation.world.deliver, name, ProblemsReported("configuration", ())))
     simulation.world.record_line("the configuration cannot be read")
 
 

@@ -11,7 +11,7 @@ from slimjobs.core.decide.commands import Configure, Configured, Deleted, RunsAc
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.errors import DiskFull, Invalid, NoLeader, OutcomeUnknown, UnknownRun
 from slimjobs.core.machine.disk_gauge import HEADROOM_BYTES
-from slimjobs.core.machine.inputs import Abandoned, CommandRequest, ConfigurationRefused, JobObserved, Now, Tick, Token
+from slimjobs.core.machine.inputs import Abandoned, CommandRequest, JobObserved, Now, ProblemsReported, Tick, Token
 from slimjobs.core.machine.outputs import Response
 from slimjobs.core.machine.requests.dispatcher import MAX_WAITING
 from slimjobs.core.machine.requests.queries import ListRuns, ShowStatus
@@ -182,12 +182,12 @@ def test_invalid_cursor_is_refused(world: World) -> None:
 
 
 def test_configuration_problems_are_internal(world: World) -> None:
-    world.turn(ConfigurationRefused(("no such key",)))
+    world.turn(ProblemsReported("configuration", ("no such key",)))
     for internal, problems in ((True, ("no such key",)), (False, ())):
         status = world.request(ShowStatus(internal))
         assert isinstance(status, Status)
         assert status.problems == problems
-    world.turn(ConfigurationRefused(()))
+    world.turn(ProblemsReported("configuration", ()))
     status = world.request(ShowStatus(True))
     assert isinstance(status, Status)
     assert status.problems == ()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import NewType
+from typing import Literal, NewType
 
 import msgspec
 
@@ -103,16 +103,14 @@ class WebhooksLoaded(msgspec.Struct, frozen=True):
     rate_limited: frozenset[str] = frozenset()
 
 
-class ConfigurationRefused(msgspec.Struct, frozen=True):
-    """The configuration could not be reloaded, and the one in force stays. Without problems: it is valid again."""
+ProblemSource = Literal["configuration", "access tokens", "backups"]
 
+
+class ProblemsReported(msgspec.Struct, frozen=True):
+    """What is wrong with a part outside the machine. It replaces that part's last report, so an empty one clears it."""
+
+    source: ProblemSource
     problems: tuple[str, ...]
-
-
-class BackupStatus(msgspec.Struct, frozen=True):
-    """What is wrong with the backups of this node; empty if nothing is."""
-
-    problem: str
 
 
 class MemoryMeasured(msgspec.Struct, frozen=True, gc=False):
@@ -128,12 +126,6 @@ class HistoryReport(msgspec.Struct, frozen=True):
     condition: HistoryCondition = HistoryCondition.UNKNOWN
     problems: tuple[str, ...] = ()
     has_rows_to_drop: bool = False
-
-
-class AccessTokenProblems(msgspec.Struct, frozen=True):
-    """What is wrong with this node's file of access tokens; empty if nothing is."""
-
-    problems: tuple[str, ...]
 
 
 class PeersExpected(msgspec.Struct, frozen=True):
@@ -163,10 +155,8 @@ Input = (
     | OutputRead
     | DeliveryEnded
     | WebhooksLoaded
-    | ConfigurationRefused
-    | BackupStatus
+    | ProblemsReported
     | HistoryReport
-    | AccessTokenProblems
     | MemoryMeasured
     | PeersExpected
     | HandOver

@@ -39,10 +39,8 @@ class InputRouter:
         on(inputs.Abandoned, self._abandoned)
         on(inputs.HandOver, lambda _, __: parts.transfer.on_stopping())
         on(inputs.MemoryMeasured, lambda measured, _: parts.memory.on_measured(measured))
-        on(inputs.ConfigurationRefused, parts.problems.on_report)
-        on(inputs.BackupStatus, parts.problems.on_report)
+        on(inputs.ProblemsReported, parts.problems.on_report)
         on(inputs.HistoryReport, self._history_report)
-        on(inputs.AccessTokenProblems, parts.problems.on_access_tokens)
 
         # Peers
         self.handlers |= dict.fromkeys(get_args(Message), lambda message, _: raft.step(message))

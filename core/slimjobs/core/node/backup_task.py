@@ -117,6 +117,6 @@ class _Backups:
         if problem == self._problem:
             return
         self._problem = problem
-        self._node.report_backup_status(problem)
+        self._node.report_problems("backups", (problem,) if problem else ())
         if problem:
             _log.warning("problem with the backup of schedules", cause=problem)

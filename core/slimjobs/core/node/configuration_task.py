@@ -92,4 +92,4 @@ async def _propose(node: Node, configuration: Configuration, command: Configure,
 def _report_problems(node: Node, source: ConfigurationSource, refusal: Refusal | None) -> None:
     waiting = [f"The configuration is not active yet. {refusal.detail}"] if isinstance(refusal, NotPossible) else []
     invalid = f"The changed configuration in {source.name} is invalid, so the previous one stays active"
-    node.configuration_refused((*(f"{invalid}: {problem}" for problem in source.problems), *waiting))
+    node.report_problems("configuration", (*(f"{invalid}: {problem}" for problem in source.problems), *waiting))

@@ -24,16 +24,15 @@ from slimjobs.core.machine.cluster.messages import BackfillMessage, BackfillRequ
 from slimjobs.core.machine.cluster.status import RaftStatus
 from slimjobs.core.machine.inputs import (
     Abandoned,
-    AccessTokenProblems,
-    BackupStatus,
     CommandRequest,
-    ConfigurationRefused,
     DeliveryEnded,
     HandOver,
     HistoryReport,
     Input,
     MemoryMeasured,
     PeersExpected,
+    ProblemSource,
+    ProblemsReported,
     QueryRequest,
     Started,
     Tick,
@@ -244,17 +243,9 @@ class Node:
         """The current problems, as `/jobs/status` of this node lists them."""
         return self._machine.problems(self._clock.now())
 
-    def configuration_refused(self, problems: tuple[str, ...]) -> None:
-        """Report problems of the changed configuration (none: it is valid again). Queries show them."""
-        self._post(ConfigurationRefused(problems))
-
-    def report_backup_status(self, problem: str) -> None:
-        """Report what is wrong with this node's backups (empty: nothing any more). Queries show it."""
-        self._post(BackupStatus(problem))
-
-    def report_access_token_problems(self, problems: tuple[str, ...]) -> None:
-        """Report what is wrong with this node's file of access tokens (empty: nothing any more). Queries show it."""
-        self._post(AccessTokenProblems(problems))
+    def report_problems(self, source: ProblemSource, problems: tuple[str, ...]) -> None:
+        """Replace the problems that the status lists for this part of the node."""
+        self._post(ProblemsReported(source, problems))
 
     def report_history(self, report: HistoryReport) -> None:
         """Report the condition of this node's history store. Queries and the leader's view of the cluster show it."""

@@ -194,7 +194,7 @@ def _start_periodic_tasks(
     if folder is not None:
         nursery.start_soon(back_up_forever, node, folder, settings.node_name, settings.backup_interval_seconds)
     if tokens is not None:
-        nursery.start_soon(tokens.reload_forever, node.report_access_token_problems)
+        nursery.start_soon(tokens.reload_forever, partial(node.report_problems, "access tokens"))
     nursery.start_soon(log_problems_forever, node.problems)
 
 

@@ -10,13 +10,7 @@ from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.decide.archives import archive_problems
 from slimjobs.core.decide.clock import time_ahead
 from slimjobs.core.decide.runs.idempotency import key_problems
-from slimjobs.core.machine.inputs import (
-    AccessTokenProblems,
-    BackupStatus,
-    ConfigurationRefused,
-    Now,
-    WebhooksLoaded,
-)
+from slimjobs.core.machine.inputs import Now, ProblemSource, ProblemsReported, WebhooksLoaded
 from slimjobs.core.machine.problems.stalled_work import StalledWork
 from slimjobs.core.machine.problems.unknown_authors import UnknownAuthors
 from slimjobs.core.machine.problems.webhooks import webhook_problems
@@ -45,9 +39,7 @@ class KnownProblems:
         self._unavailable_reason = unavailable_reason
         self._member_problems = member_problems
         self._memory_problems = memory_problems
-        self._of_configuration: tuple[str, ...] = ()
-        self._of_access_tokens: tuple[str, ...] = ()
-        self._of_backups = ""
+        self._reported: dict[ProblemSource, tuple[str, ...]] = {}
         self.of_history: tuple[str, ...] = ()
         self.of_disks: tuple[str, ...] = ()
         self._unknown_authors = UnknownAuthors()
@@ -55,16 +47,9 @@ class KnownProblems:
         self._is_log_ahead = False
         self.webhooks: WebhooksLoaded | None = None
 
-    def on_report(self, report: ConfigurationRefused | BackupStatus, _: Now) -> None:
-        """Store or clear a problem that was found outside the machine."""
-        if isinstance(report, ConfigurationRefused):
-            self._of_configuration = report.problems
-        else:
-            self._of_backups = report.problem
-
-    def on_access_tokens(self, report: AccessTokenProblems, _: Now) -> None:
-        """Store or clear the problems of the file of access tokens."""
-        self._of_access_tokens = report.problems
+    def on_report(self, report: ProblemsReported, _: Now) -> None:
+        """Store or clear the problems that were found outside the machine."""
+        self._reported[report.source] = report.problems
 
     def on_webhooks_loaded(self, loaded: WebhooksLoaded, _: Now) -> None:
         """Store which webhooks this node has."""
@@ -84,13 +69,13 @@ class KnownProblems:
         if reason := self._unavailable_reason():
             yield f"No run is accepted or started: {reason}"
         yield from self._member_problems()
-        yield from self._of_configuration
-        yield from self._of_access_tokens
+        yield from self._reported.get("configuration", ())
+        yield from self._reported.get("access tokens", ())
         yield from self.of_disks
         yield from self._memory_problems()
         yield from self.stalled.problems(state)
         yield from describe_dropped_follow_ups(state, self.wall_ms)
-        yield from filter(None, (self._of_backups, *self.of_history))
+        yield from filter(None, (*self._reported.get("backups", ()), *self.of_history))
         if (ahead := time_ahead(state, self.wall_ms)) is not None:
             yield (
                 f"The log's time is ahead of this node's clock: {_format_time(ahead)}. Until then no schedule is due "

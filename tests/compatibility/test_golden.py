@@ -167,7 +167,7 @@ def test_samples_cover_every_struct_field_and_enum_member(name, root):
 
 def test_samples_cover_every_snapshot_table():
     filled = {table for line in LINES["snapshots"] for table, _ in snapshot._split([line.content])}
-    assert filled == set(snapshot._Table), "add a log that fills the new table to SMALL_LOGS in samples/states.py"
+    assert filled == set(snapshot.ROW_TYPES), "add a log that fills the new table to SMALL_LOGS in samples/states.py"
 
 
 @pytest.mark.parametrize("name", SAMPLES)

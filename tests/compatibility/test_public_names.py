@@ -81,7 +81,7 @@ def test_struct_tags_are_literals():
 
 
 def test_event_types_have_distinct_names():
-    assert TYPE_NAMES.keys() == set(get_args(Event)), "every event needs an entry in events/type_names.py"
+    assert TYPE_NAMES.keys() == set(get_args(Event))
     assert len(set(TYPE_NAMES.values())) == len(TYPE_NAMES)
 
 

@@ -133,16 +133,15 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "snapshot-without-the-chain",
         "projections/snapshot.py",
-        "        state.chain,",
-        '        b"",',
+        "        chain=state.chain,",
+        '        chain=b"",',
         ("projections/test_fold.py::test_restored_snapshot_continues_like_the_fold",),
     ),
     Mutant(
         "keys-are-lost-on-restart",
         "projections/snapshot.py",
-        "    yield from _blocks_of(_Table.KEY, state.keys.level_1_rows())\n"
-        "    yield from _blocks_of(_Table.KEY_CHUNK, state.keys.chunk_rows(), 1)",
-        "    yield from ()",
+        "    for number in _ORDER:",
+        "    for number in (each for each in _ORDER if each not in (9, 65)):",  # both tables of keys
         ("core/machine/test_crashes.py::test_invariants_hold_in_random_order[0]",),
     ),
     Mutant(

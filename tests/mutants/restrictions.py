@@ -19,7 +19,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "snapshot-forgets-the-pause",
-        "projections/snapshot.py",
+        "projections/queues/folds.py",
         "        update_operator_limit(state, name)",
         "        pass",
         (f"{RESTRICTIONS}::test_snapshot_restores_the_free_slots",),

@@ -15,7 +15,7 @@ RESTORING: Final = "core/decide/schedules/test_restore.py"
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "fire-leaves-the-schedule-due",
-        "projections/schedules/tables.py",
+        "projections/schedules/folds.py",
         "    schedule.last_fired, schedule.next_due = event.instant, event.next_due",
         "    schedule.last_fired = event.instant",
         ("projections/schedules/test_tables.py::test_earliest_schedule_is_due_first",),
@@ -78,9 +78,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "ended-runs-count-as-active",
-        "projections/fold.py",
-        "    state.schedules.finished(run.run)\n    enter_finished",
-        "    enter_finished",
+        "projections/runs/folds.py",
+        "    state.schedules.finished(run.run)\n    tables.enter_finished",
+        "    tables.enter_finished",
         (f"{FIRING}::test_forbid_skips_while_run_is_active",),
     ),
     Mutant(
@@ -92,9 +92,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "restored-marks-are-lost",
-        "projections/snapshot.py",
-        "    yield from _blocks_of(_Table.SCHEDULE, map(to_snapshot, state.schedules.by_id.values()), 1)",
-        "    yield from ()",
+        "projections/schedules/folds.py",
+        "map(to_snapshot, state.schedules.by_id.values())",
+        "()",
         ("projections/schedules/test_tables.py::test_snapshot_restores_schedules",),
     ),
     Mutant(

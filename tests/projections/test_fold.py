@@ -16,8 +16,9 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import CHAIN_START, decode_record, extend_chain
 from slimjobs.eventlog.events.runs import DEFAULT_KEY_LIFETIME_MS, KeyUsed
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.projections.fold import HISTORY_HEAD, HISTORY_TAIL, apply, begin_record
+from slimjobs.projections.fold import apply, begin_record
 from slimjobs.projections.runs.desired import Desired, desired_of
+from slimjobs.projections.runs.folds import HISTORY_HEAD, HISTORY_TAIL
 from slimjobs.projections.runs.listing import first_page, page_of_runs, tombstone_of
 from slimjobs.projections.runs.tables import TOMBSTONES_KEPT
 from slimjobs.projections.snapshot import FRAME_BYTES, UnreadableSnapshot, restore, snapshot_frames, state_hash

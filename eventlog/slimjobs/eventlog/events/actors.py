@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.eventlog.events.declaration import event_part
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES
 from slimjobs.eventlog.events.schedules import ScheduleId
@@ -31,6 +32,7 @@ class ActorKind(enum.StrEnum):
     OFFLINE = "Offline"  # a command that `user` ran on the directory of the stopped `node`
 
 
+@event_part(archive="kind address request_id pod service_account user name node schedule instant")
 @added(2)
 class Actor(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Who requested a change. Unknown fields are empty.

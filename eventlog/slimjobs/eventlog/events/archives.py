@@ -7,6 +7,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.eventlog.events.declaration import event
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.raft.types import Index
 
@@ -17,6 +18,7 @@ def is_archive_id(text: str) -> bool:
     return re.fullmatch(ARCHIVE_ID, text) is not None
 
 
+@event("ArchiveAdvanced", archive="archive through gap_first gap_last")
 @added(2, name="reporting the progress of an archive")
 class ArchiveAdvanced(msgspec.Struct, frozen=True, array_like=True, tag=93, gc=False):
     """The archive of this id covers the log up to the index `through`. It is alone in its record.
@@ -30,8 +32,12 @@ class ArchiveAdvanced(msgspec.Struct, frozen=True, array_like=True, tag=93, gc=F
     gap_last: int = 0
 
 
+@event("ArchiveForgotten", archive="archive")
 @added(2, name="forgetting an archive")
 class ArchiveForgotten(msgspec.Struct, frozen=True, array_like=True, tag=94, gc=False):
     """Retention no longer waits for this archive."""
 
     archive: str
+
+
+ArchiveEvent = ArchiveAdvanced | ArchiveForgotten

@@ -14,6 +14,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.eventlog.events.declaration import event_part
 from slimjobs.eventlog.events.levels import added
 
 MIN_PRIORITY: Final = -9
@@ -46,6 +47,7 @@ class Source(enum.StrEnum):
     API = "Api"
 
 
+@event_part(archive="name value:secret value_from:json")
 class EnvironmentVariable(msgspec.Struct, frozen=True, array_like=True):
     """One variable of a container: a literal value, or a reference (Kubernetes' `valueFrom`) as canonical JSON."""
 
@@ -54,6 +56,7 @@ class EnvironmentVariable(msgspec.Struct, frozen=True, array_like=True):
     value_from: bytes | None = None
 
 
+@event_part(archive="requests limits")
 class Resources(msgspec.Struct, frozen=True, array_like=True):
     """Requests and limits by resource name, as canonical Kubernetes quantities."""
 
@@ -69,6 +72,7 @@ class NotifyOutcome(enum.StrEnum):
     SCHEDULE_SKIPPED = "ScheduleSkipped"
 
 
+@event_part(archive="webhook on")
 class Subscription(msgspec.Struct, frozen=True, array_like=True):
     """An entry of `Notify`: the name of a webhook, and the outcomes that it wants."""
 
@@ -76,6 +80,15 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
     on: tuple[NotifyOutcome, ...]
 
 
+@event_part(
+    archive=(
+        "image images_whitelist resources depends_on environments backoff_limit visibility number_parallel_job "
+        "ttl_seconds_after_finished restart_policy args command pod_template:json max_queued_jobs "
+        "active_deadline_seconds image_pull_deadline_seconds allow_reference_overrides allowed_overrides "
+        "keep_failed_output_bytes on_success on_failure allow_public_parents notify start_deadline_seconds "
+        "stop_sidecars max_priority max_delay_seconds job_metadata:json pod_failure_policy:json"
+    )
+)
 @added(2, "allowed_overrides", "keep_failed_output_bytes")
 @added(2, "on_success", "on_failure", "allow_public_parents")
 @added(2, "notify")
@@ -119,6 +132,12 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     pod_failure_policy: bytes | None = None
 
 
+@event_part(
+    archive=(
+        "args image resources environments depends_on backoff_limit ttl_seconds_after_finished restart_policy "
+        "priority not_before"
+    )
+)
 @added(2, "priority", "not_before")
 class Overrides(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """What one trigger overrides of its definition; `None` keeps the definition's value.

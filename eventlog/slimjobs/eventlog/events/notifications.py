@@ -12,6 +12,7 @@ from typing import NewType
 
 import msgspec
 
+from slimjobs.eventlog.events.declaration import event
 from slimjobs.eventlog.events.definitions import NotifyOutcome
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import RunId
@@ -28,6 +29,7 @@ class GiveUpReason(enum.StrEnum):
     WEBHOOK_REMOVED = "WebhookRemoved"  # neither the configuration nor any definition names its webhook
 
 
+@event("NotificationDelivered", archive="run job notification webhook outcome")
 @added(2)
 class NotificationDelivered(msgspec.Struct, frozen=True, array_like=True, tag=66, gc=False):
     """The receiver responded with 2xx. `run` is None for skipped instants. It may have expired by now."""
@@ -39,6 +41,7 @@ class NotificationDelivered(msgspec.Struct, frozen=True, array_like=True, tag=66
     outcome: NotifyOutcome
 
 
+@event("NotificationGivenUp", archive="run job notification webhook outcome reason error")
 @added(2)
 class NotificationGivenUp(msgspec.Struct, frozen=True, array_like=True, tag=67, gc=False):
     """The notification is no longer sent. `error` is the webhook's last recorded failure, if it has one."""
@@ -52,6 +55,7 @@ class NotificationGivenUp(msgspec.Struct, frozen=True, array_like=True, tag=67, 
     error: str = ""
 
 
+@event("NotificationReleased", archive="webhook job")
 @added(2)
 class NotificationReleased(msgspec.Struct, frozen=True, array_like=True, tag=68, gc=False):
     """The notification that has collected the skipped instants of the definition `job` is complete, and is now sent."""
@@ -60,9 +64,13 @@ class NotificationReleased(msgspec.Struct, frozen=True, array_like=True, tag=68,
     job: str
 
 
+@event("WebhookFailing", archive="webhook error")
 @added(2)
 class WebhookFailing(msgspec.Struct, frozen=True, array_like=True, tag=69, gc=False):
     """Requests to a webhook keep failing. That holds until one of its notifications is delivered, or none is left."""
 
     webhook: str
     error: str
+
+
+NotificationEvent = NotificationDelivered | NotificationGivenUp | NotificationReleased | WebhookFailing

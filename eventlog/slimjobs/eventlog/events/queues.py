@@ -9,11 +9,13 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.eventlog.events.declaration import event
 from slimjobs.eventlog.events.levels import added
 
 MAX_NOTE_CHARACTERS: Final = 256
 
 
+@event("QueuePaused", archive="job until reason")
 @added(2, name="pausing a queue")
 class QueuePaused(msgspec.Struct, frozen=True, array_like=True, tag=60, gc=False):
     """The queue admits no run. It may have been paused already, with another end or note."""
@@ -23,6 +25,7 @@ class QueuePaused(msgspec.Struct, frozen=True, array_like=True, tag=60, gc=False
     note: str = ""
 
 
+@event("QueueResumed", archive="job")
 @added(2, name="pausing a queue")
 class QueueResumed(msgspec.Struct, frozen=True, array_like=True, tag=61, gc=False):
     """The pause has ended."""
@@ -30,6 +33,7 @@ class QueueResumed(msgspec.Struct, frozen=True, array_like=True, tag=61, gc=Fals
     job: str
 
 
+@event("QueueLimitChanged", archive="job limit until reason")
 @added(2, name="limiting a queue")
 class QueueLimitChanged(msgspec.Struct, frozen=True, array_like=True, tag=62, gc=False):
     """The queue admits runs only while fewer than `limit` slots are held. None removes the limit."""

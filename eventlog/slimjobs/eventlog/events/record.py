@@ -14,131 +14,23 @@ from typing import Final, cast, get_args
 
 import msgspec
 
+from slimjobs.eventlog.events import archives, cluster, foreign_jobs, notifications, queues, retention, runs, schedules
 from slimjobs.eventlog.events.actors import Actor, RecordActors
-from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
-from slimjobs.eventlog.events.cluster import (
-    Checkpoint,
-    CheckpointAgreed,
-    ClockReset,
-    ClusterFounded,
-    DefinitionDeclared,
-    DefinitionRemoved,
-    DependencyChanged,
-    DependencyReleased,
-    DependencyWoken,
-    DiscoveryRefused,
-    EffectsFailing,
-    LeaderTransferRequested,
-    LevelRaised,
-    MemberDropped,
-    MemberNamed,
-    SightLost,
-)
-from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
+from slimjobs.eventlog.events.declaration import public_name
 from slimjobs.eventlog.events.levels import added, encode
-from slimjobs.eventlog.events.notifications import (
-    NotificationDelivered,
-    NotificationGivenUp,
-    NotificationReleased,
-    WebhookFailing,
-)
-from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
-from slimjobs.eventlog.events.retention import HistoryDropped
-from slimjobs.eventlog.events.runs import (
-    AttemptEnded,
-    AttemptStarted,
-    FollowUpDropped,
-    FollowUpEnqueued,
-    ImageGivenUp,
-    ImageNotPulled,
-    ImageWaitEnded,
-    KeyUsed,
-    OutputKept,
-    RunAdmitted,
-    RunBound,
-    RunDeleted,
-    RunDue,
-    RunEnqueued,
-    RunFailed,
-    RunGone,
-    RunId,
-    RunsExpired,
-    RunStopping,
-    RunSucceeded,
-)
-from slimjobs.eventlog.events.schedules import (
-    BackupExpected,
-    BackupRestored,
-    ScheduleAdded,
-    ScheduleFired,
-    ScheduleMadeUp,
-    SchedulePaused,
-    ScheduleRemoved,
-    ScheduleResumed,
-    ScheduleRetimed,
-    ScheduleSkipped,
-)
 
 Event = (
-    ClusterFounded
-    | Checkpoint
-    | MemberNamed
-    | MemberDropped
-    | LeaderTransferRequested
-    | CheckpointAgreed
-    | LevelRaised
-    | ClockReset
-    | DefinitionDeclared
-    | DefinitionRemoved
-    | DependencyChanged
-    | DependencyWoken
-    | DependencyReleased
-    | DiscoveryRefused
-    | SightLost
-    | EffectsFailing
-    | ForeignJobsChanged
-    | HistoryDropped
-    | ArchiveAdvanced
-    | ArchiveForgotten
-    | RunEnqueued
-    | RunDue
-    | RunAdmitted
-    | RunBound
-    | AttemptStarted
-    | AttemptEnded
-    | OutputKept
-    | ImageNotPulled
-    | ImageWaitEnded
-    | ImageGivenUp
-    | RunStopping
-    | RunSucceeded
-    | RunFailed
-    | RunDeleted
-    | RunGone
-    | RunsExpired
-    | KeyUsed
-    | FollowUpEnqueued
-    | FollowUpDropped
-    | QueuePaused
-    | QueueResumed
-    | QueueLimitChanged
-    | NotificationDelivered
-    | NotificationGivenUp
-    | NotificationReleased
-    | WebhookFailing
-    | ScheduleAdded
-    | ScheduleRemoved
-    | SchedulePaused
-    | ScheduleResumed
-    | ScheduleRetimed
-    | ScheduleFired
-    | ScheduleSkipped
-    | ScheduleMadeUp
-    | BackupExpected
-    | BackupRestored
+    cluster.ClusterEvent
+    | foreign_jobs.ForeignJobsChanged
+    | retention.HistoryDropped
+    | archives.ArchiveEvent
+    | runs.AnyRunEvent
+    | queues.QueueEvent
+    | notifications.NotificationEvent
+    | schedules.ScheduleEvent
 )
 
-TYPE_NAMES: Final[Mapping[type[Event], str]] = {kind: kind.__name__ for kind in get_args(Event)}
+TYPE_NAMES: Final[Mapping[type[Event], str]] = {kind: public_name(kind) for kind in get_args(Event)}
 
 CHAIN_START = bytes(32)
 """The hash chain before the first record."""
@@ -170,10 +62,10 @@ def type_name(event: Event) -> str:
     return TYPE_NAMES[type(event)]
 
 
-def runs_of(record: Record) -> Iterator[RunId]:
+def runs_of(record: Record) -> Iterator[runs.RunId]:
     """The runs that the events of a record name."""
     for event in record.events:
-        if isinstance(event, RunsExpired):
+        if isinstance(event, runs.RunsExpired):
             yield from event.runs
         elif (run := getattr(event, "run", None)) is not None:
             yield run
@@ -232,7 +124,7 @@ def founded_by(payload: bytes) -> str | None:
     if cause not in FOUNDING_CAUSES:
         return None
     events = decode_record(payload).events
-    return next((event.cluster for event in events if isinstance(event, ClusterFounded)), None)
+    return next((event.cluster for event in events if isinstance(event, cluster.ClusterFounded)), None)
 
 
 def extend_chain(chain: bytes, payload: bytes) -> bytes:

@@ -6,6 +6,7 @@ import enum
 
 import msgspec
 
+from slimjobs.eventlog.events.declaration import event
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.raft.types import Index
 
@@ -19,6 +20,7 @@ class DropReason(enum.StrEnum):
     REPLACED = "Replaced"
 
 
+@event("HistoryDropped", archive="name through reason")
 @added(2)
 class HistoryDropped(msgspec.Struct, frozen=True, array_like=True, tag=90):
     """The member of this name no longer has the log up to the index `through`. `reason` is that of its last removal."""

@@ -16,6 +16,7 @@ from typing import Final, NewType
 
 import msgspec
 
+from slimjobs.eventlog.events.declaration import event
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.names import object_prefix
@@ -77,6 +78,7 @@ def job_object_name(job: str, run: RunId) -> str:
     return f"{object_prefix(job)}-slimfaas-job-{run_id_text(run)}"
 
 
+@event("RunEnqueued", archive="run job version overrides path retry_of>RunRetried scheduled_at declared")
 @added(2, "retry_of", name="retrying a run")
 @added(2, "scheduled_at", "declared", optional=True)
 class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False):
@@ -96,6 +98,7 @@ class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False
     declared: bool = False
 
 
+@event("RunDue", archive="run")
 @added(2)
 class RunDue(msgspec.Struct, frozen=True, array_like=True, tag=50, gc=False):
     """The `not_before` of a queued run has come. Such a run cannot be admitted before this event."""
@@ -103,12 +106,14 @@ class RunDue(msgspec.Struct, frozen=True, array_like=True, tag=50, gc=False):
     run: RunId
 
 
+@event("RunAdmitted", archive="run")
 class RunAdmitted(msgspec.Struct, frozen=True, array_like=True, tag=21, gc=False):
     """The run left the queue and holds a slot."""
 
     run: RunId
 
 
+@event("RunBound", archive="run uid")
 class RunBound(msgspec.Struct, frozen=True, array_like=True, tag=22, gc=False):
     """The run is bound to this object, the only one that may ever be released for it."""
 
@@ -116,6 +121,7 @@ class RunBound(msgspec.Struct, frozen=True, array_like=True, tag=22, gc=False):
     uid: str
 
 
+@event("AttemptStarted", archive="run attempt started_at")
 class AttemptStarted(msgspec.Struct, frozen=True, array_like=True, tag=23, gc=False):
     """A pod or process of the run has started, at `started_at_ms` by the orchestrator's clock."""
 
@@ -124,6 +130,7 @@ class AttemptStarted(msgspec.Struct, frozen=True, array_like=True, tag=23, gc=Fa
     started_at_ms: int
 
 
+@event("AttemptEnded", archive="run attempt ended_at exit_code reason")
 class AttemptEnded(msgspec.Struct, frozen=True, array_like=True, tag=24, gc=False):
     """A pod or process of the run has ended. The run itself may continue with another."""
 
@@ -134,6 +141,7 @@ class AttemptEnded(msgspec.Struct, frozen=True, array_like=True, tag=24, gc=Fals
     reason: str
 
 
+@event("OutputKept", archive="run job attempt output:secret truncated error")
 @added(2)
 class OutputKept(msgspec.Struct, frozen=True, array_like=True, tag=81, gc=False):
     """The last bytes that a failed attempt wrote. `truncated`: it wrote more. `error`: why they could not be read.
@@ -150,6 +158,7 @@ class OutputKept(msgspec.Struct, frozen=True, array_like=True, tag=81, gc=False)
     error: str = ""
 
 
+@event("ImageNotPulled", archive="run detail")
 class ImageNotPulled(msgspec.Struct, frozen=True, array_like=True, tag=25, gc=False):
     """The run's pod waits for its image (Kubernetes' ImagePullBackOff and similar reasons)."""
 
@@ -157,18 +166,21 @@ class ImageNotPulled(msgspec.Struct, frozen=True, array_like=True, tag=25, gc=Fa
     detail: str
 
 
+@event("ImageWaitEnded", archive="run")
 class ImageWaitEnded(msgspec.Struct, frozen=True, array_like=True, tag=33, gc=False):
     """The run's pod no longer waits for its image: it has it, or another pod has replaced it."""
 
     run: RunId
 
 
+@event("ImageGivenUp", archive="run")
 class ImageGivenUp(msgspec.Struct, frozen=True, array_like=True, tag=32, gc=False):
     """The run has waited for its image as long as its definition allows. Its object is to end as failed."""
 
     run: RunId
 
 
+@event("RunStopping", archive="run reason detail")
 @added(2)
 class RunStopping(msgspec.Struct, frozen=True, array_like=True, tag=55, gc=False):
     """The run's object is to be stopped. Once nothing of it runs, the run fails for this reason, however it exits."""
@@ -178,12 +190,14 @@ class RunStopping(msgspec.Struct, frozen=True, array_like=True, tag=55, gc=False
     detail: str = ""
 
 
+@event("RunSucceeded", archive="run")
 class RunSucceeded(msgspec.Struct, frozen=True, array_like=True, tag=26, gc=False):
     """The run succeeded and released its slot."""
 
     run: RunId
 
 
+@event("RunFailed", archive="run reason detail")
 class RunFailed(msgspec.Struct, frozen=True, array_like=True, tag=27, gc=False):
     """The run failed and released its slot. `reason` is one CamelCase word, `detail` is text for people."""
 
@@ -192,6 +206,7 @@ class RunFailed(msgspec.Struct, frozen=True, array_like=True, tag=27, gc=False):
     detail: str = ""
 
 
+@event("FollowUpEnqueued", archive="run target follow_up>RunIsFollowUp")
 @added(2)
 class FollowUpEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=63, gc=False):
     """The run has ended in this record, which also enqueued `follow_up` as a run of the job `target`."""
@@ -201,6 +216,7 @@ class FollowUpEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=63, gc=
     follow_up: RunId
 
 
+@event("FollowUpDropped", archive="run target detail")
 @added(2)
 class FollowUpDropped(msgspec.Struct, frozen=True, array_like=True, tag=64, gc=False):
     """The run has ended in this record, but no run of the job `target` could be enqueued. It is not tried again."""
@@ -213,24 +229,28 @@ class FollowUpDropped(msgspec.Struct, frozen=True, array_like=True, tag=64, gc=F
 FollowUpEvent = FollowUpEnqueued | FollowUpDropped
 
 
+@event("RunDeleted", archive="run")
 class RunDeleted(msgspec.Struct, frozen=True, array_like=True, tag=28, gc=False):
     """The run was deleted. It leaves the lists, and nothing of it may start any more."""
 
     run: RunId
 
 
+@event("RunGone", archive="run")
 class RunGone(msgspec.Struct, frozen=True, array_like=True, tag=29, gc=False):
     """The object of a deleted run is gone, with all its pods or processes."""
 
     run: RunId
 
 
+@event("RunsExpired", archive="runs>RunExpired")
 class RunsExpired(msgspec.Struct, frozen=True, array_like=True, tag=30, gc=False):
     """Ended runs left the lists, because their time to live passed or newer ones replaced them."""
 
     runs: tuple[RunId, ...]
 
 
+@event("KeyUsed", archive="key:digest body:digest runs>RunKeyed job lifetime_ms")
 @added(2, "definition", "lifetime_ms")
 class KeyUsed(msgspec.Struct, frozen=True, array_like=True, tag=31, gc=False):
     """An idempotency key was used. A repeated request gets the same runs in its response.
@@ -244,3 +264,26 @@ class KeyUsed(msgspec.Struct, frozen=True, array_like=True, tag=31, gc=False):
     runs: bytes
     definition: str = ""
     lifetime_ms: int = DEFAULT_KEY_LIFETIME_MS
+
+
+AnyRunEvent = (
+    RunEnqueued
+    | RunDue
+    | RunAdmitted
+    | RunBound
+    | AttemptStarted
+    | AttemptEnded
+    | OutputKept
+    | ImageNotPulled
+    | ImageWaitEnded
+    | ImageGivenUp
+    | RunStopping
+    | RunSucceeded
+    | RunFailed
+    | RunDeleted
+    | RunGone
+    | RunsExpired
+    | KeyUsed
+    | FollowUpEnqueued
+    | FollowUpDropped
+)

@@ -16,6 +16,7 @@ from typing import NewType
 
 import msgspec
 
+from slimjobs.eventlog.events.declaration import event, event_part
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import RunId, run_id_text
@@ -54,6 +55,11 @@ class Author(enum.StrEnum):
     EXTERNAL = "External"
 
 
+@event_part(
+    archive=(
+        "expression time_zone overrides concurrency starting_deadline_seconds calendar_day catches_up range_to_sunday"
+    )
+)
 @added(2, "calendar_day", name="L and # in a schedule")
 @added(2, "catches_up", name="SlimFaas/UseCronJobSchedule with the policy Forbid")
 @added(3, "range_to_sunday", name="a range of weekdays that ends with SUN or 0 instead of 7")
@@ -76,6 +82,9 @@ class Plan(msgspec.Struct, frozen=True, array_like=True, gc=False):
     range_to_sunday: bool = False
 
 
+@event(
+    "ScheduleAdded", archive="schedule job source plan next_due last_fired paused_since unfinished>RunUnfinished author"
+)
 @added(2, "author", optional=True)
 class ScheduleAdded(msgspec.Struct, frozen=True, array_like=True, tag=40, gc=False):
     """A schedule is in force from here on.
@@ -97,6 +106,7 @@ class ScheduleAdded(msgspec.Struct, frozen=True, array_like=True, tag=40, gc=Fal
     author: Author | None = None
 
 
+@event("ScheduleRemoved", archive="schedule job")
 class ScheduleRemoved(msgspec.Struct, frozen=True, array_like=True, tag=41, gc=False):
     """The schedule is no longer due. Its runs continue."""
 
@@ -104,6 +114,7 @@ class ScheduleRemoved(msgspec.Struct, frozen=True, array_like=True, tag=41, gc=F
     job: str = ""
 
 
+@event("SchedulePaused", archive="schedule job")
 class SchedulePaused(msgspec.Struct, frozen=True, array_like=True, tag=42, gc=False):
     """The instants of the schedule are skipped until it is resumed."""
 
@@ -111,6 +122,7 @@ class SchedulePaused(msgspec.Struct, frozen=True, array_like=True, tag=42, gc=Fa
     job: str = ""
 
 
+@event("ScheduleResumed", archive="schedule next_due job")
 class ScheduleResumed(msgspec.Struct, frozen=True, array_like=True, tag=43, gc=False):
     """The schedule fires again, next at `next_due`."""
 
@@ -119,6 +131,7 @@ class ScheduleResumed(msgspec.Struct, frozen=True, array_like=True, tag=43, gc=F
     job: str = ""
 
 
+@event("ScheduleRetimed", archive="schedule next_due job")
 class ScheduleRetimed(msgspec.Struct, frozen=True, array_like=True, tag=48, gc=False):
     """The schedule is due at `next_due` instead, since the rules of its time zone changed or the clock was reset."""
 
@@ -127,6 +140,7 @@ class ScheduleRetimed(msgspec.Struct, frozen=True, array_like=True, tag=48, gc=F
     job: str = ""
 
 
+@event("ScheduleFired", archive="schedule instant run next_due replaced>RunReplaced")
 class ScheduleFired(msgspec.Struct, frozen=True, array_like=True, tag=44, gc=False):
     """A schedule fired. The same record enqueues its run and deletes the runs that it replaced."""
 
@@ -137,6 +151,7 @@ class ScheduleFired(msgspec.Struct, frozen=True, array_like=True, tag=44, gc=Fal
     replaced: tuple[RunId, ...] = ()
 
 
+@event("ScheduleSkipped", archive="schedule first last count reason next_due detail job")
 class ScheduleSkipped(msgspec.Struct, frozen=True, array_like=True, tag=45, gc=False):
     """`count` instants, from `first` to `last`, did not fire and never will."""
 
@@ -150,6 +165,7 @@ class ScheduleSkipped(msgspec.Struct, frozen=True, array_like=True, tag=45, gc=F
     job: str = ""
 
 
+@event("ScheduleMadeUp", archive="schedule instant run job")
 @added(2, name="making up for an instant")
 class ScheduleMadeUp(msgspec.Struct, frozen=True, array_like=True, tag=71, gc=False):
     """A caller, or a schedule that `catches_up`, made up for an instant that had not fired. The same record enqueues
@@ -162,6 +178,7 @@ class ScheduleMadeUp(msgspec.Struct, frozen=True, array_like=True, tag=71, gc=Fa
     job: str
 
 
+@event("BackupExpected", archive="node backup_at backup_index")
 class BackupExpected(msgspec.Struct, frozen=True, array_like=True, tag=47, gc=False):
     """The newest backup that any node had when the cluster was founded, by its time and index.
 
@@ -173,9 +190,24 @@ class BackupExpected(msgspec.Struct, frozen=True, array_like=True, tag=47, gc=Fa
     index: int
 
 
+@event("BackupRestored", archive="cluster backup_index schedules")
 class BackupRestored(msgspec.Struct, frozen=True, array_like=True, tag=46, gc=False):
     """The same record contains the schedules of this backup, taken by that cluster at that index."""
 
     cluster: str
     index: int
     schedules: int
+
+
+ScheduleEvent = (
+    ScheduleAdded
+    | ScheduleRemoved
+    | SchedulePaused
+    | ScheduleResumed
+    | ScheduleRetimed
+    | ScheduleFired
+    | ScheduleSkipped
+    | ScheduleMadeUp
+    | BackupExpected
+    | BackupRestored
+)

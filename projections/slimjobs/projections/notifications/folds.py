@@ -1,9 +1,8 @@
-"""Creates the notifications that follow from the end of a run or from skipped instants, and folds their own events."""
+"""The folds and snapshot tables of notifications. The folds of runs and schedules create them, with `notify_of_*`."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from typing import Any, Final
+from typing import Final
 
 from slimjobs.eventlog.events.definitions import NotifyOutcome
 from slimjobs.eventlog.events.notifications import (
@@ -14,8 +13,15 @@ from slimjobs.eventlog.events.notifications import (
 )
 from slimjobs.eventlog.events.runs import CANCELLED, AttemptEnded
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
-from slimjobs.projections.notifications.tables import MAX_REASON_LENGTH, Notification, RunEnding, SkippedInstants
+from slimjobs.projections.notifications.tables import (
+    MAX_REASON_LENGTH,
+    Notification,
+    RunEnding,
+    SkippedInstants,
+    WebhookQueue,
+)
 from slimjobs.projections.state import Run, State
+from slimjobs.projections.topic import SnapshotTable, Topic, one_per_block
 from slimjobs.projections.views import RunStatus
 
 
@@ -55,9 +61,31 @@ def webhooks_in_use(state: State) -> dict[str, str]:
     return {each.webhook: version.name for version in versions for each in version.definition.notify}
 
 
-NOTIFICATION_FOLDS: Final[Mapping[type, Callable[[State, Any], None]]] = {
-    NotificationDelivered: lambda state, event: state.notifications.end(event, state.at),
-    NotificationGivenUp: lambda state, event: state.notifications.end(event, state.at),
-    NotificationReleased: lambda state, event: state.notifications.release(event, state.cluster, state.index, state.at),
-    WebhookFailing: lambda state, event: state.notifications.fail(event, state.at),
-}
+def _released(state: State, event: NotificationReleased) -> None:
+    state.notifications.release(event, state.cluster, state.index, state.at)
+
+
+TOPIC: Final = Topic(
+    folds={
+        NotificationDelivered: lambda state, event: state.notifications.end(event, state.at),
+        NotificationGivenUp: lambda state, event: state.notifications.end(event, state.at),
+        NotificationReleased: _released,
+        WebhookFailing: lambda state, event: state.notifications.fail(event, state.at),
+    },
+    tables=(
+        SnapshotTable(
+            67,
+            WebhookQueue,
+            save=lambda state: state.notifications.queue_rows(),
+            restore=lambda state, row: state.notifications.restore_queue(row),
+            blocks=one_per_block,
+        ),
+        SnapshotTable(
+            68,
+            tuple[str, bytes, bytes],
+            save=lambda state: state.notifications.pending_rows(),
+            restore=lambda state, row: state.notifications.restore_pending(row),
+        ),
+    ),
+    reset_clock=lambda state, at: state.notifications.rebase(at),
+)

@@ -1,4 +1,4 @@
-"""Pauses and limits of queues: their fold, and what follows from them for waiting runs and their dependencies.
+"""Pauses and limits of queues: their events, and what they mean for waiting runs and their dependencies.
 
 They belong to a queue's name, so they outlast changes of its definition. Admission sees them only in `Queue.free`.
 """
@@ -39,34 +39,11 @@ def kind_of(event: QueueEvent) -> WhyKind:
     return WhyKind.LIMIT if isinstance(event, QueueLimitChanged) else WhyKind.PAUSED
 
 
-def apply_queue_event(state: State, event: QueueEvent) -> None:
-    """Sets or ends a restriction. One that only gets another end or note keeps its start."""
-    restrictions = state.restrictions
-    table = restrictions.limits if isinstance(event, QueueLimitChanged) else restrictions.pauses
-    before, after = table.pop(event.job, None), restriction_of(event, state.at)
-    if after is not None:
-        table[event.job] = after
-        if before is not None and before.slots == after.slots:
-            table[event.job] = Restriction(after.slots, before.since, after.until, after.note)
-    restrictions.changed_at = state.at
-    update_operator_limit(state, event.job)
-
-
 def update_operator_limit(state: State, name: str) -> None:
     """Copies the strictest restriction of this name to its queue, if that exists."""
     if (queue := state.queues.get(name)) is not None:
         strictest = state.restrictions.pauses.get(name) or state.restrictions.limits.get(name)
         queue.operator_limit = None if strictest is None else strictest.slots
-
-
-# An end is a time that an operator chose, not one that a wrong clock produced.
-def rebase_restrictions(state: State, at: int) -> None:
-    """Clamps the starts of restrictions after a clock reset."""
-    restrictions = state.restrictions
-    restrictions.changed_at = min(restrictions.changed_at, at)
-    for table in (restrictions.pauses, restrictions.limits):
-        for name, each in table.items():
-            table[name] = Restriction(each.slots, min(each.since, at), each.until, each.note)
 
 
 def needed_now(state: State) -> Collection[str]:

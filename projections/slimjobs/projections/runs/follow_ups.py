@@ -6,8 +6,6 @@ import hashlib
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-import msgspec
-
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import (
@@ -78,9 +76,3 @@ def describe_dropped_follow_ups(state: State, now_ms: int) -> Iterator[str]:
             runs = "1 follow-up run" if dropped.count == 1 else f"{dropped.count} follow-up runs"
             last = f"last after run {run_id_text(dropped.parent)}"
             yield f"{runs} of '{target}' could not be enqueued, {last}: {dropped.detail}"
-
-
-def rebase_dropped_follow_ups(state: State, at: int) -> None:
-    """Clamps their times after a clock reset."""
-    for target, dropped in state.dropped_follow_ups.items():
-        state.dropped_follow_ups[target] = msgspec.structs.replace(dropped, at=min(dropped.at, at))

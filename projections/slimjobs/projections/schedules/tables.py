@@ -10,9 +10,9 @@ import enum
 import heapq
 import struct
 import sys
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from itertools import starmap
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
@@ -23,16 +23,8 @@ from slimjobs.eventlog.events.schedules import (
     Author,
     BackupExpected,
     BackupRestored,
-    ConcurrencyPolicy,
     Plan,
-    ScheduleAdded,
-    ScheduleFired,
     ScheduleId,
-    ScheduleMadeUp,
-    SchedulePaused,
-    ScheduleRemoved,
-    ScheduleResumed,
-    ScheduleRetimed,
     ScheduleSkipped,
     SkipReason,
 )
@@ -140,6 +132,16 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
             else:
                 yield LedgerRow(first, last, number, LedgerOutcome(outcome), 0, None)
 
+    def mark_replaced(self, run: RunId) -> None:
+        """Changes the outcome in the row of a run, if that row is still kept."""
+        rows = self.ledger
+        for start in range(0, len(rows), _ROW.size):
+            low, high, number, before, fired = _ROW.unpack_from(rows, start)
+            if fired == run and before in _WITH_RUN:
+                row = _ROW.pack(low, high, number, LedgerOutcome.REPLACED, run)
+                self.ledger = rows[:start] + row + rows[start + _ROW.size :]
+                return
+
 
 def _pack_row(first: int, last: int, number: int, outcome: int, run: bytes) -> bytes:
     return _ROW.pack(
@@ -182,7 +184,7 @@ def _interned(plan: Plan) -> Plan:
 
 
 class Schedules:
-    """The tables of schedules. Only the folds below write them, and `enter` when a snapshot is restored.
+    """The tables of schedules. Only `folds` writes them.
 
     `expected` is the backup found at the founding and not restored yet, `restored` the last one that was. No schedule
     was removed after `removed_at` (the log's time), which a restored snapshot sets to its own time. `switched_at`: when
@@ -247,10 +249,18 @@ class Schedules:
             del self._unfinished[run]
         self._drop_stale()
 
-    def set_ledger(self, schedule: Schedule, rows: bytes) -> None:
-        """Keeps the last of these rows as the ledger of a schedule."""
+    def record_run(self, schedule: Schedule, instant: int, run: RunId, outcome: LedgerOutcome, *, late_ms: int) -> None:
+        """Adds an instant that got a run to the recent instants of its schedule."""
+        self._add_row(schedule, _pack_row(instant, instant, min(late_ms, _UINT32_MAX), outcome, run))
+
+    def record_skip(self, schedule: Schedule, event: ScheduleSkipped) -> None:
+        """Adds a range of skipped instants to the recent instants of their schedule."""
+        row = _pack_row(event.first, event.last, min(event.count, _UINT32_MAX), SKIPS[event.reason], _NO_RUN)
+        self._add_row(schedule, row)
+
+    def _add_row(self, schedule: Schedule, row: bytes) -> None:
         self.ledger_growth -= _ledger_growth(schedule)
-        schedule.ledger = rows[-_LEDGER_BYTES:]
+        schedule.ledger = (schedule.ledger + row)[-_LEDGER_BYTES:]
         self.ledger_growth += _ledger_growth(schedule)
 
     def push_due(self, schedule: Schedule) -> None:
@@ -303,102 +313,5 @@ class Schedules:
             self.by_id[schedule].unfinished.remove(run)
 
 
-# The folds (a KeyError means a broken log; `at` is the record's time) -------------------------------------------------
-
-
-def _added(schedules: Schedules, event: ScheduleAdded, at: int) -> None:
-    if event.schedule in schedules.by_id:
-        schedules.leave(event.schedule)
-    schedule = Schedule(event.schedule, event.job, event.source, event.plan, at, event.next_due, author=event.author)
-    schedule.last_fired, schedule.paused_since = event.last_fired, event.paused_since
-    schedule.unfinished.extend(event.unfinished)
-    schedules.enter(schedule)
-
-
-def _removed(schedules: Schedules, event: ScheduleRemoved, at: int) -> None:
-    schedules.leave(event.schedule)
-    schedules.removed_at = at
-
-
-def _paused(schedules: Schedules, event: SchedulePaused, at: int) -> None:
-    schedules.by_id[event.schedule].paused_since = schedules.switched_at[event.schedule] = at
-    schedules.push_due(schedules.by_id[event.schedule])
-
-
-def _resumed(schedules: Schedules, event: ScheduleResumed, at: int) -> None:
-    schedules.switched_at[event.schedule] = at
-    schedule = schedules.by_id[event.schedule]
-    schedule.paused_since, schedule.next_due, schedule.needs_retiming = NEVER, event.next_due, False
-    schedules.push_due(schedule)
-
-
-def _retimed(schedules: Schedules, event: ScheduleRetimed, _: int) -> None:
-    schedule = schedules.by_id[event.schedule]
-    schedule.next_due, schedule.needs_retiming = event.next_due, False
-    schedules.push_due(schedule)
-
-
-def _fired(schedules: Schedules, event: ScheduleFired, at: int) -> None:
-    schedule = schedules.by_id[event.schedule]
-    late = min(max(at - event.instant, 0), _UINT32_MAX)
-    schedule.last_fired, schedule.next_due = event.instant, event.next_due
-    ledger = schedule.ledger
-    for run in event.replaced:
-        ledger = _with_outcome(ledger, run, LedgerOutcome.REPLACED)
-    row = _pack_row(event.instant, event.instant, late, LedgerOutcome.FIRED, event.run)
-    schedules.set_ledger(schedule, ledger + row)
-    if schedule.plan.concurrency is not ConcurrencyPolicy.ALLOW:
-        schedules.add_unfinished(schedule, event.run)
-    schedules.push_due(schedule)
-
-
-def _skipped(schedules: Schedules, event: ScheduleSkipped, _: int) -> None:
-    schedule = schedules.by_id[event.schedule]
-    schedule.next_due, schedule.needs_retiming = event.next_due, False
-    row = _pack_row(event.first, event.last, min(event.count, _UINT32_MAX), SKIPS[event.reason], _NO_RUN)
-    schedules.set_ledger(schedule, schedule.ledger + row)
-    schedules.push_due(schedule)
-
-
-def _made_up(schedules: Schedules, event: ScheduleMadeUp, at: int) -> None:
-    schedule, late = schedules.by_id[event.schedule], min(at - event.instant, _UINT32_MAX)
-    row = _pack_row(event.instant, event.instant, late, LedgerOutcome.MADE_UP, event.run)
-    schedules.set_ledger(schedule, schedule.ledger + row)
-    if schedule.plan.catches_up:
-        schedules.add_unfinished(schedule, event.run)
-
-
-def _expected(schedules: Schedules, event: BackupExpected, _: int) -> None:
-    schedules.expected = event
-
-
-def _restored(schedules: Schedules, event: BackupRestored, _: int) -> None:
-    schedules.expected, schedules.restored = None, event
-
-
 def _ledger_growth(schedule: Schedule) -> int:
     return _LEDGER_BYTES - len(schedule.ledger) if schedule.ledger else _LEDGER_BYTES + _LEDGER_OVERHEAD
-
-
-def _with_outcome(ledger: bytes, run: RunId, outcome: LedgerOutcome) -> bytes:
-    """Sets the outcome in the row of a run, if the ledger still has that row."""
-    for start in range(0, len(ledger), _ROW.size):
-        low, high, number, before, fired = _ROW.unpack_from(ledger, start)
-        if fired == run and before in _WITH_RUN:
-            row = _ROW.pack(low, high, number, outcome, run)
-            return ledger[:start] + row + ledger[start + _ROW.size :]
-    return ledger
-
-
-SCHEDULE_FOLDS: Final[Mapping[type, Callable[[Schedules, Any, int], None]]] = {
-    ScheduleAdded: _added,
-    ScheduleRemoved: _removed,
-    SchedulePaused: _paused,
-    ScheduleResumed: _resumed,
-    ScheduleRetimed: _retimed,
-    ScheduleFired: _fired,
-    ScheduleSkipped: _skipped,
-    ScheduleMadeUp: _made_up,
-    BackupExpected: _expected,
-    BackupRestored: _restored,
-}

@@ -16,12 +16,11 @@ import msgspec
 import pytest
 
 from slimjobs.core.audit.archive.errors import ArchiveMismatch
-from slimjobs.core.audit.archive.forms import EVENT_FORMS, NESTED_FORMS
-from slimjobs.core.audit.archive.lines import decode_records, line_fields, line_type, record_lines
+from slimjobs.core.audit.archive.lines import decode_records, line_fields, record_lines
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import CheckpointAgreed, DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Source
-from slimjobs.eventlog.events.record import Event, Record, decode_record, encode_record
+from slimjobs.eventlog.events.record import TYPE_NAMES, Event, Record, decode_record, encode_record
 from slimjobs.eventlog.events.runs import (
     KeyUsed,
     OutputKept,
@@ -84,6 +83,16 @@ def golden_line(record):
     return b"\t".join([encode_record(record).hex().encode(), *digested, *(kept if kept != digested else ())])
 
 
+def structs_in(annotation):
+    if isinstance(annotation, type) and issubclass(annotation, msgspec.Struct):
+        return {annotation}.union(*(structs_in(field.type) for field in msgspec.structs.fields(annotation)))
+    return set().union(*map(structs_in, get_args(annotation)))
+
+
+def event_parts():
+    return sorted(structs_in(Record) - {Record, *get_args(Event)}, key=lambda kind: kind.__name__)
+
+
 def documented_table():
     def describe(field):
         default = field.default.value if isinstance(field.default, enum.Enum) else field.default
@@ -92,13 +101,12 @@ def documented_table():
         is_plain = default is msgspec.NODEFAULT or not default or isinstance(default, msgspec.Struct)
         return f"`{field.name}`" if is_plain else f"`{field.name}` = {default}"
 
-    names = {kind: f"`{line_type(kind)}`" for kind in EVENT_FORMS} | {kind: kind.__name__ for kind in NESTED_FORMS}
+    names = {kind: f"`{name}`" for kind, name in TYPE_NAMES.items()} | {kind: kind.__name__ for kind in event_parts()}
     return "".join(f"| {name} | {', '.join(map(describe, line_fields(kind)))} |\n" for kind, name in names.items())
 
 
 def test_every_event_and_field_has_a_form():
-    assert set(EVENT_FORMS) == set(get_args(Event)), "add a row to core/audit/archive/forms.py"
-    for kind in (*EVENT_FORMS, *NESTED_FORMS):
+    for kind in (*get_args(Event), *event_parts()):
         names = [field.name for field in line_fields(kind)]
         assert len(set(names)) == len(names), kind
 

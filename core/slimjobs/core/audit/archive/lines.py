@@ -1,4 +1,4 @@
-"""Records as lines of JSON, and back, as `forms` describes them.
+"""Records as lines of JSON, and back, in the archive forms that the events declare (`events.declaration`).
 
     {"index":7,"event":0,"at":1795557215058,"cause":"internal","type":"RunEnqueued","run":"gq3d...","job":"greet",...}
 
@@ -17,15 +17,15 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import cache, lru_cache
 from itertools import groupby
 from operator import itemgetter
-from typing import Any, Final, NamedTuple, TypeVar, cast, get_args, get_origin
+from typing import Any, Final, NamedTuple, TypeVar, get_args, get_origin
 
 import msgspec
 
 from slimjobs.core.audit.archive.errors import ArchiveMismatch
-from slimjobs.core.audit.archive.forms import EVENT_FORMS, NESTED_FORMS
 from slimjobs.eventlog.events.actors import Actor
+from slimjobs.eventlog.events.declaration import archive_form
 from slimjobs.eventlog.events.notifications import NotificationId
-from slimjobs.eventlog.events.record import Event, Record
+from slimjobs.eventlog.events.record import TYPE_NAMES, Event, Record
 from slimjobs.eventlog.events.runs import RunAdmitted, RunId, RunsExpired, pack_ids, run_id_text, unpack_ids
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.raft.types import Index, NodeId
@@ -64,7 +64,7 @@ def record_lines(index: int, record: Record, digest_key: bytes | None) -> list[b
     lines: list[bytes] = []
     for position, event in enumerate(record.events):
         kind = type(event)
-        line = {"index": index, "event": position, "at": record.at, "cause": record.cause, "type": line_type(kind)}
+        line = {"index": index, "event": position, "at": record.at, "cause": record.cause, "type": TYPE_NAMES[kind]}
         others = _write_fields(event, digest_key, line)
         # An admission shares the record of the request that freed its slot, which is about another run.
         if record.actors and kind is not RunAdmitted and (actor := record.actor_at(position)) is not None:
@@ -100,27 +100,20 @@ def decode_records(lines: Iterable[bytes]) -> Iterator[tuple[Index, Record]]:
 
 
 @cache
-def line_type(kind: type[msgspec.Struct]) -> str:
-    return EVENT_FORMS[kind].split()[0]
-
-
-@cache
 def line_fields(kind: type[msgspec.Struct]) -> tuple[LineField, ...]:
     """The fields of a struct's form. Raises `TypeError` if the form does not cover the struct."""
-    words = EVENT_FORMS[kind].split()[1:] if kind in EVENT_FORMS else NESTED_FORMS.get(kind, "").split()
+    words = archive_form(kind)
     fields = msgspec.structs.fields(kind)
     if len(words) != len(fields):
-        raise TypeError(
-            f"{kind.__name__} has {len(fields)} fields, but {len(words)} names in core/audit/archive/forms.py"
-        )
+        raise TypeError(f"{kind.__name__} has {len(fields)} fields, but {len(words)} names in its archive form")
     result = []
     for word, field in zip(words, fields, strict=True):
         rest, _, other_type = word.partition(">")
         name, _, codec_kind = rest.partition(":")
         is_run = RunId in (field.type, *get_args(field.type)) and not other_type
-        if kind in EVENT_FORMS and (name in _HEAD or is_run != (name == "run")):
+        if kind in TYPE_NAMES and (name in _HEAD or is_run != (name == "run")):
             raise TypeError(f"{kind.__name__}.{field.name} cannot be '{word}' in a line")
-        if kind not in EVENT_FORMS and (is_run or other_type):
+        if kind not in TYPE_NAMES and (is_run or other_type):
             raise TypeError(f"{kind.__name__}.{field.name}: only an event itself can name a run")
         default = field.default if field.default_factory is msgspec.NODEFAULT else field.default_factory()
         codec = None if other_type else _codec(field.type, codec_kind)
@@ -154,7 +147,7 @@ def _read_event(first: Json, others: list[Json]) -> Event:
     if first["type"] == "RunExpired":
         return RunsExpired(tuple(_parse_id(line["run"]) for line in (first, *others)))
     fields = {name: value for name, value in first.items() if name not in _HEAD}
-    return cast(Event, _read_struct(_EVENT_KINDS[first["type"]], fields, others))
+    return _read_struct(_EVENT_KINDS[first["type"]], fields, others)
 
 
 def _read_struct(kind: type[_Struct], fields: Json, others: Iterable[Json] = ()) -> _Struct:
@@ -264,4 +257,4 @@ _CODECS: Final[dict[tuple[object, str], _Codec]] = {
     ),
 }
 
-_EVENT_KINDS: Final = {line_type(kind): kind for kind in EVENT_FORMS}
+_EVENT_KINDS: Final = {name: kind for kind, name in TYPE_NAMES.items()}

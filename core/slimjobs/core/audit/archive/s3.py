@@ -11,7 +11,6 @@ from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
 from slimjobs.core.audit.archive.errors import ArchiveMismatch, ArchiveUnavailable
-from slimjobs.core.audit.archive.stores import MAX_FILE_BYTES
 
 CONFLICT_ATTEMPTS: Final = 3
 """S3 responds with 409 if another request changes the same key meanwhile, and asks for a retry."""
@@ -20,7 +19,8 @@ CONFLICT_ATTEMPTS: Final = 3
 class S3Store:
     """See `ArchiveStore`. Files are created with `If-None-Match: *`."""
 
-    def __init__(self, location: str) -> None:
+    def __init__(self, location: str, max_file_bytes: int) -> None:
+        self._max_file_bytes = max_file_bytes
         self.location = location.rstrip("/")
         self._bucket, _, prefix = location.removeprefix("s3://").partition("/")
         self._prefix = f"{prefix.strip('/')}/".lstrip("/")
@@ -49,9 +49,9 @@ class S3Store:
                 response = self._client.get_object(Bucket=self._bucket, Key=self._prefix + name)
             except self._client.exceptions.NoSuchKey:
                 return None
-            body = response["Body"]
+            body, limit = response["Body"], self._max_file_bytes
             try:  # only a read without a size checks that the body is complete
-                return bytes(body.read(None if response["ContentLength"] <= MAX_FILE_BYTES else MAX_FILE_BYTES))
+                return bytes(body.read(None if response["ContentLength"] <= limit else limit))
             finally:
                 body.close()
 

@@ -45,7 +45,7 @@ def open_store(location: str) -> ArchiveStore:
             from slimjobs.core.audit.archive.s3 import S3Store
         except ModuleNotFoundError as error:
             raise ArchiveMismatch(f"S3 needs the package {error.name}: pip install 'slimjobs[s3]'") from None
-        return S3Store(location)
+        return S3Store(location, MAX_FILE_BYTES)
     if not location.strip() or re.match(r"\w+://", location):
         raise ArchiveMismatch(f"an archive is a directory or s3://BUCKET/PREFIX, not '{location}'")
     return DirectoryStore(Path(location))

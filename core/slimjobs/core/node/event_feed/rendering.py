@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import cache
-from typing import Any, Final, get_args
+from typing import Any, Final
 
 import msgspec
 
@@ -20,17 +20,8 @@ from slimjobs.core.node.event_feed.redaction import redacted
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.cluster import CheckpointAgreed, DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides
-from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused
 from slimjobs.eventlog.events.record import Event, Record, type_name
-from slimjobs.eventlog.events.runs import (
-    RUN_ID_BYTES,
-    KeyUsed,
-    RunAdmitted,
-    RunId,
-    RunsExpired,
-    run_id_text,
-    unpack_ids,
-)
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES, KeyUsed, RunAdmitted, RunId, run_id_text, unpack_ids
 from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored
 
 OUTSIDE: Final = "external"
@@ -83,7 +74,7 @@ def _fields_of(kind: type[msgspec.Struct]) -> tuple[tuple[str, str, _Renderer | 
     return tuple(
         (
             field.name,
-            _NAMES.get((kind, field.name)) or _pascal(field.name),
+            _NAMES.get((kind, field.name)) or _COMMON_NAMES.get(field.name) or _pascal(field.name),
             _RENDERERS.get(field.name, None if field.type in (int, str, bool) else _render),
         )
         for field in msgspec.structs.fields(kind)
@@ -135,17 +126,17 @@ def _document(value: bytes | None, _: bool) -> msgspec.Raw | None:
     return None if value is None else msgspec.Raw(value)
 
 
+_COMMON_NAMES: Final = {"run": "Id", "runs": "Ids", "note": "Reason"}
+"""Fields that get another name for users than in the code, in every event."""
+
 _NAMES: Final[Mapping[tuple[type, str], str]] = {
-    **{(kind, "run"): "Id" for kind in get_args(Event)},
-    **{(kind, "runs"): "Ids" for kind in (RunsExpired, KeyUsed)},
     **{(kind, "name"): "Job" for kind in (DefinitionDeclared, DefinitionRemoved)},
     **{(kind, "index"): "BackupIndex" for kind in (BackupExpected, BackupRestored)},
-    **{(kind, "note"): "Reason" for kind in (QueuePaused, QueueLimitChanged)},
     (KeyUsed, "lifetime_ms"): "LifetimeMs",
     (BackupExpected, "at"): "BackupAt",
     (CheckpointAgreed, "index"): "Checkpoint",
 }
-"""Fields that get another name for users than in the code. `Index` and `At` are those of the event itself."""
+"""The same for single event types. No field may be shown as `Index` or `At`, which every event has already."""
 
 _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "run": _id,

@@ -1,0 +1,132 @@
+"""The folds and snapshot tables of definitions, their dependencies, and the CronJobs that were refused."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+
+from slimjobs.eventlog.events import cluster
+from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
+from slimjobs.projections.metrics.counters import DefinitionCounters
+from slimjobs.projections.queues.restrictions import update_operator_limit
+from slimjobs.projections.runs.tables import count_names, drop_version_if_unused
+from slimjobs.projections.state import Dependency, Queue, State, Version
+from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table
+
+
+def _declared(state: State, event: cluster.DefinitionDeclared) -> None:
+    previous = state.current.get(event.name)
+    state.current[event.name] = event.number
+    state.versions[event.number] = Version(event.number, event.name, event.source, event.definition)
+    state.next_version = event.number + 1
+    state.configured = True
+    queue = state.queues.get(event.name)
+    if queue is None:
+        state.counters.begin(event.name)
+        queue = state.queues[event.name] = Queue(event.name, state.counters.of(event.name))
+        update_operator_limit(state, event.name)
+    queue.cap = event.definition.number_parallel_job
+    queue.max_queued = event.definition.max_queued_jobs
+    _set_visibility(state, queue, is_public=event.definition.visibility is Visibility.PUBLIC)
+    count_names(state.named, event.definition.depends_on, 1)
+    if previous is not None:
+        count_names(state.named, state.versions[previous].definition.depends_on, -1)
+        drop_version_if_unused(state, previous)
+
+
+def _set_visibility(state: State, queue: Queue, *, is_public: bool) -> None:
+    if is_public and not queue.is_public:
+        state.counters.show(queue.name)
+    elif queue.is_public and not is_public:
+        state.counters.hide(queue.name)
+    queue.is_public = is_public
+
+
+def _removed(state: State, event: cluster.DefinitionRemoved) -> None:
+    number = state.current.pop(event.name)
+    definition = state.versions[number].definition
+    count_names(state.named, definition.depends_on, -1)
+    state.schedules.hide(event.name, definition.visibility is Visibility.PRIVATE)
+    _set_visibility(state, state.queues[event.name], is_public=False)
+    drop_version_if_unused(state, number)
+
+
+# Callers choose dependency names freely. To bound the table, drop the unused ones once they are the majority.
+def _dependency(state: State, event: cluster.DependencyChanged) -> None:
+    state.dependencies[event.name] = Dependency(event.ready, event.reason, state.at)
+    if len(state.dependencies) > 2 * (len(state.needed) + len(state.named)) + 64:
+        state.dependencies = {
+            name: known for name, known in state.dependencies.items() if name in state.needed or name in state.named
+        }
+
+
+def _discovery_refused(state: State, event: cluster.DiscoveryRefused) -> None:
+    if event.problems:
+        state.refused[event.name] = event.problems
+    else:
+        del state.refused[event.name]
+
+
+def _reset_clock(state: State, at: int) -> None:
+    for name, dependency in state.dependencies.items():
+        state.dependencies[name] = msgspec.structs.replace(dependency, since=min(dependency.since, at))
+
+
+# Snapshots ------------------------------------------------------------------------------------------------------------
+
+
+class _VersionRow(msgspec.Struct, array_like=True):
+    number: int
+    name: str
+    source: Source
+    definition: Definition
+    current: bool
+
+
+class _DependencyRow(msgspec.Struct, array_like=True):
+    name: str
+    dependency: Dependency
+
+
+def _version_rows(state: State) -> Iterator[_VersionRow]:
+    for number in sorted(state.versions):
+        version = state.versions[number]
+        current = state.current.get(version.name) == number
+        yield _VersionRow(number, version.name, version.source, version.definition, current)
+
+
+def _restore_version(state: State, version: _VersionRow) -> None:
+    state.versions[version.number] = Version(version.number, version.name, version.source, version.definition)
+    if version.current:
+        state.current[version.name] = version.number
+        count_names(state.named, version.definition.depends_on, 1)
+
+
+def _dependency_rows(state: State) -> Iterator[_DependencyRow]:
+    return (_DependencyRow(name, state.dependencies[name]) for name in sorted(state.dependencies))
+
+
+def _restore_dependency(state: State, dependency: _DependencyRow) -> None:
+    state.dependencies[dependency.name] = dependency.dependency
+
+
+TOPIC: Final = Topic(
+    folds={
+        cluster.DefinitionDeclared: _declared,
+        cluster.DefinitionRemoved: _removed,
+        cluster.DependencyChanged: _dependency,
+        cluster.DependencyWoken: lambda state, event: state.woken.add(event.name),
+        cluster.DependencyReleased: lambda state, event: state.woken.discard(event.name),
+        cluster.DiscoveryRefused: _discovery_refused,
+    },
+    tables=(
+        SnapshotTable(1, _VersionRow, _version_rows, _restore_version),
+        SnapshotTable(2, _DependencyRow, _dependency_rows, _restore_dependency),
+        mapping_table(10, tuple[str, tuple[str, ...]], lambda state: state.refused),
+        mapping_table(12, tuple[str, DefinitionCounters], lambda state: state.counters.by_name, sort=False),
+        SnapshotTable(87, str, lambda state: sorted(state.woken), lambda state, name: state.woken.add(name)),
+    ),
+    reset_clock=_reset_clock,
+)

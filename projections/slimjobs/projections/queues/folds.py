@@ -1,0 +1,113 @@
+"""The folds of pauses and limits, and the snapshot tables of queues. The runs in them belong to `runs.folds`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+
+from slimjobs.eventlog.events import queues
+from slimjobs.eventlog.events.levels import added
+from slimjobs.projections.queues.restrictions import restriction_of, update_operator_limit
+from slimjobs.projections.runs.order import DEFAULT_BAND, Band
+from slimjobs.projections.state import Queue, Restrictions, State
+from slimjobs.projections.topic import SnapshotTable, Topic
+from slimjobs.projections.views import Restriction
+
+
+def _restricted(state: State, event: queues.QueueEvent) -> None:
+    """Sets or ends a restriction. If only its `until` or note changes, it keeps its `since`."""
+    restrictions = state.restrictions
+    table = restrictions.limits if isinstance(event, queues.QueueLimitChanged) else restrictions.pauses
+    before, after = table.pop(event.job, None), restriction_of(event, state.at)
+    if after is not None:
+        table[event.job] = after
+        if before is not None and before.slots == after.slots:
+            table[event.job] = Restriction(after.slots, before.since, after.until, after.note)
+    restrictions.changed_at = state.at
+    update_operator_limit(state, event.job)
+
+
+# Clamp only `since`. `until` came from the operator, so a clock reset must not move it.
+def _reset_clock(state: State, at: int) -> None:
+    restrictions = state.restrictions
+    restrictions.changed_at = min(restrictions.changed_at, at)
+    for table in (restrictions.pauses, restrictions.limits):
+        for name, each in table.items():
+            table[name] = Restriction(each.slots, min(each.since, at), each.until, each.note)
+
+
+# Snapshots ------------------------------------------------------------------------------------------------------------
+
+
+class _QueueRow(msgspec.Struct, array_like=True):
+    name: str
+    cap: int
+    max_queued: int | None
+    first_ordinal: int
+    next_ordinal: int
+    is_public: bool
+
+
+@added(2)
+class _BandRow(msgspec.Struct, array_like=True):
+    """The ordinals of a priority other than 0. Those of priority 0 are in the row of the queue."""
+
+    queue: str
+    band: int
+    first_ordinal: int
+    next_ordinal: int
+
+
+def _queue_rows(state: State) -> Iterator[_QueueRow]:
+    for name in sorted(state.queues):
+        queue = state.queues[name]
+        yield _QueueRow(name, queue.cap, queue.max_queued, *_ordinals(queue.order.bands[DEFAULT_BAND]), queue.is_public)
+
+
+def _restore_queue(state: State, saved: _QueueRow) -> None:
+    queue = state.queues[saved.name] = Queue(saved.name, state.counters.of(saved.name))
+    queue.cap, queue.max_queued = saved.cap, saved.max_queued
+    queue.order.open_band(DEFAULT_BAND, saved.first_ordinal, saved.next_ordinal)
+    queue.is_public = saved.is_public
+
+
+def _band_rows(state: State) -> Iterator[_BandRow]:
+    for name in sorted(state.queues):
+        for number, band in state.queues[name].order.bands.items():
+            if number != DEFAULT_BAND:
+                yield _BandRow(name, number, *_ordinals(band))
+
+
+def _restore_band(state: State, saved: _BandRow) -> None:
+    state.queues[saved.queue].order.open_band(saved.band, saved.first_ordinal, saved.next_ordinal)
+
+
+def _ordinals(band: Band) -> tuple[int, int]:
+    return next(band.after(-1), band.next_ordinal), band.next_ordinal
+
+
+def _restriction_rows(state: State) -> list[Restrictions]:
+    return [state.restrictions] if state.restrictions != Restrictions() else []
+
+
+def _restore_restrictions(state: State, restrictions: Restrictions) -> None:
+    state.restrictions = restrictions
+    for name in (*restrictions.pauses, *restrictions.limits):
+        update_operator_limit(state, name)
+
+
+TOPIC: Final = Topic(
+    folds={
+        queues.QueuePaused: _restricted,
+        queues.QueueResumed: _restricted,
+        queues.QueueLimitChanged: _restricted,
+    },
+    tables=(
+        SnapshotTable(3, _QueueRow, _queue_rows, _restore_queue),
+        SnapshotTable(50, _BandRow, _band_rows, _restore_band),
+        SnapshotTable(60, Restrictions, _restriction_rows, _restore_restrictions),
+    ),
+    reset_clock=_reset_clock,
+)

@@ -1,0 +1,373 @@
+"""The folds and snapshot tables of runs and idempotency keys. Both change the state through `tables`."""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Iterable, Iterator, Sequence
+from operator import itemgetter
+from typing import Any, Final
+
+import msgspec
+
+from slimjobs.eventlog.events import runs
+from slimjobs.eventlog.events.levels import FIRST_LEVEL, encode
+from slimjobs.eventlog.events.runs import CANCELLED, RunId
+from slimjobs.projections.metrics.counters import DELETED, OTHER, REASONS, SUCCEEDED
+from slimjobs.projections.notifications.folds import notify_of_end
+from slimjobs.projections.runs import tables
+from slimjobs.projections.runs.follow_ups import apply_follow_up
+from slimjobs.projections.runs.idempotency_keys import ChunkRow, Key
+from slimjobs.projections.runs.order import band_of
+from slimjobs.projections.runs.states import RUN_STATES, RunState
+from slimjobs.projections.state import (
+    DeletedRun,
+    DroppedFollowUps,
+    HistoryEvent,
+    QueuedRun,
+    Run,
+    State,
+    decode_run,
+    decode_run_head,
+    encoded_finished,
+    pack_queued,
+    queued_history,
+    queued_numbers,
+    unpack_finished,
+    unpack_queued,
+    unpack_tombstone,
+)
+from slimjobs.projections.topic import (
+    SnapshotTable,
+    Topic,
+    UnexpectedEvent,
+    in_batches,
+    mapping_table,
+    no_change,
+    one_per_block,
+)
+from slimjobs.projections.views import RunStatus
+
+HISTORY_HEAD, HISTORY_TAIL = 8, 56
+
+RETRIED_LEVEL: Final = 3
+"""The event level that added `Run.retried`."""
+
+_QUEUED_BLOCK_BYTES: Final = 64 * 1024
+
+
+# Queued runs --------------------------------------------------------------------------------------------------------
+
+
+def _enqueued(state: State, event: runs.RunEnqueued) -> None:
+    if (known := state.run_state(event.run)) is not None:
+        raise UnexpectedEvent(f"is of a run that is {known}")
+    queued = QueuedRun(
+        event.job,
+        event.overrides,
+        event.path,
+        retry_of=event.retry_of,
+        scheduled_at=event.scheduled_at,
+        declared=event.declared,
+    )
+    version = state.versions[event.definition]
+    queue = state.queues[version.name]
+    queue.counters.accepted += 1
+    ordinal = queue.order.next_ordinal(band_of(event.overrides))
+    packed = pack_queued(ordinal, state.at, state.index, event.definition, queued)
+    tables.enter_queue(state, event.run, ordinal, version, queued, packed)
+    if event.retry_of is not None and state.level >= RETRIED_LEVEL and event.retry_of in state.finished:
+        original = unpack_finished(state.finished[event.retry_of])
+        original.retried = True
+        tables.keep_finished(state, original)
+
+
+def _due(state: State, event: runs.RunDue) -> None:
+    packed = state.queued[event.run]
+    queued = unpack_queued(packed)
+    if not queued.is_delayed:
+        raise UnexpectedEvent("is of a run that is not delayed")
+    tables.set_due(state, event.run, queued_numbers(packed), queued, (state.index, state.at))
+
+
+def _admitted(state: State, event: runs.RunAdmitted) -> None:
+    run = _dequeue(state, event)
+    since = max(run.enqueued_at, min(run.history[-2].at, state.at))  # its RunDue, if it had one
+    state.queue_of(run.definition).counters.waited.add(state.at - since)
+    tables.enter_active(state, run)
+    tables.await_start(state, run)
+
+
+def _dequeue(state: State, event: runs.RunAdmitted | runs.RunFailed) -> Run:
+    numbers, queued = tables.leave_queue(state, event.run)
+    if queued.is_delayed and type(event) is runs.RunAdmitted:
+        raise UnexpectedEvent("is of a run that is not due")
+    run = Run(
+        run=event.run,
+        job=queued.job,
+        definition=numbers.definition,
+        overrides=queued.overrides,
+        path=queued.path,
+        enqueued_at=numbers.at,
+        ordinal=numbers.ordinal,
+        admission=state.next_admission,
+        admitted_at=state.at,
+    )
+    run.history = [*queued_history(event.run, numbers, queued), HistoryEvent(state.index, state.at, event)]
+    state.next_admission += 1
+    return run
+
+
+# Active runs --------------------------------------------------------------------------------------------------------
+
+
+def _record_active_event(state: State, event: Any) -> Run:
+    run = state.active.get(event.run)
+    if run is None or type(event) not in RUN_STATES[RunState.BOUND if run.uid else RunState.ADMITTED]:
+        raise UnexpectedEvent(f"is of a run that is {state.run_state(event.run)}")
+    run.history.append(HistoryEvent(state.index, state.at, event))
+    if len(run.history) > HISTORY_HEAD + HISTORY_TAIL:  # after many attempts, keep the first and the latest events
+        del run.history[HISTORY_HEAD]
+    return run
+
+
+def _bound(state: State, event: runs.RunBound) -> None:
+    _record_active_event(state, event).uid = event.uid
+
+
+def _attempt_started(state: State, event: runs.AttemptStarted) -> None:
+    run = _record_active_event(state, event)
+    run.attempt, run.attempt_ended = event.attempt, False
+    run.status, run.reason, run.awaits_start_since = RunStatus.RUNNING, "", -1
+    state.awaiting_start.pop(event.run, None)
+
+
+def _attempt_ended(state: State, event: runs.AttemptEnded) -> None:
+    run = _record_active_event(state, event)
+    run.attempt, run.attempt_ended = event.attempt, True
+    run.status, run.reason = RunStatus.PENDING, event.reason
+    tables.await_start(state, run)
+
+
+def _image_not_pulled(state: State, event: runs.ImageNotPulled) -> None:
+    run = _record_active_event(state, event)
+    run.status, run.reason, run.detail = RunStatus.IMAGE_PULL_BACK_OFF, "ImagePullBackOff", event.detail
+    run.without_image_since = state.at
+    if not run.given_up:
+        state.without_image[event.run] = state.at
+
+
+def _image_wait_ended(state: State, event: runs.ImageWaitEnded) -> None:
+    run = _record_active_event(state, event)
+    is_running = run.attempt > 0 and not run.attempt_ended  # another container may lack its image
+    run.status, run.reason, run.detail = RunStatus.RUNNING if is_running else RunStatus.PENDING, "", ""
+    run.without_image_since = -1
+    state.without_image.pop(event.run, None)
+
+
+def _image_given_up(state: State, event: runs.ImageGivenUp) -> None:
+    _record_active_event(state, event).given_up = True
+    state.without_image.pop(event.run, None)
+
+
+def _stopping(state: State, event: runs.RunStopping) -> None:
+    run = _record_active_event(state, event)
+    run.stop, run.given_up = event, True
+    state.without_image.pop(event.run, None)
+
+
+def _succeeded(state: State, event: runs.RunSucceeded) -> None:
+    _end(state, _record_active_event(state, event), RunStatus.SUCCEEDED, "", "")
+
+
+def _failed(state: State, event: runs.RunFailed) -> None:
+    if event.reason == CANCELLED and event.run in state.queued:
+        run = _dequeue(state, event)
+        run.admitted_at = -1
+    else:
+        run = _record_active_event(state, event)
+    _end(state, run, RunStatus.FAILED, event.reason, event.detail)
+
+
+def _count(counts: dict[str, int], key: str) -> None:
+    counts[key] = counts.get(key, 0) + 1
+
+
+def _end(state: State, run: Run, status: RunStatus, reason: str, detail: str) -> None:
+    run.status, run.reason, run.detail, run.ended_at = status, reason, detail, state.at
+    queue = state.queue_of(run.definition)
+    if run.run in state.active:
+        tables.leave_active(state, run)
+        del queue.holders[run.run]
+    is_cancelled = reason == CANCELLED and state.level > FIRST_LEVEL
+    if not is_cancelled:
+        queue.counters.ran.add(state.at - run.admitted_at)
+    failure = reason if is_cancelled or reason in REASONS else OTHER
+    _count(queue.counters.outcomes, SUCCEEDED if status is RunStatus.SUCCEEDED else failure)
+    notify_of_end(state, run)
+    state.schedules.finished(run.run)
+    tables.enter_finished(state, run)
+
+
+# Deletion and expiry ------------------------------------------------------------------------------------------------
+
+
+def _deleted(state: State, event: runs.RunDeleted) -> None:
+    state.schedules.finished(event.run)
+    if event.run in state.queued:
+        numbers, queued = tables.leave_queue(state, event.run)
+        _count(state.queue_of(numbers.definition).counters.outcomes, DELETED)
+        tables.add_tombstone(state, event.run, queued.job, numbers.definition, deleted=True)
+        return
+    run = state.active_or_finished(event.run)
+    if run is None:
+        raise UnexpectedEvent("is of a run that is in no list")
+    held_slot = run.run in state.active
+    queue = state.queue_of(run.definition)
+    if held_slot:
+        tables.leave_active(state, run)
+        _count(queue.counters.outcomes, DELETED)
+    if run.uid:
+        tables.enter_deleted(state, DeletedRun(run.run, run.job, queue.name, run.uid, held_slot))
+    elif held_slot:
+        del queue.holders[run.run]
+    tables.leave_lists(state, run, deleted=True)
+
+
+def _gone(state: State, event: runs.RunGone) -> None:
+    tables.leave_deleted(state, event.run)
+
+
+def _expired(state: State, event: runs.RunsExpired) -> None:
+    for each in event.runs:
+        tables.leave_lists(state, decode_run_head(encoded_finished(state.finished[each])), deleted=False)
+
+
+def _key_used(state: State, event: runs.KeyUsed) -> None:
+    state.keys.add(event, state.at)
+
+
+# Clock reset ----------------------------------------------------------------------------------------------------------
+
+
+# The caller chose `NotBefore`, so it does not move: a run that became due only by the wrong clock is delayed again.
+# The events of a run keep their times.
+def _reset_clock(state: State, at: int) -> None:
+    state.keys.rebase(at)
+    for target, dropped in state.dropped_follow_ups.items():
+        state.dropped_follow_ups[target] = msgspec.structs.replace(dropped, at=min(dropped.at, at))
+    for run_id, packed in state.queued.items():
+        numbers, queued = queued_numbers(packed), unpack_queued(packed)
+        if numbers.at > at or (queued.due is not None and queued.due[1] > at):
+            numbers.at = min(numbers.at, at)
+            is_early = (queued.overrides.not_before or 0) > at
+            due = None if queued.due is None or is_early else (queued.due[0], min(queued.due[1], at))
+            tables.set_due(state, run_id, numbers, queued, due)
+    for run in state.active.values():
+        _rebase_run(run, at)
+    state.without_image = {run_id: min(since, at) for run_id, since in state.without_image.items()}
+    state.expiries = []
+    for run in map(unpack_finished, state.finished.values()):
+        if run.ended_at > at:
+            _rebase_run(run, at)
+            tables.keep_finished(state, run)
+        heapq.heappush(state.expiries, (tables.expiry_of(state, run), run.run))
+    for run_id, packed in state.tombstones.items():
+        if (tombstone := unpack_tombstone(packed)).at > at:
+            state.tombstones[run_id] = encode(msgspec.structs.replace(tombstone, at=at))
+
+
+def _rebase_run(run: Run, at: int) -> None:
+    run.enqueued_at, run.admitted_at = min(run.enqueued_at, at), min(run.admitted_at, at)
+    run.ended_at, run.without_image_since = min(run.ended_at, at), min(run.without_image_since, at)
+    run.awaits_start_since = min(run.awaits_start_since, at)
+
+
+# Snapshots ------------------------------------------------------------------------------------------------------------
+
+
+def _queued_blocks(rows: Iterable[tuple[bytes, bytes]]) -> Iterator[Sequence[tuple[bytes, bytes]]]:
+    for block in in_batches(rows):
+        if sum(map(len, map(itemgetter(1), block))) <= _QUEUED_BLOCK_BYTES:
+            yield block
+        else:
+            yield from one_per_block(block)
+
+
+def _restore_queued(state: State, row: tuple[bytes, bytes]) -> None:
+    run, packed = row
+    numbers = queued_numbers(packed)
+    version = state.versions[numbers.definition]
+    tables.enter_queue(state, RunId(run), numbers.ordinal, version, unpack_queued(packed), packed)
+
+
+def _restore_active(state: State, run: Run) -> None:
+    state.versions[run.definition].runs += 1
+    tables.enter_active(state, run)
+
+
+def _restore_finished(state: State, packed: bytes) -> None:
+    run = decode_run(packed)
+    state.versions[run.definition].runs += 1
+    tables.enter_finished(state, run)
+
+
+def _restore_key(state: State, row: tuple[bytes, Key]) -> None:
+    key, used = row
+    state.keys.add(runs.KeyUsed(key, used.body, used.runs), used.at)
+
+
+# Queued runs are saved in the order of the log, which keeps the order within each queue. Going queue by queue would be
+# slower, because it accesses memory at random.
+QUEUED: Final = SnapshotTable(
+    4, tuple[bytes, bytes], lambda state: state.queued.rows(), _restore_queued, _queued_blocks
+)
+ACTIVE: Final = SnapshotTable(5, Run, lambda state: state.active.values(), _restore_active, one_per_block)
+FINISHED: Final = SnapshotTable(
+    6, bytes, lambda state: map(encoded_finished, state.finished.values()), _restore_finished, one_per_block
+)
+
+TOPIC: Final = Topic(
+    folds={
+        runs.RunEnqueued: _enqueued,
+        runs.RunDue: _due,
+        runs.RunAdmitted: _admitted,
+        runs.RunBound: _bound,
+        runs.AttemptStarted: _attempt_started,
+        runs.AttemptEnded: _attempt_ended,
+        runs.OutputKept: no_change,
+        runs.ImageNotPulled: _image_not_pulled,
+        runs.ImageWaitEnded: _image_wait_ended,
+        runs.ImageGivenUp: _image_given_up,
+        runs.RunStopping: _stopping,
+        runs.RunSucceeded: _succeeded,
+        runs.RunFailed: _failed,
+        runs.FollowUpEnqueued: apply_follow_up,
+        runs.FollowUpDropped: apply_follow_up,
+        runs.RunDeleted: _deleted,
+        runs.RunGone: _gone,
+        runs.RunsExpired: _expired,
+        runs.KeyUsed: _key_used,
+    },
+    tables=(
+        QUEUED,
+        ACTIVE,
+        FINISHED,
+        SnapshotTable(7, DeletedRun, lambda state: state.deleted.values(), tables.enter_deleted),
+        SnapshotTable(
+            8,
+            tuple[bytes, bytes],
+            save=lambda state: state.tombstones.rows(),
+            restore=lambda state, row: state.tombstones.append(RunId(row[0]), row[1]),
+        ),
+        SnapshotTable(9, tuple[bytes, Key], lambda state: state.keys.level_1_rows(), _restore_key),
+        mapping_table(61, tuple[str, DroppedFollowUps], lambda state: state.dropped_follow_ups, sort=False),
+        SnapshotTable(
+            65,
+            ChunkRow,
+            save=lambda state: state.keys.chunk_rows(),
+            restore=lambda state, row: state.keys.restore_chunk(row),
+            blocks=one_per_block,
+        ),
+    ),
+    reset_clock=_reset_clock,
+)

@@ -1,0 +1,133 @@
+"""The folds and the snapshot table of schedules."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from slimjobs.eventlog.events import schedules
+from slimjobs.eventlog.events.levels import FIRST_LEVEL
+from slimjobs.projections.notifications.folds import notify_of_skip
+from slimjobs.projections.schedules.tables import LATE_MS, NEVER, LedgerOutcome, Schedule, from_snapshot, to_snapshot
+from slimjobs.projections.state import ClockState, State
+from slimjobs.projections.topic import SnapshotTable, Topic, one_per_block
+from slimjobs.projections.views import FireOutcome
+
+
+def _added(state: State, event: schedules.ScheduleAdded) -> None:
+    if event.schedule in state.schedules.by_id:
+        state.schedules.leave(event.schedule)
+    schedule = Schedule(
+        schedule=event.schedule,
+        job=event.job,
+        source=event.source,
+        plan=event.plan,
+        added_at=state.at,
+        next_due=event.next_due,
+        last_fired=event.last_fired,
+        paused_since=event.paused_since,
+        unfinished=list(event.unfinished),
+        author=event.author,
+    )
+    state.schedules.enter(schedule)
+
+
+def _removed(state: State, event: schedules.ScheduleRemoved) -> None:
+    state.schedules.leave(event.schedule)
+    state.schedules.removed_at = state.at
+
+
+def _paused(state: State, event: schedules.SchedulePaused) -> None:
+    state.schedules.by_id[event.schedule].paused_since = state.schedules.switched_at[event.schedule] = state.at
+    state.schedules.push_due(state.schedules.by_id[event.schedule])
+
+
+def _resumed(state: State, event: schedules.ScheduleResumed) -> None:
+    state.schedules.switched_at[event.schedule] = state.at
+    schedule = state.schedules.by_id[event.schedule]
+    schedule.paused_since, schedule.next_due, schedule.needs_retiming = NEVER, event.next_due, False
+    state.schedules.push_due(schedule)
+
+
+def _retimed(state: State, event: schedules.ScheduleRetimed) -> None:
+    schedule = state.schedules.by_id[event.schedule]
+    schedule.next_due, schedule.needs_retiming = event.next_due, False
+    state.schedules.push_due(schedule)
+
+
+def _fired(state: State, event: schedules.ScheduleFired) -> None:
+    schedule, late_ms = state.schedules.by_id[event.schedule], max(state.at - event.instant, 0)
+    _count_due(state, event.schedule, FireOutcome.LATE if late_ms > LATE_MS else FireOutcome.FIRED, 1)
+    schedule.last_fired, schedule.next_due = event.instant, event.next_due
+    for run in event.replaced:
+        schedule.mark_replaced(run)
+    state.schedules.record_run(schedule, event.instant, event.run, LedgerOutcome.FIRED, late_ms=late_ms)
+    if schedule.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW:
+        state.schedules.add_unfinished(schedule, event.run)
+    state.schedules.push_due(schedule)
+
+
+def _skipped(state: State, event: schedules.ScheduleSkipped) -> None:
+    _count_due(state, event.schedule, event.reason, event.count)
+    notify_of_skip(state, event)
+    skip_instants(state, event)
+
+
+def skip_instants(state: State, event: schedules.ScheduleSkipped) -> None:
+    """Applies a skip to its schedule only, without counting it or notifying a webhook."""
+    schedule = state.schedules.by_id[event.schedule]
+    schedule.next_due, schedule.needs_retiming = event.next_due, False
+    state.schedules.record_skip(schedule, event)
+    state.schedules.push_due(schedule)
+
+
+# A schedule may outlive every definition that could run its job. Its instants are then not counted.
+def _count_due(state: State, schedule: schedules.ScheduleId, outcome: str, count: int) -> None:
+    version = state.definition_for(state.schedules.by_id[schedule].job)
+    if version is not None:
+        instants = state.queues[version.name].counters.instants
+        instants[outcome] = instants.get(outcome, 0) + count
+
+
+def _made_up(state: State, event: schedules.ScheduleMadeUp) -> None:
+    schedule, late_ms = state.schedules.by_id[event.schedule], state.at - event.instant
+    state.schedules.record_run(schedule, event.instant, event.run, LedgerOutcome.MADE_UP, late_ms=late_ms)
+    if schedule.plan.catches_up:
+        state.schedules.add_unfinished(schedule, event.run)
+
+
+def _expected(state: State, event: schedules.BackupExpected) -> None:
+    state.schedules.expected = event
+
+
+# If the backup's time is ahead of the log's, remember it: its schedules wait for that time, or for a clock reset.
+def _restored(state: State, event: schedules.BackupRestored) -> None:
+    expected = state.schedules.expected
+    if state.level > FIRST_LEVEL and expected is not None and expected.at > state.at:
+        state.clock = ClockState(state.clock.resets, expected.at)
+    state.schedules.expected, state.schedules.restored = None, event
+
+
+TOPIC: Final = Topic(
+    folds={
+        schedules.ScheduleAdded: _added,
+        schedules.ScheduleRemoved: _removed,
+        schedules.SchedulePaused: _paused,
+        schedules.ScheduleResumed: _resumed,
+        schedules.ScheduleRetimed: _retimed,
+        schedules.ScheduleFired: _fired,
+        schedules.ScheduleSkipped: _skipped,
+        schedules.ScheduleMadeUp: _made_up,
+        schedules.BackupExpected: _expected,
+        schedules.BackupRestored: _restored,
+    },
+    tables=(
+        SnapshotTable(
+            20,
+            Schedule,
+            save=lambda state: map(to_snapshot, state.schedules.by_id.values()),
+            restore=lambda state, row: state.schedules.enter(from_snapshot(row)),
+            blocks=one_per_block,
+        ),
+    ),
+    reset_clock=lambda state, at: state.schedules.rebase(at),
+)

@@ -1,9 +1,17 @@
-"""Pure folds of the log: the service's state, and the views that are derived from it.
+"""The state of the service, computed from the log, and the views that queries build from it.
 
-Everything here is a function of the log's records. The package imports only `eventlog`, and uses no clock, randomness,
-disk or network.
+    records --fold--> State --listing, why, gauges--> views
+                       ^  |
+               restore |  v snapshot_frames
+                      bytes
 
-Reading order: `state` (the tables), `fold` (what each event does to them), `runs/`, `schedules/`, `snapshot`, `views`
-(the structs that queries return), `metrics/`, `clock`. `history/` is a separate projection, into rows for the history
-store.
+A *fold* is the function that applies one type of event to the `State`. Every node applies the same records with the
+same folds, so all have the same state, and check that by comparing the hashes of their snapshots. Nothing here may
+therefore use a clock, randomness, a setting, a disk or a network. The package imports only `eventlog`.
+
+The state is divided into *topics*, each with a package: `cluster`, `definitions`, `queues`, `runs`, `schedules` and
+`notifications`. A topic's `folds.py` ends with its `topic.Topic`: the fold of each of its events, the snapshot tables
+for what these keep, and how their times follow a clock reset. `fold` and `snapshot` combine the topics.
+
+The state forgets a run soon after its end. `history` is a second projection of the same log, into rows that are kept.
 """

@@ -1,6 +1,6 @@
 """The state of the service, as tables. It is derived from the log alone.
 
-Only `fold` writes it. `listing`, `why`, `snapshot` and the decisions read it. Queued and ended runs are kept as packed
+Only folds write it. `listing`, `why`, `snapshot` and the decisions read it. Queued and ended runs are kept as packed
 bytes, and decoded when needed: as frozen structs with an index they would take twice the memory.
 
 A run is *in the lists* while the API lists it: queued, active, or ended and neither expired nor deleted. Its *object*
@@ -93,7 +93,7 @@ _NO_OVERRIDES: Final = Overrides()
 
 
 def caller_bytes(overrides: Overrides, path: str) -> int:
-    """The number of bytes in a queued run that its caller chose."""
+    """The size of the overrides and path of a run, which counts towards the limit on queued bytes."""
     size = len(encode(overrides)) if overrides != _NO_OVERRIDES else 0
     return size + len(path.encode()) if path else size
 
@@ -197,7 +197,7 @@ class Run(msgspec.Struct, array_like=True):
 decode_run = msgspec.msgpack.Decoder(Run).decode
 
 
-# Every event in a run's history has the run's id, and the uid is there twice, so compression saves half of the bytes.
+# Every event of a run has the run's id, and the uid is there twice, so compression saves half of the bytes.
 # Nodes compare snapshots, and versions of zlib compress differently, so snapshots contain these runs uncompressed. The
 # usual window of 32 KiB would take four times as long to set up as compressing a run takes with this one.
 WINDOW_BITS: Final = -10
@@ -246,7 +246,7 @@ class DeletedRun(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Tombstone(msgspec.Struct, frozen=True, array_like=True):
-    """A tombstone for a run that left the lists: its job, when, and whether it was deleted (otherwise it expired).
+    """What remains of a run that left the lists: its job, when, and whether it was deleted (otherwise it expired).
 
     `index` is that of the record. `private`: the definition that had accepted the run was private.
     """
@@ -310,11 +310,12 @@ class DroppedFollowUps(msgspec.Struct, frozen=True, array_like=True):
 class Queue:
     """The queue of one definition: its order, its slots, and the runs that hold them.
 
-    `lanes` groups the places of the due runs by their dependencies, so that a run whose dependency is not ready holds
-    back no others. `delayed_lanes` does so for the runs that are not due, and `delays` sorts these by `NotBefore`.
-    `counters` counts what happens to them. `is_public` is the definition's last visibility.
-    `predecessors` is the number of slots that running Jobs of earlier clusters of this installation hold.
-    `operator_limit` is the number of slots that a pause (0) or a limit leaves; it follows from `State.restrictions`.
+    - `cap`, `max_queued`, `is_public`: the latest `NumberParallelJob`, `MaxQueuedJobs` and visibility of the definition
+    - `operator_limit`: the number of slots that a pause (0) or a limit leaves; a copy from `State.restrictions`
+    - `holders`: the runs that hold a slot
+    - `predecessors`: the number of slots that running Jobs of earlier clusters of this installation hold
+    - `lanes`: the places of the due runs, grouped by their list of dependencies
+    - `delayed_lanes`: the same for the runs that are not due yet, which `delays` sorts by `NotBefore`
     """
 
     __slots__ = (
@@ -357,7 +358,7 @@ class Queue:
 
     @property
     def free(self) -> int:
-        """The number of free slots; negative after the limit was lowered, until enough runs have ended."""
+        """The number of free slots; negative after the cap or limit was lowered, until enough runs have ended."""
         return self.effective_cap - self.taken
 
     @property
@@ -397,7 +398,7 @@ class State:
     - `members`, `former_members`: the node that a name belongs to, and the nodes that lost theirs
     - `refused`: the problems of CronJobs; `conditions`: failing watches, and failing `EFFECTS`
     - `foreign_clusters`: the Jobs of other clusters that the leader reports
-    - `history_dropped`: for each member that has dropped history, the last index that it has dropped
+    - `history_dropped`: for each member that has dropped old segments, the last index that it has dropped
     - `archives`: the last report of each archive, by its id
     - `needed`: for each dependency, the number of lanes and of active runs that need it
     - `delaying`: the names of the queues with runs that are not due yet
@@ -476,7 +477,7 @@ class State:
         return found.job if found is not None else None
 
     def active_or_finished(self, run: RunId) -> Run | None:
-        """Returns a run that was admitted and is still in the lists."""
+        """The run, if it has left its queue and is still in the lists. A finished run is a decoded copy."""
         if (active := self.active.get(run)) is not None:
             return active
         packed = self.finished.get(run)

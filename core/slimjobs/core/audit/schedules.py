@@ -117,7 +117,7 @@ class _Span(msgspec.Struct, frozen=True):
 
 
 class _Lifetime(msgspec.Struct):
-    """A schedule from when it came into force (or the log begins) to its end (-1: it still is).
+    """The period in which a schedule is in force, as far as the log covers it. `end` is -1 until its removal.
 
     `weight` counts its fires and skips. `fired` is None if they are not kept, and `made_up` also until it has a row.
     """
@@ -147,7 +147,7 @@ class ScheduleAudit:
     """Reads records in order, then gives the result. `initial` and `level` are in force where the log begins.
 
     The result is ordered by schedule and the log by time, so a long log must be read several times to keep memory
-    bounded. The first audit then has only `parts`, and an audit of the same records with each `part` has its lines.
+    bounded. The first pass then only divides the schedules into `parts`. One more pass for each gives the lines.
     """
 
     def __init__(

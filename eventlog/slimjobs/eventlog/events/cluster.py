@@ -90,7 +90,7 @@ class DefinitionDeclared(msgspec.Struct, frozen=True, array_like=True, tag=10):
 
 @event("DefinitionRemoved", archive="job")
 class DefinitionRemoved(msgspec.Struct, frozen=True, array_like=True, tag=11):
-    """A definition was removed. Runs accepted under it continue under its last limit on parallel runs."""
+    """A definition was removed. Runs accepted under it continue under its last cap."""
 
     name: str
 
@@ -115,14 +115,14 @@ class DependencyWoken(msgspec.Struct, frozen=True, array_like=True, tag=87):
 @event("DependencyReleased", archive="name")
 @added(2)
 class DependencyReleased(msgspec.Struct, frozen=True, array_like=True, tag=88):
-    """A woken dependency is left alone again: it was scaled down or removed, or somebody else woke it first."""
+    """This cluster no longer scales a woken dependency: it was scaled down or removed, or another woke it first."""
 
     name: str
 
 
 @event("DiscoveryRefused", archive="name problems")
 class DiscoveryRefused(msgspec.Struct, frozen=True, array_like=True, tag=13):
-    """A CronJob has these errors or warnings; after an error its last valid definition stays. None: they are gone."""
+    """The errors and warnings of a CronJob; empty once they are fixed. Its last valid definition stays in force."""
 
     name: str
     problems: tuple[str, ...]

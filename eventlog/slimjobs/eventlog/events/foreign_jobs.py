@@ -1,4 +1,7 @@
-"""Events about Jobs in the namespace that another cluster created, such as those from before a lost log."""
+"""Events about Jobs in the namespace that another cluster created, such as those from before a lost log.
+
+A *predecessor* is an earlier cluster of this installation. Its running Jobs still count against the caps.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from slimjobs.eventlog.events.levels import added
 class ForeignCluster(msgspec.Struct, frozen=True, array_like=True):
     """How many Jobs another cluster has, and how many of them run. An empty `cluster` sums up several.
 
-    `predecessor`: the Jobs have the label of this installation. Otherwise they have none.
+    `predecessor`: the Jobs have the label of this installation. Otherwise they have no installation's label.
     """
 
     cluster: str

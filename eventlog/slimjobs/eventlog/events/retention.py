@@ -1,4 +1,4 @@
-"""The event that records the removal of history. Each node removes its own, and the leader writes this for it."""
+"""The event of retention. Each node drops old segments of its own log, and the leader records that for it."""
 
 from __future__ import annotations
 

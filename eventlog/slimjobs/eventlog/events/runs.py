@@ -115,7 +115,7 @@ class RunAdmitted(msgspec.Struct, frozen=True, array_like=True, tag=21, gc=False
 
 @event("RunBound", archive="run uid")
 class RunBound(msgspec.Struct, frozen=True, array_like=True, tag=22, gc=False):
-    """The run is bound to this object, the only one that may ever be released for it."""
+    """The run is bound to this object, which was created suspended. No other is ever started for it."""
 
     run: RunId
     uid: str

@@ -45,7 +45,7 @@ class SkipReason(enum.StrEnum):
     NO_LEADER = "NoLeader"  # there was no leader when it was due, and a later instant fired instead, or none in time
     OVERLAP = "Overlap"  # an earlier run had not ended (Forbid)
     PAUSED = "Paused"
-    REFUSED = "Refused"  # its trigger was refused, as anyone's would have been
+    REFUSED = "Refused"  # its trigger was refused, for example because the queue was full
 
 
 class Author(enum.StrEnum):
@@ -89,7 +89,7 @@ class Plan(msgspec.Struct, frozen=True, array_like=True, gc=False):
 class ScheduleAdded(msgspec.Struct, frozen=True, array_like=True, tag=40, gc=False):
     """A schedule is in force from here on.
 
-    If it comes from a backup, or replaces one that the configuration declared differently, it keeps its history: what
+    If it comes from a backup, or replaces one that the configuration declared differently, it keeps its progress: what
     is still due, when it last fired, since when it is paused, and which of its runs have not ended.
 
     `author` is None for a declared schedule, and for one that was added at event level 1.

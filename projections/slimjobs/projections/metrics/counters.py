@@ -21,7 +21,7 @@ from slimjobs.eventlog.histogram import Histogram, histogram
 MAX_NAMED: Final = 100
 OTHERS: Final = "(others)"
 HIDDEN: Final = "(hidden)"
-"""No definition can have these names, since names are DNS labels."""
+"""No definition can have these names, since a name has no parentheses."""
 
 BOUNDS_MS: Final = (100, *(1000 * seconds for seconds in (1, 5, 15, 60, 300, 900, 3600, 4 * 3600, 24 * 3600)))
 

@@ -126,6 +126,3 @@ def _add_queue(row: DefinitionGauges, state: State, queue: Queue) -> None:
         active = state.active.get(run)
         status = ENDING if active is None else active.status
         holders[status] = holders.get(status, 0) + 1
-
-
-# A run without `NotBefore` has waited longer than all behind it in its band. One with it may be the last to become due.

@@ -1,4 +1,6 @@
-"""Notifications in the state: `tables` keeps those that are not delivered yet, and `folds` creates and ends them.
+"""The notifications that webhooks have not received yet.
 
-Like all projections, this package is pure. It knows the names of webhooks, but no URL and no secret.
+When a run ends or an instant is skipped, the fold of that event adds a notification for each subscribed webhook. It
+stays in the state until the leader records that it was delivered or given up, so a new leader sends what the old one
+did not. `tables` has the data, and `folds` applies the events. The state has no URL or secret of a webhook.
 """

@@ -1,7 +1,13 @@
-"""The state of runs and queues. Like all projections, it does no I/O and imports nothing of `core`.
+"""Runs in the state, from the accepted trigger until they are forgotten.
 
-Reading order: `states` (the state machine of a run), `tables` (moves runs between tables), `effective` (merges
-overrides), `desired` (the input of the supervisor), `listing`, `why`, `estimates`, `visibility` and `selection`
-(queries). `order`, `delays`, `packed_table` and `idempotency_keys` are compact data structures that can be read
-alone.
+    State.queued --> State.active --> State.finished --> State.tombstones
+
+A run in one of the first three tables is *in the lists*: the API shows it. When it expires or is deleted, a *tombstone*
+remembers its job and why it left; only the latest ones are kept. A deleted run also stays in `State.deleted` until its
+object is gone. `states` says which event may follow in each state, `folds` applies the events, and `tables` moves a run
+and updates the indexes.
+
+`desired` tells the supervisor which objects should exist, and `effective` merges a run's overrides into its definition.
+`listing`, `why`, `estimates`, `waits`, `visibility` and `selection` answer queries. `packed_table` and
+`idempotency_keys` are compact data structures that can be read alone.
 """

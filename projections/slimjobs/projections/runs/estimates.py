@@ -34,7 +34,7 @@ _NEVER: Final = _LAST_INSTANT + 1
 
 
 class _Phase(NamedTuple):
-    """A time with a constant number of slots: when each is free first, in order, and how many runs start in them."""
+    """A period with a constant cap: the sorted times at which its slots first become free, and how many runs start."""
 
     start: int
     end: int
@@ -45,7 +45,7 @@ class _Phase(NamedTuple):
 def mean_duration(state: State, queue: Queue) -> int | None:
     """How long a run holds its slot (ms); None if too few have ended.
 
-    The latest runs count while enough of them are in the lists, and otherwise all that the counters have seen.
+    It is the mean of the latest runs if the lists have enough of them, and otherwise the mean of all runs so far.
     """
     ended = (unpack_finished(state.finished[run]) for run in islice(reversed(queue.finished), RECENT_DURATIONS))
     recent = [run.ended_at - run.admitted_at for run in ended if _is_typical(run)]
@@ -95,7 +95,7 @@ class StartEstimates:
         return start if start <= _LAST_INSTANT else None
 
     def _start_after(self, ahead: int, mean: int) -> int:
-        """When the run after so many others starts; after `_LAST_INSTANT` if it never does."""
+        """When a run with `ahead` runs before it starts; after `_LAST_INSTANT` if it never does."""
         for phase in self._phases:
             if ahead < phase.starts:
                 rounds, slot = divmod(ahead, len(phase.free_at))

@@ -56,7 +56,7 @@ def follow_ups_of(events: Iterable[Event]) -> tuple[FollowUp, ...]:
 
 
 def apply_follow_up(state: State, event: FollowUpEvent) -> None:
-    """Adds the event to the history of the parent, which has just ended, and counts a dropped follow-up."""
+    """Adds the event to the events of the parent, which has just ended, and counts a dropped follow-up."""
     parent = unpack_finished(state.finished[event.run])
     parent.history.append(HistoryEvent(state.index, state.at, event))
     keep_finished(state, parent)

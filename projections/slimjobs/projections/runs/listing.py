@@ -296,7 +296,7 @@ def tombstone_of(state: State, run: RunId) -> Tombstone | None:
 
 
 def oldest_tombstone(state: State) -> Tombstone | None:
-    """The oldest tombstone remembered, if older ones may be forgotten; otherwise None."""
+    """The oldest tombstone if the table is full. None means that no tombstone has been dropped yet."""
     if len(state.tombstones) < tables.TOMBSTONES_KEPT:
         return None
     return tombstone_of(state, next(iter(state.tombstones)))

@@ -3,7 +3,7 @@
     enter_queue -> leave_queue, enter_active -> leave_active, enter_finished -> leave_lists
                                       deleted while it has an object: enter_deleted -> leave_deleted
 
-The fold calls them for events, and `snapshot` for restored rows. `fold` defines what an event means.
+`folds` calls these functions both for events and for the rows of a snapshot, so both build the same indexes.
 """
 
 from __future__ import annotations
@@ -206,7 +206,7 @@ def leave_lists(state: State, run: Run | RunHead, *, deleted: bool) -> None:
     add_tombstone(state, run.run, run.job, run.definition, deleted=deleted)
 
 
-# A run may leave before it expires, and most do where lists are full. Its entry stays in the heap until it reaches the
+# A run may leave before it expires, and most do when lists are full. Its entry stays in the heap until it reaches the
 # top, or until most entries are stale.
 def _drop_stale_expiries(state: State) -> None:
     while state.expiries and state.expiries[0][1] not in state.finished:
@@ -217,7 +217,7 @@ def _drop_stale_expiries(state: State) -> None:
 
 
 def add_tombstone(state: State, run: RunId, job: str, definition: int, *, deleted: bool) -> None:
-    """Records that a run left the lists, and drops what only that run still needed."""
+    """Records that a run left the lists, and drops its job's index, version and queue if they are now unused."""
     if not state.jobs[job]:
         del state.jobs[job]
     version = state.versions[definition]

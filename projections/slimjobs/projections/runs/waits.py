@@ -14,6 +14,8 @@ from slimjobs.projections.state import Queue, State, queued_numbers, unpack_queu
 MAX_INSPECTED: Final = 100
 
 
+# A run without `NotBefore` has waited longer than all runs of its priority behind it, so the search ends there. A run
+# with `NotBefore` may have become due later than those behind it.
 def wait_starts(state: State, queue: Queue, hidden: Sequence[range] = ()) -> Iterator[int]:
     """Since when the first due runs of each priority wait, except those in the `hidden` places."""
     for band in queue.order.bands:

@@ -1,4 +1,7 @@
-"""The state of schedules. It does no I/O and computes no cron instants: events carry the next due time.
+"""Schedules in the state: which are in force, when each is due next, and what happened at its recent instants.
 
-Reading order: `tables` (the state and its folds), `listing` (queries), `backups` (the part that is backed up).
+No cron expression is evaluated here. The leader computes the next instant and writes it into the event, so nodes with
+different time zone data still reach the same state. A heap of these instants tells the leader which schedule is next.
+
+`tables` has the data, `folds` applies the events, `listing` answers queries, and `backups` selects what is backed up.
 """

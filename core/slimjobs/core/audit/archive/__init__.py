@@ -1,9 +1,11 @@
 """The signed archive of the log: its format, the archiver that writes it, and its verification.
 
-This runs only in commands. A node never imports it, so it holds neither the key nor the libraries for Ed25519 and S3.
-docs/archive-format.md specifies the format.
+    sources --> archiver --> lines --> parts --> stores (a directory, or s3) --> reader --> verification, proofs
 
-Reading order: `forms` and `lines` (events as lines), `merkle` and `keys` (hashes and signatures), `parts` (the files),
-`stores` and `s3` (where they are), `sources` and `archiver` (writing), `reader`, `verification` and `proofs` (reading),
-`history` (an archive as the source of queries).
+Each event becomes a line of JSON, and each line a leaf of one growing Merkle tree (`merkle`). The archiver appends the
+lines in *parts*, whose files are never rewritten. Each part has a *checkpoint*: the size and root hash of the tree,
+signed with Ed25519 (`keys`). With the public key, anyone can check the whole archive, or a proof for a single run.
+`history` builds a history store from an archive, for queries. docs/archive-format.md specifies the format.
+
+This runs only in commands, so a node holds neither the key nor the libraries for Ed25519 and S3.
 """

@@ -47,7 +47,7 @@ PART_BYTES: Final = 2 * 1024 * 1024
 """A part ends with the record that takes its lines beyond this size. That bounds the memory."""
 
 GAP_REPORTED_MS: Final = 7 * 86_400_000
-"""For so long the cluster lists a gap among its problems."""
+"""How long the cluster lists a gap among its problems."""
 
 
 class ArchiverOptions(NamedTuple):
@@ -61,7 +61,7 @@ class ArchiverOptions(NamedTuple):
 class Archiver:
     """Opens or creates an archive. `manifest` is that of the newest part. All methods raise `ArchiveError`.
 
-    `new_gaps` are those that it has recorded, for the caller to take. After an error that is temporary, `step` may be
+    `new_gaps` has the gaps that it has recorded, for the caller to report. After a temporary error, `step` may be
     called again.
     """
 
@@ -146,7 +146,7 @@ class Archiver:
                 added = record_lines(stored.index, record, self._digest_key)
                 lines += added
                 size += sum(map(len, added))
-                # Archiving a report of progress would be more progress to report, and the log would never rest.
+                # Each part is reported by an `ArchiveAdvanced`. If that alone caused a part, this would never end.
                 is_news = is_news or not isinstance(record.events[0], ArchiveAdvanced) or size >= PART_BYTES
                 if size >= PART_BYTES:
                     break
@@ -158,7 +158,7 @@ class Archiver:
         return is_news
 
     def _accepts_gap(self, first: int) -> bool:
-        """A new archive takes a directory as it is. A service knows whether another node has older entries."""
+        """Whether dropped entries may be skipped: if the user allows it, or a new archive reads a directory."""
         return self._options.accept_gap or (first == 1 and not self._source.is_current)
 
     def _page(self, first: int, *, accept_gap: bool) -> RecordPage:

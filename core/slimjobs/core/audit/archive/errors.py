@@ -4,7 +4,7 @@ from __future__ import annotations
 
 
 class ArchiveError(Exception):
-    """The work cannot be done."""
+    """The base class of all errors of archives."""
 
 
 class ArchiveUnavailable(ArchiveError):
@@ -12,7 +12,7 @@ class ArchiveUnavailable(ArchiveError):
 
 
 class ArchiveMismatch(ArchiveError):
-    """The key, source and archive that were given do not belong together, or one of them is not what it should be."""
+    """The key, source and archive that were given do not belong together, or one of them is invalid."""
 
 
 class ArchiveAltered(ArchiveError):

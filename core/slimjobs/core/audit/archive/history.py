@@ -37,7 +37,7 @@ def build_history(
                 gaps.append(each)
             else:
                 begins_late = True
-                progress.snapshot_index = sys.maxsize  # no snapshot ever tells what the first changes replace
+                progress.snapshot_index = sys.maxsize  # an archive has no snapshot to take earlier values from
 
     with closing(open_for_writing(path)) as connection:
         connection.executescript("PRAGMA synchronous = OFF; PRAGMA wal_autocheckpoint = 2000")

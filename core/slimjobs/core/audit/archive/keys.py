@@ -62,7 +62,7 @@ class VerifierKey(NamedTuple):
 
 
 class SigningKey:
-    """What an archiver holds. `verifiers`: its own public key, then those that it has replaced, the newest first."""
+    """An archiver's private key. `verifiers`: its own public key, then those that it has replaced, the newest first."""
 
     def __init__(self, name: str, seed: bytes, digest_key: bytes, replaced: Sequence[VerifierKey] = ()) -> None:
         self._private = Ed25519PrivateKey.from_private_bytes(seed)
@@ -148,10 +148,10 @@ class OpenedNote(NamedTuple):
     signer: VerifierKey | None
 
 
-def open_note(note: bytes, keys: Sequence[VerifierKey] | None, subject: str) -> OpenedNote:
+def open_note(note: bytes, keys: Sequence[VerifierKey] | None, source: str) -> OpenedNote:
     """Check that one of the keys has signed a note; with None, only parse it. Signatures of others are ignored.
 
-    Raises `ArchiveAltered`, whose message begins with `subject`.
+    Raises `ArchiveAltered`, whose message begins with `source`, the name of the note for users.
     """
     try:
         text, _, rest = note.decode().rpartition("\n\n")
@@ -160,7 +160,7 @@ def open_note(note: bytes, keys: Sequence[VerifierKey] | None, subject: str) -> 
         if not text or not rest.endswith("\n") or len(decoded) < len(found):
             raise ValueError
     except ValueError:
-        raise ArchiveAltered(f"{subject} is damaged: it is not a signed note") from None
+        raise ArchiveAltered(f"{source} is damaged: it is not a signed note") from None
     text += "\n"
     signatures = tuple((f"{name}+{signature[:4].hex()}", signature[4:]) for name, signature in decoded)
     if keys is None:
@@ -168,12 +168,12 @@ def open_note(note: bytes, keys: Sequence[VerifierKey] | None, subject: str) -> 
     known = [(key, signature) for key in keys for label, signature in signatures if label == key.label]
     if not known:
         raise ArchiveAltered(
-            f"{subject} is signed by the key {signatures[0][0]}, not by {keys[0].label}: this is the wrong key, "
+            f"{source} is signed by the key {signatures[0][0]}, not by {keys[0].label}: this is the wrong key, "
             "the key was rotated since, or the file was forged"
         )
     try:
         for key, signature in known:
             Ed25519PublicKey.from_public_bytes(key.key).verify(signature, text.encode())
     except InvalidSignature:
-        raise ArchiveAltered(f"{subject} was changed: its signature does not match") from None
+        raise ArchiveAltered(f"{source} was changed: its signature does not match") from None
     return OpenedNote(text, signatures, known[0][0])

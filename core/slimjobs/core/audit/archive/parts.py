@@ -34,7 +34,7 @@ FOLDERS: Final = (EVENTS, MANIFESTS, CHECKPOINTS)
 PARTS_PER_FOLDER: Final = 1000
 
 FINGERPRINT_BYTES: Final = 3
-"""So much of each leaf hash is kept. It only locates an alteration; the tree and the file's hash detect it."""
+"""The bytes of each leaf hash in a manifest. They only locate an alteration; the tree and file hash detect it."""
 
 _MANIFEST_TITLE: Final = "slimjobs archive manifest\n"
 _RECORD_START: Final = b'{"index":'
@@ -118,18 +118,18 @@ class TreeHead(NamedTuple):
         return f"{self.origin}\n{self.size}\n{to_base64(self.root)}\n"
 
 
-def open_checkpoint(note: bytes, keys: Sequence[VerifierKey] | None, subject: str) -> TreeHead:
+def open_checkpoint(note: bytes, keys: Sequence[VerifierKey] | None, source: str) -> TreeHead:
     """See `open_note`."""
     try:
-        if (found := _CHECKPOINT.fullmatch(open_note(note, keys, subject).text)) is not None:
+        if (found := _CHECKPOINT.fullmatch(open_note(note, keys, source).text)) is not None:
             return TreeHead(found[1], int(found[2]), from_base64(found[3]))
     except ValueError:
         pass
-    raise ArchiveAltered(f"{subject} is not a checkpoint")
+    raise ArchiveAltered(f"{source} is not a checkpoint")
 
 
 class PartManifest(msgspec.Struct, frozen=True):
-    """A part, and the archive after it. The default stands for the empty archive.
+    """Describes a part, and the state of the archive after it. The default stands for the empty archive.
 
     `size` and `subtrees` are the tree. `index` is the last log index that is covered, `last_leaf` the hash of its last
     line (empty after a gap). `gap` is the latest one, unless that precedes all events.

@@ -49,7 +49,7 @@ class VerifiedArchive(msgspec.Struct, frozen=True, rename="pascal"):
 class LogComparison:
     """Compares the entries of a data directory with the archive, where both have them.
 
-    Without the digest key, any digest equals any other. `records`: how many were compared, from `first` to `last`.
+    Without the digest key, digests are not compared. `records`: how many were compared, from `first` to `last`.
     """
 
     def __init__(self, directory: Path, digest_key: bytes | None) -> None:

@@ -31,7 +31,7 @@ class JobComparison(msgspec.Struct, frozen=True, rename="pascal"):
 class WhatIfReport(msgspec.Struct, frozen=True, rename="pascal"):
     """The result for a period (Unix ms). Jobs to which nothing happened on either side are left out.
 
-    If the log has nothing of the period, it ends before it begins.
+    If the log does not cover the period at all, the reported end is before the reported start.
     """
 
     from_ms: int = msgspec.field(name="From")
@@ -51,7 +51,7 @@ def compare_period(
 ) -> WhatIfReport:
     """Simulate a period as if this configuration had been loaded at its start. Raises `BrokenLog`, `sqlite3.Error`.
 
-    `state` is that of the start, and is used up. `records` are all later ones. `report` gets the simulated and the
+    `state` is that of the start, and is modified. `records` are all later ones. `report` gets the simulated and the
     total number of log entries.
     """
     first_index, from_ms = state.index, max(period[0], state.at)

@@ -67,7 +67,7 @@ from slimjobs.projections.schedules.tables import LATE_MS
 from slimjobs.projections.state import State, queued_numbers, unpack_queued
 
 UNOBSERVED_MS: Final = 10_000
-"""The log shows when a leader has observed a dependency, but not since when it had not. This is the longest guess."""
+"""The longest time that a leader is assumed to take to observe a dependency. The log shows only when it finished."""
 
 _SCHEMA: Final = """
 PRAGMA journal_mode = OFF;
@@ -122,7 +122,7 @@ class RecordedRun(msgspec.Struct, array_like=True, gc=False):
 
 
 class RecordedTimer(NamedTuple):
-    """The index and time of the record that handled a timer, and what its leader's clock showed at least."""
+    """The index and time of the record that handled a timer, and a lower bound for its leader's clock."""
 
     position: int
     at: int
@@ -208,7 +208,7 @@ class Recording:
         self._database.executescript(_INDEXES)
 
     def _read_event(self, event: Event, index: int, record: Record) -> bool:
-        """Note what an event tells. Returns whether it is an input."""
+        """Update the tables with an event. Returns whether it is an input of the simulation."""
         at = record.at
         match event:
             case RunEnqueued(run):
@@ -361,7 +361,7 @@ class Recording:
         return self._medians.get(self._meter.name_of(job))
 
     def timer(self, kind: TimerKind, due: int, index: int) -> RecordedTimer | None:
-        """When, from this index on, the leader got to something that was due; None if nothing says that it was late."""
+        """The record, from this index on, that handled a timer; None if the log shows no delay."""
         query = "SELECT position, at FROM timers WHERE kind = ? AND due = ? AND position >= ? ORDER BY position LIMIT 1"
         if (row := self._database.execute(query, (kind.value, due, index)).fetchone()) is not None:
             query = "SELECT max(wall) FROM timers WHERE kind = ? AND due BETWEEN ? AND ? AND position = ?"
@@ -395,7 +395,7 @@ def _is_decided_by_leader(run: RunId, record: Record) -> bool:
 
 
 def _clamped(packed: bytes, at: int) -> bytes:
-    """A run that began before the time of a reset cannot have lasted beyond it."""
+    """Clamp a recorded run to the time of a clock reset: it cannot really have lasted beyond that."""
     facts = _decode_run(packed)
     if 0 <= facts.admitted_at <= at:
         facts.held_ms = min(facts.held_ms, at - facts.admitted_at)

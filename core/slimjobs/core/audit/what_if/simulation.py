@@ -5,8 +5,8 @@ It stands in for a leader's clock and for the orchestrator. Things happen in one
     at a recorded position   inputs; and ends and timers that the record has at the same time
     at a time                all other ends and timers
 
-Positions keep the recorded order within a millisecond and across clock resets. They say only when the rules are asked,
-never what they answer.
+Positions keep the recorded order within a millisecond and across clock resets. They determine only when a decision is
+made. Its result always comes from the production code.
 """
 
 from __future__ import annotations
@@ -96,7 +96,7 @@ from slimjobs.projections.schedules.tables import LATE_MS
 from slimjobs.projections.state import Run, State
 
 UNKNOWN_DURATION_MS: Final = 60_000
-"""How long the runs of a job take of which the log has no duration at all."""
+"""The assumed duration of a run if the log has no duration for any run of its job."""
 
 _NEVER: Final = 1 << 62
 
@@ -451,7 +451,7 @@ class WhatIfSimulation:
         return False
 
     def _counterpart(self, job: str, schedule: ScheduleId) -> ScheduleId:
-        """A declared schedule's id changes with its plan. The one with the same timing continues it."""
+        """The simulated schedule for a recorded one. Declared ids change with the plan, so it is found by timing."""
         plan = self._declared_plans.get(schedule)
         if plan is None or schedule in self.state.schedules.by_id:
             return schedule

@@ -1,9 +1,9 @@
 """Delivers the events of the log, as they are committed, to the clients that may see them.
 
-Nothing is stored for a client: the log is on the disk of every node, and a client only has a cursor into it.
-This package may not import `node`, `history` or `http`.
+Nothing is stored for a client. The log is on the disk of every node, and a client has only a position in it (`cursor`),
+which is valid on every node. For each request, `feed` waits until the log is committed there and reads a page from the
+disk. `filter` finds the job of each event and drops what the caller may not see, and `rendering` makes JSON of the
+rest, without the messages that `redaction` withholds. A slow client therefore only falls behind, and needs no buffer.
 
-Reading order: `cursor` (where a client is, and the pages that it gets), `filter` (which job an event is about, and
-who may see it), `rendering` (an event as JSON), `text` (as a line), `feed` (pages of events, from the disk),
-`records` (pages for archivers).
+`text` formats an event for the command line. `records` has the pages of unchanged records that archivers get.
 """

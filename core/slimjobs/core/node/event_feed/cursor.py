@@ -17,7 +17,7 @@ _CURSOR: Final = re.compile(r"([0-9]{1,15})(?:\.([0-9]{1,9}))?")
 class Cursor(msgspec.Struct, frozen=True):
     """The next event to deliver: the index of its entry, and its position in the record.
 
-    This is the same on every node. `near` is a shortcut to it that only this node can use.
+    This is the same on every node. `near` is a position in this node's files from which the entry is found faster.
     """
 
     index: Index
@@ -26,7 +26,7 @@ class Cursor(msgspec.Struct, frozen=True):
 
     @property
     def key(self) -> tuple[Index, int]:
-        """The cursor without the shortcut, for comparisons."""
+        """The cursor without `near`, for comparisons."""
         return self.index, self.position
 
     def __str__(self) -> str:
@@ -52,7 +52,7 @@ def parse_cursor(text: str) -> Cursor | None:
 def cursor_after(last_id: str) -> Cursor | None:
     """Where a client continues whose last event had this id; None if it is not an id.
 
-    An index alone is the id of no event. It means that everything before it was delivered.
+    An id such as `7.0` names an event. A bare index such as `7` means that all earlier entries were delivered.
     """
     cursor = parse_cursor(last_id)
     return Cursor(cursor.index, cursor.position + 1) if cursor is not None and "." in last_id else cursor

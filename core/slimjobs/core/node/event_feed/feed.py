@@ -105,7 +105,7 @@ class EventFeed:
                 records = [StoredRecord(each.index, each.payload) for each in entries if each.kind is EntryKind.RECORD]
                 return RecordPage(state.cluster, state.level, settled, begin, entries[-1].index + 1, records)
             begin = found.oldest
-            # Level 1 does not record what the members have dropped, so there all of them may have more.
+            # Level 1 does not record what the members have dropped, so any of them may still have older records.
             others = sorted(name for name, node in state.members.items() if node != self._machine.hello.node)
             holders = ", ".join(name for name in others if state.history_dropped.get(name, 0) < begin - 1)
             if holders and not accept_gap:
@@ -116,7 +116,7 @@ class EventFeed:
     # A leader's state is ahead of what is committed. It may say that a job is public because of a record that is then
     # lost.
     async def _is_committed(self, state: State, state_index: Index) -> bool:
-        """Wait until all that this state had at that index is committed. False if the state was rebuilt instead."""
+        """Wait until the log is committed up to `state_index`. False if the state was rebuilt meanwhile."""
         while self._machine.state is state and self._machine.settled < state_index:
             await self._next_turn()
         return self._machine.state is state
@@ -167,7 +167,7 @@ class EventFeed:
         return page
 
     async def _shortly_before(self, since: int, low: Index) -> Cursor:
-        """A cursor from `low` on before which all records are older than this time, by binary search."""
+        """Binary search for a cursor, at or after `low`, that skips only records older than `since`."""
         high = self._machine.settled
         while high - low > SEARCH_PRECISION_ENTRIES:
             middle = Index((low + high) // 2)

@@ -47,7 +47,7 @@ class VisibleEvent(NamedTuple):
 
 
 class JobResolver(Protocol):
-    """What is needed to find the job of an event."""
+    """Looks up the job of a run, and what external callers may see."""
 
     def owner_of(self, run: RunId) -> RunOwner | None:
         """The job of a run; None if the run is forgotten or never existed."""
@@ -56,7 +56,7 @@ class JobResolver(Protocol):
         """Whether external callers may know about a job now."""
 
     def is_visible(self, event: Event) -> bool:
-        """Whether they may see an event that is about such a job, but not about a run of it."""
+        """Whether external callers may see an event of a public job that names no run."""
 
 
 class EventFilter:
@@ -108,7 +108,7 @@ def _job_of_event(event: Event) -> RunOwner | None:
 
 
 def known_from(state: State) -> Index:
-    """The first index from which on the job of every run in an event is known."""
+    """The index from which the state knows the job of every run that an event names."""
     oldest = oldest_tombstone(state)
     return Index(1) if oldest is None else Index(oldest.index + 1)
 
@@ -143,7 +143,7 @@ class StateResolver:
         return self._public[job]
 
     # A name whose definition was removed falls back to Default. That may be public although the removed definition was
-    # private. So external callers see such events only if what they are about is visible anyway.
+    # private. So external callers see such an event only while its schedule or its definition is in force.
     def is_visible(self, event: Event) -> bool:
         """See `JobResolver`."""
         if isinstance(event, DefinitionDeclared) and event.definition.visibility is Visibility.PRIVATE:
@@ -166,7 +166,7 @@ class LogResolver:
         self._leaving: tuple[RunId, ...] = ()
 
     def observe(self, event: Event) -> None:
-        """Learn from the next event, and forget runs for which the event before was the last."""
+        """Process the next event. A run is forgotten one call after its last event, which still needs its job."""
         for run in self._leaving:
             self._jobs.pop(run, None)
             self._bound.discard(run)

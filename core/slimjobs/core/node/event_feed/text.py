@@ -19,6 +19,6 @@ def format_event(fields: Mapping[str, Any], *, as_json: bool) -> str:
     if as_json:
         return msgspec.json.encode(fields).decode()
     at = datetime.fromtimestamp(fields["At"] / 1000, UTC).isoformat(timespec="milliseconds")
-    subject = "/".join(fields[key] for key in ("Job", "Id") if key in fields)
+    run = "/".join(fields[key] for key in ("Job", "Id") if key in fields)
     rest = [f"{key}={msgspec.json.encode(value).decode()}" for key, value in fields.items() if key not in _HEAD]
-    return " ".join(filter(None, (fields["Index"], at, fields.get("Cause", ""), fields["Type"], subject, *rest)))
+    return " ".join(filter(None, (fields["Index"], at, fields.get("Cause", ""), fields["Type"], run, *rest)))

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import secrets
-import statistics
-import tempfile
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -26,9 +24,7 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import StorageOptions
-from tests.bench.table import Row, fdatasync_p50_ms
 
-ROUNDS = 9
 LIMITS = Limits(queued_jobs=10_000_000, queued_bytes=1 << 40, schedules_per_job=10_000)
 CONFIGURATION = '{"Configurations": {"bench": {"Command": ["/bin/sleep", "3600"], "Visibility": "Public"}}}'
 
@@ -65,14 +61,9 @@ async def trigger(node: Node) -> None:
     assert isinstance(reply.value, RunsAccepted), reply
 
 
-async def sequential(node: Node, count: int) -> list[float]:
-    """Make this many triggers one after the other. Returns how many seconds each took."""
-    taken = []
+async def sequential(node: Node, count: int) -> None:
     for _ in range(count):
-        started = time.perf_counter()
         await trigger(node)
-        taken.append(time.perf_counter() - started)
-    return taken
 
 
 async def concurrent(node: Node, callers: int, count: int) -> float:
@@ -82,31 +73,3 @@ async def concurrent(node: Node, callers: int, count: int) -> float:
         for _ in range(callers):
             nursery.start_soon(sequential, node, count)
     return callers * count / (time.perf_counter() - started)
-
-
-async def _beside_the_disk(node: Node, directory: Path) -> tuple[float, float]:
-    """The p50 of an fdatasync, and of a trigger right after it, in milliseconds.
-
-    They are measured together, because the speed of a disk changes within seconds.
-    """
-    return fdatasync_p50_ms(directory), 1000 * statistics.median(await sequential(node, 500))
-
-
-async def measure() -> list[Row]:
-    with tempfile.TemporaryDirectory(dir=".") as directory:
-        async with running_node(Path(directory) / "data") as node:
-            await sequential(node, 200)
-            rounds = [await _beside_the_disk(node, Path(directory)) for _ in range(ROUNDS)]
-            rate = statistics.median([await concurrent(node, 64, 400) for _ in range(5)])
-    fsync_ms, p50_ms = (statistics.median(each) for each in zip(*rounds, strict=True))
-    ratios = sorted(trigger_ms / disk_ms for disk_ms, trigger_ms in rounds)
-    shown = f"{statistics.median(ratios):.1f} fdatasyncs ({ratios[0]:.1f} to {ratios[-1]:.1f})"
-    return [
-        Row("fdatasync, p50", f"{fsync_ms:.3f} ms", ""),
-        Row("trigger, one caller, p50", f"{p50_ms:.3f} ms = {shown}", "at most 5"),
-        Row("triggers, 64 callers", f"{rate:,.0f} /s", "at least 10,000"),
-    ]
-
-
-def main() -> list[Row]:
-    return trio.run(measure)

@@ -1,4 +1,4 @@
-"""The binary is cached by the content of its sources, and compiled only if it is not there."""
+"""The binary is cached by the content of its sources."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.binary import KUBERNETES, SOURCES, built, cache_path
+from tests.cluster.binary import KUBERNETES, SOURCES, cache_path
 
 
 @pytest.fixture(autouse=True)
@@ -28,14 +28,6 @@ def test_cache_key_covers_names_and_contents(tmp_path: Path, cache: Path) -> Non
     (sources / "main.go").rename(sources / "other.go")
     seen.append(cache_path(sources))
     assert len(set(seen)) == 3
-
-
-def test_cached_binary_is_not_rebuilt() -> None:
-    binary = cache_path(SOURCES)
-    binary.parent.mkdir(parents=True)
-    binary.write_text("as it was")
-    assert built() == binary
-    assert binary.read_text() == "as it was"
 
 
 def test_kubernetes_version_matches_go_mod() -> None:

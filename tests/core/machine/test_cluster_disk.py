@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from slimjobs.eventlog.raft import Entry, EntryKind, HardState, Index, NodeId, Term
 from slimjobs.eventlog.storage.requests import DiskRequest, DiskResponse, Persist, Persisted, Ticket
-from tests.core.machine.support.cluster_disk import ClusterDisk
+from tests.support.disk import SimulatedDisk
 
 
 def entries(low: int, high: int, term: int = 1) -> list[Entry]:
     return [Entry(Index(index), Term(term), EntryKind.RECORD, b"x") for index in range(low, high + 1)]
 
 
-def disk_with(*requests: DiskRequest) -> ClusterDisk:
-    disk = ClusterDisk(NodeId(1))
+def disk_with(*requests: DiskRequest) -> SimulatedDisk:
+    disk = SimulatedDisk(NodeId(1))
     done(disk, *requests)
     return disk
 
 
-def done(disk: ClusterDisk, *requests: DiskRequest) -> list[DiskResponse]:
+def done(disk: SimulatedDisk, *requests: DiskRequest) -> list[DiskResponse]:
     for request in requests:
         disk.take(request)
     return disk.carry_out(len(requests))
@@ -35,7 +35,7 @@ def test_crash_keeps_prefix_of_pending_write() -> None:
 
 
 def test_full_disk_writes_only_hard_state() -> None:
-    disk = ClusterDisk(NodeId(1), free_bytes=10)
+    disk = SimulatedDisk(NodeId(1), free_bytes=10)
     assert not done(disk, Persist(Ticket(1), entries(1, 1)), Persist(Ticket(2), (), HardState(Term(3))))
     assert disk.hard_state == HardState(Term(3))
     disk.grow(1000)

@@ -46,8 +46,8 @@ from tests.core.machine.support.requests import BIG, run_of, show, trigger
 from tests.core.machine.support.stored_steps import RARE_SNAPSHOTS, accept, three_nodes
 from tests.core.machine.support.stored_world import StoredWorld
 from tests.core.machine.support.timeline import SECOND
-from tests.eventlog.storage.support.simulated_files import SimulatedFiles
 from tests.seeds import seeds
+from tests.support.simulated_files import SimulatedFiles
 
 SEEDS = 2_000 if os.environ.get("SLIMJOBS_SOAK") else 10
 

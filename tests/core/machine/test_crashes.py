@@ -136,8 +136,8 @@ def test_restart_uses_snapshot() -> None:
     for number in range(1, 40):
         world.call(trigger(number))
         world.settle()
-    assert world.disk.published is not None
-    assert world.disk.published.header.index > 100
+    assert world.disk.newest is not None
+    assert world.disk.newest.header.index > 100
     world.crash()
     world.settle()
     world.check()
@@ -149,12 +149,12 @@ def test_refused_snapshot_is_retried() -> None:
     for number in range(1, 10):
         world.call(trigger(number))
         world.settle()
-    assert world.disk.published is None
+    assert world.disk.newest is None
     world.disk.refuses_snapshots = False
     for number in range(10, 20):
         world.call(trigger(number))
         world.settle()
-    assert world.disk.published is not None
+    assert world.disk.newest is not None
     world.crash()
     world.settle()
     world.check()

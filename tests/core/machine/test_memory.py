@@ -21,22 +21,12 @@ from slimjobs.core.orchestrators.kubernetes.object_cache import ObjectCache
 from slimjobs.core.orchestrators.kubernetes.objects import JobObject, PodObject
 from slimjobs.core.orchestrators.kubernetes.outcomes import create_outcome
 from slimjobs.core.orchestrators.kubernetes.phases import summarize_job, summarize_pod
-from slimjobs.core.ports import (
-    Accepted,
-    Create,
-    Effect,
-    Expire,
-    Observation,
-    Outcome,
-    Release,
-    Unobserved,
-)
+from slimjobs.core.ports import Accepted, Create, Effect, Expire, Observation, Outcome, Release, Unobserved
 from slimjobs.core.supervisor.expiries import QUIET_SECONDS
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
 from slimjobs.eventlog.storage.requests import Persist, Persisted
 from slimjobs.projections.state import State
-from tests.core.machine.support.disk import SimulatedDisk
 from tests.core.machine.support.world import DEFAULT, definition
 from tests.core.orchestrators.kubernetes.support.objects import (
     CLUSTER,
@@ -51,6 +41,7 @@ from tests.core.orchestrators.kubernetes.support.objects import (
     pod_json,
     running,
 )
+from tests.support.disk import SimulatedDisk
 
 BATCH_SIZE = 32
 BATCHES = 50
@@ -70,7 +61,7 @@ class LeaderHarness:
     """A node whose disk stores nothing, in a namespace where Jobs succeed and stay."""
 
     def __init__(self) -> None:
-        start, _ = SimulatedDisk().start(seed=1)
+        start = SimulatedDisk().start(seed=1).start
         settings = MachineSettings(limits=Limits(finished_jobs=10_000), snapshot_interval_bytes=WRITABLE_BYTES)
         self.machine = Machine(start, State(), WRITABLE_BYTES, CLUSTER, settings, blank=True)
         self.view = ObjectCache()

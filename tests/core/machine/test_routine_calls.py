@@ -30,11 +30,11 @@ from slimjobs.eventlog.storage.requests import FreeSpace
 from slimjobs.eventlog.transport.hello import PROTOCOL, Hello, PeerConnected
 from tests.core.machine.support.cluster_steps import three_nodes
 from tests.core.machine.support.cluster_world import ClusterWorld, Host
-from tests.core.machine.support.disk import SimulatedDisk
 from tests.core.machine.support.requests import run_of, show, trigger
 from tests.core.machine.support.timeline import MILLISECOND, SECOND
 from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import DEFINITIONS
+from tests.support.disk import SimulatedDisk
 
 NAMES = ("node-0", "node-1", "node-2")
 
@@ -43,10 +43,10 @@ OTHERS = Response | Send | StartEffect | StartScaling | Observe | LogMessage | S
 
 
 def test_founder_with_fast_disk_adds_peers() -> None:
-    disk = SimulatedDisk(1 << 30)
-    start, state = disk.start(seed=1)
+    disk = SimulatedDisk()
+    start, state, blank = disk.start(seed=1)
     settings = MachineSettings(name="node-0", peers={name: f"{name}:1" for name in NAMES}, version="1")
-    machine = Machine(start, state, disk.writable_bytes, "c1", settings, disk.blank)
+    machine = Machine(start, state, disk.writable_bytes, "c1", settings, blank)
     now = Now(1_700_000_000_000, 1_003_000_000)
     wakes: list[int | None] = []
 
@@ -61,7 +61,7 @@ def test_founder_with_fast_disk_adds_peers() -> None:
 
     def write_all() -> None:
         while disk.pending:
-            if (response := disk.carry_out()) is not None:
+            for response in disk.carry_out():
                 turn(response)
 
     turn(Started())

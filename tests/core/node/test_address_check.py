@@ -15,7 +15,7 @@ from slimjobs.projections.snapshot import restore, snapshot_frames
 from tests.compatibility.samples.states import folded, records
 from tests.core.node.support.directories import PEERS, directory, no_op, node_in
 from tests.eventlog.storage.support.entries import append, opened, state
-from tests.eventlog.storage.support.simulated_files import SimulatedFiles
+from tests.support.simulated_files import SimulatedFiles
 
 NEW = [[ClusterFounded("c1", checks_peer_addresses=True), LevelRaised(2)]]
 UPGRADED = [[ClusterFounded("c1")], [LevelRaised(2)]]

@@ -15,7 +15,7 @@ from slimjobs.eventlog.storage.errors import DiskFailed
 from slimjobs.eventlog.storage.store import StorageOptions
 from tests.core.node.support.directories import PEERS, directory, no_op, node_in
 from tests.eventlog.storage.support.entries import opened
-from tests.eventlog.storage.support.simulated_files import SimulatedFiles
+from tests.support.simulated_files import SimulatedFiles
 
 
 def founding(index: int, cluster: str, cause: str) -> Entry:

@@ -15,7 +15,7 @@ from slimjobs.eventlog.storage.identity import IDENTITY
 from slimjobs.eventlog.storage.slots import MARKER
 from slimjobs.eventlog.storage.store import Storage
 from tests.eventlog.storage.support.entries import append, entries, frames_of, log_of, opened, snapshot, state
-from tests.eventlog.storage.support.simulated_files import SimulatedFiles
+from tests.support.simulated_files import SimulatedFiles
 
 LAST = 24
 PROVEN = 22

@@ -20,8 +20,8 @@ from slimjobs.eventlog.storage.requests import ChunkSaved, SnapshotInstalled, Sn
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from tests.eventlog.storage.support.entries import INCARNATION, entry, frames_of, header, snapshot, snapshot_file, state
-from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
 from tests.seeds import seeds
+from tests.support.simulated_files import PowerLost, SimulatedFiles
 
 SEEDS = 12_000 if os.environ.get("SLIMJOBS_SOAK") else 300
 RESTARTS = 12

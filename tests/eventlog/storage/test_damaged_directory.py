@@ -30,7 +30,7 @@ from tests.eventlog.storage.support.entries import (
     snapshot,
     state,
 )
-from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
+from tests.support.simulated_files import PowerLost, SimulatedFiles
 
 SEGMENT = "segment-000000000001.log"
 

@@ -57,7 +57,7 @@ from tests.eventlog.storage.support.entries import (
     snapshot_file,
     state,
 )
-from tests.eventlog.storage.support.simulated_files import SimulatedFiles
+from tests.support.simulated_files import SimulatedFiles
 from tests.timing import HANG_SECONDS
 
 OPTIONS = StorageOptions(segment_bytes=4096)

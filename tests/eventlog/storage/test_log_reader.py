@@ -15,7 +15,7 @@ from slimjobs.eventlog.storage.log_reader import LogReader, read_log
 from slimjobs.eventlog.storage.segments import SegmentScan, segment_names
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from tests.eventlog.storage.support.entries import INCARNATION, append, entries, opened, snapshot, state
-from tests.eventlog.storage.support.simulated_files import SimulatedFiles
+from tests.support.simulated_files import SimulatedFiles
 
 OPTIONS = StorageOptions(segment_bytes=4096)
 

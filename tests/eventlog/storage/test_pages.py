@@ -13,7 +13,7 @@ from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, Page
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from tests.eventlog.storage.support.entries import append, entries, install, opened, snapshot, state
-from tests.eventlog.storage.support.simulated_files import SimulatedFiles
+from tests.support.simulated_files import SimulatedFiles
 
 
 class Reader:

@@ -21,7 +21,7 @@ from tests.eventlog.storage.support.entries import (
     snapshot,
     state,
 )
-from tests.eventlog.storage.support.simulated_files import SimulatedFiles
+from tests.support.simulated_files import SimulatedFiles
 
 LARGE_SEGMENTS = StorageOptions(segment_bytes=64 * 1024)
 FIRST = "segment-000000000001.log"

@@ -13,7 +13,7 @@ from slimjobs.eventlog.storage.store import Storage
 from slimjobs.eventlog.storage.writer import SEGMENT_BYTES
 from tests.eventlog.storage.support.entries import INCARNATION, header
 from tests.eventlog.storage.support.filling import MIB, open_storage, take_snapshot, write
-from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
+from tests.support.simulated_files import PowerLost, SimulatedFiles
 
 
 @pytest.fixture(autouse=True)

@@ -16,7 +16,7 @@ from slimjobs.eventlog.storage.snapshots import snapshot_indices, snapshot_name
 from slimjobs.eventlog.storage.store import StorageOptions
 from slimjobs.eventlog.storage.worker import DiskWorker
 from tests.eventlog.storage.support.entries import append, entries, install, opened, snapshot, state
-from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
+from tests.support.simulated_files import PowerLost, SimulatedFiles
 
 DAY = 86_400
 

@@ -9,7 +9,7 @@ import pytest
 from slimjobs.eventlog.storage.errors import Damage
 from slimjobs.eventlog.storage.slots import HARD_STATE, MARKER, SLOT_OFFSETS
 from tests.eventlog.storage.support.entries import append, entries, entry, opened, state
-from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
+from tests.support.simulated_files import PowerLost, SimulatedFiles
 
 
 def voted(votes: int) -> SimulatedFiles:

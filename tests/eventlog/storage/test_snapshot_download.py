@@ -33,7 +33,7 @@ from tests.eventlog.storage.support.entries import (
     snapshot_file,
     state,
 )
-from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
+from tests.support.simulated_files import PowerLost, SimulatedFiles
 
 NAME = "snapshot-00000000000000000100.snap"
 HUNDRED = Index(100)

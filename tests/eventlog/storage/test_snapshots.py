@@ -15,7 +15,7 @@ from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.snapshots import FRAME_BYTES, SnapshotReader
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from tests.eventlog.storage.support.entries import append, entries, frames_of, header, opened, snapshot, state
-from tests.eventlog.storage.support.simulated_files import SimulatedFiles
+from tests.support.simulated_files import SimulatedFiles
 
 NAME = "snapshot-00000000000000000005.snap"
 DAY = 86_400

@@ -26,7 +26,7 @@ from slimjobs.eventlog.storage.worker import DiskWorker
 from slimjobs.eventlog.storage.writer import SEGMENT_BYTES
 from tests.eventlog.storage.support.entries import INCARNATION, state
 from tests.eventlog.storage.support.filling import MIB, PAYLOAD, open_storage, take_snapshot, write
-from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
+from tests.support.simulated_files import PowerLost, SimulatedFiles
 
 
 def with_history():

@@ -12,7 +12,7 @@ from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from slimjobs.eventlog.storage.worker import DiskWorker
 from tests.eventlog.storage.support.entries import entries
-from tests.eventlog.storage.support.simulated_files import SimulatedFiles
+from tests.support.simulated_files import SimulatedFiles
 
 OPTIONS = StorageOptions(segment_bytes=10_000, retention=Retention(bytes=1 << 30))
 EACH_BYTES = 3000

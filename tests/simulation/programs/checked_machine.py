@@ -20,10 +20,10 @@ from slimjobs.eventlog.raft.messages import VoteRequest, VoteResponse
 from slimjobs.eventlog.storage.requests import Persist
 from slimjobs.eventlog.transport.hello import NO_BACKUP, BackupMark
 from slimjobs.projections.state import State
-from tests.core.machine.support.cluster_disk import ClusterDisk, SnapshotFile
 from tests.core.machine.support.cluster_world import ROUND_TRIP_NS
 from tests.core.machine.support.consistency_checker import raft_of
 from tests.simulation.programs.process import current_process
+from tests.support.disk import SimulatedDisk, SnapshotFile
 
 MAX_TURNS_PER_INSTANT = 20_000
 
@@ -45,7 +45,7 @@ class CheckedMachine(Machine):
     ) -> None:
         super().__init__(start, state, free_bytes, founding_id, settings, blank, cluster, backup, checks_addresses)
         self.id: NodeId = start.id
-        self.expected_log = ClusterDisk(start.id)
+        self.expected_log = SimulatedDisk(start.id)
         self._timeout_seconds = settings.request_timeout_seconds
         self._held: list[Input] = []
         self._suspended_since: int | None = None

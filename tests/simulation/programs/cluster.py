@@ -27,12 +27,12 @@ from slimjobs.eventlog.storage.retention import Retention
 from tests.core.machine.support.client_checker import ClientChecker
 from tests.core.machine.support.consistency_checker import ConsistencyChecker, raft_of
 from tests.core.machine.support.stored_disk import OPTIONS
-from tests.eventlog.storage.support.simulated_files import PowerLost
 from tests.simulation.programs.histories import AgingFiles, Histories
 from tests.simulation.programs.network import SimulatedNetwork
 from tests.simulation.programs.process import NodeProcess
 from tests.simulation.programs.server import Objects, OrchestratorServer
 from tests.simulation.programs.trace import ProgramTrace
+from tests.support.simulated_files import PowerLost
 
 NAMES: Final = ("node-0", "node-1", "node-2")
 CAPS: Final = {"fib": 2, "web": 1}

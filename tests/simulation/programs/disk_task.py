@@ -18,9 +18,9 @@ from slimjobs.eventlog.storage.requests import DiskRequest, DiskResponse, Snapsh
 from slimjobs.eventlog.storage.snapshots import SnapshotReader, snapshot_indices
 from slimjobs.eventlog.storage.store import Storage
 from slimjobs.eventlog.storage.worker import DiskWorker
-from tests.core.machine.support.cluster_disk import SnapshotFile
-from tests.eventlog.storage.support.simulated_files import PowerLost
 from tests.simulation.programs.process import current_process
+from tests.support.disk import SnapshotFile
+from tests.support.simulated_files import PowerLost
 
 MAX_BATCH = 100
 

@@ -18,7 +18,7 @@ from slimjobs.projections.history.statistics import DAY_MS
 from slimjobs.projections.history.views import HistoryCondition
 from tests.core.machine.support.invariants import Invariant
 from tests.core.node.history.support.oracle import assert_equals_fold, fold_runs
-from tests.eventlog.storage.support.simulated_files import SimulatedFiles
+from tests.support.simulated_files import SimulatedFiles
 
 
 class AgingFiles(SimulatedFiles):

@@ -20,7 +20,7 @@ from slimjobs.core.node.program import Node
 from slimjobs.core.node.startup import open_machine
 from slimjobs.deploy.server.assembly import machine_settings
 from slimjobs.deploy.server.peering import create_transport
-from tests.eventlog.storage.support.simulated_files import SimulatedFiles
+from tests.support.simulated_files import SimulatedFiles
 
 if TYPE_CHECKING:
     from tests.simulation.programs.checked_machine import CheckedMachine

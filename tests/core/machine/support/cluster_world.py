@@ -58,7 +58,6 @@ from slimjobs.eventlog.storage.requests import InstallSnapshot, PublishSnapshot,
 from slimjobs.eventlog.transport.hello import NO_BACKUP, Hello
 from slimjobs.projections.queues.restrictions import needed_now
 from tests.core.machine.support.client_checker import ClientChecker
-from tests.core.machine.support.cluster_disk import ClusterDisk
 from tests.core.machine.support.consistency_checker import ConsistencyChecker, raft_of
 from tests.core.machine.support.discovery import SimulatedDiscovery
 from tests.core.machine.support.invariants import Invariant
@@ -66,6 +65,7 @@ from tests.core.machine.support.network import Endpoint, MessageNetwork
 from tests.core.machine.support.shared_orchestrator import SharedOrchestrator
 from tests.core.machine.support.timeline import MILLISECOND, SECOND, Timeline
 from tests.core.machine.support.world import DEFAULT
+from tests.support.disk import SimulatedDisk
 
 EPOCH_MS = 1_700_000_000_000
 TOKENS_PER_GENERATION = 1_000_000
@@ -113,7 +113,7 @@ class Host:
     client of the event feed could read here.
     """
 
-    def __init__(self, name: str, disk: ClusterDisk, clock: HostClock, settings: MachineSettings) -> None:
+    def __init__(self, name: str, disk: SimulatedDisk, clock: HostClock, settings: MachineSettings) -> None:
         self.name = name
         self.disk = disk
         self.clock = clock
@@ -205,9 +205,9 @@ class ClusterWorld:
         """The orchestrator that all nodes share."""
         return SharedOrchestrator(caps)
 
-    def new_disk(self) -> ClusterDisk:
+    def new_disk(self) -> SimulatedDisk:
         """An empty disk. It is a new node."""
-        return ClusterDisk(self.next_node_id())
+        return SimulatedDisk(self.next_node_id())
 
     def next_node_id(self) -> NodeId:
         """The id of a new node."""

@@ -20,10 +20,10 @@ from slimjobs.projections.snapshot import state_hash
 from slimjobs.projections.state import State
 from slimjobs.projections.views import RunStatus
 from tests.core.machine.support.audit_checker import AuditChecker
-from tests.core.machine.support.cluster_disk import ClusterDisk, SnapshotFile
 from tests.core.machine.support.cluster_log_checker import ClusterLogChecker
 from tests.core.machine.support.invariants import CheckCounter, Invariant
 from tests.core.machine.support.schedule_checker import ScheduleChecker
+from tests.support.disk import SimulatedDisk, SnapshotFile
 
 
 def raft_of(machine: Machine) -> Raft:
@@ -67,7 +67,7 @@ class ConsistencyChecker:
         """The latest committed membership."""
         return self.memberships[-1]
 
-    def check_node(self, machine: Machine, disk: ClusterDisk, generation: int) -> None:
+    def check_node(self, machine: Machine, disk: SimulatedDisk, generation: int) -> None:
         """Check a node after a call. `generation` numbers its processes."""
         raft = raft_of(machine)
         if raft.role is Role.LEADER:
@@ -80,7 +80,7 @@ class ConsistencyChecker:
             self._commits[raft.id, generation] = raft.commit
         self._check_state(machine.state, raft)
 
-    def _take(self, raft: Raft, disk: ClusterDisk, before: Index) -> None:
+    def _take(self, raft: Raft, disk: SimulatedDisk, before: Index) -> None:
         """Compare the node's newly committed entries with `entries`, and add those that no other node had committed."""
         for index in range(before + 1, raft.commit + 1):
             self.checked.count(Invariant.SAME_STATE)

@@ -35,7 +35,7 @@ from tests.core.machine.support.cluster_world import Host
 from tests.core.machine.support.stored_disk import OPTIONS, StoredDisk
 from tests.core.machine.support.stored_world import StoredWorld
 from tests.core.machine.support.timeline import MILLISECOND
-from tests.eventlog.storage.support.simulated_files import SimulatedFiles
+from tests.support.simulated_files import SimulatedFiles
 
 MAX_ARGUMENT_LENGTH: Final = 20_000
 STEPS: Final = 14

@@ -24,9 +24,9 @@ from slimjobs.eventlog.storage.snapshots import SnapshotReader
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from slimjobs.eventlog.storage.worker import DiskWorker
 from slimjobs.projections.snapshot import restore
-from tests.core.machine.support.cluster_disk import ClusterDisk, SnapshotFile, StartupState
 from tests.core.machine.support.timeline import SECOND, Timeline
-from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
+from tests.support.disk import SimulatedDisk, SnapshotFile, StartupState
+from tests.support.simulated_files import PowerLost, SimulatedFiles
 
 PAGE_BYTES: Final = 32 * 1024
 OPTIONS: Final = StorageOptions(segment_bytes=(1 << 20) + (1 << 18), retention=Retention(bytes=3 << 20))
@@ -38,7 +38,7 @@ def incarnation_of(node: NodeId) -> str:
     return f"{node:015x}{'0' * 17}"
 
 
-class StoredDisk(ClusterDisk):
+class StoredDisk(SimulatedDisk):
     """`files` outlive every process. `mint` gives the id of the node that a new directory here will be."""
 
     def __init__(self, mint: Callable[[], NodeId], timeline: Timeline, rng: Random) -> None:

@@ -19,7 +19,7 @@ from slimjobs.eventlog.storage.snapshots import snapshot_indices
 from tests.core.machine.support.cluster_world import ClusterWorld, Host
 from tests.core.machine.support.stored_disk import StoredDisk
 from tests.core.machine.support.timeline import MILLISECOND
-from tests.eventlog.storage.support.simulated_files import PowerLost
+from tests.support.simulated_files import PowerLost
 
 
 class StoredWorld(ClusterWorld):

@@ -55,13 +55,21 @@ from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId, run_id_text
 from slimjobs.eventlog.raft import EntryKind
+from slimjobs.eventlog.storage.requests import (
+    DiscardSnapshot,
+    DiskResponse,
+    Load,
+    Persist,
+    PublishSnapshot,
+    SnapshotRefused,
+)
 from slimjobs.projections.fold import apply
 from slimjobs.projections.snapshot import state_hash
 from slimjobs.projections.state import State
 from slimjobs.projections.views import RunDetail, RunPage, RunStatus
 from tests.core.decide.support.log_checker import LogChecker
-from tests.core.machine.support.disk import SimulatedDisk
 from tests.core.machine.support.orchestrator import SimulatedOrchestrator
+from tests.support.disk import SimulatedDisk
 
 FINAL = frozenset({RunStatus.SUCCEEDED, RunStatus.FAILED})
 FOUNDING_ID = "c1"
@@ -95,7 +103,7 @@ class World:
     ) -> None:
         self.settings = settings or MachineSettings()
         self.definitions = {"default": DEFAULT, **definitions}
-        self.disk = SimulatedDisk(free_bytes)
+        self.disk = SimulatedDisk(free_bytes=free_bytes, kept=1)
         caps = {name: each.number_parallel_job for name, each in definitions.items()}
         self.orchestrator = SimulatedOrchestrator(caps)
         self.generation = 0
@@ -120,8 +128,8 @@ class World:
     def boot(self) -> None:
         """Start the node from what is durable, and propose its configuration, as after every start."""
         self.generation += 1
-        start, state = self.disk.start(seed=self.generation)
-        self.machine = Machine(start, state, self.disk.writable_bytes, FOUNDING_ID, self.settings, self.disk.blank)
+        start, state, blank = self.disk.start(seed=self.generation)
+        self.machine = Machine(start, state, self.disk.writable_bytes, FOUNDING_ID, self.settings, blank)
         self.turn(Started())
         declared = {name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in self.definitions.items()}
         self.call(Configure(declared))
@@ -131,7 +139,9 @@ class World:
 
         `kept` pending disk requests become durable all the same.
         """
-        self.disk.lose_power(kept)
+        for _ in range(kept):
+            self._carry_out()
+        self.disk.lose_power()
         self.pending_requests.clear()
         self.output_reads.clear()
         self.deliveries.clear()
@@ -158,8 +168,8 @@ class World:
                     self.watch_number = watch
                     self.orchestrator.begin_watch(watch)
                 case SaveSnapshot():
-                    if (refused := self.disk.write(output)) is not None:
-                        self.turn(refused)
+                    if isinstance(written := self.disk.write(output), SnapshotRefused):
+                        self.turn(written)
                 case WakeAt(monotonic_ns):
                     self.wake_at = monotonic_ns
                 case LogMessage(text):
@@ -167,6 +177,7 @@ class World:
                 case Send() | Stop():
                     raise AssertionError(f"a lone voter has no use for {output}")
                 case _:
+                    assert isinstance(output, Persist | Load | PublishSnapshot | DiscardSnapshot), output
                     self.disk.take(output)
 
     def list_services(self, *services: ObservedService) -> None:
@@ -253,9 +264,14 @@ class World:
 
     def write(self) -> None:
         """Let the disk carry out its first pending request."""
-        response = self.disk.carry_out()
-        if response is not None:
+        for response in self._carry_out():
             self.turn(response)
+
+    def _carry_out(self) -> list[DiskResponse]:
+        assert not self.disk.is_full, "the machine writes what does not fit"
+        responses = self.disk.carry_out()
+        assert not any(isinstance(each, SnapshotRefused) for each in responses), "an unwritten snapshot is published"
+        return responses
 
     def arrive(self, sent: InFlight) -> None:
         """Let a request arrive at the orchestrator, however late."""

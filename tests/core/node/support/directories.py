@@ -9,7 +9,7 @@ from slimjobs.eventlog.raft import Entry, EntryKind, Index, Term
 from slimjobs.eventlog.storage.store import Storage
 from slimjobs.projections.state import State
 from tests.eventlog.storage.support.entries import append, opened, state
-from tests.eventlog.storage.support.simulated_files import SimulatedFiles
+from tests.support.simulated_files import SimulatedFiles
 
 PEERS = MachineSettings(name="b", peers={"a": "a:1", "b": "b:1", "c": "c:1"})
 

@@ -8,7 +8,7 @@ from slimjobs.eventlog.raft.types import Entry, EntryKind, HardState, Index, Mem
 from slimjobs.eventlog.storage.files import Files
 from slimjobs.eventlog.storage.requests import ChunkSaved, SnapshotHeader, SnapshotInstalled
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
-from tests.eventlog.storage.support.simulated_files import SimulatedFiles
+from tests.support.simulated_files import SimulatedFiles
 
 INCARNATION = "0123456789abcdef" * 2
 OTHER_INCARNATION = "fedcba9876543210" * 2

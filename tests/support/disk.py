@@ -1,7 +1,7 @@
-"""An in-memory disk for a node of a cluster, with snapshots of its own and of other nodes, and with torn writes.
+"""An in-memory disk that serves a machine's requests, with snapshots and torn writes.
 
 Requests are carried out in order. A crash loses those that are pending, except for what `lose_power` lets through. A
-wiped disk is another node.
+wiped disk is another node. This disk replaces the storage; `SimulatedFiles` replaces the file system below a real one.
 """
 
 from __future__ import annotations
@@ -51,6 +51,8 @@ from slimjobs.eventlog.storage.requests import (
 from slimjobs.projections.snapshot import restore
 from slimjobs.projections.state import State
 
+ONLY_NODE = NodeId(1)
+
 
 class SnapshotFile(msgspec.Struct, frozen=True):
     """A snapshot file."""
@@ -71,13 +73,14 @@ class StartupState(NamedTuple):
     blank: bool
 
 
-class ClusterDisk:
+class SimulatedDisk:
     """`pending`: requests that are not carried out yet. `view`: the log as it will be after them.
 
     The newest `kept` snapshots stay published. `refused`: the indices of snapshots that could not be written.
+    `history`: every entry that ever became durable.
     """
 
-    def __init__(self, node: NodeId, free_bytes: int = 1 << 30, kept: int = 2) -> None:
+    def __init__(self, node: NodeId = ONLY_NODE, free_bytes: int = 1 << 30, kept: int = 2) -> None:
         self.node = node
         self.writable_bytes = free_bytes
         self.kept = kept
@@ -85,6 +88,7 @@ class ClusterDisk:
         self.pending: deque[DiskRequest] = deque()
         self.view: dict[Index, Entry] = {}
         self.log: dict[Index, Entry] = {}
+        self.history: dict[Index, Entry] = {}
         self.hard_state = HardState()
         self.published: dict[Index, SnapshotFile] = {}
         self._written: dict[Index, SnapshotFile] = {}
@@ -165,6 +169,7 @@ class ClusterDisk:
         if persist.restart_after is not None:
             assert persist.restart_after in self.published, "the log restarts behind a snapshot that is not there"
         change(self.log, persist)
+        self.history.update((entry.index, entry) for entry in persist.entries)
         self.writable_bytes -= size_of(persist.entries)
 
     def read_settled(self, low: Index, high: Index) -> list[Entry]:

@@ -10,16 +10,15 @@ import socket
 import subprocess
 import sysconfig
 import tempfile
-import threading
 import time
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 from prometheus_client.parser import text_string_to_metric_families
 
 from tests.compatibility.releases import differences
+from tests.support.mock_server import MockHandler, MockServer
 
 TIMEOUT_SECONDS = 60
 POLL_SECONDS = 0.05
@@ -264,40 +263,18 @@ def runner_address():
         yield f"unix:{directory}/runner.sock"
 
 
-class _QuietHandler(BaseHTTPRequestHandler):
-    def handle(self):
-        with suppress(ConnectionError):  # the client was killed at the end of its test
-            super().handle()
-
-    def log_message(self, *_):
-        """Keep requests out of the test output."""
-
-
-@contextmanager
-def _http_server(handler):
-    with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
-        thread = threading.Thread(target=server.serve_forever, args=[POLL_SECONDS])
-        thread.start()
-        try:
-            yield f"http://127.0.0.1:{server.server_port}"
-        finally:
-            server.shutdown()
-            thread.join()
-
-
 @contextmanager
 def webhook_receiver(status=204):
     """A loopback server for notifications. Yields its URL, and the bodies that it has received by their ids."""
     received = {}
 
-    class Handler(_QuietHandler):
+    class Handler(MockHandler):
         def do_POST(self):
-            received[self.headers["webhook-id"]] = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-            self.send_response(status)
-            self.end_headers()
+            received[self.headers["webhook-id"]] = json.loads(self.read_body())
+            self.respond(status)
 
-    with _http_server(Handler) as url:
-        yield url, received
+    with MockServer(Handler).running() as server:
+        yield server.url, received
 
 
 @contextmanager
@@ -305,26 +282,11 @@ def forbidding_server():
     """A loopback server that responds with a Kubernetes 403. Yields its URL and the (path, headers) of its requests."""
     requests = []
 
-    class Handler(_QuietHandler):
+    class Handler(MockHandler):
         def do_GET(self):
             requests.append((self.path, self.headers))
-            body = json.dumps({"kind": "Status", "status": "Failure", "reason": "Forbidden", "code": 403}).encode()
-            self.send_response(403)
-            self.send_header("Content-Type", "application/json")
-            self.send_header("Content-Length", str(len(body)))
-            self.end_headers()
-            self.wfile.write(body)
+            body = {"kind": "Status", "status": "Failure", "reason": "Forbidden", "code": 403}
+            self.respond(403, body, {"Content-Type": "application/json"})
 
-    with _http_server(Handler) as url:
-        yield url, requests
-
-
-def write_kubeconfig(file, url):
-    kubeconfig = {
-        "current-context": "test",
-        "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
-        "clusters": [{"name": "test", "cluster": {"server": url}}],
-        "users": [{"name": "test", "user": {"token": "test"}}],
-    }
-    file.write_text(json.dumps(kubeconfig))
-    return file
+    with MockServer(Handler).running() as server:
+        yield server.url, requests

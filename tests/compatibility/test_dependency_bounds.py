@@ -13,8 +13,9 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 from packaging.version import Version
 
-from tests.compatibility.public_surface import Installation, forbidding_server, json_lines, wait_for, write_kubeconfig
+from tests.compatibility.public_surface import Installation, forbidding_server, json_lines, wait_for
 from tests.compatibility.releases import ARCHIVES, differences
+from tests.support.api_server import write_kubeconfig
 
 ROOT = Path(__file__).parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())

@@ -12,8 +12,9 @@ import pytest
 
 from tests.compatibility.openapi_changes import breaking_changes
 from tests.compatibility.openapi_client import ReleasedClient
-from tests.compatibility.public_surface import SLIMJOBS, forbidding_server, json_lines, wait_for, write_kubeconfig
+from tests.compatibility.public_surface import SLIMJOBS, forbidding_server, json_lines, wait_for
 from tests.compatibility.releases import FIRST_RELEASE, RELEASES, differences
+from tests.support.api_server import write_kubeconfig
 
 pytestmark = pytest.mark.parametrize("release", RELEASES, ids=str)
 

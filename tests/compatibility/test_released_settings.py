@@ -22,10 +22,10 @@ from tests.compatibility.public_surface import (
     shifted_clock,
     wait_for,
     webhook_receiver,
-    write_kubeconfig,
 )
 from tests.compatibility.releases import FIRST_RELEASE, RELEASES, Archive
 from tests.compatibility.runner_limits import RUNNER_JOBS, assert_runner_limits
+from tests.support.api_server import write_kubeconfig
 
 JOBS = json.dumps({"Configurations": {"blocked": {"Command": ["true"], "DependsOn": ["absent"]}}})
 # The label of each limit in `slimfaas_jobs_limit`, and a value that is not its default.

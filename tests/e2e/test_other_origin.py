@@ -1,13 +1,13 @@
 """A page of another origin in a real browser, whose user is an internal caller."""
 
-import threading
 from functools import partial
-from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from http.server import SimpleHTTPRequestHandler
 
 import pytest
 
 from tests.deploy.support.nodes import node, until
 from tests.e2e.dashboard.support.browser import chromium
+from tests.support.mock_server import MockServer
 
 JOBS = {"open": {"Command": ["sleep", "600"]}, "secret": {"Command": ["true"], "Visibility": "Private"}}
 SEND = "([url, options]) => fetch(url, options).then((response) => response.type, () => 'blocked')"
@@ -16,12 +16,8 @@ SEND = "([url, options]) => fetch(url, options).then((response) => response.type
 @pytest.fixture
 def other_port(tmp_path):
     (tmp_path / "site").mkdir()
-    with ThreadingHTTPServer(
-        ("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=tmp_path / "site")
-    ) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+    with MockServer(partial(SimpleHTTPRequestHandler, directory=tmp_path / "site")).running() as server:
         yield server.server_port
-        server.shutdown()
 
 
 def test_other_origin_neither_reads_nor_acts(tmp_path, other_port):

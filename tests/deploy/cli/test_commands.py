@@ -8,10 +8,8 @@ import signal
 import socket
 import subprocess
 import sys
-import threading
 from collections.abc import Iterator
 from datetime import datetime
-from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from typing import ClassVar
 
@@ -34,7 +32,7 @@ from tests.deploy.support.nodes import (
     slimjobs,
     until,
 )
-from tests.mock_server import MockServer
+from tests.support.mock_server import MockHandler, MockServer
 
 DEFINITIONS: Definitions = {
     "echo": {"Command": ["/bin/echo", "said:"]},
@@ -705,32 +703,22 @@ def test_invalid_url_is_bad_usage(url: str) -> None:
     assert (result.returncode, result.stderr) == (2, f"slimjobs: --url must be http://HOST:PORT, not '{url}'\n")
 
 
-class _OtherServer(BaseHTTPRequestHandler):
+class _OtherServer(MockHandler):
     """A web server that knows nothing of jobs. It responds to everything, and records the tokens that it gets."""
 
     tokens: ClassVar[list[str | None]] = []
 
     def do_GET(self) -> None:
         self.tokens.append(self.headers["Authorization"])
-        self.send_response(200)
-        self.send_header("Content-Length", "5")
-        self.end_headers()
-        self.wfile.write(b"hello")
-
-    def log_message(self, format: str, *args: object) -> None:
-        """Log nothing."""
+        self.respond(200, b"hello")
 
 
 @pytest.fixture
 def other_server(request: pytest.FixtureRequest) -> Iterator[str]:
     """The URL of a server that is not ours."""
     _OtherServer.tokens.clear()
-    with MockServer(getattr(request, "param", _OtherServer)) as server:
-        thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01})
-        thread.start()
-        yield f"http://127.0.0.1:{server.server_port}"
-        server.shutdown()
-        thread.join()
+    with MockServer(getattr(request, "param", _OtherServer)).running() as server:
+        yield server.url
 
 
 @pytest.mark.slow
@@ -752,7 +740,7 @@ class _WithoutOutputs(_OtherServer):
     paths: ClassVar[list[str]] = []
 
     def do_POST(self) -> None:
-        self.rfile.read(int(self.headers["Content-Length"]))
+        self.read_body()
         self.respond(202, {"Id": "a" * 16})
 
     def do_GET(self) -> None:
@@ -765,13 +753,7 @@ class _WithoutOutputs(_OtherServer):
             self.respond(200, {"Status": "Succeeded", "Attempts": 1, "Reason": "", "Events": [], "Why": []})
 
     def respond(self, status: int, body: object, kind: str = "application/json") -> None:
-        content = json.dumps(body).encode()
-        self.send_response(status)
-        self.send_header("Content-Type", kind)
-        self.send_header("Content-Length", str(len(content)))
-        self.send_header("X-SlimFaas-Index", "1")
-        self.end_headers()
-        self.wfile.write(content)
+        super().respond(status, body, {"Content-Type": kind, "X-SlimFaas-Index": "1"})
 
 
 @pytest.mark.slow

@@ -7,9 +7,7 @@ import os
 import shutil
 import socket
 import subprocess
-import threading
 from contextlib import contextmanager
-from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
@@ -20,6 +18,7 @@ from slimjobs.core.node.backups.folder import NAME
 from slimjobs.eventlog.storage.directory import UNFINISHED_RECOVERY
 from slimjobs.projections.history.views import HistoryGap, HistoryStart
 from tests.deploy.support.nodes import SLIMJOBS, environment, node, slimjobs, started, until
+from tests.support.mock_server import MockHandler, MockServer
 
 JOBS = {
     "fail": {"Command": ["/bin/sh", "-c", "echo it broke; exit 3"], "BackoffLimit": 0, "TtlSecondsAfterFinished": 0},
@@ -94,18 +93,12 @@ def contents(directory):
 def service_that_sends(content):
     """The URL of a server that answers like a node, with these bytes."""
 
-    class Handler(BaseHTTPRequestHandler):
+    class Handler(MockHandler):
         def do_GET(self):
             self.wfile.write(b"HTTP/1.0 200 OK\r\nX-SlimFaas-Index: 1\r\n\r\n" + content)
 
-    with HTTPServer(("127.0.0.1", 0), Handler) as server:
-        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
-        thread.start()
-        try:
-            yield f"http://127.0.0.1:{server.server_port}"
-        finally:
-            server.shutdown()
-            thread.join()
+    with MockServer(Handler).running() as server:
+        yield server.url
 
 
 def test_everything_is_back_after_all_volumes_are_lost(original, backup, tmp_path):

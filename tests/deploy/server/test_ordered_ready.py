@@ -6,9 +6,10 @@ from slimjobs.client.errors import RequestRefused
 from slimjobs.core.configuration.stateful_set import StatefulSet, pods_after
 from slimjobs.core.orchestrators.kubernetes.namespace_pods import MAX_STALE_SECONDS, NamespacePod, NamespacePods
 from tests.cluster.components import free_ports
-from tests.core.orchestrators.kubernetes.support.api_server import FORBIDDEN, SILENCE, CannedResponse, api, stateful_set
+from tests.core.orchestrators.kubernetes.support.clients import api
 from tests.deploy.support.nodes import connect, until
 from tests.deploy.support.pods import pod
+from tests.support.api_server import FORBIDDEN, SILENCE, CannedResponse, stateful_set
 
 __all__ = ["api"]
 
@@ -39,7 +40,6 @@ def test_pods_are_known_only_while_the_watch_is_alive():
 )
 def test_leaderless_pod_is_ready_only_to_get_later_pods(policy, running, is_ready, api, tmp_path):
     def respond(request):
-        api.requests.append(request)
         if request.path.endswith("/statefulsets/slimjobs"):
             return stateful_set(podManagementPolicy=policy)
         if "/pods" not in request.path:
@@ -52,7 +52,7 @@ def test_leaderless_pod_is_ready_only_to_get_later_pods(policy, running, is_read
             for each in running
         ]
         listed = CannedResponse(200, {"metadata": {"resourceVersion": "1"}, "items": pods})
-        return SILENCE if "watch=" in request.path else listed
+        return SILENCE if "watch" in request.query else listed
 
     api.respond = respond
     http_port, peer_port = free_ports(2)
@@ -65,7 +65,7 @@ def test_leaderless_pod_is_ready_only_to_get_later_pods(policy, running, is_read
         "SlimData__Port": str(peer_port),
     }
     with pod("slimjobs-1", tmp_path / "data", api.service_account, api.environment, **settings):
-        until(lambda: any("/pods" in each.path and "watch=" in each.path for each in api.requests), "pods are watched")
+        until(lambda: any("/pods" in each.path and "watch" in each.query for each in api.requests), "pods are watched")
         client = connect(f"http://127.0.0.1:{http_port}")
         if is_ready:
             assert client.request("GET", "/ready").status == 200

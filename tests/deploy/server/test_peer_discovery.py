@@ -14,9 +14,10 @@ from slimjobs.core.node.host import detect_environment
 from slimjobs.core.orchestrators.kubernetes.stateful_sets import Timeouts
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.peer_discovery import find_peers
-from tests.core.orchestrators.kubernetes.support.api_server import FORBIDDEN, ApiServer, api, not_found, stateful_set
+from tests.core.orchestrators.kubernetes.support.clients import PodApiServer, api
 from tests.deploy.support.nodes import Node, until
 from tests.deploy.support.pods import pod
+from tests.support.api_server import FORBIDDEN, not_found, stateful_set
 
 __all__ = ["api"]
 
@@ -30,20 +31,22 @@ def settings(pod_name: str, **given: str) -> Settings:
     return result.settings
 
 
-async def peers(server: ApiServer, node_settings: Settings, environment: Mapping[str, str] | None = None) -> list[str]:
+async def peers(
+    server: PodApiServer, node_settings: Settings, environment: Mapping[str, str] | None = None
+) -> list[str]:
     given = server.environment if environment is None else environment
     found, _ = await find_peers(node_settings, given, server.service_account, SHORT)
     return [f"{peer.name}={peer.host}:{peer.port}" for peer in found.peers]
 
 
-async def error_text(server: ApiServer, node_settings: Settings) -> str:
+async def error_text(server: PodApiServer, node_settings: Settings) -> str:
     with pytest.raises(CommandError) as error:
         await peers(server, node_settings)
     assert error.value.code == ExitCode.USAGE
     return str(error.value)
 
 
-async def test_stateful_set_pods_are_the_peers(api: ApiServer) -> None:
+async def test_stateful_set_pods_are_the_peers(api: PodApiServer) -> None:
     assert await peers(api, settings("slimjobs-1")) == [
         "slimjobs-0=slimjobs-0.nodes.demo.svc:3262",
         "slimjobs-1=slimjobs-1.nodes.demo.svc:3262",
@@ -51,36 +54,36 @@ async def test_stateful_set_pods_are_the_peers(api: ApiServer) -> None:
     ]
 
 
-async def test_peers_use_the_configured_port(api: ApiServer) -> None:
+async def test_peers_use_the_configured_port(api: PodApiServer) -> None:
     api.respond_with(stateful_set(1))
     assert await peers(api, settings("slimjobs-0", SlimData__Port="4000")) == [
         "slimjobs-0=slimjobs-0.nodes.demo.svc:4000"
     ]
 
 
-async def test_configured_peers_take_precedence(api: ApiServer) -> None:
+async def test_configured_peers_take_precedence(api: PodApiServer) -> None:
     given = "slimjobs-1=10.0.0.1:1,b=10.0.0.2:2"
     assert await peers(api, settings("slimjobs-1", SlimData__Peers=given)) == given.split(",")
     assert api.requests == []
 
 
-async def test_no_peers_outside_a_pod(api: ApiServer) -> None:
+async def test_no_peers_outside_a_pod(api: PodApiServer) -> None:
     assert await peers(api, settings("slimjobs-1"), environment={}) == []
     assert api.requests == []
 
 
-async def test_pod_without_ordinal_is_alone(api: ApiServer) -> None:
+async def test_pod_without_ordinal_is_alone(api: PodApiServer) -> None:
     shutil.rmtree(api.service_account)
     assert await peers(api, settings("slimjobs-6b9f7c5d8-x2kqz")) == []
     assert api.requests == []
 
 
-async def test_pod_without_stateful_set_is_alone(api: ApiServer) -> None:
+async def test_pod_without_stateful_set_is_alone(api: PodApiServer) -> None:
     api.respond_with(not_found("job"))
     assert await peers(api, settings("job-1")) == []
 
 
-async def test_forbidden_lookup_names_the_permission(api: ApiServer) -> None:
+async def test_forbidden_lookup_names_the_permission(api: PodApiServer) -> None:
     api.respond_with(FORBIDDEN)
     assert (await error_text(api, settings("slimjobs-1"))).splitlines() == [
         "SlimData__Peers is not set, and the peers of slimjobs-1 cannot be determined: the API server did not answer "
@@ -91,24 +94,24 @@ async def test_forbidden_lookup_names_the_permission(api: ApiServer) -> None:
 
 
 @pytest.mark.parametrize(("name", "reason"), [("token", "token file does not exist"), ("namespace", "cannot be read")])
-async def test_missing_service_account_is_an_error(api: ApiServer, name: str, reason: str) -> None:
+async def test_missing_service_account_is_an_error(api: PodApiServer, name: str, reason: str) -> None:
     (api.service_account / name).unlink()
     assert reason in await error_text(api, settings("slimjobs-1"))
 
 
-async def test_unusable_stateful_set_is_an_error(api: ApiServer) -> None:
+async def test_unusable_stateful_set_is_an_error(api: PodApiServer) -> None:
     api.respond_with(stateful_set(0))
     assert "has 0 replicas" in await error_text(api, settings("slimjobs-0"))
     api.respond_with(stateful_set(3, serviceName=""))
     assert "has no serviceName" in await error_text(api, settings("slimjobs-0"))
 
 
-async def test_settings_must_suit_several_nodes(api: ApiServer) -> None:
+async def test_settings_must_suit_several_nodes(api: PodApiServer) -> None:
     assert "SlimFaas__Runner: several nodes" in await error_text(api, settings("slimjobs-1", SlimFaas__Runner=""))
     assert "SlimData__Port is 0" in await error_text(api, settings("slimjobs-1", SlimData__Port="0"))
 
 
-async def test_node_name_must_match_the_pod(api: ApiServer, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_node_name_must_match_the_pod(api: PodApiServer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("socket.gethostname", lambda: "slimjobs-1")
     assert "'first' is not among the names" in await error_text(api, settings("first"))
     api.respond_with(not_found("node"), stateful_set())
@@ -123,7 +126,7 @@ def names(node: Node) -> list[str]:
     return [row["Name"] for row in node.ready().client.request("GET", "/cluster").body["Members"]]
 
 
-def test_single_pod_founds_its_cluster(api: ApiServer, tmp_path: Path) -> None:
+def test_single_pod_founds_its_cluster(api: PodApiServer, tmp_path: Path) -> None:
     api.respond_with(stateful_set(1))
     with pod("slimjobs-0", tmp_path / "data", api.service_account, api.environment) as node:
         assert names(node) == ["slimjobs-0"]
@@ -133,7 +136,7 @@ def test_single_pod_founds_its_cluster(api: ApiServer, tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_single_node_logs_that_it_is_alone(api: ApiServer, tmp_path: Path) -> None:
+def test_single_node_logs_that_it_is_alone(api: PodApiServer, tmp_path: Path) -> None:
     api.respond_with(not_found())
     with pod("slimjobs-0", tmp_path / "data", api.service_account, api.environment) as node:
         assert names(node) == ["slimjobs-0"]
@@ -142,7 +145,7 @@ def test_single_node_logs_that_it_is_alone(api: ApiServer, tmp_path: Path) -> No
 
 
 @pytest.mark.slow
-def test_sigterm_during_lookup_starts_nothing(api: ApiServer, tmp_path: Path) -> None:
+def test_sigterm_during_lookup_starts_nothing(api: PodApiServer, tmp_path: Path) -> None:
     api.respond_with(FORBIDDEN)
     with pod("slimjobs-0", tmp_path / "data", api.service_account, api.environment) as node:
         until(lambda: bool(node.logged("cannot read the StatefulSet; retrying")), "it has asked")
@@ -152,7 +155,7 @@ def test_sigterm_during_lookup_starts_nothing(api: ApiServer, tmp_path: Path) ->
 
 
 @pytest.mark.slow
-def test_unknown_peers_start_nothing(api: ApiServer, tmp_path: Path) -> None:
+def test_unknown_peers_start_nothing(api: PodApiServer, tmp_path: Path) -> None:
     with pod("slimjobs-0", tmp_path / "data", api.service_account, api.environment) as node:
         assert node.exit_code() == ExitCode.USAGE
         assert node.messages[-2]["event"].startswith(

@@ -24,6 +24,7 @@ from slimjobs.eventlog.raft import Entry, EntryKind, Index
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage
 from tests.deploy.support.nodes import SLIMJOBS, Node, environment, node, slimjobs, until
+from tests.support.api_server import write_kubeconfig
 
 ECHO = {"echo": {"Command": ["/bin/echo"]}}
 
@@ -71,11 +72,7 @@ def test_unknown_setting_gets_a_suggestion(tmp_path: Path) -> None:
 
 
 def test_dependencies_on_kubernetes_are_a_warning(tmp_path: Path) -> None:
-    nowhere = {"name": "nowhere", "cluster": {"server": "http://127.0.0.1:1"}}
-    context = {"name": "nowhere", "context": {"cluster": "nowhere", "user": "nobody"}}
-    users = [{"name": "nobody", "user": {}}]
-    kubeconfig = {"current-context": "nowhere", "clusters": [nowhere], "contexts": [context], "users": users}
-    (tmp_path / "kubeconfig").write_text(json.dumps(kubeconfig))
+    write_kubeconfig(tmp_path / "kubeconfig", "http://127.0.0.1:1", user={})
     services = {name: {"Command": ["true"], "ReadyPort": 8081} for name in ("web", "db")}
     jobs = json.dumps({"Dependencies": services})
     given = {"SlimFaas__Orchestrator": "Kubernetes", "KUBECONFIG": str(tmp_path / "kubeconfig")}

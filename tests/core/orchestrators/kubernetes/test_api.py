@@ -23,13 +23,8 @@ from slimjobs.core.orchestrators.kubernetes.api import (
     open_api,
 )
 from slimjobs.core.orchestrators.kubernetes.connection import ApiConnection, Target, connect
-from tests.core.orchestrators.kubernetes.support.scripted_server import (
-    CHUNKED,
-    Exchange,
-    access_to,
-    client_of,
-    scripted_server,
-)
+from tests.core.orchestrators.kubernetes.support.clients import access_to
+from tests.core.orchestrators.kubernetes.support.scripted_server import CHUNKED, Exchange, client_of, scripted_server
 from tests.eventlog.transport.support.certificates import Authority
 from tests.timing import until
 

@@ -5,12 +5,13 @@ import trio
 from slimjobs.core.orchestrators.kubernetes.discovery import open_discovery
 from slimjobs.core.orchestrators.kubernetes.workloads import deployments_path, stateful_sets_path
 from slimjobs.core.ports import DiscoveryUnavailable, ServicesListed
-from tests.core.orchestrators.kubernetes.support.fake_api import FakeApi, connected_to, listing
+from tests.core.orchestrators.kubernetes.support.clients import connected_to
+from tests.support.api_server import ApiServer, listing
 
 
 async def test_services_are_listed_while_cron_jobs_fail(tmp_path, monkeypatch):
     monkeypatch.setenv("no_proxy", "127.0.0.1")
-    api = FakeApi()
+    api = ApiServer()
     api.responses["GET", deployments_path("demo")] = listing({"metadata": {"name": "web"}})
     api.responses["GET", stateful_sets_path("demo")] = listing({"metadata": {"name": "db"}})
     async with connected_to(api, tmp_path) as client, open_discovery(client, "demo") as discovery:

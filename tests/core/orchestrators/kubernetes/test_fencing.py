@@ -12,17 +12,10 @@ import trio
 from slimjobs.core.orchestrators.kubernetes import fencing
 from slimjobs.core.orchestrators.kubernetes.jobs import KubernetesJobs
 from slimjobs.core.ports import Accepted, Delete, Unavailable
-from tests.core.orchestrators.kubernetes.support.fake_api import (
-    JOBS,
-    SECONDS,
-    CannedResponse,
-    FakeApi,
-    jobs_of,
-    listing,
-    refused,
-)
+from tests.core.orchestrators.kubernetes.support.clients import jobs_of
 from tests.core.orchestrators.kubernetes.support.objects import NAME, RUN, UID, condition, job_json
 from tests.deploy.support.nodes import until
+from tests.support.api_server import JOBS, SECONDS, ApiServer, CannedResponse, listing, refused
 
 DELETE, PATH = Delete(RUN, NAME, UID), f"{JOBS}/{NAME}"
 FAILING = job_json(condition("FailureTarget", "DeadlineExceeded"))
@@ -34,9 +27,9 @@ def fenced(**spec: object) -> Mapping[str, Any]:
 
 
 @pytest.fixture
-def api() -> FakeApi:
+def api() -> ApiServer:
     """A server with a released Job, whose controller says nothing."""
-    api = FakeApi()
+    api = ApiServer()
     job: Mapping[str, Any] = job_json()
     api.responses["GET", PATH] = CannedResponse(200, {**job, "metadata": {**job["metadata"], "resourceVersion": "7"}})
     api.responses["PATCH", PATH] = api.responses["DELETE", PATH] = CannedResponse(200, fenced())
@@ -45,19 +38,19 @@ def api() -> FakeApi:
 
 
 @pytest.fixture
-async def jobs(api: FakeApi, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[KubernetesJobs]:
+async def jobs(api: ApiServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[KubernetesJobs]:
     monkeypatch.setenv("no_proxy", "127.0.0.1")
     async with jobs_of(api, tmp_path) as opened:
         with trio.fail_after(SECONDS):
             yield opened
 
 
-def writes(api: FakeApi) -> list[str]:
+def writes(api: ApiServer) -> list[str]:
     return [request.method for request in api.requests if request.method != "GET"]
 
 
 async def test_delete_waits_for_the_controller(
-    api: FakeApi, jobs: KubernetesJobs, monkeypatch: pytest.MonkeyPatch
+    api: ApiServer, jobs: KubernetesJobs, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(fencing, "CONFIRMATION_SECONDS", 0.3)
     message = f"the Job controller has not yet confirmed that {NAME} creates no more pods"
@@ -68,7 +61,7 @@ async def test_delete_waits_for_the_controller(
 
 
 async def test_concurrent_waits_are_bounded(
-    api: FakeApi, jobs: KubernetesJobs, monkeypatch: pytest.MonkeyPatch
+    api: ApiServer, jobs: KubernetesJobs, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(fencing, "CONFIRMATION_SECONDS", 2 * SECONDS)
     async with trio.open_nursery() as nursery:
@@ -84,7 +77,7 @@ async def test_concurrent_waits_are_bounded(
 
 @pytest.mark.parametrize(("change", "job"), [("MODIFIED", FAILING), ("DELETED", fenced())])
 async def test_confirmation_arrives_by_watch(
-    api: FakeApi, jobs: KubernetesJobs, change: str, job: Mapping[str, object]
+    api: ApiServer, jobs: KubernetesJobs, change: str, job: Mapping[str, object]
 ) -> None:
     async with trio.open_nursery() as nursery:
         nursery.start_soon(api.send_events, JOBS, change, job)
@@ -92,12 +85,12 @@ async def test_confirmation_arrives_by_watch(
     assert writes(api) == ["PATCH", "DELETE"]
 
 
-async def test_confirmation_may_precede_the_watch(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_confirmation_may_precede_the_watch(api: ApiServer, jobs: KubernetesJobs) -> None:
     api.responses["GET", JOBS] = listing(FAILING)
     assert await jobs.carry_out(DELETE) == Accepted()
 
 
-async def test_finished_job_needs_one_write(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_finished_job_needs_one_write(api: ApiServer, jobs: KubernetesJobs) -> None:
     api.responses["GET", PATH] = CannedResponse(200, job_json(condition("Complete")))
     assert await jobs.carry_out(DELETE) == Accepted()
     assert writes(api) == ["DELETE"]
@@ -117,7 +110,7 @@ async def test_finished_job_needs_one_write(api: FakeApi, jobs: KubernetesJobs) 
     ],
 )
 async def test_impossible_confirmation_is_not_awaited(
-    api: FakeApi, jobs: KubernetesJobs, response: CannedResponse
+    api: ApiServer, jobs: KubernetesJobs, response: CannedResponse
 ) -> None:
     api.responses["PATCH", PATH] = response
     assert await jobs.carry_out(DELETE) == Accepted()
@@ -129,7 +122,7 @@ async def test_impossible_confirmation_is_not_awaited(
     [(("PATCH", PATH), 404), (("PATCH", PATH), 429), (("PATCH", PATH), 500), (("GET", JOBS), 403)],
 )
 async def test_transient_failure_deletes_nothing(
-    api: FakeApi, jobs: KubernetesJobs, failing: tuple[str, str], status: int
+    api: ApiServer, jobs: KubernetesJobs, failing: tuple[str, str], status: int
 ) -> None:
     api.responses[failing] = refused(status, "", "not now")
     outcome = await jobs.carry_out(DELETE)

@@ -17,7 +17,7 @@ from slimjobs.core.supervisor.foreign_jobs import ForeignJobs
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
-from tests.core.orchestrators.kubernetes.support.fake_api import JOBS, PODS, CannedResponse, FakeApi, jobs_of, listing
+from tests.core.orchestrators.kubernetes.support.clients import jobs_of
 from tests.core.orchestrators.kubernetes.support.objects import (
     CLUSTER,
     LABELS,
@@ -31,6 +31,7 @@ from tests.core.orchestrators.kubernetes.support.objects import (
     pod_json,
     running,
 )
+from tests.support.api_server import JOBS, PODS, ApiServer, CannedResponse, listing
 
 
 def job_and_pod(number, installation="blue", runs=False):
@@ -47,7 +48,7 @@ def job_and_pod(number, installation="blue", runs=False):
 
 
 def api_with(objects):
-    api = FakeApi()
+    api = ApiServer()
     for path, items in zip((JOBS, PODS), zip(*objects, strict=True), strict=True):
         api.responses["GET", path] = CannedResponse(200, msgspec.json.encode(listing(*items).body))
     return api

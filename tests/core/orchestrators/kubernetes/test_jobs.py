@@ -39,16 +39,7 @@ from slimjobs.core.ports import (
     Vanished,
 )
 from slimjobs.eventlog.events.definitions import Definition
-from tests.core.orchestrators.kubernetes.support.fake_api import (
-    JOBS,
-    PODS,
-    SECONDS,
-    CannedResponse,
-    FakeApi,
-    jobs_of,
-    listing,
-    refused,
-)
+from tests.core.orchestrators.kubernetes.support.clients import jobs_of
 from tests.core.orchestrators.kubernetes.support.objects import (
     CLUSTER,
     NAME,
@@ -61,6 +52,7 @@ from tests.core.orchestrators.kubernetes.support.objects import (
     pod_json,
     running,
 )
+from tests.support.api_server import JOBS, PODS, SECONDS, ApiServer, CannedResponse, listing, refused
 
 MERGE = "application/merge-patch+json"
 REQUESTED_JOB = Job(NAME, CLUSTER, RUN, "fibonacci", "", Definition(image="a"))
@@ -69,12 +61,12 @@ DELETE, GIVE_UP = Delete(RUN, NAME, UID), GiveUp(RUN, NAME, UID)
 
 
 @pytest.fixture
-def api() -> FakeApi:
-    return FakeApi()
+def api() -> ApiServer:
+    return ApiServer()
 
 
 @pytest.fixture
-async def jobs(api: FakeApi, tmp_path: Path, no_proxy: None) -> AsyncIterator[KubernetesJobs]:
+async def jobs(api: ApiServer, tmp_path: Path, no_proxy: None) -> AsyncIterator[KubernetesJobs]:
     async with jobs_of(api, tmp_path) as opened:
         with trio.fail_after(SECONDS):
             yield opened
@@ -85,7 +77,7 @@ def no_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("no_proxy", "127.0.0.1")
 
 
-def remove_job(api: FakeApi) -> None:
+def remove_job(api: ApiServer) -> None:
     for method in ("GET", "PATCH", "DELETE"):
         api.responses[method, f"{JOBS}/{NAME}"] = refused(404, "NotFound", "not found", NAME)
 
@@ -107,7 +99,7 @@ def patch(metadata: Mapping[str, object], **spec: object) -> tuple[str, str, Any
     ],
 )
 async def test_effect_is_one_request_with_the_uid(
-    api: FakeApi, jobs: KubernetesJobs, effect: Effect, request_: tuple[str, str, Any]
+    api: ApiServer, jobs: KubernetesJobs, effect: Effect, request_: tuple[str, str, Any]
 ) -> None:
     method, content_type, body = request_
     api.responses[method, f"{JOBS}/{NAME}"] = CannedResponse(200, job_json())
@@ -121,7 +113,7 @@ async def test_effect_is_one_request_with_the_uid(
     )
 
 
-async def test_create_is_one_request(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_create_is_one_request(api: ApiServer, jobs: KubernetesJobs) -> None:
     api.responses["POST", JOBS] = CannedResponse(201, job_json(suspend=True))
     created = await jobs.carry_out(Create(REQUESTED_JOB))
     assert created == Created(ObservedJob(NAME, UID, CLUSTER, RUN, Phase.SUSPENDED))
@@ -129,7 +121,7 @@ async def test_create_is_one_request(api: FakeApi, jobs: KubernetesJobs) -> None
     assert (request.method, request.path, request.body["metadata"]["name"]) == ("POST", JOBS, NAME)
 
 
-async def test_invalid_pod_template_is_not_sent(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_invalid_pod_template_is_not_sent(api: ApiServer, jobs: KubernetesJobs) -> None:
     request = msgspec.structs.replace(REQUESTED_JOB, definition=Definition(pod_template=b"[]"))
     assert isinstance(await jobs.carry_out(Create(request)), Rejected)
     assert api.requests == []
@@ -146,7 +138,7 @@ async def test_invalid_pod_template_is_not_sent(api: FakeApi, jobs: KubernetesJo
     ],
 )
 async def test_job_is_missing_only_without_running_pods(
-    api: FakeApi, jobs: KubernetesJobs, effect: Effect, outcome: object
+    api: ApiServer, jobs: KubernetesJobs, effect: Effect, outcome: object
 ) -> None:
     remove_job(api)
     api.responses["GET", PODS] = listing(pod_json("Running", container(running())))
@@ -157,7 +149,7 @@ async def test_job_is_missing_only_without_running_pods(
     assert all(query == {"labelSelector": f"batch.kubernetes.io/controller-uid={UID}"} for query in request)
 
 
-async def test_orphaned_pods_block_the_delete(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_orphaned_pods_block_the_delete(api: ApiServer, jobs: KubernetesJobs) -> None:
     remove_job(api)
     pod: dict[str, Any] = {**pod_json("Running", container(running()))}
     pod["metadata"] = {**pod["metadata"], "ownerReferences": []}
@@ -169,7 +161,7 @@ async def test_orphaned_pods_block_the_delete(api: FakeApi, jobs: KubernetesJobs
     assert await jobs.carry_out(DELETE) == Accepted()
 
 
-async def test_failed_pod_list_is_unavailable(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_failed_pod_list_is_unavailable(api: ApiServer, jobs: KubernetesJobs) -> None:
     api.responses["PATCH", f"{JOBS}/{NAME}"] = refused(404, "NotFound", "not found", NAME)
     api.responses["GET", PODS] = refused(403, "Forbidden", "pods is forbidden")
     assert await jobs.carry_out(RELEASE) == Unavailable("pods is forbidden")
@@ -187,7 +179,7 @@ def phases(observation: Observation) -> list[tuple[str, Phase]]:
     raise AssertionError(observation)
 
 
-async def test_list_starts_after_unobserved(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_list_starts_after_unobserved(api: ApiServer, jobs: KubernetesJobs) -> None:
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
     assert api.requests == []
@@ -198,7 +190,7 @@ async def test_list_starts_after_unobserved(api: FakeApi, jobs: KubernetesJobs) 
     assert sorted(query.get("labelSelector", "") for query in first) == ["", "slimfaas-cluster"]
 
 
-async def test_job_and_pod_changes_are_combined(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_job_and_pod_changes_are_combined(api: ApiServer, jobs: KubernetesJobs) -> None:
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
     assert await anext(seen) == Listed(())
@@ -212,7 +204,7 @@ async def test_job_and_pod_changes_are_combined(api: FakeApi, jobs: KubernetesJo
     assert isinstance(await anext(seen), Vanished)
 
 
-async def test_simultaneous_changes_are_batched(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_simultaneous_changes_are_batched(api: ApiServer, jobs: KubernetesJobs) -> None:
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
     assert await anext(seen) == Listed(())
@@ -223,7 +215,7 @@ async def test_simultaneous_changes_are_batched(api: FakeApi, jobs: KubernetesJo
 
 
 async def test_gather_time_grows_with_live_runs(
-    api: FakeApi, jobs: KubernetesJobs, monkeypatch: pytest.MonkeyPatch
+    api: ApiServer, jobs: KubernetesJobs, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     request: list[int] = []
 
@@ -249,7 +241,7 @@ def test_only_many_runs_delay_changes(live: int, seconds: float) -> None:
 
 
 @pytest.mark.parametrize("lost", [JOBS, PODS])
-async def test_lost_watch_restarts_both(api: FakeApi, jobs: KubernetesJobs, lost: str) -> None:
+async def test_lost_watch_restarts_both(api: ApiServer, jobs: KubernetesJobs, lost: str) -> None:
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
     assert await anext(seen) == Listed(())
@@ -261,7 +253,7 @@ async def test_lost_watch_restarts_both(api: FakeApi, jobs: KubernetesJobs, lost
     assert (api.lists(JOBS), api.lists(PODS)) == (2, 2)
 
 
-async def test_rejected_list_is_retried_and_reported(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_rejected_list_is_retried_and_reported(api: ApiServer, jobs: KubernetesJobs) -> None:
     api.responses["GET", PODS] = refused(403, "Forbidden", "pods is forbidden: no access")
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
@@ -272,7 +264,7 @@ async def test_rejected_list_is_retried_and_reported(api: FakeApi, jobs: Kuberne
     assert await anext(seen) == Listed(())
 
 
-async def test_paused_observer_misses_nothing(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_paused_observer_misses_nothing(api: ApiServer, jobs: KubernetesJobs) -> None:
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
     assert await anext(seen) == Listed(())
@@ -290,7 +282,7 @@ async def output(jobs: KubernetesJobs) -> bytes:
     return b"".join([chunk async for chunk in jobs.output(NAME, UID, None, None, follow=False)])
 
 
-async def test_output_is_the_pod_log(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_output_is_the_pod_log(api: ApiServer, jobs: KubernetesJobs) -> None:
     api.responses["GET", f"{JOBS}/{NAME}"] = CannedResponse(200, job_json(failed=1))
     api.responses["GET", PODS] = listing(pod_json("Failed", container(ended(1))))
     api.responses["GET", f"{PODS}/pod-1/log"] = CannedResponse(200, b"as it is\xff\n")
@@ -310,7 +302,7 @@ async def test_output_is_the_pod_log(api: FakeApi, jobs: KubernetesJobs) -> None
     ],
 )
 async def test_unavailable_log_has_a_reason(
-    api: FakeApi, jobs: KubernetesJobs, message: CannedResponse, kind: type[OutputMissing], reason: str
+    api: ApiServer, jobs: KubernetesJobs, message: CannedResponse, kind: type[OutputMissing], reason: str
 ) -> None:
     api.responses["GET", f"{JOBS}/{NAME}"] = CannedResponse(200, job_json(failed=1))
     api.responses["GET", PODS] = listing(pod_json("Failed", container(ended(1))))
@@ -337,7 +329,7 @@ async def test_output_that_resembles_a_kubelet_error_is_passed_on(api, jobs, wri
     assert await output(jobs) == written
 
 
-async def test_output_readers_do_not_block_effects(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_output_readers_do_not_block_effects(api: ApiServer, jobs: KubernetesJobs) -> None:
     api.free.clear()
     async with trio.open_nursery() as nursery:
         for _ in range(MAX_CONCURRENT_STREAMS):
@@ -352,7 +344,7 @@ async def test_output_readers_do_not_block_effects(api: FakeApi, jobs: Kubernete
         await output(jobs)
 
 
-async def test_output_of_another_uid_is_missing(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_output_of_another_uid_is_missing(api: ApiServer, jobs: KubernetesJobs) -> None:
     api.responses["GET", f"{JOBS}/{NAME}"] = CannedResponse(200, job_json(uid="another"))
     with pytest.raises(OutputMissing, match=f"{NAME} is gone, and so is its output"):
         await output(jobs)

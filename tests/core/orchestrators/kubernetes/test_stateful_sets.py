@@ -17,18 +17,8 @@ from slimjobs.core.orchestrators.kubernetes.stateful_sets import (
     find_stateful_set,
     follow_stateful_set,
 )
-from tests.core.orchestrators.kubernetes.support.api_server import (
-    FORBIDDEN,
-    SILENCE,
-    ApiServer,
-    CannedResponse,
-    Certificate,
-    RecordedRequest,
-    api,
-    not_found,
-    refused,
-    stateful_set,
-)
+from tests.core.orchestrators.kubernetes.support.clients import Certificate, PodApiServer, api
+from tests.support.api_server import FORBIDDEN, SILENCE, CannedResponse, not_found, refused, stateful_set
 from tests.timing import until
 
 __all__ = ["api"]
@@ -37,29 +27,31 @@ LONG = Timeouts(total_seconds=20, attempt_seconds=20, pause_seconds=0.01)
 SHORT = Timeouts(total_seconds=0.5, attempt_seconds=20, pause_seconds=0.02)
 
 
-async def found(server: ApiServer, timeouts: Timeouts = LONG, **environment: str) -> StatefulSet | None:
+async def found(server: PodApiServer, timeouts: Timeouts = LONG, **environment: str) -> StatefulSet | None:
     async with open_api(PodAccess(server.service_account, server.environment | environment)) as api:
         return await find_stateful_set(api, "demo", "slimjobs", timeouts)
 
 
-async def failure_reason(server: ApiServer, **environment: str) -> str:
+async def failure_reason(server: PodApiServer, **environment: str) -> str:
     with pytest.raises(LookupTimeout) as raised:
         await found(server, SHORT, **environment)
     assert "\n" not in str(raised.value)
     return str(raised.value)
 
 
-async def test_lookup_uses_the_service_account(api: ApiServer) -> None:
+async def test_lookup_uses_the_service_account(api: PodApiServer) -> None:
     assert await found(api) == StatefulSet("slimjobs", "demo", "nodes", 3)
-    assert api.requests == [RecordedRequest("/apis/apps/v1/namespaces/demo/statefulsets/slimjobs", "bearer a-token")]
+    assert [(each.method, each.path, each.query, each.authorization) for each in api.requests] == [
+        ("GET", "/apis/apps/v1/namespaces/demo/statefulsets/slimjobs", {}, "bearer a-token")
+    ]
 
 
-async def test_start_ordinal_and_missing_service_are_read(api: ApiServer) -> None:
+async def test_start_ordinal_and_missing_service_are_read(api: PodApiServer) -> None:
     api.respond_with(stateful_set(2, ordinals={"start": 5}, serviceName=""))
     assert await found(api) == StatefulSet("slimjobs", "demo", "", 2, first=5)
 
 
-async def test_not_found_returns_none(api: ApiServer) -> None:
+async def test_not_found_returns_none(api: PodApiServer) -> None:
     api.respond_with(not_found())
     assert await found(api) is None
     assert len(api.requests) == 1
@@ -90,13 +82,13 @@ async def test_not_found_returns_none(api: ApiServer) -> None:
     ],
     ids=lambda value: f"{value.status}" if isinstance(value, CannedResponse) else "",
 )
-async def test_other_responses_are_errors(api: ApiServer, response: CannedResponse, reason: str) -> None:
+async def test_other_responses_are_errors(api: PodApiServer, response: CannedResponse, reason: str) -> None:
     api.respond_with(response)
     assert (await failure_reason(api)).startswith(reason)
     assert len(api.requests) > 1
 
 
-async def test_lookup_retries_and_logs_each_reason_once(api: ApiServer) -> None:
+async def test_lookup_retries_and_logs_each_reason_once(api: PodApiServer) -> None:
     broken = refused(500, "InternalError", "etcdserver: leader changed")
     api.respond_with(broken, broken, FORBIDDEN, stateful_set())
     with structlog.testing.capture_logs() as logged:
@@ -107,7 +99,7 @@ async def test_lookup_retries_and_logs_each_reason_once(api: ApiServer) -> None:
     ]
 
 
-async def test_forbidden_watch_is_logged_once(api: ApiServer) -> None:
+async def test_forbidden_watch_is_logged_once(api: PodApiServer) -> None:
     api.respond_with(FORBIDDEN)
     with structlog.testing.capture_logs() as logs:
         async with open_api(PodAccess(api.service_account, api.environment)) as request, trio.open_nursery() as nursery:
@@ -119,13 +111,13 @@ async def test_forbidden_watch_is_logged_once(api: ApiServer) -> None:
     ]
 
 
-async def test_silent_server_is_retried(api: ApiServer) -> None:
+async def test_silent_server_is_retried(api: PodApiServer) -> None:
     api.respond_with(SILENCE, stateful_set())
     assert await found(api, Timeouts(20, attempt_seconds=0.2, pause_seconds=0.01)) is not None
     assert len(api.requests) == 2
 
 
-async def test_lookup_is_cancellable(api: ApiServer) -> None:
+async def test_lookup_is_cancellable(api: PodApiServer) -> None:
     api.respond_with(SILENCE)
     with trio.move_on_after(0.2) as scope:
         await found(api)
@@ -133,14 +125,14 @@ async def test_lookup_is_cancellable(api: ApiServer) -> None:
     assert trio.current_time() - scope.deadline < 10
 
 
-async def test_refused_connection_is_reported(api: ApiServer) -> None:
+async def test_refused_connection_is_reported(api: PodApiServer) -> None:
     with trio.socket.socket() as probe:
         await probe.bind(("127.0.0.1", 0))
         port = probe.getsockname()[1]
         assert "Connection refused" in await failure_reason(api, KUBERNETES_SERVICE_PORT=str(port))
 
 
-async def test_untrusted_server_gets_no_token(api: ApiServer, tmp_path: Path) -> None:
+async def test_untrusted_server_gets_no_token(api: PodApiServer, tmp_path: Path) -> None:
     (api.service_account / "ca.crt").write_bytes(Certificate.made(tmp_path).file.read_bytes())
     assert "CERTIFICATE_VERIFY_FAILED" in await failure_reason(api)
     assert api.requests == []
@@ -158,7 +150,7 @@ async def test_untrusted_server_gets_no_token(api: ApiServer, tmp_path: Path) ->
     ],
 )
 async def test_unusable_account_files_are_reported(
-    api: ApiServer, name: str, content: bytes | None, reason: str
+    api: PodApiServer, name: str, content: bytes | None, reason: str
 ) -> None:
     (api.service_account / name).unlink()
     if content is not None:
@@ -166,7 +158,7 @@ async def test_unusable_account_files_are_reported(
     assert reason in await failure_reason(api)
 
 
-async def test_late_token_is_used(api: ApiServer) -> None:
+async def test_late_token_is_used(api: PodApiServer) -> None:
     (api.service_account / "token").unlink()
     async with trio.open_nursery() as nursery:
         nursery.start_soon(found, api)
@@ -176,5 +168,5 @@ async def test_late_token_is_used(api: ApiServer) -> None:
 
 
 @pytest.mark.parametrize("variable", ["KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"])
-async def test_missing_address_is_reported(api: ApiServer, variable: str) -> None:
+async def test_missing_address_is_reported(api: PodApiServer, variable: str) -> None:
     assert (await failure_reason(api, **{variable: ""})).endswith("Service host/port is set but empty.")

@@ -1,9 +1,9 @@
 """A reverse proxy that serves a node under a path prefix, and nothing outside it."""
 
 import http.client
-import threading
 from contextlib import closing, contextmanager, suppress
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from tests.support.mock_server import MockHandler, MockServer
 
 HOP_BY_HOP = {"connection", "transfer-encoding"}
 
@@ -12,12 +12,12 @@ HOP_BY_HOP = {"connection", "transfer-encoding"}
 def prefix_proxy(port, prefix):
     """Yields the URL of the dashboard."""
 
-    class Handler(BaseHTTPRequestHandler):
+    class Handler(MockHandler):
         def forward(self):
             if not self.path.startswith(f"{prefix}/"):
                 self.send_error(404)
                 return
-            body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            body = self.read_body()
             with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=30)) as node, suppress(ConnectionError):
                 node.request(self.command, self.path.removeprefix(prefix), body or None, dict(self.headers))
                 response = node.getresponse()
@@ -31,12 +31,5 @@ def prefix_proxy(port, prefix):
 
         do_GET = do_HEAD = do_POST = forward
 
-    class Server(ThreadingHTTPServer):
-        request_queue_size = 64
-
-    with Server(("127.0.0.1", 0), Handler) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        try:
-            yield f"http://127.0.0.1:{server.server_port}{prefix}/"
-        finally:
-            server.shutdown()
+    with MockServer(Handler).running() as server:
+        yield f"{server.url}{prefix}/"

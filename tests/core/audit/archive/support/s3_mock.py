@@ -1,10 +1,10 @@
 """The three S3 requests that an archive uses, on loopback, for servers that differ from a real one."""
 
 import os
-import threading
 from contextlib import contextmanager
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qs, unquote, urlsplit
+
+from tests.support.mock_server import MockHandler, MockServer
 
 
 def use_only_endpoint(monkeypatch, port, access_key="test", secret_key="test"):
@@ -23,7 +23,7 @@ def use_only_endpoint(monkeypatch, port, access_key="test", secret_key="test"):
         monkeypatch.setenv(f"AWS_{name}", value)
 
 
-class _Handler(BaseHTTPRequestHandler):
+class _Handler(MockHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
 
@@ -56,26 +56,13 @@ class _Handler(BaseHTTPRequestHandler):
         return unquote(urlsplit(self.path).path).split("/", 2)[2]
 
     def _respond(self, status, body):
-        self.send_response(status)
-        self.send_header("Content-Length", str(len(body)))
-        self.send_header("Connection", "close")
-        self.end_headers()
-        self.wfile.write(body)
-
-    def log_message(self, *_):
-        pass
+        self.respond(status, body, {"Connection": "close"})
 
 
 @contextmanager
 def mock_s3(monkeypatch):
     """A server with one bucket of any name. `objects` is its content; it obeys If-None-Match if `is_conditional`."""
-    with ThreadingHTTPServer(("127.0.0.1", 0), _Handler) as server:
+    with MockServer(_Handler).running() as server:
         server.objects, server.is_conditional = {}, True
         use_only_endpoint(monkeypatch, server.server_port)
-        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
-        thread.start()
-        try:
-            yield server
-        finally:
-            server.shutdown()
-            thread.join()
+        yield server

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import json
-import ssl
-import threading
 from base64 import b64encode
-from contextlib import contextmanager, suppress
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from contextlib import suppress
 from typing import NamedTuple
 
 from standardwebhooks import Webhook
+
+from tests.support.mock_server import MockHandler, MockServer
 
 SECRET = "whsec_" + b64encode(b"the first secret of the receiver").decode()
 OTHER_SECRET = "whsec_" + b64encode(b"another secret, after a rotation").decode()
@@ -36,7 +35,7 @@ class Received(NamedTuple):
         return Webhook(secret).verify(self.body, self.headers)
 
 
-class _Handler(BaseHTTPRequestHandler):
+class _Handler(MockHandler):
     protocol_version = "HTTP/1.1"
 
     def handle(self):
@@ -45,7 +44,7 @@ class _Handler(BaseHTTPRequestHandler):
             super().handle()
 
     def do_POST(self):
-        server, body = self.server, self.rfile.read(int(self.headers["Content-Length"]))
+        server, body = self.server, self.read_body()
         response, endless = server.response, server.endless
         server.requests.append(Received(self.path, dict(self.headers), body))
         if response is None:
@@ -56,31 +55,15 @@ class _Handler(BaseHTTPRequestHandler):
         self.close_connection = server.closes or not response
 
 
-class Receiver(ThreadingHTTPServer):
+class Receiver(MockServer):
     """Sends `response`, or hangs if that is None, and then repeats `endless`. `closes`: without announcing it."""
 
-    request_queue_size = 64
-
     def __init__(self, certificate=None):
-        super().__init__(("127.0.0.1", 0), _Handler)
-        self.requests, self.connections, self.closed = [], 0, threading.Event()
+        super().__init__(_Handler, certificate and (certificate.certificate, certificate.key))
+        self.requests, self.connections = [], 0
         self.response, self.endless, self.closes = OK, b"", False
-        self.url = f"http://127.0.0.1:{self.server_port}/{TOKEN}"
-        if certificate is not None:
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-            context.load_cert_chain(certificate.certificate, certificate.key)
-            self.socket = context.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
-            self.url = f"https://localhost:{self.server_port}/{TOKEN}"
+        self.url += f"/{TOKEN}"
 
 
-@contextmanager
 def receiver(certificate=None):
-    with Receiver(certificate) as server:
-        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
-        thread.start()
-        try:
-            yield server
-        finally:
-            server.closed.set()
-            server.shutdown()
-            thread.join()
+    return Receiver(certificate).running()

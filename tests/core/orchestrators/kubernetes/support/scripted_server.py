@@ -1,9 +1,12 @@
-"""An HTTP server that follows a script, byte by byte. It can do whatever a real API server should not."""
+"""An HTTP server that follows a script, byte by byte. It can do whatever a real API server should not.
+
+Unlike `ApiServer`, it runs in the event loop of the test, so a script can wait on the test's clock.
+"""
 
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
@@ -11,8 +14,8 @@ from typing import Any, Final
 
 import trio
 
-from slimjobs.core.orchestrators.kubernetes.access import Access, find_access
 from slimjobs.core.orchestrators.kubernetes.api import Api, open_api
+from tests.core.orchestrators.kubernetes.support.clients import access_to
 
 CHUNKED: Final = b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n"
 SECONDS: Final = 20.0
@@ -124,29 +127,6 @@ async def scripted_server(script: Script) -> AsyncIterator[tuple[ScriptedServer,
         port = listeners[0].socket.getsockname()[1]
         yield served, f"http://127.0.0.1:{port}"
         nursery.cancel_scope.cancel()
-
-
-def access_to(
-    address: str, directory: Path, user: Mapping[str, object] | None = None, authority: Path | None = None
-) -> Access:
-    """Access by a kubeconfig with this user. By default, its token is in a separate file."""
-    (directory / "token").write_text("first\n")
-    kubeconfig = directory / "kubeconfig"
-    user = {"tokenFile": str(directory / "token")} if user is None else user
-    trusted = {} if authority is None else {"certificate-authority": str(authority)}
-    kubeconfig.write_text(
-        json.dumps(
-            {
-                "apiVersion": "v1",
-                "kind": "Config",
-                "current-context": "test",
-                "clusters": [{"name": "test", "cluster": {"server": address, **trusted}}],
-                "users": [{"name": "test", "user": user}],
-                "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
-            }
-        )
-    )
-    return find_access({"KUBECONFIG": str(kubeconfig)}, directory)
 
 
 @asynccontextmanager

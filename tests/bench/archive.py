@@ -14,22 +14,15 @@ from pathlib import Path
 from slimjobs.eventlog.events.runs import run_id_text
 from tests.bench.table import Row, print_table
 from tests.core.node.history.support.month import write_month
+from tests.support.nodes import MEASURED
 
 SIZES = (100_000, 1_000_000)
-
-# The peak is read from /proc, since getrusage would include that of the parent.
-COMMAND = """
-import atexit, sys
-from slimjobs.deploy.entry import main
-atexit.register(lambda: print(open("/proc/self/status").read().split("VmHWM:")[1].split()[0], file=sys.stderr))
-main()
-"""
 
 
 def run(*arguments):
     """The output of a command, its seconds, and its peak memory."""
     began = time.perf_counter()
-    result = subprocess.run([sys.executable, "-c", COMMAND, *map(str, arguments)], capture_output=True, check=True)
+    result = subprocess.run([sys.executable, "-c", MEASURED, *map(str, arguments)], capture_output=True, check=True)
     return result.stdout, time.perf_counter() - began, f"{int(result.stderr.split()[-1]) / 1024:.0f} MiB"
 
 

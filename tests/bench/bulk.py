@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from slimjobs.client import RequestRefused
 from tests.bench.served import served_node
 from tests.bench.table import Row, print_table, with_result
-from tests.deploy.support.nodes import until
+from tests.support.processes import memory_mib, until
 
 QUEUED = 50_000
 RETRIED = 10_000
@@ -72,16 +72,16 @@ def timed(node, target):
 def main():
     with served_node() as node:
         fill(node.client, "fibonacci", QUEUED)
-        full = node.peak_mib()
+        full = memory_mib(node.pid, "VmHWM")
         count, seconds, longest_ms = timed(node, "/runs/cancel?job=fibonacci")
         assert count == QUEUED
         until_history_is_current(node.client)
-        cancelled = node.peak_mib()
+        cancelled = memory_mib(node.pid, "VmHWM")
         while node.client.request("GET", "/runs?job=fibonacci&status=Pending,Running").body:
             time.sleep(0.1)
         count, retry_seconds, retry_longest_ms = timed(node, "/runs/retry?job=fibonacci&reason=Cancelled&q=777")
         assert count == RETRIED
-        retried = node.peak_mib()
+        retried = memory_mib(node.pid, "VmHWM")
     return [
         Row(
             f"cancelling {QUEUED:,} queued runs",

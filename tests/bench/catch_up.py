@@ -27,7 +27,7 @@ from tests.bench.contenders import ROUNDS
 from tests.bench.http_callers import PADDING
 from tests.bench.table import Row, with_result
 from tests.bench.three_nodes import JOB, START_SECONDS, Member, three_nodes
-from tests.deploy.support.nodes import until
+from tests.support.processes import until
 
 RECORDS: Final = 1_000_000
 GOAL: Final = 100_000  # records per second
@@ -97,11 +97,11 @@ def until_caught_up(leader: Member, late: Member) -> float:
     """The seconds from the leader's first report of that node's log until the node has applied all of it, and votes."""
     until(lambda: _row(leader, late.name)["Index"] >= 0, "it has joined", START_SECONDS)
     started = time.perf_counter()
-    until(lambda: late.get("/ready")[0] == 200, "it is ready", START_SECONDS)
+    until(lambda: late.get("/ready").status == 200, "it is ready", START_SECONDS)
     return time.perf_counter() - started
 
 
 def _row(leader: Member, name: str) -> Mapping[str, Any]:
-    status, view = leader.get("/cluster")
-    rows = view["Members"] if status == 200 else []
+    response = leader.get("/cluster")
+    rows = response.body["Members"] if response.status == 200 else []
     return next((row for row in rows if row["Name"] == name), {"Index": -1})

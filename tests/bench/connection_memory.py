@@ -11,8 +11,9 @@ from pathlib import Path
 
 from h2.connection import H2Connection
 
-from tests.deploy.support.nodes import node
 from tests.eventlog.transport.support.certificates import Authority
+from tests.support.nodes import node
+from tests.support.processes import memory_mib
 
 CONNECTIONS = 900
 GET = b"GET /health HTTP/1.1\r\nhost: x\r\n\r\n"
@@ -54,7 +55,7 @@ def measure(directory, protocol, sent):
                 if protocol or sent == GET:
                     client.recv(4096)
             time.sleep(1.5)
-            sizes.append(int(Path(f"/proc/{served.pid}/status").read_text().partition("RssAnon:")[2].split()[0]))
+            sizes.append(1024 * memory_mib(served.pid, "RssAnon"))
     return (sizes[1] - sizes[0]) / CONNECTIONS
 
 

@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from tests.deploy.support.nodes import descendants
+from tests.support.processes import descendants
 
 TICK_SECONDS: Final = 1 / os.sysconf("SC_CLK_TCK")
 

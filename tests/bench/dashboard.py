@@ -13,7 +13,7 @@ from tests.bench.cpu_time import processor_seconds
 from tests.bench.history import rebuild
 from tests.bench.table import Row, print_table
 from tests.core.node.history.support.month import JOBS, NODE, write_month
-from tests.deploy.support.nodes import node
+from tests.support.nodes import node
 
 TABS, LOADS = 10, 5
 CPU_SECONDS = 30

@@ -7,10 +7,11 @@ from pathlib import Path
 
 from slimjobs.client import Client
 from slimjobs.deploy.cli.client import connect
-from tests.bench.served import peak_mib, served_node
+from tests.bench.served import served_node
 from tests.bench.table import Row
 from tests.bench.three_nodes import HOST, JOB, three_nodes
 from tests.eventlog.transport.support.certificates import Authority
+from tests.support.processes import alive, descendants, memory_mib
 
 QUEUED = 50_000
 BATCH = 100
@@ -23,14 +24,14 @@ def main() -> list[Row]:
         # A snapshot every 25 batches: several are written while the queue fills, the last with nearly all of it.
         frequent = {"SlimData__SnapshotIntervalEntries": "25"}
         with served_node(directory, **frequent) as node:
-            idle, children = node.rss_mib(), node.children_mib()
+            idle, children = memory_mib(node.pid), sum(map(memory_mib, filter(alive, descendants(node.pid))))
             assert b"".join(node.client.stream("/metrics"))
-            watched = node.rss_mib() - idle
+            watched = memory_mib(node.pid) - idle
             _fill(node.client, "fibonacci")
-            full, peak = node.rss_mib(), node.peak_mib()
+            full, peak = memory_mib(node.pid), memory_mib(node.pid, "VmHWM")
         with served_node(directory) as again:
             assert len(again.client.request("GET", "/job/fibonacci").body) == 1000
-            restarted, restarted_peak = again.rss_mib(), again.peak_mib()
+            restarted, restarted_peak = memory_mib(again.pid), memory_mib(again.pid, "VmHWM")
     return [
         Row("resident, idle", f"{idle:.1f} MiB (and its guard {children:.1f})", "at most 54"),
         Row("more, once /metrics is read", f"{watched:.1f} MiB", "at most 1.5"),
@@ -54,7 +55,7 @@ def _most_of_three() -> float:
             clients = [connect(f"http://{HOST}:{member.http_port}") for member in nodes.leader_first]
             _fill(clients[0], JOB)
             assert all(b"".join(client.stream("/metrics")) for client in clients)
-            return max(peak_mib(member.pid) for member in nodes.all)
+            return max(memory_mib(member.pid, "VmHWM") for member in nodes.all)
 
 
 def _fill(client: Client, job: str) -> None:

@@ -18,7 +18,8 @@ from typing import Any, Final, NamedTuple
 from tests.bench.contenders import PAGE_SIZE, PARALLEL_RUNS, PAYLOAD_BYTES, LeaderApi, RunsOfTrue
 from tests.bench.loopback_only import require_loopback_only
 from tests.bench.wrk import HOST, KEY, HttpRequest, LoadError
-from tests.cluster.components import Component, free_ports
+from tests.cluster.components import Component
+from tests.support.processes import free_ports
 
 DISPATCH: Final = json.dumps({"Payload": base64.b64encode(b"x" * PAYLOAD_BYTES).decode()})
 TASK_MIB: Final = 128
@@ -113,12 +114,8 @@ class Nomad:
         }
         file = directory / "agent.json"
         file.write_text(json.dumps(configuration))
-        agent = Component(["nomad", "agent", f"-config={file}"], directory / f"{name}.log", is_compiled=False)
-        agent.start()
-        try:
+        with Component(["nomad", "agent", f"-config={file}"], directory / f"{name}.log", is_compiled=False) as agent:
             yield agent
-        finally:
-            agent.kill()
 
 
 def require_nomad() -> None:

@@ -12,17 +12,17 @@ from pathlib import Path
 from slimjobs.core.machine.settings import MachineSettings
 from tests.bench.table import Row
 from tests.core.node.notifications.support.receiver import SECRET, receiver
-from tests.deploy.support.nodes import node, until
 from tests.eventlog.transport.support.certificates import Authority
+from tests.support.nodes import node
+from tests.support.processes import memory_mib, until
 
 BACKLOG = MachineSettings().max_pending_notifications
 
 
-def memory_mib(served):
+def settled_mib(served):
     """Anonymous and resident memory, once the node has returned its free heap."""
     time.sleep(2.5)
-    status = Path(f"/proc/{served.pid}/status").read_text()
-    return [int(status.partition(key)[2].split()[0]) / 1024 for key in ("RssAnon:", "VmRSS:")]
+    return [memory_mib(served.pid, field) for field in ("RssAnon", "VmRSS")]
 
 
 def growth(before, after):
@@ -49,14 +49,14 @@ def notifying(bundle):
         file.write_text(json.dumps({"Configurations": {"job": job}}))
         with receiver(files) as ops, node(directory / "data", SSL_CERT_FILE=str(trusted), **settings) as served:
             end_runs(served, 1)
-            without = memory_mib(served)
+            without = settled_mib(served)
             url.write_text(ops.url)
             webhooks = {"ops": {"UrlFile": str(url), "Secret": SECRET}}
             file.write_text(json.dumps({"Configurations": {"job": job | {"Notify": ["ops"]}}, "Webhooks": webhooks}))
             until(lambda: len(served.logged("new configuration active")) == 2, "the webhook is configured")
             end_runs(served, 1)
             until(lambda: ops.requests, "the first notification has arrived")
-            yield served, ops, url, growth(without, memory_mib(served))
+            yield served, ops, url, growth(without, settled_mib(served))
 
 
 def main() -> list[Row]:
@@ -66,13 +66,13 @@ def main() -> list[Row]:
         url.write_text("")
         time.sleep(1.5)
         end_runs(served, BACKLOG)
-        before = memory_mib(served)
+        before = settled_mib(served)
         url.write_text(ops.url)
         until(lambda: len(ops.requests) > 1, "the back-off has ended", 90)
         started = time.monotonic()
         until(lambda: len(ops.requests) > BACKLOG, "the backlog is delivered", 120)
         rate = BACKLOG / (time.monotonic() - started)
-        drained = growth(before, memory_mib(served))
+        drained = growth(before, settled_mib(served))
     return [
         Row("a webhook and its first request over HTTPS", with_directory, ""),
         Row("the same if the system's whole bundle is loaded", with_bundle, ""),

@@ -18,9 +18,9 @@ from tests.bench.contenders import PARALLEL_RUNS, LeaderApi
 from tests.bench.cpu_time import children_seconds, processor_seconds
 from tests.bench.slimjobs_contender import Slimjobs
 from tests.bench.table import Row, at_most, print_table
-from tests.bench.three_nodes import SLIMJOBS
 from tests.bench.wrk import require_wrk, wrk
 from tests.core.node.history.support.month import RECORDS_PER_RUN, write_month
+from tests.support.nodes import SLIMJOBS
 
 TITLE: Final = "Processor time at ten times the size"
 TRIGGERS: Final = 10_000

@@ -20,11 +20,11 @@ from tests.bench.cpu_time import processor_seconds
 from tests.bench.etcd import Etcd
 from tests.bench.loopback_only import call_isolated
 from tests.bench.nomad import Nomad, require_nomad
-from tests.bench.served import resident_mib
 from tests.bench.slimjobs_contender import Slimjobs
 from tests.bench.table import Row, at_least, at_most, fdatasync_p50_ms, print_table
 from tests.bench.wrk import require_wrk, wrk
 from tests.cluster.binary import built
+from tests.support.processes import memory_mib
 
 TITLE: Final = "Three replicas over HTTP, beside Nomad and etcd"
 ROUNDS: Final = 3
@@ -92,7 +92,7 @@ def _requests(contender: Slimjobs | Nomad | Etcd) -> Mapping[Figure, float]:
         alone = wrk(leader.trigger, 1, WRITE_SECONDS)
         before = processor_seconds(leader.pid)
         together = wrk(leader.trigger, CLIENTS, WRITE_SECONDS)
-        used, memory = processor_seconds(leader.pid) - before, resident_mib(leader.pid)
+        used, memory = processor_seconds(leader.pid) - before, memory_mib(leader.pid)
         keyed = wrk(leader.keyed_trigger, CLIENTS, WRITE_SECONDS)
         many = wrk(leader.trigger, MANY_CLIENTS, WRITE_SECONDS)
     return {

@@ -12,15 +12,9 @@ from pathlib import Path
 
 from tests.bench.table import Row, print_table
 from tests.core.node.history.support.month import JOBS, write_month
+from tests.support.nodes import MEASURED
 
 SIZES = (100_000, 1_000_000)
-
-# A child's ru_maxrss starts at its parent's size, so the command reports its own high-water mark.
-MEASURED = """
-import atexit, runpy, sys
-atexit.register(lambda: print(*(line for line in open("/proc/self/status") if "VmHWM" in line), file=sys.stderr))
-runpy.run_module("slimjobs", run_name="__main__")
-"""
 
 
 def measure_size(runs):
@@ -34,7 +28,7 @@ def measure_size(runs):
     assert sum(job["Simulated"]["Admitted"] for job in json.loads(result.stdout)["Jobs"]) == runs
     return [
         Row(f"{runs:,} runs: read and simulated", f"{runs / seconds:,.0f} runs/s", "20,000"),
-        Row(f"{runs:,} runs: peak memory", f"{int(result.stderr.split()[-2]) / 1024:.0f} MiB", "the same at any size"),
+        Row(f"{runs:,} runs: peak memory", f"{int(result.stderr.split()[-1]) / 1024:.0f} MiB", "the same at any size"),
     ]
 
 

@@ -33,9 +33,9 @@ from slimjobs.client import (
 from slimjobs.client.client import MAX_KEYED_RETRY_SECONDS
 from slimjobs.core.decide.runs.idempotency import SHORT_KEY_LIFETIME_MS
 from tests.client.support.relay import BAD_GATEWAY, PASS, cut_after, foreign, problem, refuse_with, relay, replace_with
-from tests.deploy.cluster.support.machines import free_ports
-from tests.deploy.support.nodes import node, until
 from tests.support.documents import blocks, table
+from tests.support.nodes import node
+from tests.support.processes import free_ports, until
 
 PAGE = "docs/python-client.md"
 DEFINITIONS = {

@@ -4,7 +4,8 @@ import pytest
 
 from slimjobs.client import Client, NotFound
 from tests.client.support.relay import BAD_GATEWAY, PASS, refuse_with, relay
-from tests.deploy.support.nodes import node, until
+from tests.support.nodes import node
+from tests.support.processes import until
 
 JOBS = {
     "twice": {"Command": ["sh", "-c", "echo why; exit 1"], "BackoffLimit": 1},

@@ -6,7 +6,7 @@ import pytest
 
 from slimjobs.client import Client, NotFound, RequestInvalid, ServerTooOld
 from tests.compatibility.mixed_versions.builds import extract_release
-from tests.deploy.support.nodes import Node, configuration, slimjobs
+from tests.support.nodes import Node, configuration, slimjobs
 
 pytestmark = pytest.mark.slow
 
@@ -21,11 +21,8 @@ def client(tmp_path_factory):
     }
     build = extract_release(folder / "tree")
     settings["PYTHONPATH"] = build.environment({})["PYTHONPATH"]
-    old = Node(settings, program=build.command(folder / "imports"))
-    try:
+    with Node(settings, program=build.command(folder / "imports")) as old:
         yield Client(old.url)
-    finally:
-        old.kill()
 
 
 def test_released_routes_work(client):

@@ -9,7 +9,7 @@ from uuid import UUID
 import pytest
 
 from slimjobs.client import Client, InvalidArgument, RequestInvalid, RetryCount, WaitTimeout
-from tests.deploy.support.nodes import node
+from tests.support.nodes import node
 
 ORDER = UUID("12345678-1234-5678-1234-567812345678")
 MINUTE = timedelta(minutes=1)

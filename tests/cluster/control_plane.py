@@ -24,7 +24,8 @@ from typing import Any, Final, NamedTuple
 
 from tests.cluster.api import AdminApi, on_loopback
 from tests.cluster.binary import built
-from tests.cluster.components import Component, free_ports
+from tests.cluster.components import Component
+from tests.support.processes import free_ports
 
 IMAGES: Final = Path(__file__).parent / "images.json"
 # Long requests, such as watches, are logged when they begin. Only requests of service accounts are logged.

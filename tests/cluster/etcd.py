@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import json
-import time
 import urllib.request
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from tests.cluster.components import START_SECONDS, Component, free_ports
+from tests.cluster.components import START_SECONDS, Component
+from tests.support.processes import free_ports, until
 
 HEARTBEAT_MS: Final = 100
 ELECTION_MS: Final = 1000
@@ -45,13 +45,8 @@ class EtcdCluster:
 
     @property
     def leader(self) -> EtcdMember:
-        """The leader, once all three follow it and have caught up. Raises RuntimeError if that takes too long."""
-        deadline = time.monotonic() + START_SECONDS
-        while (found := self._agreed_leader()) is None:
-            if time.monotonic() > deadline:
-                raise RuntimeError(f"etcd: three members do not agree within {START_SECONDS:.0f} s")
-            time.sleep(0.05)
-        return found
+        """The leader, once all three follow it and have caught up."""
+        return until(self._agreed_leader, "the members of etcd agree", START_SECONDS, pause=0.05)
 
     def _agreed_leader(self) -> EtcdMember | None:
         statuses = [status for member in self.all if (status := member.status())]
@@ -70,15 +65,12 @@ def three_members(directory: Path) -> Iterator[EtcdCluster]:
     urls = [f"http://127.0.0.1:{port}" for port in free_ports(6)]
     peers = {f"member-{number}": url for number, url in enumerate(urls[:3])}
     members = tuple(_member(directory, name, endpoint, peers) for name, endpoint in zip(peers, urls[3:], strict=True))
-    try:
+    with ExitStack() as stack:
         for member in members:
-            member.component.start()
+            stack.enter_context(member.component)
         three = EtcdCluster(members)
         assert three.leader.component.is_running
         yield three
-    finally:
-        for member in members:
-            member.component.kill()
 
 
 def _member(directory: Path, name: str, endpoint: str, peers: Mapping[str, str]) -> EtcdMember:

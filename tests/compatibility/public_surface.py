@@ -3,49 +3,28 @@
 This module imports nothing of the product, so tests that use it do not change when internal modules move.
 """
 
-import http.client
 import json
 import os
-import socket
 import subprocess
 import sysconfig
 import tempfile
 import time
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 
 from prometheus_client.parser import text_string_to_metric_families
 
 from tests.compatibility.releases import differences
+from tests.support.http_requests import request
 from tests.support.mock_server import MockHandler, MockServer
+from tests.support.processes import Process, free_port, free_ports, until
 
 TIMEOUT_SECONDS = 60
 POLL_SECONDS = 0.05
 
 
 def wait_for(probe, description, seconds=TIMEOUT_SECONDS):
-    """Poll until `probe` returns something true, and return that."""
-    deadline = time.monotonic() + seconds
-    while not (result := probe()):
-        assert time.monotonic() < deadline, f"timed out waiting for {description}"
-        time.sleep(POLL_SECONDS)
-    return result
-
-
-def free_ports(count):
-    """Unused loopback ports below the ephemeral range, where no outgoing connection takes them in the meantime."""
-    ports = []
-    while len(ports) < count:
-        port = 10_000 + int.from_bytes(os.urandom(2)) % 20_000
-        with socket.socket() as probe:
-            try:
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-        if port not in ports:
-            ports.append(port)
-    return ports
+    return until(probe, description, seconds, POLL_SECONDS)
 
 
 def shifted_clock(seconds):
@@ -57,44 +36,6 @@ def json_lines(text):
     return [json.loads(line) for line in text.splitlines()]
 
 
-@dataclass(frozen=True)
-class Response:
-    status: int
-    headers: http.client.HTTPMessage
-    text: str
-
-    @property
-    def body(self):
-        """The parsed JSON, or the text of any other media type."""
-        is_json = self.headers.get_content_type() in ("application/json", "application/problem+json")
-        return json.loads(self.text) if is_json else self.text
-
-
-class Process:
-    """A long-running command, with stdout and stderr in one file."""
-
-    def __init__(self, popen, output_file):
-        self.popen = popen
-        self._output_file = output_file
-
-    @property
-    def output(self):
-        return self._output_file.read_text(errors="replace")
-
-    def wait_for_output(self, text):
-        def printed():
-            has_exited = self.popen.poll() is not None
-            found = text in self.output
-            assert found or not has_exited, f"exited with {self.popen.returncode}"
-            return found
-
-        wait_for(printed, f"{text!r} in the output")
-
-    def stop(self):
-        self.popen.terminate()
-        return self.popen.wait(TIMEOUT_SECONDS)
-
-
 class Node:
     """A `slimjobs serve` process and an HTTP client for it."""
 
@@ -103,14 +44,7 @@ class Node:
         self.url = f"http://{host}:{port}"
 
     def request(self, method, target, body=None, headers=None):
-        content = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
-        connection = http.client.HTTPConnection(self.host, self.port, timeout=TIMEOUT_SECONDS)
-        try:
-            connection.request(method, target, content, headers or {})
-            response = connection.getresponse()
-            return Response(response.status, response.headers, response.read().decode(errors="backslashreplace"))
-        finally:
-            connection.close()
+        return request(self.port, method, target, body, headers=headers, host=self.host)
 
     def get(self, target):
         response = self.request("GET", target)
@@ -119,7 +53,7 @@ class Node:
 
     def wait_until_ready(self, route="/ready"):
         def ready():
-            assert self.process.popen.poll() is None, f"exited with {self.process.popen.returncode}"
+            assert self.process.is_running, f"exited with {self.process.popen.returncode}"
             try:
                 return self.request("GET", route).status == 200
             except ConnectionRefusedError:
@@ -194,31 +128,17 @@ class Installation:
     @contextmanager
     def start(self, *arguments, settings=None):
         """Run a command in the background. If the block fails, the exception carries the command's output."""
-        with tempfile.TemporaryDirectory() as directory:
-            output_file = Path(directory, "output")
-            with output_file.open("wb") as output:
-                popen = subprocess.Popen(
-                    [self.executable, *map(str, arguments)],
-                    env=self._environment(settings),
-                    cwd=directory,
-                    stdin=subprocess.DEVNULL,
-                    stdout=output,
-                    stderr=output,
-                )
-            process = Process(popen, output_file)
-            try:
-                yield process
-            except Exception as error:
-                error.add_note(f"output of {arguments}:\n{process.output[-1500:]}")
-                raise
-            finally:
-                popen.kill()
-                popen.wait()
+        command = [self.executable, *map(str, arguments)]
+        with (
+            tempfile.TemporaryDirectory() as directory,
+            Process(command, Path(directory, "output"), env=self._environment(settings), cwd=directory) as process,
+        ):
+            yield process
 
     @contextmanager
     def serve(self, directory, *arguments, **settings):
         """Start a node on a free port, without waiting for it."""
-        (port,) = free_ports(1)
+        port = free_port()
         defaults = {
             "SlimData__Directory": directory,
             "SlimData__Name": directory.name,

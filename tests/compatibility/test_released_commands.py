@@ -15,9 +15,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.compatibility.public_surface import SLIMJOBS, free_ports, json_lines, runner_address, wait_for
+from tests.compatibility.public_surface import SLIMJOBS, json_lines, runner_address, wait_for
 from tests.compatibility.releases import FIRST_RELEASE, RELEASES, SECOND_RELEASE, Archive, differences
 from tests.compatibility.runner_limits import RUNNER_JOBS, assert_runner_limits
+from tests.support.processes import free_ports
 
 pytestmark = pytest.mark.slow
 

@@ -16,7 +16,6 @@ from tests.compatibility.public_surface import (
     SLIMJOBS,
     Node,
     forbidding_server,
-    free_ports,
     peers,
     runner_address,
     shifted_clock,
@@ -26,6 +25,7 @@ from tests.compatibility.public_surface import (
 from tests.compatibility.releases import FIRST_RELEASE, RELEASES, Archive
 from tests.compatibility.runner_limits import RUNNER_JOBS, assert_runner_limits
 from tests.support.api_server import write_kubeconfig
+from tests.support.processes import free_ports
 
 JOBS = json.dumps({"Configurations": {"blocked": {"Command": ["true"], "DependsOn": ["absent"]}}})
 # The label of each limit in `slimfaas_jobs_limit`, and a value that is not its default.

@@ -10,9 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.deploy.cluster.support.machines import free_ports
-from tests.deploy.support.nodes import environment
 from tests.support.documents import blocks
+from tests.support.processes import environment, free_ports
 
 pytestmark = pytest.mark.slow
 

@@ -14,7 +14,7 @@ import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
 from slimjobs.http.metrics.table import METRICS, PREFIX, Origin
-from tests.deploy.support.nodes import Node, node
+from tests.support.nodes import Node, node
 
 MONITORING: Final = Path(__file__).parents[2] / "deploy" / "monitoring"
 TARGET_LABELS: Final = {"job": {"slimjobs"}, "instance": {"127.0.0.1"}}
@@ -60,14 +60,11 @@ def series(tmp_path_factory: pytest.TempPathFactory) -> Series:
     definitions["quick"]["Notify"] = ["ops"]
     jobs["Webhooks"] = {"ops": {"UrlVariable": "UNSET"}}
     directory = str(tmp_path_factory.mktemp("monitored"))
-    monitored = Node({"SlimData__Directory": directory, "SlimFaas__JobsConfiguration": json.dumps(jobs)})
-    try:
+    with Node({"SlimData__Directory": directory, "SlimFaas__JobsConfiguration": json.dumps(jobs)}) as monitored:
         monitored.until_status("quick", monitored.trigger("quick"), "Succeeded")
         monitored.until_status("broken", monitored.trigger("broken"), "Failed")
         monitored.client.request("PUT", "/archives/9f86d081884c7d65", {"Through": 1})
         page = b"".join(monitored.client.stream("/metrics")).decode()
-    finally:
-        monitored.kill()
     found = {name: {label: set[str]() for label in labels} for name, labels in _api_server_series()}
     for family in text_string_to_metric_families(page):
         for sample in family.samples:

@@ -19,9 +19,10 @@ import pytest
 from slimjobs.projections.runs.tables import MIN_LISTED_SECONDS
 from tests.cluster.api import by_kubeconfig
 from tests.core.orchestrators.kubernetes.support.cron_jobs import FIBONACCI
-from tests.deploy.support.nodes import Node, slimjobs, until
 from tests.e2e.support.any_cluster import SECONDS, Namespace, serving
 from tests.e2e.support.namespaces import temporary_namespace
+from tests.support.nodes import Node, slimjobs
+from tests.support.processes import until
 
 IMAGE: Final = "busybox:1"
 FIBONACCI_OF: Final = ["sh", "-c", "a=0 b=1; for _ in $(seq $0); do b=$((a + b)); a=$((b - a)); done; echo $a"]

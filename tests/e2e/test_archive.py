@@ -4,6 +4,7 @@ import json
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 
 import boto3
@@ -23,8 +24,7 @@ from slimjobs.eventlog.events.runs import run_id_text
 from tests.cluster.binary import built
 from tests.core.audit.archive.support.archives import KEY, MemoryLog, archive, lines_of, run_id
 from tests.core.audit.archive.support.s3_mock import use_only_endpoint
-from tests.deploy.cluster.support.machines import free_ports
-from tests.deploy.support.nodes import until
+from tests.support.processes import Process, free_ports
 
 WEED = Path(sys.prefix, "s3/bin/weed")  # `make e2e` installs it
 ACCESS_KEY, SECRET_KEY = "archiver", "only-for-this-test"
@@ -66,7 +66,6 @@ def s3(tmp_path, monkeypatch):
 
     def accepts_objects():
         """Buckets work as soon as the filer does. Objects also need the volume server, which registers by itself."""
-        assert server.poll() is None, (tmp_path / "weed.log").read_text()
         try:
             if not client.list_buckets()["Buckets"]:
                 client.create_bucket(Bucket="evidence")
@@ -74,13 +73,9 @@ def s3(tmp_path, monkeypatch):
         except (BotoCoreError, ClientError):
             return False
 
-    with (tmp_path / "weed.log").open("w") as output, subprocess.Popen(command, cwd=tmp_path, stderr=output) as server:
-        try:
-            until(accepts_objects, "the S3 server is ready", 90)
-            yield client
-        finally:
-            server.kill()
-            client.close()
+    with closing(client), Process(command, tmp_path / "weed.log", cwd=tmp_path) as server:
+        server.until(accepts_objects, "the S3 server is ready", 90)
+        yield client
 
 
 def test_two_archivers_share_a_bucket(s3, monkeypatch):

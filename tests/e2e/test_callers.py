@@ -16,10 +16,11 @@ from slimjobs.client import RequestRefused
 from slimjobs.core.orchestrators.kubernetes.tokens import AUDIENCE, REVIEWS_PATH, TokenReview, is_accepted
 from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.support.nodes import Node, configuration, until
 from tests.e2e.support.manifests import KUSTOMIZATIONS, Manifest, apply, built, one, path_of
 from tests.e2e.support.namespaces import new_namespace
 from tests.e2e.support.node_pods import ACCOUNT, only_pod
+from tests.support.nodes import Node, configuration
+from tests.support.processes import until
 
 NAMES: Final = (f"callers-{number}" for number in itertools.count())
 TOKENS: Final = "slimfaas-tokens"

@@ -1,8 +1,8 @@
 """Cancelling runs on a real control plane, where stopping a Job deletes its pod with the output."""
 
-from tests.deploy.support.nodes import until
 from tests.e2e.support.fault_world import CAP, SECONDS, world
 from tests.e2e.support.proxy import Hold
+from tests.support.processes import until
 
 
 def cancel(service, run):

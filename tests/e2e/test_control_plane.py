@@ -11,7 +11,7 @@ import pytest
 
 from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane, control_plane
-from tests.deploy.support.nodes import until
+from tests.support.processes import until
 
 JOBS: Final = "/apis/batch/v1/namespaces/default/jobs"
 PODS: Final = "/api/v1/namespaces/default/pods"

@@ -7,9 +7,9 @@ import pytest
 from slimjobs.client.errors import RequestRefused
 from tests.cluster.api import by_kubeconfig
 from tests.core.orchestrators.kubernetes.support.cron_jobs import ADOPT, FAIL_ON_2, KUEUE_LABELS, TOKYO, cron_job
-from tests.deploy.support.nodes import until
 from tests.e2e.support.any_cluster import SECONDS, Namespace, serving
 from tests.e2e.support.namespaces import temporary_namespace
+from tests.support.processes import until
 
 EXPORT = {"Image": "busybox:1", "Command": ["echo"], "Environments": [{"name": "TARGET", "value": "archive"}]}
 DEFINITIONS = {

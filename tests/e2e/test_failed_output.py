@@ -6,9 +6,10 @@ import json
 from contextlib import suppress
 
 from slimjobs.client import ClientError
-from tests.deploy.support.nodes import slimjobs, until
 from tests.e2e.support.fault_world import SECONDS, world
 from tests.e2e.support.proxy import Hold
+from tests.support.nodes import slimjobs
+from tests.support.processes import until
 
 NAMES = ["node-0", "node-1", "node-2"]
 

@@ -15,12 +15,12 @@ from typing import Final
 import pytest
 
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.support.nodes import until
 from tests.e2e.support.fault_world import SECONDS, TEMPLATE, FaultWorld, after, world
 from tests.e2e.support.namespaces import await_account
 from tests.e2e.support.proxy import RETRY_AFTER_SECONDS, DropResponse, Hold, HoldResponse, Refuse, Rule
 from tests.e2e.support.recorder import RUN
 from tests.e2e.support.webhooks import silent_webhook
+from tests.support.processes import until
 
 ALONE: Final = ["node-0"]
 THREE: Final = ["node-0", "node-1", "node-2"]

@@ -11,7 +11,8 @@ from contextlib import contextmanager
 
 from slimjobs.http.routes.table import ROUTES
 from tests.deploy.cluster.support.machines import cluster
-from tests.deploy.support.nodes import slimjobs, until
+from tests.support.nodes import slimjobs
+from tests.support.processes import until
 
 LOAD = "load"
 JOBS = {

@@ -19,10 +19,10 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.support.nodes import Node
 from tests.e2e.support.image import Image, built_image
 from tests.e2e.support.manifests import DEMO, NAMESPACE, Manifest, built, one
 from tests.e2e.support.node_pods import container_environment, service_account
+from tests.support.nodes import Node
 
 ACCOUNT_FILES: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 MAX_SIZE_MIB: Final = 100
@@ -68,16 +68,13 @@ def test_image_runs_job_as_pod_and_stops_on_sigterm(
     }
     mounted = volumes(demo, tmp_path) | {ACCOUNT_FILES: service_account(plane, NAMESPACE, tmp_path / "account")}
     options = [*as_started(demo, mounted), "--hostname=slimfaas-0", *(f"--env={name}" for name in environment)]
-    node = Node(environment, program=image.command(*options))
-    try:
+    with Node(environment, program=image.command(*options)) as node:
         for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
             assert node.client.request("GET", container[probe]["httpGet"]["path"]).status == 200
         run = node.trigger("fibonacci", "10")
         node.until_status("fibonacci", run, "Succeeded")
         node.signal(signal.SIGTERM)
         assert node.exit_code(GRACE_SECONDS) == 0, node.messages
-    finally:
-        node.kill()
 
 
 def test_only_volumes_are_writable(image: Image, tmp_path: Path) -> None:

@@ -32,9 +32,9 @@ from slimjobs.core.ports import (
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, RestartPolicy
 from slimjobs.eventlog.events.runs import run_id_text
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.support.nodes import until
 from tests.e2e.support.kubernetes_jobs import JobsWorld, jobs_in, shell, world_of
 from tests.e2e.support.webhooks import silent_webhook
+from tests.support.processes import until
 
 NO_UID: Final = "00000000-0000-0000-0000-000000000000"
 BACKGROUND: Final = {"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": "Background"}

@@ -5,10 +5,11 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from slimjobs.core.orchestrators.kubernetes.objects import MAX_TTL_SECONDS
-from tests.deploy.support.nodes import configuration, slimjobs, until
 from tests.e2e.support.manifests import DEMO, NAMESPACE, PRINTED, apply, built, one, read
 from tests.e2e.support.namespaces import await_account, remove_namespace
 from tests.e2e.support.node_pods import only_pod
+from tests.support.nodes import configuration, slimjobs
+from tests.support.processes import until
 
 JOBS = f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs"
 

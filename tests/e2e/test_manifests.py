@@ -13,7 +13,6 @@ import yaml
 
 from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.support.nodes import Node, configuration, slimjobs, until
 from tests.e2e.support.manifests import (
     DEMO,
     KUSTOMIZATIONS,
@@ -30,6 +29,8 @@ from tests.e2e.support.namespaces import new_namespace, remove_namespace
 from tests.e2e.support.node_pods import ACCOUNT, as_mounted, container_environment, only_pod, three_pods
 from tests.e2e.support.recorder import check_history, recording
 from tests.e2e.support.sidecars import end_main_container
+from tests.support.nodes import Node, configuration, slimjobs
+from tests.support.processes import until
 
 Right = tuple[str, str, str]
 """API group, resource and verb."""

@@ -7,9 +7,9 @@ from slimjobs.client import ClientError
 from slimjobs.core.node.history.migrations import FIRST_VERSION
 from slimjobs.core.node.history.schema import STORE_NAME, open_for_reading
 from tests.core.node.history.support.month import JOBS, NODE, write_month
-from tests.deploy.cluster.support.machines import free_ports
-from tests.deploy.support.nodes import SLIMJOBS, Node, configuration, until
 from tests.e2e.support.cgroups import POD_MIB, memory_group
+from tests.support.nodes import SLIMJOBS, Node, configuration
+from tests.support.processes import free_ports, until
 
 RUNS = 100_000
 
@@ -21,7 +21,7 @@ def read_store(directory, select):
 
 
 def conditions(node):
-    assert node.process.poll() is None, node.messages[-5:]
+    assert node.is_running, node.messages[-5:]
     with suppress(ClientError):
         return [member["History"] for member in node.client.request("GET", "/cluster").body["Members"]]
     return None

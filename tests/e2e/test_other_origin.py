@@ -5,9 +5,10 @@ from http.server import SimpleHTTPRequestHandler
 
 import pytest
 
-from tests.deploy.support.nodes import node, until
 from tests.e2e.dashboard.support.browser import chromium
 from tests.support.mock_server import MockServer
+from tests.support.nodes import node
+from tests.support.processes import until
 
 JOBS = {"open": {"Command": ["sleep", "600"]}, "secret": {"Command": ["true"], "Visibility": "Private"}}
 SEND = "([url, options]) => fetch(url, options).then((response) => response.type, () => 'blocked')"

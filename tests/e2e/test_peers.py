@@ -17,8 +17,8 @@ from slimjobs.core.orchestrators.kubernetes.api import open_api
 from slimjobs.core.orchestrators.kubernetes.stateful_sets import LookupTimeout, Timeouts, find_stateful_set
 from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.support.nodes import until
 from tests.deploy.support.pods import pod
+from tests.support.processes import until
 
 NAMESPACES: Final = (f"peers-{number}" for number in itertools.count())
 RBAC: Final = "rbac.authorization.k8s.io"

@@ -14,9 +14,9 @@ import pytest
 
 from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.support.nodes import Node
 from tests.e2e.support.manifests import NAMESPACE, Manifest, one, path_of
 from tests.e2e.support.node_pods import as_mounted, container_environment, pod_by_name
+from tests.support.nodes import Node
 
 MAX_LATENCY_SECONDS: Final = 2.5
 """A response takes no longer than after the death of a leader."""

@@ -12,10 +12,11 @@ import pytest
 
 from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.support.nodes import Node, until
 from tests.e2e.support.manifests import DEMO, NAMESPACE, PRINTED, Manifest, apply, built, one, read
 from tests.e2e.support.namespaces import await_account, remove_namespace
 from tests.e2e.support.node_pods import container_environment, only_pod
+from tests.support.nodes import Node
+from tests.support.processes import until
 
 OVERRIDES: Final = {
     "Image": "axaguildev/fibonacci-batch:1.0.1",

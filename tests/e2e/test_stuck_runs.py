@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from tests.deploy.support.nodes import node, slimjobs, until
 from tests.e2e.support.namespaces import temporary_namespace
 from tests.e2e.support.sidecars import SECONDS, WITH_SIDECAR, end_main_container
+from tests.support.nodes import node, slimjobs
+from tests.support.processes import until
 
 LIMITED = {"Image": "none", "Command": ["true"], "StartDeadlineSeconds": 4, "TtlSecondsAfterFinished": 600}
 JOBS = {

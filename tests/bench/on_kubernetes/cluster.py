@@ -22,12 +22,11 @@ from slimjobs.core.ports import Job
 from slimjobs.eventlog.events.definitions import Definition, Resources
 from slimjobs.eventlog.events.runs import RunId
 from tests.bench.on_kubernetes.observer import JobObserver
-from tests.bench.served import Served
 from tests.cluster.control_plane import ControlPlane, control_plane
-from tests.deploy.support.nodes import configuration
 from tests.e2e.support.manifests import DEMO, apply, built, one
 from tests.e2e.support.namespaces import await_account
 from tests.e2e.support.node_pods import ACCOUNT, only_pod
+from tests.support.nodes import Node, configuration
 
 CAP: Final = 50
 NAMESPACE: Final = "slimfaas-demo"
@@ -41,7 +40,7 @@ JOB_PREFIX: Final = "once-slimfaas-job-"
 class BenchCluster:
     """The control plane, the node, and the administrator's observations. The node's job `once` ends at once."""
 
-    def __init__(self, plane: ControlPlane, node: Served, api: Api, seen: JobObserver, ttl_seconds: int) -> None:
+    def __init__(self, plane: ControlPlane, node: Node, api: Api, seen: JobObserver, ttl_seconds: int) -> None:
         self.plane = plane
         self.node = node
         self.api = api
@@ -96,5 +95,5 @@ async def bench_cluster(ttl_seconds: int = 36_000, **more_settings: str) -> Asyn
                 seen = JobObserver()
                 nursery.start_soon(seen.watch_jobs, api)
                 nursery.start_soon(seen.watch_pods, api)
-                yield BenchCluster(plane, Served(node.port, node.pid), api, seen, ttl_seconds)
+                yield BenchCluster(plane, node, api, seen, ttl_seconds)
                 nursery.cancel_scope.cancel()

@@ -9,6 +9,7 @@ import trio
 from slimjobs.core.supervisor.expiries import QUIET_SECONDS
 from tests.bench.on_kubernetes.cluster import JOB_PREFIX, bench_cluster
 from tests.bench.table import Row
+from tests.support.processes import memory_mib
 
 FINISHED: Final = 10_000
 BATCH_SIZE: Final = 500
@@ -26,5 +27,5 @@ async def _measure(finished: int) -> list[Row]:
         for run in runs:
             await cluster.seen.complete.wait(JOB_PREFIX + run["Id"])
         await trio.sleep(2 * QUIET_SECONDS)  # the node now sets the TTLs of the last Jobs
-        memory = f"{cluster.node.rss_mib():.1f} MiB, {cluster.node.peak_mib():.1f}"
+        memory = f"{memory_mib(cluster.node.pid):.1f} MiB, {memory_mib(cluster.node.pid, 'VmHWM'):.1f}"
         return [Row(f"RSS of the node with {finished:,} finished Jobs, peak", memory, "under 76 MiB")]

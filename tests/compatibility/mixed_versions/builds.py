@@ -16,6 +16,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.processes import environment
+
 REPOSITORY = Path(__file__).resolve().parents[3]
 
 
@@ -68,8 +70,8 @@ class Build:
 
     def environment(self, settings):
         """An environment in which only these settings configure the service, and bytecode is cached."""
-        dropped = ("slimfaas__", "slimdata__", "slimjobs", "kube", "pythondontwritebytecode")
-        inherited = {name: value for name, value in os.environ.items() if not name.lower().startswith(dropped)}
+        inherited = environment({})
+        inherited.pop("PYTHONDONTWRITEBYTECODE", None)
         roots = [str(portion.parent) for portion in self.tree.glob("*/slimjobs")]
         return inherited | {"PYTHONPATH": os.pathsep.join(roots)} | settings
 

@@ -5,11 +5,11 @@ Every wait also checks that no process has exited and that no client got a wrong
 
 import json
 import sys
-import time
 from collections import defaultdict
 
 from tests.compatibility.mixed_versions.load import Load, Trigger
-from tests.compatibility.mixed_versions.processes import LOOPBACK, TIMEOUT_SECONDS, Node, Process, free_ports
+from tests.compatibility.mixed_versions.processes import TIMEOUT_SECONDS, Member, Node
+from tests.support.processes import LOOPBACK, free_ports, until
 
 NAMES = ("a", "b", "c")
 CHECKPOINT_INTERVAL_ENTRIES = 40
@@ -51,7 +51,7 @@ class Cluster:
             "SlimData__Peers": ",".join(peers),
             "SlimData__SnapshotIntervalEntries": str(CHECKPOINT_INTERVAL_ENTRIES),
         }
-        self.runner = Process(workspace, "runner", "runner", shared)
+        self.runner = Member(workspace, "runner", "runner", shared)
         self.nodes = [Node(workspace, name, ports.pop(), settings) for name in NAMES]
         self.processes = [*self.nodes, self.runner]
         self.load = Load(self.nodes)
@@ -63,15 +63,14 @@ class Cluster:
 
     def wait_for(self, description, condition):
         """Poll until the condition returns a true value, and return that value."""
-        deadline = time.monotonic() + TIMEOUT_SECONDS
-        while True:
+
+        def probe():
             for process in self.processes:
                 process.check_running()
             self.load.check()
-            if result := condition():
-                return result
-            assert time.monotonic() < deadline, f"waited {TIMEOUT_SECONDS} s for {description}"
-            time.sleep(POLL_SECONDS)
+            return condition()
+
+        return until(probe, description, TIMEOUT_SECONDS, POLL_SECONDS)
 
     def request(self, node, method, path, body=None, key=None):
         """Repeat a request until the response is definite. It must be a success."""
@@ -86,7 +85,7 @@ class Cluster:
 
     @property
     def _running_nodes(self):
-        return [node for node in self.nodes if node.popen is not None]
+        return [node for node in self.nodes if node.process is not None]
 
     def status(self):
         """The result of `GET /cluster` once there is a leader. Records the checkpoint hashes in it."""

@@ -11,7 +11,8 @@ import pytest
 
 from slimjobs.deploy.cli import main
 from slimjobs.deploy.cli.tables import local_time
-from tests.deploy.support.nodes import SLIMJOBS, TIMEOUT_SECONDS, environment, node, until
+from tests.support.nodes import SLIMJOBS, TIMEOUT_SECONDS, node
+from tests.support.processes import environment, until
 
 SLEEP = {"Command": ["sh", "-c", "echo begun; exec sleep 600"]}
 FAIL = {"Command": ["sh", "-c", "echo no $0; exit 3"], "BackoffLimit": 0}

@@ -13,7 +13,8 @@ from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from tests.core.audit.archive.support.archives import MemoryLog, archive, files_of, lines_of
-from tests.deploy.support.nodes import node, slimjobs, until
+from tests.support.nodes import node, slimjobs
+from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
 

@@ -20,7 +20,8 @@ from slimjobs.eventlog.events.schedules import Plan, ScheduleId
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from tests.deploy.cli.support.backups import REPORT, backed_up, problems, schedules
 from tests.deploy.cluster.support.machines import NAMES, ClusterMember, cluster
-from tests.deploy.support.nodes import Node, node, slimjobs, until
+from tests.support.nodes import Node, node, slimjobs
+from tests.support.processes import until
 
 
 @pytest.fixture

@@ -18,9 +18,9 @@ from slimjobs.core.machine.requests.queries import MemberRole
 from slimjobs.deploy.cli.client import connect
 from slimjobs.http.context import ApiSettings
 from slimjobs.projections.history.views import HistoryCondition
-from tests.deploy.support.nodes import slimjobs
 from tests.http.support.client import LOOPBACK, running
 from tests.http.support.memory_service import CLUSTER, MemoryService, member
+from tests.support.nodes import slimjobs
 
 CLOSED_URL = "http://127.0.0.1:1"
 INTERNAL = ApiSettings(trusted_networks=LOOPBACK)

@@ -18,8 +18,8 @@ import pytest
 from slimjobs.client import RequestRefused
 from slimjobs.deploy.cli.client import command_error
 from slimjobs.deploy.cli.tables import local_time
-from tests.deploy.cluster.support.machines import free_ports
-from tests.deploy.support.nodes import (
+from tests.support.mock_server import MockHandler, MockServer
+from tests.support.nodes import (
     AT_A_TERMINAL,
     DEFAULT_SIGINT,
     SLIMJOBS,
@@ -27,12 +27,10 @@ from tests.deploy.support.nodes import (
     Definitions,
     Node,
     client,
-    environment,
     node,
     slimjobs,
-    until,
 )
-from tests.support.mock_server import MockHandler, MockServer
+from tests.support.processes import environment, free_ports, until
 
 DEFINITIONS: Definitions = {
     "echo": {"Command": ["/bin/echo", "said:"]},

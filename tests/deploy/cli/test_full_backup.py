@@ -17,8 +17,9 @@ from slimjobs.core.node.backups.blocks import BackupBegin, BackupEnd, BlockKind,
 from slimjobs.core.node.backups.folder import NAME
 from slimjobs.eventlog.storage.directory import UNFINISHED_RECOVERY
 from slimjobs.projections.history.views import HistoryGap, HistoryStart
-from tests.deploy.support.nodes import SLIMJOBS, environment, node, slimjobs, started, until
 from tests.support.mock_server import MockHandler, MockServer
+from tests.support.nodes import SLIMJOBS, node, slimjobs, started
+from tests.support.processes import environment, until
 
 JOBS = {
     "fail": {"Command": ["/bin/sh", "-c", "echo it broke; exit 3"], "BackoffLimit": 0, "TtlSecondsAfterFinished": 0},

@@ -18,7 +18,8 @@ import pytest
 from slimjobs.deploy.cli.options import TimeParameter
 from tests.compatibility.mixed_versions.builds import extract_release
 from tests.compatibility.releases import FIRST_RELEASE, Archive
-from tests.deploy.support.nodes import SLIMJOBS, Node, configuration, environment, node, slimjobs, until
+from tests.support.nodes import SLIMJOBS, Node, configuration, node, slimjobs
+from tests.support.processes import environment, until
 
 HOSTILE = "=1+1\x1b]0;mine\x07\x9b31m\u202e"
 EXPIRES = {"TtlSecondsAfterFinished": 0, "BackoffLimit": 0}
@@ -306,8 +307,7 @@ def test_duration_means_before_now():
 def test_released_server_is_too_old_only_for_the_history(tmp_path):
     release, directory = extract_release(tmp_path / "release"), tmp_path / "data"
     settings = {"SlimData__Directory": str(directory), "SlimFaas__JobsConfiguration": configuration(JOBS)}
-    old = Node(release.environment(settings), program=release.command(tmp_path / "imports"))
-    try:
+    with Node(release.environment(settings), program=release.command(tmp_path / "imports")) as old:
         queued, deleted = f"asleep/{old.trigger('asleep')}", f"report/{old.trigger('report')}"
         old.until_status(*deleted.split("/"), "Failed")
         old.client.request("DELETE", f"/job/{deleted}")
@@ -321,7 +321,5 @@ def test_released_server_is_too_old_only_for_the_history(tmp_path):
             assert "too old" in result.stderr
         assert "exit code 3" in slimjobs("history", "--failed", "--directory", str(directory)).stdout
         assert old.stop() == 0
-    finally:
-        old.kill()
     release.check_imports(tmp_path / "imports")
     assert not list(directory.glob("history*"))

@@ -12,7 +12,8 @@ from slimjobs.eventlog.storage.log_start import write_log_start
 from slimjobs.eventlog.storage.requests import LogStart
 from tests.core.decide.support.log_builder import FIB, LogBuilder
 from tests.core.node.history.support.logs import LoggedDirectory
-from tests.deploy.support.nodes import node, slimjobs, until
+from tests.support.nodes import node, slimjobs
+from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
 

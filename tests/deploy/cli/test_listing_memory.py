@@ -6,8 +6,10 @@ import sys
 
 import pytest
 
-from tests.deploy.cli.support.memory import GROWTH_MIB, MEASURED
-from tests.deploy.support.nodes import environment, node
+from tests.support.nodes import MEASURED, node
+from tests.support.processes import environment
+
+GROWTH_MIB = 3
 
 pytestmark = pytest.mark.slow
 

@@ -23,8 +23,10 @@ from slimjobs.eventlog.events.schedules import (
 from slimjobs.eventlog.raft.types import Entry, EntryKind, HardState
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage
-from tests.deploy.cli.support.memory import GROWTH_MIB, MEASURED
-from tests.deploy.support.nodes import environment
+from tests.support.nodes import MEASURED
+from tests.support.processes import environment
+
+GROWTH_MIB = 3
 
 START_MS, MINUTE_MS = 1_700_000_040_000, 60_000
 SCHEDULES = [bytes([number] * 10) for number in range(1, 21)]

@@ -9,7 +9,8 @@ from typing import Any
 
 import pytest
 
-from tests.deploy.support.nodes import Node, node, slimjobs, until
+from tests.support.nodes import Node, node, slimjobs
+from tests.support.processes import until
 
 DEFINITIONS: Mapping[str, Mapping[str, Any]] = {
     "long": {"Command": ["/bin/sleep", "60"], "NumberParallelJob": 1},

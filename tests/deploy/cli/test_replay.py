@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from slimjobs.deploy.cli.log import LogCompacted, open_replayer, retry_if_compacted
-from tests.deploy.support.nodes import Definitions, Node, node, slimjobs
+from tests.support.nodes import Definitions, Node, node, slimjobs
 
 JOBS: Definitions = {
     "long": {"Command": ["/bin/sleep", "1000"]},

@@ -7,7 +7,8 @@ import pytest
 
 from tests.compatibility.mixed_versions.builds import extract_release
 from tests.compatibility.releases import FIRST_RELEASE, Archive
-from tests.deploy.support.nodes import Node, configuration, node, slimjobs, until
+from tests.support.nodes import Node, configuration, node, slimjobs
+from tests.support.processes import until
 
 JOBS = {"asleep": {"Command": ["/bin/true"], "DependsOn": ["nobody"]}, "tick": {"Command": ["/bin/true"]}}
 DAY_SECONDS = 86_400
@@ -126,15 +127,12 @@ def test_release_serves_a_trimmed_directory_after_a_rollback(tmp_path):
     }
     runs = set()
     for options in ({"program": release}, {}, {"program": release}, {}):
-        running = Node(settings, **options)
-        try:
+        with Node(settings, **options) as running:
             runs.add(running.ready().trigger("asleep"))
             assert {row["Id"] for row in running.client.request("GET", "/job/asleep").body} == runs
             for _ in range(20):
                 running.client.request("DELETE", f"/job/asleep/{running.trigger('asleep', 'x' * 120_000)}")
             assert running.stop() == 0
-        finally:
-            running.kill()
         assert slimjobs("log", "verify", "--directory", str(directory)).returncode == 0
     assert index_of(events_of(directory)[0]) > 100
     assert "HistoryDropped" not in {event["Type"] for event in events_of(directory)}

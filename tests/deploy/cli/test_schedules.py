@@ -10,7 +10,8 @@ from typing import Any
 import pytest
 
 from slimjobs.client import RequestRefused
-from tests.deploy.support.nodes import Node, node, slimjobs, until
+from tests.support.nodes import Node, node, slimjobs
+from tests.support.processes import until
 
 RELOAD_SECONDS = 2.0
 

@@ -18,7 +18,8 @@ from tests.core.node.backups.support.slimfaas import (
 )
 from tests.deploy.cli.support.backups import REPORT, backed_up, problems, schedules
 from tests.deploy.cluster.support.machines import cluster
-from tests.deploy.support.nodes import node, slimjobs, until
+from tests.support.nodes import node, slimjobs
+from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
 

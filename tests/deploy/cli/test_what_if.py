@@ -5,7 +5,7 @@ import json
 import pytest
 
 from tests.compatibility.releases import FIRST_RELEASE, Archive
-from tests.deploy.support.nodes import configuration, node, slimjobs
+from tests.support.nodes import configuration, node, slimjobs
 
 pytestmark = pytest.mark.slow
 

@@ -15,7 +15,8 @@ from slimjobs.eventlog.storage.log_reader import read_log
 from tests.core.audit.archive.support.archives import KEY, lines_of, verify
 from tests.deploy.cluster.support.committed_log import CommittedLog
 from tests.deploy.cluster.support.machines import cluster
-from tests.deploy.support.nodes import SLIMJOBS, slimjobs, started, until
+from tests.support.nodes import SLIMJOBS, slimjobs, started
+from tests.support.processes import until
 
 JOBS = {"job": {"Command": ["true"], "DependsOn": ["absent"]}}
 RETENTION = {"SlimData__RetentionDays": f"{2 / 86_400:.8f}", "SlimData__SnapshotIntervalEntries": "10"}

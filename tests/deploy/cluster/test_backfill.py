@@ -14,7 +14,7 @@ from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.projections.history.views import ChangeFilter, RunFilter
 from tests.deploy.cluster.support.machines import cluster
-from tests.deploy.support.nodes import until
+from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
 

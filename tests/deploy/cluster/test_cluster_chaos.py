@@ -30,7 +30,7 @@ from tests.deploy.cluster.support.committed_log import (
 from tests.deploy.cluster.support.faults import FAILOVER_SECONDS, FAULTS, FaultContext
 from tests.deploy.cluster.support.load import Load
 from tests.deploy.cluster.support.machines import Cluster, cluster
-from tests.deploy.support.nodes import until
+from tests.support.processes import until
 
 ROUNDS: Final = 100 if os.environ.get("SLIMJOBS_SOAK") else 10
 SEED: Final = int(os.environ.get("SLIMJOBS_SEED") or secrets.randbits(32))

@@ -26,7 +26,8 @@ import pytest
 from slimjobs.eventlog.storage.log_reader import read_log
 from tests.deploy.cluster.support.machines import NAMES, Cluster, ClusterMember, HttpResult, cluster
 from tests.deploy.cluster.support.network import LOOPBACK, Cut
-from tests.deploy.support.nodes import SLIMJOBS, Definitions, environment, node, slimjobs, until
+from tests.support.nodes import SLIMJOBS, Definitions, node, slimjobs
+from tests.support.processes import environment, until
 
 LEADER_WAIT_SECONDS: Final = 5.0
 STOP_SECONDS: Final = 2.0
@@ -62,7 +63,7 @@ def running(shared: Cluster) -> Iterator[Cluster]:
     """Three nodes that are ready, whatever the previous test did to them."""
     shared.network.heal()
     for machine in shared.machines:
-        if machine.node.process.poll() is not None:
+        if not machine.node.is_running:
             machine.start()
     shared.until_ready()
     yield shared
@@ -175,7 +176,7 @@ def test_diverged_node_exits_and_rejoins_empty(tmp_path: Path) -> None:
 
         def has_ended() -> bool:
             runs.append(trigger(right))
-            return wrong.node.process.poll() is not None
+            return not wrong.node.is_running
 
         until(has_ended, "it notices")
         assert wrong.node.exit_code() == 5

@@ -10,7 +10,7 @@ import http.client
 from contextlib import suppress
 
 from tests.deploy.cluster.support.machines import cluster
-from tests.deploy.support.nodes import until
+from tests.support.processes import until
 
 TRUE = {"true": {"Command": ["/bin/true"], "TtlSecondsAfterFinished": 3600}}
 

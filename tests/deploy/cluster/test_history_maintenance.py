@@ -10,7 +10,8 @@ import pytest
 from slimjobs.core.node.history.schema import STORE_NAME, remove_store
 from slimjobs.eventlog.storage.log_reader import read_log
 from tests.deploy.cluster.support.machines import cluster
-from tests.deploy.support.nodes import slimjobs, until
+from tests.support.nodes import slimjobs
+from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
 

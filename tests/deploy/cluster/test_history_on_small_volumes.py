@@ -8,8 +8,9 @@ from slimjobs.client import RequestRefused
 from slimjobs.core.node.history.limits import ballast_of
 from slimjobs.core.node.history.schema import STORE_NAME
 from tests.deploy.cluster.support.machines import NAMES, cluster
-from tests.deploy.support.nodes import SLIMJOBS, slimjobs, until
 from tests.deploy.support.volumes import VOLUME_BYTES, tmpfs
+from tests.support.nodes import SLIMJOBS, slimjobs
+from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
 

@@ -7,7 +7,8 @@ import urllib.request
 import pytest
 
 from tests.deploy.cluster.support.machines import cluster
-from tests.deploy.support.nodes import slimjobs, until
+from tests.support.nodes import slimjobs
+from tests.support.processes import until
 
 DEFINITIONS = {
     "broken": {

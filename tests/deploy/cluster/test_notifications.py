@@ -7,7 +7,8 @@ import pytest
 
 from tests.core.node.notifications.support.receiver import OK, OTHER_SECRET, SECRET, TOKEN, receiver, status
 from tests.deploy.cluster.support.machines import cluster
-from tests.deploy.support.nodes import node, slimjobs, until
+from tests.support.nodes import node, slimjobs
+from tests.support.processes import until
 
 VALUE = "value-of-a-variable"
 BROKEN = {
@@ -88,7 +89,7 @@ def test_hanging_receiver_delays_nothing(tmp_path):
         until(lambda: len(ops.requests) == 10, "the healthy receiver has them all", 12)
         assert {each.json["data"]["Id"] for each in ops.requests} == runs
         assert hanging.connections == 1
-        served.process.terminate()
+        served.popen.terminate()
         assert served.exit_code(5) == 0
 
 

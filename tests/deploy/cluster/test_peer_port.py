@@ -14,9 +14,10 @@ from tests.compatibility.mixed_versions.builds import extract_release
 from tests.deploy.cluster.support.load import Load
 from tests.deploy.cluster.support.machines import SETTLE_SECONDS, cluster
 from tests.deploy.cluster.support.network import LOOPBACK
-from tests.deploy.support.nodes import Node, until
-from tests.deploy.support.nodes import node as single_node
 from tests.eventlog.transport.support.certificates import Authority
+from tests.support.nodes import Node
+from tests.support.nodes import node as single_node
+from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
 
@@ -119,11 +120,8 @@ def test_upgraded_cluster_behind_nat_warns_and_replaces_a_member(tmp_path):
 def test_release_names_the_event_level_of_a_new_cluster(tmp_path):
     with single_node(tmp_path / "data") as founder:
         assert founder.ready().stop() == 0
-    old = Node({"SlimData__Directory": str(tmp_path / "data")}, program=released(tmp_path))
-    try:
+    with Node({"SlimData__Directory": str(tmp_path / "data")}, program=released(tmp_path)) as old:
         assert old.exit_code() != 0
-    finally:
-        old.kill()
     assert f"the cluster uses event level {EVENT_LEVEL}, but this node supports only 1" in str(old.messages)
 
 

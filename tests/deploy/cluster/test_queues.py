@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from tests.deploy.cluster.support.machines import cluster
-from tests.deploy.support.nodes import until
+from tests.support.processes import until
 
 DEFINITIONS = {"first": {"Command": ["/bin/true"], "OnSuccess": ["second"]}, "second": {"Command": ["/bin/true"]}}
 

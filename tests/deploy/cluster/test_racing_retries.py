@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from tests.deploy.cluster.support.machines import cluster
-from tests.deploy.support.nodes import until
+from tests.support.processes import until
 
 DEFINITIONS = {"waiting": {"Command": ["/bin/true"], "DependsOn": ["absent"]}}
 RUNS = 300

@@ -6,7 +6,8 @@ import pytest
 
 from slimjobs.core.machine.cluster.other_clusters import REMEDY
 from tests.deploy.cluster.support.machines import cluster
-from tests.deploy.support.nodes import slimjobs, until
+from tests.support.nodes import slimjobs
+from tests.support.processes import until
 
 
 def problems(machine):

@@ -14,7 +14,8 @@ import pytest
 
 from slimjobs.deploy.demo.bench import print_results
 from slimjobs.deploy.demo.measurements import Measurement, summarize
-from tests.deploy.support.nodes import SLIMJOBS, alive, descendants, started
+from tests.support.nodes import SLIMJOBS, started
+from tests.support.processes import alive, descendants
 
 BENCH_SECONDS = 60
 

@@ -7,62 +7,49 @@ import re
 import signal
 import socket
 import subprocess
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
 from slimjobs.deploy.cli.client import connect
-from tests.deploy.support.nodes import SLIMJOBS, alive, descendants, environment, until
+from tests.support.nodes import SLIMJOBS
+from tests.support.processes import Process, alive, descendants, environment, until
 
 DEMO_SECONDS = 60
 PORT = 5000
 
 
-class Demo:
+class Demo(Process):
     """A demonstration as a process. Its output goes to files, which can be read at any moment."""
 
     def __init__(self, directory: Path, *arguments: str, **settings: str) -> None:
-        self._stdout, self._stderr = directory / "stdout", directory / "stderr"
-        with self._stdout.open("w") as stdout, self._stderr.open("w") as stderr:
-            self.process = subprocess.Popen(
-                [*SLIMJOBS, "demo", "--directory", str(directory / "data"), *arguments],
-                env=environment({"PYTHONUNBUFFERED": "1", **settings}),
-                stdout=stdout,
-                stderr=stderr,
-            )
+        directory.mkdir(exist_ok=True)
+        self._stderr = directory / "stderr"
+        (directory / "stdout").write_text("")
+        command = [*SLIMJOBS, "demo", "--directory", str(directory / "data"), *arguments]
+        variables = environment({"PYTHONUNBUFFERED": "1", **settings})
+        with self._stderr.open("w") as stderr:
+            super().__init__(command, directory / "stdout", env=variables, stderr=stderr)
+            self.start()
 
     @property
     def stdout(self) -> str:
-        return self._stdout.read_text()
+        return self.log.read_text()
 
     @property
     def stderr(self) -> str:
         return self._stderr.read_text()
 
+    @property
+    def output(self) -> str:
+        return self.stdout + self.stderr
+
     def wait_for_output(self, pattern: str, times: int = 1) -> None:
-        def is_shown() -> bool:
-            over = self.process.poll() is not None
-            found = len(re.findall(pattern, self.stdout)) >= times
-            assert found or not over, (pattern, self.process.returncode, self.stdout, self.stderr)
-            return found
+        description = f"{pattern} is shown {times} times"
+        self.until(lambda: len(re.findall(pattern, self.stdout)) >= times, description, DEMO_SECONDS, pause=0.01)
 
-        until(is_shown, f"{pattern} is shown {times} times", DEMO_SECONDS)
-
-    def exit_code(self) -> int:
-        return self.process.wait(DEMO_SECONDS)
-
-
-@contextmanager
-def demonstration(directory: Path, *arguments: str, **settings: str) -> Iterator[Demo]:
-    directory.mkdir(exist_ok=True)
-    started = Demo(directory, *arguments, **settings)
-    try:
-        yield started
-    finally:
-        started.process.kill()
-        started.process.wait()
+    def exit_code(self, seconds: float = DEMO_SECONDS) -> int:
+        return super().exit_code(seconds)
 
 
 def pid_of(name: str, output: str) -> int:
@@ -103,9 +90,9 @@ def test_demo_survives_the_leaders_death(tmp_path: Path) -> None:
         "SlimData__Directory": str(tmp_path / "elsewhere"),
         "SLIMDATA__PEERS": "nobody",
     }
-    with demonstration(tmp_path, "--exit-when-done", **unrelated) as demo:
+    with Demo(tmp_path, "--exit-when-done", **unrelated) as demo:
         demo.wait_for_output("accepted by", 9)
-        children = descendants(demo.process.pid)
+        children = descendants(demo.pid)
         assert demo.exit_code() == 0
         assert demo.stderr == ""
         leader, killed, ms, *_, back, _, _ = in_order(
@@ -133,7 +120,7 @@ def test_demo_survives_the_leaders_death(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_demo_leaves_a_failure_a_queue_and_schedules(tmp_path: Path) -> None:
-    with demonstration(tmp_path) as demo:
+    with Demo(tmp_path) as demo:
         demo.wait_for_output(r"in the dashboard: \S+\n")
         client = connect(*in_order(demo.stdout, r"in the dashboard: (\S+)/#/\?period=15m\n"))
         until(lambda: client.request("GET", "/runs?status=Failed").body, "an import fails")
@@ -141,23 +128,23 @@ def test_demo_leaves_a_failure_a_queue_and_schedules(tmp_path: Path) -> None:
         assert b"expected a price" in b"".join(client.stream(f"/runs/{failed['Id']}/logs"))
         jobs = {each["Name"]: each for each in client.request("GET", "/jobs/status").body["Definitions"]}
         assert (jobs["encode-video"]["Queued"] > 30, len(jobs["send-report"]["Schedules"])) == (True, 2)
-        demo.process.send_signal(signal.SIGINT)
+        demo.signal(signal.SIGINT)
         assert demo.exit_code() == 0
 
 
 @pytest.mark.slow
 def test_demo_resumes_after_sigkill(tmp_path: Path) -> None:
-    with demonstration(tmp_path) as first:
+    with Demo(tmp_path) as first:
         first.wait_for_output(" running\n", 3)
-        children = descendants(first.process.pid)
+        children = descendants(first.pid)
         (demo_pid,) = re.findall(r"kill -9 (\d+) +kills everything", first.stdout)
-        assert int(demo_pid) == first.process.pid
+        assert int(demo_pid) == first.pid
         os.kill(int(demo_pid), signal.SIGKILL)
         assert first.exit_code() == -signal.SIGKILL
         accepted = set(re.findall(r"(\w{16})  accepted", first.stdout))
         assert len(accepted) == 8
         until(lambda: not any(map(alive, children)), "no child outlives it", 5)
-    with demonstration(tmp_path, "--exit-when-done") as second:
+    with Demo(tmp_path, "--exit-when-done") as second:
         second.wait_for_output("accepted by the other nodes")
         assert re.search(r"Recovered: 8 earlier runs, [1-8] of them not ended yet", second.stdout)
         (newest,) = re.findall(r"(\w{16})  accepted by the other nodes", second.stdout)
@@ -174,7 +161,7 @@ def test_demo_resumes_after_sigkill(tmp_path: Path) -> None:
 def test_demo_uses_free_ports_and_its_hints_work(tmp_path: Path) -> None:
     with (
         socket.create_server(("127.0.0.1", 0)) as taken,
-        demonstration(tmp_path, "--port", str(taken.getsockname()[1])) as demo,
+        Demo(tmp_path, "--port", str(taken.getsockname()[1])) as demo,
     ):
         demo.wait_for_output("accepted by")
         trigger, job, runs, node = in_order(
@@ -188,19 +175,19 @@ def test_demo_uses_free_ports_and_its_hints_work(tmp_path: Path) -> None:
         assert run_id in [row["Id"] for row in connect(runs).request("GET", f"/{job}").body]
         os.kill(int(node), signal.SIGKILL)
         demo.wait_for_output(rf"node-2 \(pid {node}\) was killed from outside; restarting it")
-        demo.process.send_signal(signal.SIGINT)
+        demo.signal(signal.SIGINT)
         assert demo.exit_code() == 0
         assert demo.stderr == ""
 
 
 @pytest.mark.slow
 def test_second_demo_in_a_directory_exits_3(tmp_path: Path) -> None:
-    with demonstration(tmp_path) as first:
+    with Demo(tmp_path) as first:
         first.wait_for_output("started")
         second_directory = tmp_path / "second"
         second_directory.mkdir()
         (second_directory / "data").symlink_to(tmp_path / "data")
-        with demonstration(second_directory) as second:
+        with Demo(second_directory) as second:
             assert second.exit_code() == 3
             assert re.fullmatch(r"slimjobs: the directory \S+ is held by process \d+ .*\n", second.stderr)
 
@@ -211,9 +198,9 @@ def test_second_demo_in_a_directory_exits_3(tmp_path: Path) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_demo_stops_during_startup(tmp_path: Path, number: signal.Signals) -> None:
-    with demonstration(tmp_path, "--exit-when-done") as demo:
+    with Demo(tmp_path, "--exit-when-done") as demo:
         demo.wait_for_output("Starting three nodes")
-        demo.process.send_signal(number)
+        demo.signal(number)
         assert demo.exit_code() == 0
         assert demo.stderr == ""
 
@@ -223,7 +210,7 @@ def test_demo_reports_a_childs_failure(tmp_path: Path) -> None:
     objects = tmp_path / "data" / "runner" / "objects"
     objects.mkdir(parents=True)
     (objects / "torn.json").write_bytes(b"{")
-    with demonstration(tmp_path) as demo:
+    with Demo(tmp_path) as demo:
         assert demo.exit_code() == 4
         assert re.fullmatch(r"slimjobs: runner: .*torn\.json.*\n", demo.stderr)
 

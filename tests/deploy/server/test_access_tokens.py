@@ -6,7 +6,8 @@ import secrets
 import pytest
 
 from slimjobs.deploy.exits import ExitCode
-from tests.deploy.support.nodes import node, slimjobs, until
+from tests.support.nodes import node, slimjobs
+from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
 

@@ -9,7 +9,8 @@ from contextlib import ExitStack
 import pytest
 
 from tests.compatibility.mixed_versions.builds import extract_release
-from tests.deploy.support.nodes import SLIMJOBS, Node, configuration, node, slimjobs, until
+from tests.support.nodes import SLIMJOBS, Node, configuration, node, slimjobs
+from tests.support.processes import until
 
 FAILING = {
     "Command": ["sh", "-c", "seq 100000; echo no database >&2; exit 3"],

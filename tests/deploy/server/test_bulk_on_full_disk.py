@@ -3,8 +3,9 @@
 import pytest
 
 from slimjobs.client import RequestRefused
-from tests.deploy.support.nodes import SLIMJOBS, Node, configuration, until
 from tests.deploy.support.volumes import max_bytes, tmpfs
+from tests.support.nodes import SLIMJOBS, Node, configuration
+from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
 
@@ -30,14 +31,13 @@ def test_bulk_action_frees_full_disk(tmp_path, volume, action):
         "SlimFaas__JobsConfiguration": configuration(DEFINITIONS),
         "SlimFaas__MaxQueuedBytes": "64Mi",
     }
-    with volume(tmp_path / "data") as volumes:
-        node = Node(settings | volumes.settings, program=(*volumes.prefix, *SLIMJOBS))
-        try:
-            client, queued = node.ready().client, 0
-            while is_accepted(client):
-                queued += len(BATCH)
-            assert queued >= 1000
-            assert client.request("POST", f"/runs/{action}?job=waiting&status=Queued").body == {"Count": queued}
-            until(lambda: is_accepted(client), "new work is accepted")
-        finally:
-            node.kill()
+    with (
+        volume(tmp_path / "data") as volumes,
+        Node(settings | volumes.settings, program=(*volumes.prefix, *SLIMJOBS)) as node,
+    ):
+        client, queued = node.ready().client, 0
+        while is_accepted(client):
+            queued += len(BATCH)
+        assert queued >= 1000
+        assert client.request("POST", f"/runs/{action}?job=waiting&status=Queued").body == {"Count": queued}
+        until(lambda: is_accepted(client), "new work is accepted")

@@ -6,7 +6,8 @@ from contextlib import ExitStack, contextmanager
 import pytest
 
 from tests.compatibility.mixed_versions.builds import CURRENT, extract_release
-from tests.deploy.support.nodes import Node, alive, node, until
+from tests.support.nodes import Node, node
+from tests.support.processes import alive, until
 
 pytestmark = pytest.mark.slow
 
@@ -34,12 +35,9 @@ def shared_runner(directory, build):
     with tempfile.TemporaryDirectory() as folder:
         address = f"unix:{folder}/runner.sock"
         settings = {"SlimData__Directory": str(directory / "runner"), "SlimFaas__Runner": address, **SETTINGS}
-        runner = Node(build.environment(settings), "runner", build.command(directory / "imports"))
-        try:
+        with Node(build.environment(settings), "runner", build.command(directory / "imports")) as runner:
             runner.ready()
             yield address
-        finally:
-            runner.kill()
 
 
 @pytest.mark.parametrize("runner", ["own", "shared", "released"])

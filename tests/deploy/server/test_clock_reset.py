@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from tests.deploy.support.nodes import Node, configuration, node, slimjobs
+from tests.support.nodes import Node, configuration, node, slimjobs
 
 JOBS = {"asleep": {"Command": ["/bin/true"], "DependsOn": ["nobody"]}}
 DAY_MS = 86_400_000
@@ -27,13 +27,10 @@ def output(*arguments):
 @pytest.mark.slow
 def test_reset_clock_keeps_the_log_readable(tmp_path):
     settings = {"SlimData__Directory": str(tmp_path), "SlimFaas__JobsConfiguration": configuration(JOBS)}
-    wrong = Node(settings, program=A_DAY_AHEAD)
-    try:
+    with Node(settings, program=A_DAY_AHEAD) as wrong:
         early = wrong.trigger("asleep")
         wrong.client.request("POST", "/job-schedules/asleep", {"Schedule": "0 * * * *"})
         wrong.client.request("POST", "/job-schedules/asleep", {"Schedule": "0 * * * *", "Paused": True})
-    finally:
-        wrong.kill()
 
     with node(tmp_path, JOBS) as running:
         [problem] = running.client.request("GET", "/jobs/status").body["Problems"]

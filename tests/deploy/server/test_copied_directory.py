@@ -10,7 +10,8 @@ import pytest
 from slimjobs.deploy.exits import ExitCode
 from tests.compatibility.mixed_versions.builds import extract_release
 from tests.core.orchestrators.process.support.world import parent
-from tests.deploy.support.nodes import Node, alive, configuration, node, until
+from tests.support.nodes import Node, configuration, node
+from tests.support.processes import alive, until
 
 pytestmark = pytest.mark.slow
 
@@ -35,12 +36,9 @@ def start_run(serving, path):
 @contextmanager
 def runner(directory):
     address = f"unix:{directory}.sock"
-    started = Node({"SlimData__Directory": str(directory), "SlimFaas__Runner": address}, "runner")
-    try:
+    with Node({"SlimData__Directory": str(directory), "SlimFaas__Runner": address}, "runner") as started:
         started.ready()
         yield address
-    finally:
-        started.kill()
 
 
 def test_copy_of_node_spares_live_job(tmp_path):
@@ -58,8 +56,7 @@ def test_released_process_is_ended_only_as_an_orphan(tmp_path):
     definitions = jobs(tmp_path)
     definitions["stay"]["Command"][-1] = f"sleep 60 & echo $! >> {tmp_path}/pids; wait"
     settings = {"SlimData__Directory": str(live), "SlimFaas__JobsConfiguration": configuration(definitions)}
-    old = Node(release.environment(settings), program=release.command(tmp_path / "imports"))
-    try:
+    with Node(release.environment(settings), program=release.command(tmp_path / "imports")) as old:
         run, child = start_run(old, tmp_path)
         keeper = parent(parent(child))
         shutil.copytree(live, tmp_path / "copy")
@@ -68,8 +65,6 @@ def test_released_process_is_ended_only_as_an_orphan(tmp_path):
         old.signal(signal.SIGSTOP)  # or it would clean up after its keeper
         for victim in (parent(keeper), keeper):
             os.kill(victim, signal.SIGKILL)
-    finally:
-        old.kill()
     assert alive(child)
     with node(live.rename(tmp_path / "moved"), definitions) as upgraded:
         upgraded.until_status("stay", run, "Failed")
@@ -93,7 +88,7 @@ def test_copy_of_node_is_refused_the_live_nodes_runner(tmp_path):
         shutil.copytree(tmp_path / "live", tmp_path / "copy")
         _, later = start_run(live, tmp_path)  # the copy does not know this run, and would delete it
         with node(tmp_path / "copy", jobs(tmp_path), SlimFaas__Runner=f"unix:{tmp_path}/r/../r.sock") as copy:
-            until(lambda: copy.process.poll() is not None or not alive(later), "the copy has ended")
+            until(lambda: not copy.is_running or not alive(later), "the copy has ended")
             assert alive(earlier)
             assert alive(later)
             assert copy.exit_code() == ExitCode.IN_USE

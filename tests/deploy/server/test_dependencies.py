@@ -18,9 +18,9 @@ from typing import Any, Final
 
 import pytest
 
-from tests.core.orchestrators.process.support.service_world import LISTENING, free_port, started
-from tests.deploy.cluster.support.machines import free_ports
-from tests.deploy.support.nodes import Node, alive, descendants, node, until
+from tests.core.orchestrators.process.support.service_world import LISTENING, started
+from tests.support.nodes import Node, node
+from tests.support.processes import alive, descendants, free_port, free_ports, until
 
 # Like LISTENING, but it waits for a file first.
 GATED: Final = f"""
@@ -243,12 +243,9 @@ def test_restarted_runner_restarts_services(tmp_path: Path) -> None:
         runner.kill()
         (tmp_path / "go").touch()
         settings = {"SlimData__Directory": str(tmp_path / "runner"), "SlimFaas__Runner": runner_address(runner)}
-        again = Node(settings, "runner")
-        try:
+        with Node(settings, "runner"):
             some.until_status("fibonacci", run_id, "Succeeded")
             assert len(started(tmp_path)) == 1
-        finally:
-            again.kill()
 
 
 def runner_address(runner: Node) -> str:

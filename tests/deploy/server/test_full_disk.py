@@ -16,8 +16,8 @@ import pytest
 from slimjobs.client import Client, RequestRefused, ServiceUnreachable
 from slimjobs.deploy.cli.client import connect
 from slimjobs.eventlog.storage.space import FIRST_SEGMENT_BYTES
-from tests.deploy.cluster.support.machines import free_ports
-from tests.deploy.support.nodes import Definitions, Node, configuration, node, until
+from tests.support.nodes import Definitions, Node, configuration, node
+from tests.support.processes import free_ports, until
 
 DEFINITIONS: Definitions = {"long": {"Command": ["/bin/sleep", "1000"]}, "echo": {"Command": ["/bin/echo"]}}
 LARGE_QUEUE = {"SlimFaas__MaxQueuedJobs": "1000000", "SlimFaas__MaxQueuedBytes": "1Gi"}

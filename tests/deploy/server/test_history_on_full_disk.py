@@ -9,8 +9,9 @@ from slimjobs.client import RequestRefused
 from slimjobs.core.node.history.limits import ballast_of
 from slimjobs.core.node.history.schema import STORE_NAME
 from tests.core.node.history.support.month import JOBS, NODE, write_month
-from tests.deploy.support.nodes import SLIMJOBS, Node, configuration, until
 from tests.deploy.support.volumes import VOLUME_BYTES, tmpfs
+from tests.support.nodes import SLIMJOBS, Node, configuration
+from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
 
@@ -28,12 +29,9 @@ def serving(tmp_path):
             "SlimData__Name": NODE,
             "SlimFaas__JobsConfiguration": configuration({JOBS[0]: {"Command": ["/bin/true"], "DependsOn": ["none"]}}),
         }
-        running = Node(settings, program=(*volumes.prefix, *SLIMJOBS))
-        try:
+        with Node(settings, program=(*volumes.prefix, *SLIMJOBS)) as running:
             until(lambda: count_runs(running.ready()) == RUNS, "the history is built", 60)
             yield running, volumes.path(tmp_path / "data") / "other"
-        finally:
-            running.kill()
 
 
 def count_runs(running):

@@ -4,7 +4,7 @@ import pytest
 
 from slimjobs.core.node.history.offline import open_history
 from slimjobs.projections.history.views import RunFilter
-from tests.deploy.support.nodes import Node, configuration, slimjobs
+from tests.support.nodes import Node, configuration, slimjobs
 
 
 @pytest.mark.slow
@@ -16,15 +16,12 @@ def test_history_survives_a_kill_and_a_recovery(tmp_path):
         if is_recovered:
             recovered = slimjobs("cluster", "recover", "--yes", **settings)
             assert recovered.returncode == 0, recovered.stderr
-        node = Node(settings)
-        try:
+        with Node(settings) as node:
             ids.insert(0, node.trigger("quick"))
             assert [row["Id"] for row in node.client.request("GET", "/runs").body] == ids
             ids.insert(0, node.trigger("quick"))
             with open_history(tmp_path) as history:
                 assert len(history.runs(RunFilter(), 100).value) == len(ids)
             ids.insert(0, node.trigger("quick"))
-        finally:
-            node.kill()
         with open_history(tmp_path) as history:
             assert len(history.runs(RunFilter(), 100).value) == len(ids)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import socket
 from contextlib import ExitStack
 from pathlib import Path
@@ -10,8 +9,9 @@ from typing import Final
 
 import pytest
 
-from tests.deploy.support.nodes import Node, node
 from tests.http.hostile.support.clients import BEHAVIOURS, hostile_clients
+from tests.support.nodes import node
+from tests.support.processes import memory_mib
 
 CLIENTS: Final = 300
 TRIGGERS: Final = 30
@@ -28,14 +28,14 @@ JOBS: Final = {"fibonacci": {"Command": ["/bin/sleep", "3600"]}}
 def test_node_serves_among_hostile_clients(tmp_path: Path) -> None:
     with node(tmp_path, JOBS) as served:
         first = served.trigger("fibonacci")
-        before = resident_mib(served)
+        before = memory_mib(served.pid)
         with hostile_clients(served.port, CLIENTS):
             runs = {served.trigger("fibonacci") for _ in range(TRIGGERS)}
             listed = served.client.request("GET", "/job/fibonacci").body
             assert {run["Id"] for run in listed} == runs | {first}
-            assert resident_mib(served) < before + MAX_GROWTH_MIB
-            served.process.terminate()
-            assert served.process.wait(END_SECONDS) == 0
+            assert memory_mib(served.pid) < before + MAX_GROWTH_MIB
+            served.popen.terminate()
+            assert served.popen.wait(END_SECONDS) == 0
         assert [line for line in served.messages if line.get("level") in ("warning", "error")] == []
 
 
@@ -44,7 +44,7 @@ def test_node_serves_among_hostile_clients(tmp_path: Path) -> None:
 def test_idle_connections_block_no_client(tmp_path: Path, way: str) -> None:
     with node(tmp_path, JOBS) as served, ExitStack() as connections:
         served.trigger("fibonacci")
-        before = resident_mib(served)
+        before = memory_mib(served.pid)
         for number in range(IDLE_CONNECTIONS):
             address = f"127.0.1.{number % IDLE_ADDRESSES + 1}"
             client = socket.create_connection(("127.0.0.1", served.port), source_address=(address, 0))
@@ -52,10 +52,4 @@ def test_idle_connections_block_no_client(tmp_path: Path, way: str) -> None:
             if number % 250 == 0:
                 assert served.client.request("GET", "/health").status == 200
         served.trigger("fibonacci")
-        assert resident_mib(served) < before + MAX_GROWTH_MIB
-
-
-def resident_mib(served: Node) -> float:
-    found = re.search(r"^VmRSS:\s+(\d+) kB", Path(f"/proc/{served.pid}/status").read_text(), re.MULTILINE)
-    assert found is not None
-    return int(found[1]) / 1024
+        assert memory_mib(served.pid) < before + MAX_GROWTH_MIB

@@ -10,8 +10,8 @@ import pytest
 
 from slimjobs.deploy.exits import ExitCode
 from slimjobs.http.server.listener import GRACE_SECONDS
-from tests.deploy.support.nodes import node, slimjobs
 from tests.eventlog.transport.support.certificates import Authority
+from tests.support.nodes import node, slimjobs
 
 pytestmark = pytest.mark.slow
 

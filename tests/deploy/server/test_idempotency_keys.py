@@ -6,7 +6,7 @@ import pytest
 
 from slimjobs.deploy.server.assembly import machine_settings
 from tests.core.configuration.support.settings import settings
-from tests.deploy.support.nodes import node
+from tests.support.nodes import node
 from tests.timing import HANG_SECONDS
 
 JOBS = {name: {"Command": ["/bin/true"]} for name in ("busy", "quiet")}

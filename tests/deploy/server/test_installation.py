@@ -11,7 +11,7 @@ from slimjobs.core.configuration.stateful_set import StatefulSet
 from slimjobs.deploy.cli.options import load_settings
 from slimjobs.deploy.server.installation import MOUNT_INFO, warn_without_volume, with_installation
 from slimjobs.deploy.server.peer_discovery import OwnPod
-from tests.deploy.support.nodes import node, slimjobs
+from tests.support.nodes import node, slimjobs
 
 
 @pytest.fixture

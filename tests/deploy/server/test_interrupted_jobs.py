@@ -8,7 +8,8 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
-from tests.deploy.support.nodes import Node, alive, descendants, node, until
+from tests.support.nodes import Node, node
+from tests.support.processes import alive, descendants, until
 
 pytestmark = pytest.mark.slow
 

@@ -8,8 +8,8 @@ from slimjobs.core.configuration.settings import read_settings
 from slimjobs.core.configuration.stateful_set import StatefulSet
 from slimjobs.core.node.host import detect_environment
 from slimjobs.deploy.server.job_url import service_variables
-from tests.deploy.support.nodes import SLIMJOBS, Node, node, slimjobs
 from tests.eventlog.transport.support.certificates import Authority
+from tests.support.nodes import SLIMJOBS, Node, node, slimjobs
 
 SHOW = {"Command": ["sh", "-c", 'env; test "$SLIMFAAS_JOB_ATTEMPT" != 1']}
 JOBS = {
@@ -32,8 +32,7 @@ def environment_of(served, job, run):
 @pytest.mark.slow
 def test_made_up_run_on_a_shared_runner_knows_its_context(tmp_path):
     shared = {"SlimFaas__Runner": f"unix:{tmp_path / 'socket'}", **QUICK}
-    runner = Node({"SlimData__Directory": str(tmp_path / "runner"), **shared}, "runner")
-    try:
+    with Node({"SlimData__Directory": str(tmp_path / "runner"), **shared}, "runner") as runner:
         runner.ready()
         with node(tmp_path / "data", JOBS, **shared) as served:
             plan = {"Schedule": "0 0 L * *", "TimeZone": "Europe/Paris"}
@@ -58,8 +57,6 @@ def test_made_up_run_on_a_shared_runner_knows_its_context(tmp_path):
             own = environment_of(served, "own", served.trigger("own"))
             assert (own["SLIMJOBS_URL"], own["SLIMFAAS_JOB_ATTEMPT"]) == ("own", "own")
             assert "SLIMFAAS_SCHEDULED_AT" not in own
-    finally:
-        runner.kill()
 
 
 @pytest.mark.slow

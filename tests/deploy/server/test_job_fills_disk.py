@@ -6,8 +6,9 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
-from tests.deploy.support.nodes import SLIMJOBS, Node, alive, configuration, until
 from tests.deploy.support.volumes import tmpfs
+from tests.support.nodes import SLIMJOBS, Node, configuration
+from tests.support.processes import alive, until
 
 pytestmark = pytest.mark.slow
 

@@ -23,7 +23,8 @@ from typing import Any, Final
 import msgspec
 import pytest
 
-from tests.deploy.support.nodes import Node, configuration, node, slimjobs, until
+from tests.support.nodes import Node, configuration, node, slimjobs
+from tests.support.processes import until
 
 ROUNDS: Final = 100 if os.environ.get("SLIMJOBS_SOAK") else 10
 SEED: Final = int(os.environ.get("SLIMJOBS_SEED") or secrets.randbits(32))

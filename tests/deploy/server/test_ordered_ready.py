@@ -5,11 +5,11 @@ import pytest
 from slimjobs.client.errors import RequestRefused
 from slimjobs.core.configuration.stateful_set import StatefulSet, pods_after
 from slimjobs.core.orchestrators.kubernetes.namespace_pods import MAX_STALE_SECONDS, NamespacePod, NamespacePods
-from tests.cluster.components import free_ports
 from tests.core.orchestrators.kubernetes.support.clients import api
-from tests.deploy.support.nodes import connect, until
 from tests.deploy.support.pods import pod
 from tests.support.api_server import FORBIDDEN, SILENCE, CannedResponse, stateful_set
+from tests.support.nodes import connect
+from tests.support.processes import free_ports, until
 
 __all__ = ["api"]
 

@@ -15,9 +15,10 @@ from slimjobs.core.orchestrators.kubernetes.stateful_sets import Timeouts
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.peer_discovery import find_peers
 from tests.core.orchestrators.kubernetes.support.clients import PodApiServer, api
-from tests.deploy.support.nodes import Node, until
 from tests.deploy.support.pods import pod
 from tests.support.api_server import FORBIDDEN, not_found, stateful_set
+from tests.support.nodes import Node
+from tests.support.processes import until
 
 __all__ = ["api"]
 

@@ -9,7 +9,8 @@ from typing import Any
 
 import pytest
 
-from tests.deploy.support.nodes import Node, configuration, node, until
+from tests.support.nodes import Node, configuration, node
+from tests.support.processes import until
 
 # The file is checked every second. Its content is in force one fsync later.
 RELOAD_SECONDS = 2.0

@@ -20,19 +20,8 @@ import pytest
 
 from slimjobs.deploy.cli import nodes
 from slimjobs.deploy.server import runner as runner_module
-from tests.deploy.cluster.support.machines import free_ports
-from tests.deploy.support.nodes import (
-    AT_A_TERMINAL,
-    TIMEOUT_SECONDS,
-    Definitions,
-    Node,
-    alive,
-    client,
-    descendants,
-    node,
-    slimjobs,
-    until,
-)
+from tests.support.nodes import AT_A_TERMINAL, TIMEOUT_SECONDS, Definitions, Node, client, node, slimjobs
+from tests.support.processes import alive, descendants, free_ports, until
 
 STOP_SECONDS: Final = 5.0
 QUICK: Final = {"SlimFaas__BackoffSeconds": "0.01"}
@@ -48,11 +37,8 @@ def address() -> Iterator[str]:
 @contextmanager
 def runner(directory: Path, address: str) -> Iterator[Node]:
     """A runner in this directory. It ends with the block."""
-    started = Node({"SlimData__Directory": str(directory), "SlimFaas__Runner": address, **QUICK}, "runner")
-    try:
+    with Node({"SlimData__Directory": str(directory), "SlimFaas__Runner": address, **QUICK}, "runner") as started:
         yield started.ready()
-    finally:
-        started.kill()
 
 
 def refused_runner(directory: Path, **settings: str) -> subprocess.CompletedProcess[str]:

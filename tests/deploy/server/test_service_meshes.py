@@ -11,8 +11,9 @@ from types import SimpleNamespace
 import pytest
 
 from slimjobs.deploy.local_token import local_token_headers, write_local_token
-from tests.deploy.support.nodes import configuration, slimjobs, until
 from tests.deploy.support.pods import pod
+from tests.support.nodes import configuration, slimjobs
+from tests.support.processes import until
 
 POD, OTHER_POD, EXTERNAL = "127.0.1.1", "127.0.1.2", "127.0.9.9"
 SIDECARS = {"linkerd": POD, "istio": "127.0.0.6"}

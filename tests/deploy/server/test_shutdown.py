@@ -13,7 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.deploy.support.nodes import Definitions, Node, alive, descendants, node, until
+from tests.support.nodes import Definitions, Node, node
+from tests.support.processes import alive, descendants, until
 
 STOP_SECONDS = 5.0
 LONG: Definitions = {"long": {"Command": ["/bin/sleep", "1000"], "NumberParallelJob": 2}}

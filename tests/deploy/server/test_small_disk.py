@@ -10,8 +10,9 @@ import pytest
 from slimjobs.client import RequestRefused
 from tests.compatibility.mixed_versions.builds import extract_release
 from tests.deploy.cluster.support.machines import NAMES, cluster
-from tests.deploy.support.nodes import SLIMJOBS, Node, configuration, node, until
 from tests.deploy.support.volumes import MIB, VOLUME_BYTES, Volumes, max_bytes, tmpfs
+from tests.support.nodes import SLIMJOBS, Node, configuration, node
+from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
 
@@ -47,11 +48,8 @@ def serving(tmp_path, volumes, program=SLIMJOBS, **settings):
         "SlimData__Directory": str(tmp_path / "data"),
         "SlimFaas__JobsConfiguration": configuration(definitions(tmp_path)),
     }
-    running = Node(given | volumes.settings | settings, program=(*volumes.prefix, *program))
-    try:
+    with Node(given | volumes.settings | settings, program=(*volumes.prefix, *program)) as running:
         yield running.ready()
-    finally:
-        running.kill()
 
 
 def try_trigger(running, job, body=LARGE):

@@ -23,8 +23,9 @@ from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.raft import Entry, EntryKind, Index
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage
-from tests.deploy.support.nodes import SLIMJOBS, Node, environment, node, slimjobs, until
 from tests.support.api_server import write_kubeconfig
+from tests.support.nodes import SLIMJOBS, Node, node, slimjobs
+from tests.support.processes import environment, until
 
 ECHO = {"echo": {"Command": ["/bin/echo"]}}
 
@@ -292,7 +293,7 @@ def test_node_survives_a_closed_stderr(tmp_path: Path) -> None:
 
 def test_node_stops_before_it_is_ready(tmp_path: Path) -> None:
     with node(tmp_path) as started:
-        until(lambda: (tmp_path / "lock").exists() or started.process.poll() is not None, "it has its directory")
+        until(lambda: (tmp_path / "lock").exists() or not started.is_running, "it has its directory")
         assert started.stop() == 0
 
 

@@ -4,7 +4,8 @@ import json
 
 import pytest
 
-from tests.deploy.support.nodes import Node, configuration, node, slimjobs, until
+from tests.support.nodes import Node, configuration, node, slimjobs
+from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
 
@@ -45,13 +46,10 @@ def test_earlier_variables_are_read_unless_the_default_directory_has_a_log(tmp_p
     earlier = {"SLIMFAAS_JOBS_CONFIGURATION": configuration(JOBS), "SLIMDATA_DIRECTORY": "database"}
 
     def serve(settings):
-        running = Node({"SlimData__Directory": "", **settings})
-        try:
+        with Node({"SlimData__Directory": "", **settings}) as running:
             status = running.ready().client.request("GET", "/jobs/status").body
             [ready] = running.logged("ready")
             return ready["directory"], len(status["Definitions"]), json.dumps(running.messages)
-        finally:
-            running.kill()
 
     directory, definitions, messages = serve(earlier)
     assert (directory, definitions, (tmp_path / "data").exists()) == ("database", 4, False)

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from tests.deploy.support.nodes import Node, configuration
+from tests.support.nodes import Node, configuration
 
 # `slimjobs serve`, with what the command line cannot set: the service account, and the network of the pod. In that
 # network, the pod with ordinal 2 is at 127.0.1.3.
@@ -59,8 +59,5 @@ def pod(
     given = {"SlimData__Name": name, "SlimData__Directory": str(directory)}
     given["SlimFaas__JobsConfiguration"] = configuration({"echo": {"Command": ["/bin/echo"]}})
     program = (*launcher, sys.executable, "-c", SERVE, str(service_account))
-    started = Node({**given, **environment, **settings}, program=program)
-    try:
+    with Node({**given, **environment, **settings}, program=program) as started:
         yield started
-    finally:
-        started.kill()

@@ -6,9 +6,10 @@ import time
 import pytest
 from playwright.sync_api import expect
 
-from tests.deploy.support.nodes import node, until
 from tests.e2e.dashboard.support.browser import card, confirm, fact, press, row, visit
 from tests.e2e.dashboard.support.jobs import FAILS, SLEEPS, SUCCEEDS, WAITS, ended, get, post, runs_of
+from tests.support.nodes import node
+from tests.support.processes import until
 
 MARKUP = "<img src=x onerror=alert(1)>"
 JOBS = {

@@ -6,10 +6,11 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from tests.deploy.support.nodes import node, until
 from tests.e2e.dashboard.support.browser import card, confirm, fact, press, row, visit
 from tests.e2e.dashboard.support.jobs import FAILS, SLEEPS, ended
 from tests.e2e.dashboard.support.prefix_proxy import prefix_proxy
+from tests.support.nodes import node
+from tests.support.processes import until
 
 TOKEN = "a-token-of-alice-0123456789abcdefghij"
 JOBS = {

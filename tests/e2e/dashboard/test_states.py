@@ -9,9 +9,10 @@ from playwright.sync_api import expect
 
 from slimjobs.projections.history.rows import OUTCOME_UNKNOWN
 from slimjobs.projections.history.views import HistoryCondition, HistoryStatus
-from tests.deploy.support.nodes import configuration, node, until
 from tests.e2e.dashboard.support.browser import card, confirm, fact, press, row, visit
 from tests.e2e.dashboard.support.jobs import FAILS, SUCCEEDS, WAITS, ended, get, post, runs_of
+from tests.support.nodes import configuration, node
+from tests.support.processes import until
 
 JOBS = {
     "delayed": SUCCEEDS,

@@ -6,9 +6,9 @@ import secrets
 import pytest
 
 from slimjobs.client import Client
-from tests.deploy.support.nodes import slimjobs
 from tests.e2e.kubelet.support.images import NODE
 from tests.e2e.kubelet.support.installation import eventually, new_installation
+from tests.support.nodes import slimjobs
 
 TOKEN = secrets.token_hex(32)
 BUSYBOX = {"Image": "busybox:1", "Visibility": "Public", "BackoffLimit": 0, "TtlSecondsAfterFinished": 600}

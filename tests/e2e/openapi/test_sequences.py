@@ -13,7 +13,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from tests.deploy.support.nodes import environment, node
+from tests.support.nodes import node
+from tests.support.processes import environment
 
 EXAMPLES: Final = 100 if os.environ.get("SLIMJOBS_SOAK") else 3
 SECONDS: Final = 1800

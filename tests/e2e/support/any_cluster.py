@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from tests.cluster.api import AdminApi
-from tests.deploy.support.nodes import Node, node
+from tests.support.nodes import Node, node
 
 SECONDS: Final = 60.0
 

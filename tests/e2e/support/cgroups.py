@@ -7,7 +7,7 @@ import uuid
 from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from pathlib import Path
 
-from tests.deploy.support.nodes import descendants, until
+from tests.support.processes import descendants, until
 
 POD_MIB = 76
 MIB = 1024 * 1024

@@ -16,12 +16,12 @@ from typing import Any, Final
 
 from slimjobs.client import ClientError
 from tests.cluster.api import AdminApi
-from tests.cluster.components import free_ports
 from tests.cluster.control_plane import ControlPlane, kubeconfig
-from tests.deploy.support.nodes import Node, configuration, slimjobs, until
 from tests.e2e.support.namespaces import new_namespace
 from tests.e2e.support.proxy import Proxy, api_proxy
 from tests.e2e.support.recorder import CLUSTER, JOB, RUN, Recorder, check_history, outcomes, recording
+from tests.support.nodes import Node, configuration, slimjobs
+from tests.support.processes import free_ports, until
 
 IMAGE: Final = "axaguildev/fibonacci-batch:latest"
 RESOURCES: Final = {"Requests": {"cpu": "1m", "memory": "1Mi"}, "Limits": {"cpu": "1m", "memory": "1Mi"}}

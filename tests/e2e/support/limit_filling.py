@@ -16,8 +16,9 @@ from slimjobs.core.decide.decision import Limits
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.projections.runs.tables import TOMBSTONES_KEPT
 from slimjobs.projections.state import caller_bytes
-from tests.deploy.support.nodes import configuration, until
 from tests.e2e.support import log_seeding
+from tests.support.nodes import configuration
+from tests.support.processes import until
 
 CALLERS = 16
 CALLERS_WITH_LONG_BODIES = 4

@@ -6,14 +6,13 @@ from contextlib import suppress
 
 from slimjobs.client import RequestRefused, ResponseLost, ServiceUnreachable
 from slimjobs.client.transport import INDEX_HEADER
-from tests.cluster.components import free_ports
-from tests.deploy.support.nodes import until
 from tests.e2e.support.cgroups import memory_group
 from tests.e2e.support.limit_filling import CONFIGURATION, INTERNAL_NETWORK, TIMEOUT_SECONDS
 from tests.e2e.support.log_seeding import append_events
 from tests.e2e.support.manifests import NAMESPACE
 from tests.e2e.support.node_pods import pod_by_name
 from tests.eventlog.transport.support.certificates import Authority
+from tests.support.processes import free_ports, until
 
 NAMES = ("slimfaas-0", "slimfaas-1", "slimfaas-2")
 LEADER = NAMES[0]
@@ -58,7 +57,7 @@ class LimitedCluster:
     def check_alive(self):
         for name, node in self.nodes.items():
             assert self.groups[name].oom_kills == 0, f"{name} was OOM-killed"
-            assert node.process.poll() is None, node.messages[-5:]
+            assert node.is_running, node.messages[-5:]
 
     def wait(self, condition, what):
         until(lambda: self.check_alive() or condition(), what, TIMEOUT_SECONDS)

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
 from tests.cluster.api import AdminApi
-from tests.deploy.support.nodes import until
+from tests.support.processes import until
 
 
 def new_namespace(api: AdminApi, name: str, labels: Mapping[str, str] | None = None) -> None:

@@ -11,11 +11,11 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from pathlib import Path
 from typing import Any, Final
 
-from tests.cluster.components import free_ports
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.support.nodes import Node
 from tests.deploy.support.pods import pod
 from tests.e2e.support.manifests import Manifest, one
+from tests.support.nodes import Node
+from tests.support.processes import free_ports
 
 ACCOUNT: Final = "slimfaas"
 TOKEN_SECONDS: Final = 3600

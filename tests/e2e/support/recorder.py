@@ -16,7 +16,7 @@ from contextlib import contextmanager, suppress
 from typing import Any, Final, NamedTuple
 
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.support.nodes import until
+from tests.support.processes import until
 
 COLLECTIONS: Final[Mapping[str, str]] = {"Job": "/apis/batch/v1", "Pod": "/api/v1"}
 PAUSE_SECONDS: Final = 0.1

@@ -4,8 +4,8 @@ import json
 import socket
 from contextlib import suppress
 
-from tests.deploy.support.nodes import until
 from tests.e2e.support.limit_filling import TIMEOUT_SECONDS, WAITING_JOBS, connect
+from tests.support.processes import until
 
 EXTERNAL_ADDRESS = "127.0.9.1"
 HEAD_BYTES = 12_000

@@ -5,7 +5,7 @@ So the first container writes its output and sleeps, and these functions report 
 
 from __future__ import annotations
 
-from tests.deploy.support.nodes import until
+from tests.support.processes import until
 
 SECONDS = 60.0
 WITH_SIDECAR = {

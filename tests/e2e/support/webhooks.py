@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from tests.cluster.api import AdminApi
-from tests.deploy.support.nodes import until
+from tests.support.processes import until
 
 PATH: Final = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
 SECONDS: Final = 60.0

@@ -17,12 +17,12 @@ from slimjobs.eventlog.storage.store import StorageOptions
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.routes import events
 from slimjobs.projections.runs import tables
-from tests.deploy.support.nodes import slimjobs
 from tests.http.support.client import LOOPBACK, Client, running
 from tests.http.support.event_client import open_event_stream
 from tests.http.support.event_node import DEFINITIONS, Event, client, events_of, external, node, trigger, types
 from tests.http.support.live_node import node_on_disk
 from tests.http.support.memory_service import MemoryService
+from tests.support.nodes import slimjobs
 
 __all__ = ["client", "external", "node"]
 

@@ -14,8 +14,8 @@ from slimjobs.core.orchestrators.kubernetes.jobs import KubernetesJobs
 from slimjobs.core.ports import Accepted, Delete, Unavailable
 from tests.core.orchestrators.kubernetes.support.clients import jobs_of
 from tests.core.orchestrators.kubernetes.support.objects import NAME, RUN, UID, condition, job_json
-from tests.deploy.support.nodes import until
 from tests.support.api_server import JOBS, SECONDS, ApiServer, CannedResponse, listing, refused
+from tests.support.processes import until
 
 DELETE, PATH = Delete(RUN, NAME, UID), f"{JOBS}/{NAME}"
 FAILING = job_json(condition("FailureTarget", "DeadlineExceeded"))

@@ -12,15 +12,8 @@ from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from slimjobs.core.orchestrators.process.runner import wall_clock_ms
 from slimjobs.core.ports import Accepted, Phase
 from slimjobs.eventlog.events.runs import run_id_text
-from tests.core.orchestrators.process.support.world import (
-    alive,
-    make_job,
-    open_world,
-    pid_in,
-    script_job,
-    until,
-    watched,
-)
+from tests.core.orchestrators.process.support.world import make_job, open_world, pid_in, script_job, until, watched
+from tests.support.processes import alive
 
 
 async def test_process_gets_a_minimal_environment(open_world, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -7,10 +7,9 @@ import sys
 
 import pytest
 
-from tests.core.orchestrators.process.support.service_world import free_port, serving
+from tests.core.orchestrators.process.support.service_world import serving
 from tests.core.orchestrators.process.support.world import (
     HOST,
-    alive,
     only_job,
     open_world,
     parent,
@@ -20,6 +19,7 @@ from tests.core.orchestrators.process.support.world import (
     unlocked,
     until,
 )
+from tests.support.processes import alive, free_port
 
 
 def first_attempt_stays(path):

@@ -11,10 +11,9 @@ import trio
 
 from slimjobs.core.configuration.services import Service
 from slimjobs.core.ports import Phase
-from tests.core.orchestrators.process.support.service_world import free_port, serving
+from tests.core.orchestrators.process.support.service_world import serving
 from tests.core.orchestrators.process.support.world import (
     TIMEOUT_SECONDS,
-    alive,
     is_sleeping,
     only_job,
     open_world,
@@ -25,6 +24,7 @@ from tests.core.orchestrators.process.support.world import (
     unlocked,
     until,
 )
+from tests.support.processes import alive, free_port
 
 ESCAPE = "(setsid env -i sh -c 'echo $$ > {path}/new; mv {path}/new {path}/escaped; exec sleep 600' < /dev/null &);"
 STAY = "echo $$ > {path}/pid; exec sleep 600"

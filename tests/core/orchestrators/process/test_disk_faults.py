@@ -12,16 +12,16 @@ import trio
 from slimjobs.core.configuration.services import Service
 from slimjobs.core.orchestrators.process import RunnerSettings, run_drivers
 from slimjobs.core.ports import Accepted, Delete, Missing, Phase, Stop, Unavailable
-from tests.core.orchestrators.process.support.service_world import free_port, serving
+from tests.core.orchestrators.process.support.service_world import serving
 from tests.core.orchestrators.process.support.world import (
     TIMEOUT_SECONDS,
-    alive,
     make_job,
     open_world,
     pid_in,
     script_job,
     until,
 )
+from tests.support.processes import alive, free_port
 
 FULL = Unavailable("the runner's disk: No space left on device")
 LONG_BACKOFF = RunnerSettings(backoff_seconds=3600)

@@ -11,10 +11,9 @@ import trio
 from slimjobs.core.configuration.services import Service
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from slimjobs.core.ports import Delete, Phase, Stop
-from tests.core.orchestrators.process.support.service_world import free_port, serving
+from tests.core.orchestrators.process.support.service_world import serving
 from tests.core.orchestrators.process.support.world import (
     TIMEOUT_SECONDS,
-    alive,
     is_sleeping,
     open_world,
     parent,
@@ -23,6 +22,7 @@ from tests.core.orchestrators.process.support.world import (
     until,
     watched,
 )
+from tests.support.processes import alive, free_port
 
 # No test may depend on the end of this grace period, or on the retry after this back-off.
 PATIENT = RunnerSettings(backoff_seconds=3600, grace_seconds=2 * TIMEOUT_SECONDS)

@@ -11,7 +11,6 @@ import trio
 from slimjobs.core.orchestrators.process import attempts, guard
 from slimjobs.core.ports import Phase
 from tests.core.orchestrators.process.support.world import (
-    alive,
     is_sleeping,
     make_job,
     open_world,
@@ -20,6 +19,7 @@ from tests.core.orchestrators.process.support.world import (
     script_job,
     until,
 )
+from tests.support.processes import alive
 
 
 @pytest.fixture(autouse=True)

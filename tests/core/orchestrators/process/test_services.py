@@ -13,15 +13,9 @@ import trio
 from slimjobs.core.configuration.services import Service
 from slimjobs.core.orchestrators.process import RunnerSettings, service_manager
 from slimjobs.core.ports import Accepted, DefinitionsFound, Missing, ObservedService, Scale, Scaling, ServicesListed
-from tests.core.orchestrators.process.support.service_world import (
-    free_port,
-    gone,
-    is_listening,
-    server_service,
-    serving,
-    started,
-)
-from tests.core.orchestrators.process.support.world import alive, parent, pid_in, until
+from tests.core.orchestrators.process.support.service_world import gone, is_listening, server_service, serving, started
+from tests.core.orchestrators.process.support.world import parent, pid_in, until
+from tests.support.processes import alive, free_port
 
 GONE_9 = "its process ended with exit code 137, and is being restarted"
 

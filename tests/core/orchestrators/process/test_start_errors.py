@@ -8,8 +8,9 @@ import pytest
 import trio
 
 from slimjobs.core.configuration.services import Service
-from tests.core.orchestrators.process.support.service_world import free_port, serving
+from tests.core.orchestrators.process.support.service_world import serving
 from tests.core.orchestrators.process.support.world import make_job, open_world
+from tests.support.processes import free_port
 
 SCRIPT = "#!/bin/sh\necho hello\n"
 CRLF = SCRIPT.replace("\n", "\r\n").encode()

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from slimjobs.core.node.backups.folder import NAME
-from tests.deploy.support.nodes import Node
+from tests.support.nodes import Node
 
 REPORT = {"report": {"Command": ["/bin/true"]}}
 

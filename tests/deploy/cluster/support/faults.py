@@ -12,7 +12,7 @@ from tests.deploy.cluster.support.committed_log import CommittedLog
 from tests.deploy.cluster.support.load import Load
 from tests.deploy.cluster.support.machines import Cluster, ClusterMember, set_aside
 from tests.deploy.cluster.support.network import Cut
-from tests.deploy.support.nodes import until
+from tests.support.processes import until
 
 SUSPEND_SECONDS: Final = 3.0
 FAILOVER_SECONDS: Final = 2.5

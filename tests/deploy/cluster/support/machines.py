@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import http.client
 import json
 import os
-import random
 import shutil
 import signal
-import socket
 import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
@@ -17,43 +14,15 @@ from pathlib import Path
 from typing import Any, Final
 
 from tests.deploy.cluster.support.network import LOOPBACK, Network
-from tests.deploy.support.nodes import SLIMJOBS, Definitions, Node, configuration, until
+from tests.support.http_requests import request, try_request
+from tests.support.nodes import SLIMJOBS, Definitions, Node, configuration
+from tests.support.processes import free_ports, until
 
 NAMES: Final = ("node-0", "node-1", "node-2")
 SETTLE_SECONDS: Final = 30.0
 
-# These ports are below those that the kernel assigns, so no connection of a client takes one while its node is down.
-LOWEST_PORT: Final = 15_000
-HIGHEST_PORT: Final = 32_000
 
 HttpResult = tuple[int, Any, Mapping[str, str]]
-
-
-def free_ports(count: int) -> list[int]:
-    found: list[int] = []
-    while len(found) < count:
-        port = random.SystemRandom().randint(LOWEST_PORT, HIGHEST_PORT)
-        with socket.socket() as probe:
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            try:
-                probe.bind((LOOPBACK, port))
-            except OSError:
-                continue
-        if port not in found:
-            found.append(port)
-    return found
-
-
-def request(port: int, method: str, path: str, body: object = None, seconds: float = 10.0) -> HttpResult:
-    """Status, body and headers of the response from the node at this port. Raises OSError or HTTPException."""
-    connection = http.client.HTTPConnection(LOOPBACK, port, timeout=seconds)
-    try:
-        connection.request(method, path, None if body is None else json.dumps(body).encode())
-        response = connection.getresponse()
-        content = response.read()
-        return response.status, json.loads(content) if content else None, dict(response.getheaders())
-    finally:
-        connection.close()
 
 
 class ClusterMember:
@@ -82,8 +51,7 @@ class ClusterMember:
     def stop(self, seconds: float = SETTLE_SECONDS) -> float:
         """Stop the process with SIGTERM. It must exit with 0 in this time. Returns how many seconds it took."""
         started = time.monotonic()
-        self.node.signal(signal.SIGTERM)
-        code = self.node.exit_code(seconds)
+        code = self.node.stop(seconds)
         took = time.monotonic() - started
         self._network.switch_off(self.name)
         assert code == 0, (self.name, code, self.node.messages[-5:])
@@ -99,16 +67,15 @@ class ClusterMember:
             self.node.signal(signal.SIGCONT)
 
     def request(self, method: str, path: str, body: object = None, seconds: float = 10.0) -> HttpResult:
-        return request(self.port, method, path, body, seconds)
+        """Status, body and headers of the response. Raises OSError or HTTPException."""
+        response = request(self.port, method, path, body, seconds=seconds)
+        return response.status, response.json() if response.content else None, dict(response.headers.items())
 
     @property
     def is_ready(self) -> bool:
         """Whether the node says that it is ready. Fails if its process has ended by itself."""
-        assert self.node.process.poll() is None, (self.name, self.node.process.returncode, self.node.messages[-5:])
-        try:
-            return self.request("GET", "/ready")[0] == 200
-        except (OSError, http.client.HTTPException):
-            return False
+        assert self.node.is_running, (self.name, self.node.popen.returncode, self.node.messages[-5:])
+        return try_request(self.port, "GET", "/ready", seconds=10).status == 200
 
     def cluster(self, *, stale: bool = False) -> Mapping[str, Any]:
         status, body, _ = self.request("GET", f"/cluster{'?consistency=stale' if stale else ''}")
@@ -141,21 +108,15 @@ class Cluster:
 
     def leader(self, seconds: float = SETTLE_SECONDS) -> ClusterMember:
         """The leader, according to the first node that can be reached and knows one."""
-        found: list[str] = []
 
-        def known() -> bool:
+        def known() -> str | None:
             for machine in self.machines:
-                try:
-                    status, body, _ = machine.request("GET", "/cluster")
-                except (OSError, http.client.HTTPException):
-                    continue
-                if status == 200 and body["Leader"]:
-                    found.append(body["Leader"])
-                    return True
-            return False
+                response = try_request(machine.port, "GET", "/cluster", seconds=10)
+                if response.status == 200 and response.body["Leader"]:
+                    return response.body["Leader"]
+            return None
 
-        until(known, "a leader is known", seconds)
-        return self[found[-1]]
+        return self[until(known, "a leader is known", seconds)]
 
     def followers(self) -> list[ClusterMember]:
         leader = self.leader()
@@ -183,7 +144,7 @@ class Cluster:
 
     def end(self) -> None:
         for machine in self.machines:
-            if machine.processes and machine.node.process.poll() is None:
+            if machine.processes and machine.node.is_running:
                 machine.node.signal(signal.SIGCONT)
                 machine.kill()
         self.runner.kill()
@@ -194,7 +155,7 @@ class Cluster:
         for machine in self.machines:
             lines.append(f"--- {machine.name}: {machine.directory}, http {machine.port}, raft {machine.raft_port}")
             for number, process in enumerate(machine.processes):
-                lines.append(f"    process {number}, pid {process.pid}, code {process.process.returncode}")
+                lines.append(f"    process {number}, pid {process.pid}, code {process.popen.returncode}")
                 lines += [f"        {json.dumps(message)}" for message in process.messages[-40:]]
         lines.append("--- runner")
         lines += [f"        {json.dumps(message)}" for message in self.runner.messages[-20:]]

@@ -40,7 +40,8 @@ from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage
 from slimjobs.projections.fold import apply
 from slimjobs.projections.snapshot import restore
-from tests.deploy.support.nodes import Node, until
+from tests.support.nodes import Node
+from tests.support.processes import until
 
 SECOND, MINUTE, HOUR = 1000, 60_000, 3_600_000
 PAST_MS = 26 * HOUR
@@ -212,13 +213,10 @@ def showcase(directory):
         **JOBS,
         "transcode": {**JOBS["transcode"], "Resources": {**RESOURCES, "Limits": {"cpu": "1", "memory": "1Gi"}}},
     }
-    founder = Node(
+    with Node(
         {**settings, "SlimFaas__JobsConfiguration": json.dumps({"Configurations": earlier})}, program=IN_THE_PAST
-    )
-    try:
+    ) as founder:
         founder.ready().stop()
-    finally:
-        founder.kill()
     fields = append_past_day(directory / "data")
     schedules = {
         "send-digest": [{"Schedule": "30 6 * * MON-FRI", "TimeZone": "Europe/Paris", "Args": ["--list", "daily"]}]

@@ -11,11 +11,11 @@ from typing import Any, Final
 
 from slimjobs.client import Client, ClientError
 from tests.cluster.api import AdminApi, by_kubeconfig
-from tests.deploy.support.nodes import until
 from tests.e2e.kubelet.support.images import NODE
 from tests.e2e.support.chart import release
 from tests.e2e.support.manifests import Manifest, apply
 from tests.e2e.support.namespaces import temporary_namespace
+from tests.support.processes import until
 
 SECONDS: Final = 180.0
 

@@ -19,7 +19,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from tests.deploy.support.nodes import until
+from tests.support.processes import until
 
 CGROUPS: Final = Path("/sys/fs/cgroup")
 # A kubelet sets these when it starts, and no namespace covers them (setupKernelTunables in container_manager_linux.go).

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import random
 import socket
 import sys
 from collections.abc import AsyncIterator, Callable, Mapping
@@ -27,6 +26,7 @@ from slimjobs.core.ports import (
     ServiceVanished,
 )
 from tests.core.orchestrators.process.support.world import QUICK, TIMEOUT_SECONDS, until
+from tests.support.processes import free_port
 
 # Writes its pid once it listens, and accepts connections for ever. All replicas share the port (SO_REUSEPORT).
 LISTENING = """
@@ -38,15 +38,6 @@ with socket.create_server(("127.0.0.1", port), reuse_port=True) as server:
     while True:
         server.accept()[0].close()
 """
-
-
-def free_port() -> int:
-    """A port that is free now, outside the range from which the kernel picks ports."""
-    while True:
-        with socket.socket() as probe:
-            port = random.randrange(10_000, 32_000)
-            if probe.connect_ex(("127.0.0.1", port)) != 0:
-                return port
 
 
 def server_service(index: Path, port: int | None = None, program: str = LISTENING, replicas: int = 1) -> Service:

@@ -62,14 +62,6 @@ def script_job(script: str, backoff_limit: int = 0, deadline_seconds: int | None
     return make_job("sh", "-c", script, backoff_limit=backoff_limit, deadline_seconds=deadline_seconds)
 
 
-def alive(pid: int) -> bool:
-    """Whether a process runs. A zombie does not."""
-    try:
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
-    except (FileNotFoundError, ProcessLookupError):
-        return False
-
-
 def is_sleeping(pid: int) -> bool:
     return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "S"
 

@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 import json
-import os
-import signal
 import subprocess
 import sys
 import threading
-import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from typing import IO, Any, Final
 
 from slimjobs.client import Client
 from slimjobs.deploy.cli.client import connect
+from tests.support.processes import Process, environment, until
 from tests.timing import HANG_SECONDS
 
 SLIMJOBS: Final = (sys.executable, "-c", "from slimjobs.deploy.entry import main; main()")
@@ -24,16 +22,16 @@ AT_A_TERMINAL: Final = (sys.executable, "-c", f"{DEFAULT_SIGINT}; from slimjobs.
 """The same, for tests that press ctrl-C. A process that is started in the background would ignore it."""
 
 TIMEOUT_SECONDS: Final = HANG_SECONDS
-SETTING_PREFIXES: Final = ("slimfaas__", "slimdata__", "slimjobs", "kube")
 
 Definitions = Mapping[str, Mapping[str, Any]]
 
-
-def environment(settings: Mapping[str, str]) -> dict[str, str]:
-    """The environment for a process, without those of the tests' own variables that would configure the service."""
-    return {name: value for name, value in os.environ.items() if not name.lower().startswith(SETTING_PREFIXES)} | dict(
-        settings
-    )
+# A command that prints its peak memory in KiB. It reads /proc, since getrusage would include the parent's.
+MEASURED = """
+import atexit, sys
+from slimjobs.deploy.entry import main
+atexit.register(lambda: print(open("/proc/self/status").read().split("VmHWM:")[1].split()[0], file=sys.stderr))
+main()
+"""
 
 
 def slimjobs(*arguments: str, stdin: str = "", **settings: str) -> subprocess.CompletedProcess[str]:
@@ -77,27 +75,22 @@ def configuration(definitions: Definitions) -> str:
     )
 
 
-def until(predicate: Callable[[], bool], description: str, seconds: float = TIMEOUT_SECONDS) -> None:
-    """Return as soon as the predicate holds. Fail if it does not within this time."""
-    deadline = time.monotonic() + seconds
-    while not predicate():
-        assert time.monotonic() < deadline, f"not within {seconds} s: {description}"
-        time.sleep(0.01)
+class Node(Process):
+    """A node, or another long-running `command`, started at once. `messages` are its lines on stderr.
 
-
-class Node:
-    """A node, or another long-running `command`, as a process. `messages` are its lines on stderr."""
+    They come through a pipe, so that a limit on the size of its files does not affect them.
+    """
 
     def __init__(self, settings: Mapping[str, str], command: str = "serve", program: Sequence[str] = SLIMJOBS) -> None:
         self.directory = Path(settings["SlimData__Directory"])
         given = {"SlimFaas__Orchestrator": "Process", "SlimFaas__HttpPort": "0", "SlimFaas__LogFormat": "json"}
-        self.process = subprocess.Popen(
+        super().__init__(
             [*program, command], env=environment(given | dict(settings)), stderr=subprocess.PIPE, text=True
         )
-        assert self.process.stderr is not None
+        self.start()
         self.messages: list[dict[str, Any]] = []
         self._is_ready = threading.Event()
-        self._reader = threading.Thread(target=self._read, args=(self.process.stderr,), daemon=True)
+        self._reader = threading.Thread(target=self._read, args=(self.popen.stderr,), daemon=True)
         self._reader.start()
 
     def _read(self, lines: IO[str]) -> None:
@@ -108,8 +101,8 @@ class Node:
         lines.close()
 
     @property
-    def pid(self) -> int:
-        return self.process.pid
+    def output(self) -> str:
+        return "\n".join(map(json.dumps, self.messages))
 
     def logged(self, event: str) -> list[dict[str, Any]]:
         """Its messages that begin with this text."""
@@ -117,8 +110,7 @@ class Node:
 
     def ready(self) -> Node:
         """Wait until the node is ready. Returns the node."""
-        until(lambda: self._is_ready.is_set() or self.process.poll() is not None, "the node is ready")
-        assert self._is_ready.is_set(), self.messages
+        self.until(self._is_ready.is_set, "the node is ready", pause=0.01)
         return self
 
     @property
@@ -146,57 +138,16 @@ class Node:
     def until_status(self, job: str, run_id: str, status: str) -> None:
         until(lambda: bool(self.row(job, run_id)["Status"] == status), f"{job}/{run_id} is {status}")
 
-    def signal(self, number: signal.Signals) -> None:
-        self.process.send_signal(number)
-
     def exit_code(self, seconds: float = TIMEOUT_SECONDS) -> int:
         """Wait until the process ends. Returns its exit code. After that, `messages` is complete."""
-        code = self.process.wait(seconds)
+        code = super().exit_code(seconds)
         self._reader.join(seconds)
         return code
-
-    def stop(self) -> int:
-        """Stop the node with SIGTERM. Returns its exit code."""
-        self.signal(signal.SIGTERM)
-        return self.exit_code()
-
-    def kill(self) -> None:
-        """End the process as `kill -9` does, if it still runs."""
-        if self.process.poll() is None:
-            self.signal(signal.SIGKILL)
-        self.exit_code()
 
 
 @contextmanager
 def node(directory: Path, definitions: Definitions | None = None, /, **settings: str) -> Iterator[Node]:
     """A node in this directory. It ends with the block."""
     given = {"SlimData__Directory": str(directory), "SlimFaas__JobsConfiguration": configuration(definitions or {})}
-    started = Node({key: value for key, value in (given | settings).items() if value})
-    try:
+    with Node({key: value for key, value in (given | settings).items() if value}) as started:
         yield started
-    finally:
-        started.kill()
-
-
-def descendants(pid: int) -> set[int]:
-    """All processes that this one has started, directly or through others."""
-    parents: dict[int, int] = {}
-    for folder in Path("/proc").iterdir():
-        if folder.name.isdigit():
-            try:
-                stat = (folder / "stat").read_text()
-            except (FileNotFoundError, ProcessLookupError):
-                continue
-            parents[int(folder.name)] = int(stat.rpartition(")")[2].split()[1])
-    found: set[int] = set()
-    while new := {child for child, parent in parents.items() if parent in {pid, *found}} - found:
-        found |= new
-    return found
-
-
-def alive(pid: int) -> bool:
-    """Whether a process runs. Zombies do not."""
-    try:
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] not in "ZX"
-    except (FileNotFoundError, ProcessLookupError):
-        return False

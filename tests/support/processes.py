@@ -1,0 +1,164 @@
+"""Starts, watches and stops processes, and picks their ports.
+
+The release tests use this module, so it imports nothing of the product.
+"""
+
+from __future__ import annotations
+
+import os
+import random
+import signal
+import socket
+import subprocess
+import time
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import Any, Final, Self
+
+from tests.timing import HANG_SECONDS
+
+LOOPBACK: Final = "127.0.0.1"
+PORTS: Final = range(15_000, 32_000)
+"""Below the ports that the kernel assigns, so that no outgoing connection takes one while its server is down."""
+SETTING_PREFIXES: Final = ("slimfaas__", "slimdata__", "slimjobs", "kube")
+
+
+def free_ports(count: int) -> list[int]:
+    ports: set[int] = set()
+    while len(ports) < count:
+        with socket.socket() as probe, suppress(OSError):
+            probe.bind((LOOPBACK, port := random.SystemRandom().choice(PORTS)))
+            ports.add(port)
+    return list(ports)
+
+
+def free_port() -> int:
+    return free_ports(1)[0]
+
+
+def until(probe: Callable[[], Any], description: str, seconds: float = HANG_SECONDS, pause: float = 0.01) -> Any:
+    """Poll until `probe` returns something true, and return that. Fail if it does not within this time."""
+    deadline = time.monotonic() + seconds
+    while not (result := probe()):
+        assert time.monotonic() < deadline, f"not within {seconds} s: {description}"
+        time.sleep(pause)
+    return result
+
+
+class Process:
+    """A long-running command, not started yet. Its stdout and stderr are appended to `log`; `options` go to `Popen`.
+
+    In a `with` statement it runs during the block, and an exception that leaves the block carries its last output.
+    """
+
+    def __init__(self, command: Sequence[str | Path], log: Path | None = None, **options: Any) -> None:
+        self.command, self.log, self._options = command, log, options
+        self.popen: subprocess.Popen[Any] | None = None
+
+    def start(self) -> Self:
+        """Start the command, or start it again after it has ended."""
+        assert not self.is_running, self.command
+        with ExitStack() as stack:
+            log = self.log and stack.enter_context(self.log.open("ab"))
+            streams = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log}
+            self.popen = subprocess.Popen(self.command, **streams | self._options)
+        return self
+
+    def __enter__(self) -> Self:
+        return self if self.popen else self.start()
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        self.kill()
+        if error is not None:
+            self._explain(error)
+
+    def _explain(self, error: BaseException) -> None:
+        error.add_note(f"last output of {self.log or self.command[-1]}:\n{self.output[-2000:]}")
+
+    @property
+    def pid(self) -> int:
+        return self.popen.pid
+
+    @property
+    def is_running(self) -> bool:
+        return self.popen is not None and self.popen.poll() is None
+
+    @property
+    def output(self) -> str:
+        return self.log.read_text(errors="replace") if self.log else ""
+
+    def until(
+        self, probe: Callable[[], Any], description: str, seconds: float = HANG_SECONDS, pause: float = 0.05
+    ) -> Any:
+        """Like the function `until`, but fail as soon as the process has ended, and show its output."""
+
+        def probe_while_running() -> Any:
+            was_running, result = self.is_running, probe()
+            assert result or was_running, f"exited with {self.popen.returncode} before: {description}"
+            return result
+
+        try:
+            return until(probe_while_running, description, seconds, pause)
+        except AssertionError as error:
+            self._explain(error)
+            raise
+
+    def wait_for_output(self, text: str) -> None:
+        self.until(lambda: text in self.output, f"{text!r} is in the output")
+
+    def signal(self, number: signal.Signals) -> None:
+        self.popen.send_signal(number)
+
+    def exit_code(self, seconds: float = HANG_SECONDS) -> int:
+        """Wait until the process ends. Returns its exit code."""
+        return self.popen.wait(seconds)
+
+    def stop(self, seconds: float = HANG_SECONDS) -> int:
+        """Stop the process with SIGTERM. Returns its exit code."""
+        self.signal(signal.SIGTERM)
+        return self.exit_code(seconds)
+
+    def kill(self) -> None:
+        """End the process with SIGKILL if it still runs, and wait until it is dead."""
+        if self.popen is not None:
+            self.popen.kill()
+            self.exit_code()
+            if self.popen.stdin is not None:
+                self.popen.stdin.close()
+
+
+def memory_mib(pid: int, field: str = "VmRSS") -> float:
+    """The resident memory of a process. The field `VmHWM` is its peak, and `RssAnon` its anonymous part."""
+    return int(Path(f"/proc/{pid}/status").read_text().partition(f"{field}:")[2].split()[0]) / 1024
+
+
+def environment(settings: Mapping[str, str]) -> dict[str, str]:
+    """The environment for a process, without those of the tests' own variables that would configure the service."""
+    return {name: value for name, value in os.environ.items() if not name.lower().startswith(SETTING_PREFIXES)} | dict(
+        settings
+    )
+
+
+def descendants(pid: int) -> set[int]:
+    """All processes that this one has started, directly or through others."""
+    parents: dict[int, int] = {}
+    for folder in Path("/proc").iterdir():
+        if folder.name.isdigit():
+            try:
+                stat = (folder / "stat").read_text()
+            except (FileNotFoundError, ProcessLookupError):
+                continue
+            parents[int(folder.name)] = int(stat.rpartition(")")[2].split()[1])
+    found: set[int] = set()
+    while new := {child for child, parent in parents.items() if parent in {pid, *found}} - found:
+        found |= new
+    return found
+
+
+def alive(pid: int) -> bool:
+    """Whether a process runs. Zombies do not."""
+    try:
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] not in "ZX"
+    except (FileNotFoundError, ProcessLookupError):
+        return False

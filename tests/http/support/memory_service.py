@@ -8,17 +8,20 @@ import msgspec
 import trio
 
 from slimjobs.core.decide.commands import (
+    AddSchedule,
     ClockResetResult,
     Command,
     Configure,
     Deleted,
     DeleteRun,
+    PauseSchedule,
     Removed,
     RemoveMember,
+    RemoveSchedule,
     ResetClock,
     RestoreBackup,
     RunsAccepted,
-    ScheduleCommand,
+    RunSchedule,
     TransferLeadership,
     Transferred,
     Trigger,
@@ -138,7 +141,9 @@ class MemoryService:
             del self._runs[command.run]
             self.index += 1
             return Reply(Index(self.index), self.refusal or Deleted(self.promised))
-        assert not isinstance(command, Configure | ScheduleCommand | RestoreBackup)
+        assert not isinstance(
+            command, Configure | AddSchedule | RemoveSchedule | PauseSchedule | RunSchedule | RestoreBackup
+        )
         return Reply(Index(self.index), self.refusal or self._changed(command))
 
     @property

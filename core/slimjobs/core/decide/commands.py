@@ -261,9 +261,6 @@ class UpdateArchive(Command, frozen=True, tag="UpdateArchive"):
     change: ArchiveAdvanced | ArchiveForgotten
 
 
-ScheduleCommand = AddSchedule | RemoveSchedule | PauseSchedule | RunSchedule
-
-
 class RunsAccepted(Result, frozen=True, tag="Accepted"):
     """The runs are in the log, in the order of the request. `replayed`: by an earlier request with the same key."""
 

@@ -14,7 +14,17 @@ from typing import Final, cast, get_args
 
 import msgspec
 
-from slimjobs.eventlog.events import archives, cluster, foreign_jobs, notifications, queues, retention, runs, schedules
+from slimjobs.eventlog.events import (
+    archives,
+    causes,
+    cluster,
+    foreign_jobs,
+    notifications,
+    queues,
+    retention,
+    runs,
+    schedules,
+)
 from slimjobs.eventlog.events.actors import Actor, RecordActors
 from slimjobs.eventlog.events.declaration import public_name
 from slimjobs.eventlog.events.levels import added, encode
@@ -111,7 +121,7 @@ def decode_record(payload: bytes) -> Record:
 
 _cause_decoder = msgspec.msgpack.Decoder(tuple[int, str, msgspec.Raw])
 
-FOUNDING_CAUSES = frozenset({"founding", "recover"})
+FOUNDING_CAUSES = frozenset({causes.FOUNDING, causes.RECOVER})
 """The causes of the records that found a cluster; no other record has them."""
 
 

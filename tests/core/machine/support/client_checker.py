@@ -13,16 +13,18 @@ from collections.abc import Iterable
 import msgspec
 
 from slimjobs.core.decide.commands import (
+    AddSchedule,
     CancelRun,
     Command,
     Configure,
     Deleted,
     DeleteRun,
     EndRuns,
+    PauseSchedule,
+    RemoveSchedule,
     RunsAccepted,
     RunSchedule,
     RunsEnded,
-    ScheduleCommand,
     Trigger,
 )
 from slimjobs.core.decide.errors import (
@@ -150,7 +152,18 @@ class ClientChecker:
         assert caller.node == node, f"{response} is given at {node} instead of {caller.node}"
         self.responses[response.token] = response
         assert response.index <= self._consistency.last_index, f"{response} is sent before it is committed"
-        if isinstance(caller.message, Trigger | DeleteRun | CancelRun | EndRuns | Configure | ScheduleCommand):
+        if isinstance(
+            caller.message,
+            Trigger
+            | DeleteRun
+            | CancelRun
+            | EndRuns
+            | Configure
+            | AddSchedule
+            | RemoveSchedule
+            | PauseSchedule
+            | RunSchedule,
+        ):
             self._check_outcome(caller, response)
         elif not isinstance(response.value, NoLeader | OutcomeUnknown):
             self._check_view(caller, response)

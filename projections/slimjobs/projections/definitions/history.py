@@ -6,9 +6,7 @@ from typing import Final
 
 from slimjobs.eventlog.events import cluster
 from slimjobs.projections.history.mapping import Located, RowMapper, Rules, is_private, seq_of
-from slimjobs.projections.history.rows import (
-    StoredDependency,
-)
+from slimjobs.projections.history.rows import StoredDependency
 from slimjobs.projections.history.views import ChangeTopic
 
 

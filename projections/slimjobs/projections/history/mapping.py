@@ -7,15 +7,10 @@ from typing import Any, Protocol
 
 import msgspec
 
-from slimjobs.eventlog.events.cluster import (
-    DefinitionDeclared,
-)
+from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.record import Event, Record
-from slimjobs.eventlog.events.runs import (
-    CANCELLED,
-    RunId,
-)
+from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections.history.rows import (
     POSITION_BITS,
     CurrentValue,

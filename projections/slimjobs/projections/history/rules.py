@@ -10,18 +10,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from slimjobs.eventlog.events.record import Record
-from slimjobs.eventlog.events.runs import (
-    FollowUpEnqueued,
-    RunEnqueued,
-    RunId,
-    RunsExpired,
-)
+from slimjobs.eventlog.events.runs import FollowUpEnqueued, RunEnqueued, RunId, RunsExpired
 from slimjobs.projections.cluster import history as cluster
 from slimjobs.projections.definitions import history as definitions
 from slimjobs.projections.history.mapping import Located, NewRows, RowMapper, Rules
-from slimjobs.projections.history.rows import (
-    OUTCOME_UNKNOWN,
-)
+from slimjobs.projections.history.rows import OUTCOME_UNKNOWN
 from slimjobs.projections.notifications import history as notifications
 from slimjobs.projections.queues import history as queues
 from slimjobs.projections.runs import history as runs

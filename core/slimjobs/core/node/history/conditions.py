@@ -9,10 +9,7 @@ from typing import Final, NamedTuple
 
 from slimjobs.core.node.history.schema import NOT_SUCCEEDED, PERIOD_MS, STATUS_CODES
 from slimjobs.core.node.history.tables import EACH, LAST_SEQ, Tables, Value, json_array
-from slimjobs.projections.history.views import (
-    HistoryStatus,
-    RunFilter,
-)
+from slimjobs.projections.history.views import HistoryStatus, RunFilter
 
 LAST_MS: Final = 10**17
 

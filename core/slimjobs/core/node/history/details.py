@@ -25,11 +25,7 @@ from slimjobs.projections.history.rows import (
     StoredRun,
     StoredTrigger,
 )
-from slimjobs.projections.history.views import (
-    ChangeTopic,
-    HistoryRunEvent,
-    HistoryWait,
-)
+from slimjobs.projections.history.views import ChangeTopic, HistoryRunEvent, HistoryWait
 from slimjobs.projections.queues.history import with_restrictions
 from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.runs.follow_ups import follow_ups_of

@@ -30,11 +30,7 @@ from slimjobs.eventlog.storage.log_reader import LogReader, read_log
 from slimjobs.eventlog.storage.pages import PageReader
 from slimjobs.eventlog.storage.snapshots import snapshot_indices
 from slimjobs.projections.history.rows import POSITION_BITS, StoredRun
-from slimjobs.projections.history.views import (
-    ChangeFilter,
-    HistoryResult,
-    RunFilter,
-)
+from slimjobs.projections.history.views import ChangeFilter, HistoryResult, RunFilter
 
 WAIT_SECONDS: Final = 3.0
 STALL_SECONDS: Final = 0.6

@@ -406,6 +406,8 @@ class LiveHistory:
                 raise NoSpace
             self._is_disposable = True  # until it has caught up, it has nothing that the log lacks
         self._writer = BoundedWriter(self._path, self._source, self._retention)
+        progress = self._writer.progress  # it records the removal of the previous store, so a restart still reports it
+        progress.space_lost_at = max(progress.space_lost_at, self._losses.displaced_at)
         return self._writer
 
     def _note_facts(self, writer: BoundedWriter) -> None:

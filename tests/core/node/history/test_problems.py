@@ -1,0 +1,33 @@
+"""What a node reports about the history that it has lost."""
+
+import pytest
+import trio
+
+from slimjobs.core.node.history.limits import BoundedWriter, StoreDisplaced
+from slimjobs.projections.history.views import HistoryCondition
+from tests.bench.callers import running_node, trigger
+from tests.timing import HANG_SECONDS
+
+
+async def reports_loss(directory):
+    """Start a node. Returns whether it names a loss once its history has caught up."""
+    with trio.fail_after(HANG_SECONDS):
+        async with running_node(directory, with_history=True) as node:
+            while node.history.health.condition is not HistoryCondition.COMPLETE:
+                await node.next_turn()
+            await trigger(node)  # the machine handles the last report first
+            return any("because the disk was full" in each for each in node.problems())
+
+
+@pytest.mark.slow
+async def test_removal_of_the_store_for_space_is_reported_after_a_restart(tmp_path, monkeypatch):
+    step = BoundedWriter.step
+
+    def displace_once(*_):
+        monkeypatch.setattr(BoundedWriter, "step", step)
+        raise StoreDisplaced
+
+    assert not await reports_loss(tmp_path)
+    monkeypatch.setattr(BoundedWriter, "step", displace_once)
+    assert await reports_loss(tmp_path)
+    assert await reports_loss(tmp_path), "the restart forgot it"

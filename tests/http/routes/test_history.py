@@ -12,8 +12,8 @@ import trio
 
 from slimjobs.core.decide.errors import NoLeader
 from slimjobs.core.node.history import live
-from slimjobs.core.node.history.api import HistoryRefused, HistoryTimeout, HistoryUnavailable, NoHistory
-from slimjobs.core.node.history.reader import TOO_SLOW, HistoryReader
+from slimjobs.core.node.history.api import TOO_SLOW, HistoryRefused, HistoryTimeout, HistoryUnavailable, NoHistory
+from slimjobs.core.node.history.reader import HistoryReader
 from slimjobs.core.ports import OutputUnavailable
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id

@@ -20,7 +20,7 @@ from slimjobs.projections.history.views import ChangeFilter, RunFilter
 from tests.core.decide.support.log_builder import FIB, LogBuilder
 from tests.core.node.history.support.damage import SPOILERS
 from tests.core.node.history.support.logs import LoggedDirectory
-from tests.core.node.history.support.oracle import all_pages, assert_equals_fold
+from tests.core.node.history.support.oracle import all_pages, assert_equals_fold, ids_of
 
 RELEASED = Path(__file__).parents[3] / "compatibility" / "released"
 
@@ -66,11 +66,12 @@ def test_store_that_is_behind_is_continued_in_a_copy(log):
     "query",
     [
         lambda history, first: history.run(first).value,
+        lambda history, first: history.row(first).value,
         lambda history, _: all_pages(history.runs, RunFilter()),
         lambda history, _: all_pages(history.runs, RunFilter(from_ms=1)),
         lambda history, _: all_pages(history.changes, ChangeFilter()),
     ],
-    ids=["run", "runs", "period", "changes"],
+    ids=["run", "row", "runs", "period", "changes"],
 )
 def test_trimmed_rows_are_read_from_the_log(log, query):
     first, reports = log.builder.runs[0][1], []
@@ -123,7 +124,7 @@ def test_released_directories_have_a_history(archive, tmp_path):
         enqueued = {event.run for _, record in records for event in record.events if isinstance(event, RunEnqueued)}
         has_store = (directory / STORE_NAME).exists()  # the released stores are complete, whatever their logs lack
         with open_history(directory) as history:
-            stored = {row.id for row in all_pages(history.runs, RunFilter(), 1000)}
+            stored = set(ids_of(all_pages(history.runs, RunFilter(), 1000)))
             assert stored >= enqueued
             assert stored
             assert history.progress.start.index == (1 if has_store else entries[0].index)

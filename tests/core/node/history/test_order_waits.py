@@ -65,7 +65,7 @@ def test_statistics_count_the_wait_from_the_instant(builder, log, step_ms):
     finish(builder, run)
     with log.history() as history:
         [step] = history.stats(StatsFilter(START, START + 10_000, step_ms)).value
-    assert (step.succeeded, step.waited.max) == (2, 2000)
+    assert (step.succeeded, step.wait_milliseconds.max) == (2, 2000)
 
 
 def test_waits_name_the_runs_with_a_higher_priority(builder, log):

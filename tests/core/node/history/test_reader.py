@@ -6,9 +6,11 @@ from contextlib import closing
 import msgspec
 import pytest
 
+from slimjobs.core.node.history import overview
 from slimjobs.core.node.history import reader as reader_module
 from slimjobs.core.node.history.api import HistoryTimeout, HistoryTooLarge
 from slimjobs.core.node.history.live import public_jobs
+from slimjobs.core.node.history.rendering import AttemptJson, PercentilesJson
 from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import ClockReset, LevelRaised, MemberDropped, MemberNamed
@@ -17,21 +19,19 @@ from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.events.runs import OutputKept, run_id_text
 from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded, ScheduleFired, SchedulePaused, ScheduleRemoved
 from slimjobs.projections.fold import apply
-from slimjobs.projections.history import mapping
 from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS
 from slimjobs.projections.history.views import (
     ChangeFilter,
-    ChangeSubject,
-    HistoryAttempt,
+    ChangeTopic,
     HistoryOutput,
     HistoryStatus,
-    Percentiles,
     RunFilter,
     StatsFilter,
 )
+from slimjobs.projections.runs import history as run_rules
 from tests.core.decide.support.log_builder import FIB, LogBuilder, WrittenRecord
 from tests.core.node.history.support.logs import ONE_SLOT, LoggedDirectory, finish
-from tests.core.node.history.support.oracle import all_pages
+from tests.core.node.history.support.oracle import all_pages, ids_of
 
 ALICE = Actor(ActorKind.INTERNAL, "10.0.0.1", "request-1", "api-0", user="Alice")
 SCHEDULE = b"schedule-1"
@@ -67,7 +67,7 @@ def reset_clock(builder, at):
 
 
 def found(history, **conditions):
-    return [row.id for row in all_pages(history.runs, RunFilter(**conditions), 1)]
+    return ids_of(all_pages(history.runs, RunFilter(**conditions), 1))
 
 
 def test_filters_select_runs_newest_first(log, builder):
@@ -85,14 +85,14 @@ def test_filters_select_runs_newest_first(log, builder):
         assert found(history, job="fib") == [deleted, failed]
         assert found(history, statuses=(HistoryStatus.FAILED, HistoryStatus.DELETED)) == [deleted, failed]
         assert found(history, statuses=(HistoryStatus.SUCCEEDED, HistoryStatus.DELETED)) == [deleted, fired]
-        assert found(history, reason=history.run(failed).value.run.reason) == [failed]
+        assert found(history, reason=history.run(failed).value.reason) == [failed]
         assert found(history, schedule=SCHEDULE) == [fired]
         assert found(history, text="STRASSE") == [failed]
         for name in ("alice", "10.0.0.1", "api-0"):
             assert found(history, caller=name) == [failed]
         assert found(history, caller="Internal") == [fired, failed]
         assert found(history, caller="10.0.0") == []
-        assert history.run(failed).value.run.actor == ALICE
+        assert history.row(failed).value.actor == ALICE
         assert {name: row.id for name, row in history.last_ended().value.items()} == {"fib": failed, "default": fired}
 
 
@@ -104,7 +104,7 @@ def test_no_filter_needs_an_unbounded_sort(log, builder):
     builder.wait(100)
     with log.history() as history:
         conditions = {"job": "fib", "statuses": (HistoryStatus.FAILED,), "schedule": SCHEDULE, "caller": "alice"}
-        conditions |= {"reason": history.run(run).value.run.reason, "text": "x", "active_at": began}
+        conditions |= {"reason": history.run(run).value.reason, "text": "x", "active_at": began}
         statements = set()
         history.tables.connection.set_trace_callback(statements.add)
         for count in range(len(conditions) + 1):
@@ -169,16 +169,16 @@ def test_clock_reset_keeps_order_and_durations(log, builder):
         assert found(history) == [waiting, across, ahead]
         assert found(history, from_ms=now, to_ms=now + HOUR_MS) == [waiting, across]
         detail = history.run(waiting).value
-        assert [type(each.event).__name__ for each in detail.events] == ["RunEnqueued", "ClockReset", "RunAdmitted"]
+        assert [each.type for each in detail.events] == ["RunEnqueued", "ClockReset", "RunAdmitted"]
         assert [(wait.since, wait.until) for wait in detail.waits] == [(now, now + 1000)]
-        assert history.stats(StatsFilter(now, now + 2000, HOUR_MS)).value[0].ran.max == 0
+        assert history.stats(StatsFilter(now, now + 2000, HOUR_MS)).value[0].run_milliseconds.max == 0
 
 
 def test_page_of_large_rows_is_short(log, builder):
     runs = [builder.enqueue("fib", Overrides(args=("x" * 200_000,))) for _ in range(5)]
     with log.history() as history:
         assert len(history.runs(RunFilter(), 100).value) == 3
-        assert [row.id for row in all_pages(history.runs, RunFilter(), 100)] == runs[::-1]
+        assert ids_of(all_pages(history.runs, RunFilter(), 100)) == runs[::-1]
 
 
 def test_waits_name_the_dependency_the_queue_and_the_holder(log, builder):
@@ -220,7 +220,7 @@ def test_first_readable_output_is_kept_even_after_expiry(log, builder):
     with log.history() as history:
         assert history.output(run).value == history.output(run, 1).value == HistoryOutput(1, b"\xffboom", True)
         assert history.output(run, 2).value is None
-        assert history.run(run).value.attempts == (HistoryAttempt(1, 10, 20, 3, "Error", has_output=True),)
+        assert history.run(run).value.attempt_list == [AttemptJson(1, 10, 20, 3, "Error", output_kept=True)]
 
 
 @pytest.mark.parametrize("step", [50 * 60_000, 2 * HOUR_MS, DAY_MS])
@@ -231,12 +231,13 @@ def test_stats_have_percentiles_for_any_step(log, builder, step):
     with log.history() as history:
         (stats,) = history.stats(StatsFilter(start + 5, start + 6, step, "fib")).value
         assert (stats.from_ms, stats.to_ms, stats.succeeded, stats.failed) == (start, start + step, 45, 5)
-        assert (stats.waited, stats.ran) == (Percentiles(0, 0, 0, 0), Percentiles(25_000, 45_000, 50_000, 50_000))
+        assert stats.wait_milliseconds == PercentilesJson(0, 0, 0, 0)
+        assert stats.run_milliseconds == PercentilesJson(25_000, 45_000, 50_000, 50_000)
         assert history.stats(StatsFilter(start, start + 6, step, "other")).value == []
 
 
 def test_stats_with_too_many_rows_are_refused(log, builder, monkeypatch):
-    monkeypatch.setattr(reader_module, "MAX_STATS_ROWS", 2)
+    monkeypatch.setattr(overview, "MAX_STATS_ROWS", 2)
     for _ in range(3):
         finish(builder, builder.enqueue("fib"))
     with log.history() as history, pytest.raises(HistoryTooLarge, match="longer step"):
@@ -280,14 +281,14 @@ def test_changes_are_listed_field_by_field(log, builder):
 
         fields = {"Environments.MODE.value": ("fast", "slow"), "Resources.Limits.cpu": (None, "1")}
         assert changes(caller="alice") == [("Changed", fields)]
-        assert changes(kind=ChangeSubject.DEFINITION, from_ms=builder.now) == [("Changed", fields)]
-        removed, paused, added = changes(kind=ChangeSubject.SCHEDULE, job="fib")
+        assert changes(kind=ChangeTopic.DEFINITION, from_ms=builder.now) == [("Changed", fields)]
+        removed, paused, added = changes(kind=ChangeTopic.SCHEDULE, job="fib")
         assert (removed[1]["Expression"], added[1]["Expression"]) == (("0 * * * *", None), (None, "0 * * * *"))
         assert paused == ("Paused", {"Paused": (False, True)})
-        assert changes(kind=ChangeSubject.MEMBER) == [("Removed", {"Node": (7, None)}), ("Added", {"Node": (None, 7)})]
+        assert changes(kind=ChangeTopic.MEMBER) == [("Removed", {"Node": (7, None)}), ("Added", {"Node": (None, 7)})]
     with log.history(public=public_jobs(builder.state)) as history:
         shown = all_pages(history.changes, ChangeFilter())
-        assert {each.kind for each in shown} == {ChangeSubject.DEFINITION, ChangeSubject.SCHEDULE}
+        assert {each.kind for each in shown} == {ChangeTopic.DEFINITION, ChangeTopic.SCHEDULE}
         assert not any(text in repr(shown) for text in ("slow", "fast", "Alice"))
 
 
@@ -308,7 +309,8 @@ def test_external_callers_see_nothing_private(log, builder):
         assert found(history) == [public]
         assert found(history, text="token") == []
         assert [(history.run(run).value, history.output(run).value) for run in hidden] == [(None, None)] * 3
-        assert history.run(public).value.run.args == ()
+        assert [history.row(run).value for run in hidden] == [None] * 3
+        assert history.run(public).value.args == ()
         assert "Alice" not in repr(history.run(public))
         assert list(history.last_ended().value) == ["fib"]
         for step in (1000, HOUR_MS):
@@ -331,7 +333,7 @@ def test_schedule_of_formerly_private_job_is_hidden(log, builder, later, from_sn
     builder.configure({"fib": FIB, **later})
     events = {"Removed": ScheduleRemoved, "Paused": SchedulePaused}
     builder.append((events[action](SCHEDULE, "payroll") if action in events else added("payroll", "other"),))
-    schedules = ChangeFilter(kind=ChangeSubject.SCHEDULE)
+    schedules = ChangeFilter(kind=ChangeTopic.SCHEDULE)
     with log.history() as history:
         assert history.changes(schedules, 1).value[0].action == action
     with log.history(public=public_jobs(builder.state)) as history:
@@ -349,8 +351,8 @@ def test_caller_filter_matches_kind_without_actor(log, builder):
 
 
 def test_run_with_dropped_events_is_partial(log, builder, monkeypatch):
-    monkeypatch.setattr(mapping, "EVENTS_HEAD", 1)
-    monkeypatch.setattr(mapping, "EVENTS_TAIL", 1)
+    monkeypatch.setattr(run_rules, "EVENTS_HEAD", 1)
+    monkeypatch.setattr(run_rules, "EVENTS_TAIL", 1)
     long, short = finish(builder, builder.enqueue("fib")), builder.enqueue("fib")
     with log.history() as history:
-        assert [history.run(run).value.run.partial for run in (long, short)] == [True, False]
+        assert [history.run(run).value.partial for run in (long, short)] == [True, False]

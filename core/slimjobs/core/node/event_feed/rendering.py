@@ -17,15 +17,13 @@ import msgspec
 from slimjobs.core.configuration.rendering import redact
 from slimjobs.core.node.event_feed.cursor import Cursor
 from slimjobs.core.node.event_feed.redaction import redacted
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.cluster import CheckpointAgreed, DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides
 from slimjobs.eventlog.events.record import Event, Record, type_name
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, KeyUsed, RunAdmitted, RunId, run_id_text, unpack_ids
 from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored
-
-OUTSIDE: Final = "external"
-"""The cause of records that external callers requested. They see no other cause."""
 
 _EMPTY: Final[tuple[object, ...]] = (None, "", {})
 
@@ -40,7 +38,7 @@ def render_event(cursor: Cursor, record: Record, event: Event, job: str | None, 
     but their own.
     """
     fields: EventJson = {"Index": str(cursor), "At": record.at}
-    if internal or record.cause == OUTSIDE:
+    if internal or record.cause == causes.EXTERNAL:
         fields["Cause"] = record.cause
     fields["Type"] = type_name(event)
     if job is not None:

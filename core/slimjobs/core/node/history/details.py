@@ -8,10 +8,10 @@ from typing import Final
 from msgspec.structs import asdict, replace
 
 from slimjobs.core.configuration.rendering import render_definition
-from slimjobs.core.node.event_feed.rendering import OUTSIDE
 from slimjobs.core.node.history import rendering
 from slimjobs.core.node.history.conditions import LAST_MS, PublicJobs, visible
 from slimjobs.core.node.history.tables import LAST_SEQ, Tables
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import FollowUpEvent, RunEnqueued, RunId, run_id_text
@@ -81,7 +81,7 @@ def _events(
     if internal:
         return sorted((*events, *resets), key=lambda each: each.index)
     return [
-        replace(each, cause=OUTSIDE if each.cause == OUTSIDE else "", actor=None)
+        replace(each, cause=causes.EXTERNAL if each.cause == causes.EXTERNAL else "", actor=None)
         for each in events
         if not isinstance(each.event, FollowUpEvent)  # the follow-up's job may be private
     ]

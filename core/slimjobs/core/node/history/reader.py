@@ -9,7 +9,6 @@ from typing import Concatenate, Final, ParamSpec, TypeVar
 
 import msgspec
 
-from slimjobs.core.node.event_feed.rendering import OUTSIDE
 from slimjobs.core.node.history import overview, rendering
 from slimjobs.core.node.history.api import (
     TOO_SLOW,
@@ -31,6 +30,7 @@ from slimjobs.core.node.history.conditions import (
 from slimjobs.core.node.history.details import run_detail
 from slimjobs.core.node.history.schema import NOT_SUCCEEDED, is_damage
 from slimjobs.core.node.history.tables import EACH, Tables, json_array, within
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections.history.rows import (
@@ -253,7 +253,7 @@ class HistoryReader:
             triggers = {each.seq: each for each in self.tables.at(StoredTrigger, "triggers", seqs)}
             for row in sorted(self.tables.at(StoredRun, "runs", seqs), key=lambda row: row.seq):
                 trigger = triggers.get(row.seq, NO_TRIGGER)
-                origin = row.instant, row.cause == OUTSIDE, row.trusted, trigger.declared
+                origin = row.instant, row.cause == causes.EXTERNAL, row.trusted, trigger.declared
                 sources.append(
                     RetrySource(row.id, row.job, row.status, row.reason, trigger.overrides, trigger.path, *origin)
                 )

@@ -18,7 +18,7 @@ from slimjobs.eventlog.events.runs import DEFAULT_KEY_LIFETIME_MS, KeyUsed
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.fold import apply, begin_record
 from slimjobs.projections.runs.desired import Desired, desired_of
-from slimjobs.projections.runs.folds import HISTORY_HEAD, HISTORY_TAIL
+from slimjobs.projections.runs.folds import FIRST_EVENTS_KEPT, LAST_EVENTS_KEPT
 from slimjobs.projections.runs.listing import first_page, page_of_runs, tombstone_of
 from slimjobs.projections.runs.tables import TOMBSTONES_KEPT
 from slimjobs.projections.snapshot import FRAME_BYTES, UnreadableSnapshot, restore, snapshot_frames, state_hash
@@ -155,8 +155,8 @@ def test_long_run_history_keeps_head_and_tail() -> None:
     run = builder.enqueue("fib")
     for number in range(1, 200):
         builder.observe(run, Phase.RUNNING, ObservedAttempt(number, number))
-    history = builder.state.active[run].history
-    assert len(history) == HISTORY_HEAD + HISTORY_TAIL
+    history = builder.state.active[run].events
+    assert len(history) == FIRST_EVENTS_KEPT + LAST_EVENTS_KEPT
     assert [type(each.event).__name__ for each in history[:3]] == ["RunEnqueued", "RunAdmitted", "RunBound"]
     assert getattr(history[-1].event, "attempt", None) == 199
 

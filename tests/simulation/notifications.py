@@ -99,7 +99,7 @@ class Receivers:
         else:
             assert sum(len(queue.pending) for queue in queues.values()) > self._max_pending, f"{event} has no cause"
         if event.run is None:
-            self._skips_owed[event.webhook] -= pending.subject.count
+            self._skips_owed[event.webhook] -= pending.details.count
         else:
             about = event.webhook, event.run, event.outcome
             assert about in self._owed, f"{event} is not owed"
@@ -113,7 +113,7 @@ class Receivers:
         now_ms = 0 if leader is None else leader.clock.now(self._world.timeline.now_ns).wall_ms
         for name, queue in self._world.consistency.state.notifications.queues.items():
             in_time = (each for job, each in queue.held.items() if now_ms < queue.windows[job] + SKIP_WINDOW_MS)
-            held[name] = sum(each.subject.count for each in in_time)
+            held[name] = sum(each.details.count for each in in_time)
         return pending + [
             f"{name} misses skipped instants" for name in WEBHOOKS if self._skips_owed[name] != held[name]
         ]

@@ -24,7 +24,7 @@ from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.fold import TOPICS
 from slimjobs.projections.metrics.counters import DefinitionCounters
 from slimjobs.projections.runs import folds as runs
-from slimjobs.projections.state import HistoryEvent, State, decode_run, queued_history, queued_numbers, unpack_queued
+from slimjobs.projections.state import LoggedEvent, State, decode_run, queued_events, queued_numbers, unpack_queued
 from slimjobs.projections.topic import SnapshotTable
 
 FRAME_BYTES = 64 * 1024
@@ -193,7 +193,7 @@ def restore(frames: Iterable[bytes], *, with_runs: bool = True) -> State:
     return state
 
 
-def run_histories(frames: Iterable[bytes]) -> Iterator[list[HistoryEvent]]:
+def events_of_runs(frames: Iterable[bytes]) -> Iterator[list[LoggedEvent]]:
     """The events of each run in the lists of a snapshot, in constant memory. Raises `UnreadableSnapshot`."""
     try:
         for table, encoded in _split(frames):
@@ -201,9 +201,9 @@ def run_histories(frames: Iterable[bytes]) -> Iterator[list[HistoryEvent]]:
                 continue
             for row in _DECODERS[table].decode(encoded):
                 if table == runs.QUEUED.number:
-                    yield queued_history(row[0], queued_numbers(row[1]), unpack_queued(row[1]))
+                    yield queued_events(row[0], queued_numbers(row[1]), unpack_queued(row[1]))
                 else:
-                    yield (row if table == runs.ACTIVE.number else decode_run(row)).history
+                    yield (row if table == runs.ACTIVE.number else decode_run(row)).events
     except (msgspec.MsgspecError, ValueError, struct.error) as error:
         raise UnreadableSnapshot(f"{type(error).__name__}: {error}") from error
 

@@ -25,9 +25,9 @@ from slimjobs.eventlog.events.runs import CANCELLED, RunDue, RunEnqueued, RunId,
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.metrics.counters import Counters, DefinitionCounters
 from slimjobs.projections.notifications.tables import Notifications
-from slimjobs.projections.runs.delays import Delays
+from slimjobs.projections.queues.delays import Delays
+from slimjobs.projections.queues.order import PlaceSet, QueueOrder
 from slimjobs.projections.runs.idempotency_keys import Keys
-from slimjobs.projections.runs.order import Lane, QueueOrder
 from slimjobs.projections.runs.packed_table import PackedTable
 from slimjobs.projections.runs.states import RunState
 from slimjobs.projections.schedules.tables import Schedules
@@ -116,7 +116,7 @@ def unpack_queued(packed: bytes) -> QueuedRun:
     return _decode_queued(memoryview(packed)[_NUMBERS.size :])
 
 
-class HistoryEvent(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class LoggedEvent(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """One event of a run, with its index in the log and the time of its record."""
 
     index: int
@@ -124,12 +124,12 @@ class HistoryEvent(msgspec.Struct, frozen=True, array_like=True, gc=False):
     event: Event
 
 
-def queued_history(run: RunId, numbers: QueuedNumbers, queued: QueuedRun) -> list[HistoryEvent]:
+def queued_events(run: RunId, numbers: QueuedNumbers, queued: QueuedRun) -> list[LoggedEvent]:
     """The events that a queued run has had."""
-    history = [HistoryEvent(numbers.index, numbers.at, queued.enqueued(run, numbers.definition))]
+    events = [LoggedEvent(numbers.index, numbers.at, queued.enqueued(run, numbers.definition))]
     if queued.due is not None:
-        history.append(HistoryEvent(*queued.due, RunDue(run)))
-    return history
+        events.append(LoggedEvent(*queued.due, RunDue(run)))
+    return events
 
 
 def waiting_since(numbers: QueuedNumbers, queued: QueuedRun) -> int:
@@ -163,7 +163,7 @@ class Run(msgspec.Struct, array_like=True):
     ended_at: int = -1
     reason: str = ""
     detail: str = ""
-    history: list[HistoryEvent] = []
+    events: list[LoggedEvent] = []
     without_image_since: int = -1
     given_up: bool = False
     stop: RunStopping | None = None
@@ -178,19 +178,19 @@ class Run(msgspec.Struct, array_like=True):
     @property
     def scheduled_at(self) -> int | None:
         """The instant of a schedule that the run is for."""
-        enqueued = self.history[0].event
+        enqueued = self.events[0].event
         return enqueued.scheduled_at if type(enqueued) is RunEnqueued else None
 
     @property
     def declared(self) -> bool:
         """Whether its overrides are those of a declared schedule."""
-        enqueued = self.history[0].event
+        enqueued = self.events[0].event
         return type(enqueued) is RunEnqueued and enqueued.declared
 
     @property
     def retry_of(self) -> RunId | None:
         """The run that this one repeats."""
-        enqueued = self.history[0].event
+        enqueued = self.events[0].event
         return enqueued.retry_of if type(enqueued) is RunEnqueued else None
 
 
@@ -342,8 +342,8 @@ class Queue:
         self.predecessors = 0
         self.max_queued: int | None = None
         self.order = QueueOrder()
-        self.lanes: dict[tuple[str, ...], Lane] = {}
-        self.delayed_lanes: dict[tuple[str, ...], Lane] = {}
+        self.lanes: dict[tuple[str, ...], PlaceSet] = {}
+        self.delayed_lanes: dict[tuple[str, ...], PlaceSet] = {}
         self.delays = Delays()
         self.holders: dict[RunId, None] = {}
         self.finished: dict[RunId, None] = {}
@@ -384,7 +384,7 @@ class JobIndex:
     __slots__ = ("admitted", "queued")
 
     def __init__(self) -> None:
-        self.queued: dict[str, Lane] = {}
+        self.queued: dict[str, PlaceSet] = {}
         self.admitted: dict[int, RunId] = {}
 
     def __bool__(self) -> bool:
@@ -398,7 +398,7 @@ class State:
     - `members`, `former_members`: the node that a name belongs to, and the nodes that lost theirs
     - `refused`: the problems of CronJobs; `conditions`: failing watches, and failing `EFFECTS`
     - `foreign_clusters`: the Jobs of other clusters that the leader reports
-    - `history_dropped`: for each member that has dropped old segments, the last index that it has dropped
+    - `dropped_through`: for each member that has dropped old segments, the last index that it has dropped
     - `archives`: the last report of each archive, by its id
     - `needed`: for each dependency, the number of lanes and of active runs that need it
     - `delaying`: the names of the queues with runs that are not due yet
@@ -427,7 +427,7 @@ class State:
         self.refused: dict[str, tuple[str, ...]] = {}
         self.conditions: dict[str, Condition] = {}
         self.foreign_clusters: tuple[ForeignCluster, ...] = ()
-        self.history_dropped: dict[str, int] = {}
+        self.dropped_through: dict[str, int] = {}
         self.woken: set[str] = set()
         self.archives: dict[str, ArchiveAdvanced] = {}
         self.needed: dict[str, int] = {}

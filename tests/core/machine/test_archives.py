@@ -60,9 +60,9 @@ def test_only_news_is_recorded():
 
 def test_gaps_are_problems():
     state = State()
-    state.members, state.history_dropped, state.archives = {"a": 1, "b": 2}, {"a": 20}, {ID: ArchiveAdvanced(ID, 10)}
+    state.members, state.dropped_through, state.archives = {"a": 1, "b": 2}, {"a": 20}, {ID: ArchiveAdvanced(ID, 10)}
     assert list(archive_problems(state)) == []
-    state.history_dropped["b"] = 15
+    state.dropped_through["b"] = 15
     assert "no node has the entries up to 15" in next(archive_problems(state))
     state.archives[ID] = ArchiveAdvanced(ID, 30, 11, 15)
     [problem] = archive_problems(state)

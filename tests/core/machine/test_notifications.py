@@ -5,14 +5,7 @@ from itertools import count, pairwise
 import msgspec
 import pytest
 
-from slimjobs.core.decide.commands import (
-    AddSchedule,
-    CancelRun,
-    DeleteRun,
-    ResetClock,
-    RunRequest,
-    Trigger,
-)
+from slimjobs.core.decide.commands import AddSchedule, CancelRun, DeleteRun, ResetClock, RunRequest, Trigger
 from slimjobs.core.machine.inputs import DeliveryEnded, Now, WebhooksLoaded
 from slimjobs.core.machine.leader.notifier import REQUESTS_PER_WEBHOOK, SHARED_REQUESTS
 from slimjobs.core.machine.settings import MachineSettings
@@ -286,7 +279,7 @@ def test_skipped_instants_are_collected():
     for _ in range(22):
         wait(world, 60)
         wait(world, 0)
-        counts += [each.notification.subject.count for each in deliver(world)]
+        counts += [each.notification.details.count for each in deliver(world)]
     assert counts == [1, 32, 30]
     assert sum(counts) == sum(each.count for each in logged(world, ScheduleSkipped))
     world.check_log()

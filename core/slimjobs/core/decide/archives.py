@@ -48,7 +48,7 @@ def archive_problems(state: State) -> Iterator[str]:
                 f"The archive {name} has a gap: the log entries {report.gap_first} to {report.gap_last} were dropped "
                 "before they were archived"
             )
-        dropped = min((state.history_dropped.get(member, 0) for member in state.members), default=0)
+        dropped = min((state.dropped_through.get(member, 0) for member in state.members), default=0)
         if 0 < report.through < dropped:
             yield (
                 f"The archive {name} ends at index {report.through}, and no node has the entries up to {dropped} any "

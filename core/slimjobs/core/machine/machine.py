@@ -14,19 +14,10 @@ from typing import Final
 
 from slimjobs.core.decide.archives import archived_through
 from slimjobs.core.machine.cluster.compaction import SpaceDemand
-from slimjobs.core.machine.cluster.messages import (
-    ForwardedRequest,
-    ForwardedResponse,
-)
+from slimjobs.core.machine.cluster.messages import ForwardedRequest, ForwardedResponse
 from slimjobs.core.machine.cluster.status import RaftStatus
 from slimjobs.core.machine.components import Components
-from slimjobs.core.machine.inputs import (
-    CommandRequest,
-    Input,
-    MemoryMeasured,
-    Now,
-    QueryRequest,
-)
+from slimjobs.core.machine.inputs import CommandRequest, Input, MemoryMeasured, Now, QueryRequest
 from slimjobs.core.machine.outputs import Output, WakeAt
 from slimjobs.core.machine.raft_driver import RaftDriver
 from slimjobs.core.machine.routing import InputRouter
@@ -35,10 +26,7 @@ from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.runs import AttemptStarted, RunId
 from slimjobs.eventlog.raft import Index, NodeId, Role, Start
 from slimjobs.eventlog.raft.messages import Append, AppendResponse, CommitNotice
-from slimjobs.eventlog.storage.requests import (
-    FreeSpace,
-    Persisted,
-)
+from slimjobs.eventlog.storage.requests import FreeSpace, Persisted
 from slimjobs.eventlog.transport.hello import NO_BACKUP, BackupMark, Hello
 from slimjobs.projections.state import State
 
@@ -173,7 +161,7 @@ class Machine:
     def attempt_starts(self, run: RunId) -> dict[int, int]:
         """When the attempts of a run started (Unix ms), by their numbers in the log. Of many, the middle is missing."""
         if (known := self.state.active_or_finished(run)) is not None:
-            events = (each.event for each in known.history)
+            events = (each.event for each in known.events)
             return {event.attempt: event.started_at_ms for event in events if type(event) is AttemptStarted}
         # The run has expired, but its last output may still have to be kept.
         job = self._parts.supervisor.cache.get(run).job

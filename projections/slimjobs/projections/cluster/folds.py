@@ -38,13 +38,13 @@ def _named(state: State, event: cluster.MemberNamed) -> None:
 
 def _retire_member(state: State, name: str) -> None:
     state.former_members[state.members.pop(name)] = None
-    state.history_dropped.pop(name, None)
+    state.dropped_through.pop(name, None)
     if len(state.former_members) > FORMER_MEMBERS_KEPT:
         del state.former_members[next(iter(state.former_members))]
 
 
 def _history_dropped(state: State, event: HistoryDropped) -> None:
-    state.history_dropped[event.name] = event.through
+    state.dropped_through[event.name] = event.through
 
 
 def _archive_advanced(state: State, event: ArchiveAdvanced) -> None:
@@ -119,7 +119,7 @@ TOPIC: Final = Topic(
         ),
         SnapshotTable(75, ForeignCluster, lambda state: state.foreign_clusters, _restore_foreign_cluster),
         SnapshotTable(76, tuple[str, int], lambda state: sorted(state.held_slots().items()), _restore_held_slots),
-        mapping_table(90, tuple[str, int], lambda state: state.history_dropped),
+        mapping_table(90, tuple[str, int], lambda state: state.dropped_through),
         mapping_table(93, tuple[str, ArchiveAdvanced], lambda state: state.archives),
     ),
     reset_clock=_reset_clock,

@@ -23,7 +23,7 @@ from slimjobs.projections.history.rows import (
 from slimjobs.projections.history.views import ChangeTopic
 from slimjobs.projections.queues.history import as_dependency
 from slimjobs.projections.queues.restrictions import event_of
-from slimjobs.projections.state import DEFAULT_DEFINITION, HistoryEvent, State, caller_bytes
+from slimjobs.projections.state import DEFAULT_DEFINITION, LoggedEvent, State, caller_bytes
 
 SLICE_EVENTS, SLICE_BYTES = 250, 32 * 1024
 """A slice is one transaction, which must fit the smallest volume."""
@@ -62,7 +62,7 @@ def rows_of_state(state: State, first_index: int) -> Iterator[NewRows]:
     yield rows
 
 
-def slices_before(runs: Iterable[list[HistoryEvent]], first_index: int) -> Iterator[tuple[list[Located], int]]:
+def slices_before(runs: Iterable[list[LoggedEvent]], first_index: int) -> Iterator[tuple[list[Located], int]]:
     """The events that the runs of a snapshot had before the log's first index, in slices for `RowMapper`.
 
     Each comes with the size of its runs' overrides.

@@ -32,7 +32,7 @@ def notify_of_end(state: State, run: Run) -> None:
         return
     outcome = NotifyOutcome.SUCCEEDED if run.status is RunStatus.SUCCEEDED else NotifyOutcome.FAILED
     attempt_reason, exit_code = "", None
-    for each in run.history:
+    for each in run.events:
         if isinstance(each.event, AttemptEnded) and each.event.attempt == run.attempt:
             attempt_reason, exit_code = each.event.reason[:MAX_REASON_LENGTH], each.event.exit_code
     ending = RunEnding(run.run, run.enqueued_at, run.admitted_at, run.attempt, attempt_reason, exit_code)

@@ -66,14 +66,14 @@ class Notification(msgspec.Struct, frozen=True, array_like=True, gc=False):
     outcome: NotifyOutcome
     reason: str
     at: int
-    subject: RunEnding | SkippedInstants
+    details: RunEnding | SkippedInstants
     index: int = 0
     pending_since: int = 0
 
     @property
     def run(self) -> RunId | None:
         """The run that it is about, if any."""
-        return self.subject.run if isinstance(self.subject, RunEnding) else None
+        return self.details.run if isinstance(self.details, RunEnding) else None
 
 
 unpack_notification: Final = msgspec.msgpack.Decoder(Notification).decode
@@ -114,19 +114,19 @@ class Notifications:
     def add(self, webhook: str, notification: Notification, cluster: str, index: int, at: int) -> None:
         """Make a notification pending."""
         pending = msgspec.structs.replace(notification, index=index, pending_since=at)
-        digest = hashlib.blake2b(encode((cluster, index, webhook, notification.subject)), digest_size=RUN_ID_BYTES)
+        digest = hashlib.blake2b(encode((cluster, index, webhook, notification.details)), digest_size=RUN_ID_BYTES)
         self._queue_of(webhook).pending[NotificationId(digest.digest())] = encode(pending)
 
     def add_skip(self, webhook: str, definition: str, new: Notification, cluster: str, index: int, at: int) -> None:
         """Make a notification about skipped instants pending, or hold it if the definition had one recently."""
         queue = self._queue_of(webhook)
         if (held := queue.held.get(definition)) is not None:
-            assert isinstance(held.subject, SkippedInstants)
-            assert isinstance(new.subject, SkippedInstants)
-            before, latest = held.subject, new.subject
+            assert isinstance(held.details, SkippedInstants)
+            assert isinstance(new.details, SkippedInstants)
+            before, latest = held.details, new.details
             first, last = min(before.first, latest.first), max(before.last, latest.last)
             merged = SkippedInstants(latest.schedule, first, last, before.count + latest.count)
-            queue.held[definition] = msgspec.structs.replace(new, subject=merged)
+            queue.held[definition] = msgspec.structs.replace(new, details=merged)
         elif definition in queue.windows and at < queue.windows[definition] + SKIP_WINDOW_MS:
             queue.held[definition] = new
         else:

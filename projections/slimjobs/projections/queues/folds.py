@@ -9,8 +9,8 @@ import msgspec
 
 from slimjobs.eventlog.events import queues
 from slimjobs.eventlog.events.levels import added
+from slimjobs.projections.queues.order import DEFAULT_BAND, Band
 from slimjobs.projections.queues.restrictions import restriction_of, update_operator_limit
-from slimjobs.projections.runs.order import DEFAULT_BAND, Band
 from slimjobs.projections.state import Queue, Restrictions, State
 from slimjobs.projections.topic import SnapshotTable, Topic
 from slimjobs.projections.views import Restriction

@@ -12,7 +12,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from slimjobs.eventlog.events.runs import CANCELLED, RunId
-from slimjobs.projections.runs.order import Lane, place_of
+from slimjobs.projections.queues.order import PlaceSet, place_of
 from slimjobs.projections.runs.why import not_ready
 from slimjobs.projections.state import (
     Queue,
@@ -108,7 +108,7 @@ class StartEstimates:
         return mean_duration(self._state, self._queue)
 
     @cached_property
-    def _blocked(self) -> list[Lane]:
+    def _blocked(self) -> list[PlaceSet]:
         state = self._state
         return [lane for names, lane in self._queue.lanes.items() if not_ready(state, names, state.dependencies)]
 

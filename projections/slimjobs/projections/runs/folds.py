@@ -14,15 +14,15 @@ from slimjobs.eventlog.events.levels import FIRST_LEVEL, encode
 from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections.metrics.counters import DELETED, OTHER, REASONS, SUCCEEDED
 from slimjobs.projections.notifications.folds import notify_of_end
+from slimjobs.projections.queues.order import band_of
 from slimjobs.projections.runs import tables
 from slimjobs.projections.runs.follow_ups import apply_follow_up
 from slimjobs.projections.runs.idempotency_keys import ChunkRow, Key
-from slimjobs.projections.runs.order import band_of
 from slimjobs.projections.runs.states import RUN_STATES, RunState
 from slimjobs.projections.state import (
     DeletedRun,
     DroppedFollowUps,
-    HistoryEvent,
+    LoggedEvent,
     QueuedRun,
     Run,
     State,
@@ -30,7 +30,7 @@ from slimjobs.projections.state import (
     decode_run_head,
     encoded_finished,
     pack_queued,
-    queued_history,
+    queued_events,
     queued_numbers,
     unpack_finished,
     unpack_queued,
@@ -47,7 +47,7 @@ from slimjobs.projections.topic import (
 )
 from slimjobs.projections.views import RunStatus
 
-HISTORY_HEAD, HISTORY_TAIL = 8, 56
+FIRST_EVENTS_KEPT, LAST_EVENTS_KEPT = 8, 56
 
 RETRIED_LEVEL: Final = 3
 """The event level that added `Run.retried`."""
@@ -91,7 +91,7 @@ def _due(state: State, event: runs.RunDue) -> None:
 
 def _admitted(state: State, event: runs.RunAdmitted) -> None:
     run = _dequeue(state, event)
-    since = max(run.enqueued_at, min(run.history[-2].at, state.at))  # its RunDue, if it had one
+    since = max(run.enqueued_at, min(run.events[-2].at, state.at))  # its RunDue, if it had one
     state.queue_of(run.definition).counters.waited.add(state.at - since)
     tables.enter_active(state, run)
     tables.await_start(state, run)
@@ -112,7 +112,7 @@ def _dequeue(state: State, event: runs.RunAdmitted | runs.RunFailed) -> Run:
         admission=state.next_admission,
         admitted_at=state.at,
     )
-    run.history = [*queued_history(event.run, numbers, queued), HistoryEvent(state.index, state.at, event)]
+    run.events = [*queued_events(event.run, numbers, queued), LoggedEvent(state.index, state.at, event)]
     state.next_admission += 1
     return run
 
@@ -124,9 +124,11 @@ def _record_active_event(state: State, event: Any) -> Run:
     run = state.active.get(event.run)
     if run is None or type(event) not in RUN_STATES[RunState.BOUND if run.uid else RunState.ADMITTED]:
         raise UnexpectedEvent(f"is of a run that is {state.run_state(event.run)}")
-    run.history.append(HistoryEvent(state.index, state.at, event))
-    if len(run.history) > HISTORY_HEAD + HISTORY_TAIL:  # after many attempts, keep the first and the latest events
-        del run.history[HISTORY_HEAD]
+    run.events.append(LoggedEvent(state.index, state.at, event))
+    if (
+        len(run.events) > FIRST_EVENTS_KEPT + LAST_EVENTS_KEPT
+    ):  # after many attempts, keep the first and the latest events
+        del run.events[FIRST_EVENTS_KEPT]
     return run
 
 

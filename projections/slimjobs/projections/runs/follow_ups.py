@@ -18,7 +18,7 @@ from slimjobs.eventlog.events.runs import (
     run_id_text,
 )
 from slimjobs.projections.runs.tables import keep_finished
-from slimjobs.projections.state import DroppedFollowUps, HistoryEvent, State, unpack_finished
+from slimjobs.projections.state import DroppedFollowUps, LoggedEvent, State, unpack_finished
 from slimjobs.projections.views import FollowUp
 
 PARENT_VARIABLE: Final = "SLIMFAAS_PARENT_JOB_ID"
@@ -58,7 +58,7 @@ def follow_ups_of(events: Iterable[Event]) -> tuple[FollowUp, ...]:
 def apply_follow_up(state: State, event: FollowUpEvent) -> None:
     """Adds the event to the events of the parent, which has just ended, and counts a dropped follow-up."""
     parent = unpack_finished(state.finished[event.run])
-    parent.history.append(HistoryEvent(state.index, state.at, event))
+    parent.events.append(LoggedEvent(state.index, state.at, event))
     keep_finished(state, parent)
     if isinstance(event, FollowUpDropped):
         dropped = state.dropped_follow_ups

@@ -29,11 +29,11 @@ from slimjobs.eventlog.events.runs import (
     job_object_name,
     run_id_text,
 )
+from slimjobs.projections.queues.order import DEFAULT_BAND, ORDINAL_BITS, place_of
 from slimjobs.projections.runs import tables
 from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.runs.estimates import StartEstimates
 from slimjobs.projections.runs.follow_ups import follow_ups_of, parent_of
-from slimjobs.projections.runs.order import DEFAULT_BAND, ORDINAL_BITS, place_of
 from slimjobs.projections.runs.visibility import count_runs, is_private_run, places_outside, private_places
 from slimjobs.projections.runs.waits import wait_starts
 from slimjobs.projections.runs.why import why_queued, why_stopping
@@ -41,13 +41,13 @@ from slimjobs.projections.schedules.listing import schedule_row
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import (
     DEFAULT_DEFINITION,
-    HistoryEvent,
     JobIndex,
+    LoggedEvent,
     Run,
     State,
     Tombstone,
     Version,
-    queued_history,
+    queued_events,
     queued_numbers,
     unpack_finished,
     unpack_queued,
@@ -237,7 +237,7 @@ def detail_of_run(state: State, run: RunId, observed: Collection[str], now_ms: i
             queued.path,
             "",
             effective(version.definition, queued.overrides),
-            tuple(map(_event_view, queued_history(run, numbers, queued))),
+            tuple(map(_event_view, queued_events(run, numbers, queued))),
             why_queued(state, run, observed),
             parent=parent_of(state.cluster, run, queued.job, queued.overrides),
         )
@@ -245,7 +245,7 @@ def detail_of_run(state: State, run: RunId, observed: Collection[str], now_ms: i
     if found is None:
         return None
     definition = effective(state.versions[found.definition].definition, found.overrides)
-    events = tuple(map(_event_view, found.history))
+    events = tuple(map(_event_view, found.events))
     return RunDetail(
         admitted_row(found),
         found.job,
@@ -255,11 +255,11 @@ def detail_of_run(state: State, run: RunId, observed: Collection[str], now_ms: i
         events,
         why_stopping(found),
         parent=parent_of(state.cluster, run, found.job, found.overrides),
-        follow_ups=follow_ups_of(each.event for each in found.history),
+        follow_ups=follow_ups_of(each.event for each in found.events),
     )
 
 
-def _event_view(event: HistoryEvent) -> RunEvent:
+def _event_view(event: LoggedEvent) -> RunEvent:
     return RunEvent(event.index, event.at, type_name(event.event), event_detail(event.event))
 
 

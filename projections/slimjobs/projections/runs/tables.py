@@ -14,7 +14,7 @@ from typing import TypeVar
 
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.projections.runs.order import Lane, place_of
+from slimjobs.projections.queues.order import PlaceSet, place_of
 from slimjobs.projections.state import (
     DeletedRun,
     JobIndex,
@@ -53,10 +53,10 @@ def enter_queue(state: State, run: RunId, ordinal: int, version: Version, queued
     state.queued_bytes += caller_bytes(queued.overrides, queued.path)
     _start_waiting(state, queue, place, version.number, queued)
     job = _index_of(state, queued.job)
-    lane = job.queued.get(version.name)
-    if lane is None:
-        lane = job.queued[version.name] = Lane()
-    lane.add(place)
+    places = job.queued.get(version.name)
+    if places is None:
+        places = job.queued[version.name] = PlaceSet()
+    places.add(place)
 
 
 def _index_of(state: State, job: str) -> JobIndex:
@@ -74,7 +74,7 @@ def leave_queue(state: State, run: RunId) -> tuple[QueuedNumbers, QueuedRun]:
     queue.order.remove(place := place_of(numbers.ordinal, queued.overrides))
     state.queued_bytes -= caller_bytes(queued.overrides, queued.path)
     _stop_waiting(state, queue, place, numbers.definition, queued)
-    _leave_lane(state.jobs[queued.job].queued, queue.name, place)
+    _remove_place(state.jobs[queued.job].queued, queue.name, place)
     return numbers, queued
 
 
@@ -98,28 +98,28 @@ def _start_waiting(state: State, queue: Queue, place: int, definition: int, queu
         count_names(state.needed, names, 1)
     lane = lanes.get(names)
     if lane is None:
-        lane = lanes[names] = Lane()
+        lane = lanes[names] = PlaceSet()
     lane.add(place)
 
 
 def _stop_waiting(state: State, queue: Queue, place: int, definition: int, queued: QueuedRun) -> None:
     names = state.depends_on(definition, queued.overrides)
     if (instant := queued.overrides.not_before) is not None and queued.due is None:
-        _leave_lane(queue.delayed_lanes, names, place)
+        _remove_place(queue.delayed_lanes, names, place)
         queue.delays.remove(instant, place)
         if not queue.delays:
             state.delaying.remove(queue.name)
-    elif _leave_lane(queue.lanes, names, place):
+    elif _remove_place(queue.lanes, names, place):
         count_names(state.needed, names, -1)
 
 
-def _leave_lane(lanes: dict[_K, Lane], key: _K, place: int) -> bool:
-    """Removes a place from its lane, and the lane if that was its last. Returns whether it was."""
-    lane = lanes[key]
-    lane.remove(place)
-    if lane:
+def _remove_place(sets: dict[_K, PlaceSet], key: _K, place: int) -> bool:
+    """Removes a place from the set under this key. Drops the set, and returns True, if it is then empty."""
+    places = sets[key]
+    places.remove(place)
+    if places:
         return False
-    del lanes[key]
+    del sets[key]
     return True
 
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from itertools import takewhile
 
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.projections.runs.order import ORDINAL_BITS, Lane, QueueOrder
+from slimjobs.projections.queues.order import ORDINAL_BITS, PlaceSet, QueueOrder
 from slimjobs.projections.state import Queue, State, queued_numbers, unpack_tombstone
 
 
@@ -61,7 +61,7 @@ def count_runs(queue: Queue, ranges: Sequence[range]) -> int:
     return sum(queue.order.position(each[-1]) - queue.order.position(each[0]) + 1 for each in ranges)
 
 
-def places_outside(places: Lane | QueueOrder, after: int, hidden: Sequence[range]) -> Iterator[int]:
+def places_outside(places: PlaceSet | QueueOrder, after: int, hidden: Sequence[range]) -> Iterator[int]:
     """The higher places in order, without those in the result of `private_places`."""
     for each in hidden:
         yield from takewhile(each.start.__gt__, places.after(after))

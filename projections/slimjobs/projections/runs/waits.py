@@ -7,7 +7,7 @@ from heapq import merge
 from itertools import islice
 from typing import Final
 
-from slimjobs.projections.runs.order import ORDINAL_BITS
+from slimjobs.projections.queues.order import ORDINAL_BITS
 from slimjobs.projections.runs.visibility import places_outside
 from slimjobs.projections.state import Queue, State, queued_numbers, unpack_queued, waiting_since
 

@@ -11,8 +11,8 @@ from heapq import merge
 from itertools import chain, islice
 
 from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.projections.queues.order import ORDINAL_BITS, place_of
 from slimjobs.projections.queues.restrictions import why_restricted
-from slimjobs.projections.runs.order import ORDINAL_BITS, place_of
 from slimjobs.projections.state import Queue, Run, State, queued_numbers, unpack_queued, waiting_since
 from slimjobs.projections.views import Why, WhyKind
 
@@ -94,7 +94,7 @@ def why_stopping(run: Run) -> tuple[Why, ...]:
     """Why a run that is being stopped has not ended yet; nothing for any other."""
     if run.stop is None or run.ended_at >= 0:
         return ()
-    since = next((each.at for each in run.history if each.event == run.stop), -1)
+    since = next((each.at for each in run.events if each.event == run.stop), -1)
     detail = f"It is being stopped ({run.stop.reason}), and holds its slot until nothing of it runs."
     return (Why(WhyKind.STOPPING, detail, since),)
 

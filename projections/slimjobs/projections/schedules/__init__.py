@@ -3,5 +3,8 @@
 No cron expression is evaluated here. The leader computes the next instant and writes it into the event, so nodes with
 different time zone data still reach the same state. A heap of these instants tells the leader which schedule is next.
 
+A schedule's *ledger* lists the outcomes of its latest instants: the run that each fired, or why it was skipped. The
+dashboard shows it under that name.
+
 `tables` has the data, `folds` applies the events, `listing` answers queries, and `backups` selects what is backed up.
 """

@@ -250,11 +250,11 @@ class Schedules:
         self._drop_stale()
 
     def record_run(self, schedule: Schedule, instant: int, run: RunId, outcome: LedgerOutcome, *, late_ms: int) -> None:
-        """Adds an instant that got a run to the recent instants of its schedule."""
+        """Adds an instant that got a run to the ledger of its schedule."""
         self._add_row(schedule, _pack_row(instant, instant, min(late_ms, _UINT32_MAX), outcome, run))
 
     def record_skip(self, schedule: Schedule, event: ScheduleSkipped) -> None:
-        """Adds a range of skipped instants to the recent instants of their schedule."""
+        """Adds a range of skipped instants to the ledger of their schedule."""
         row = _pack_row(event.first, event.last, min(event.count, _UINT32_MAX), SKIPS[event.reason], _NO_RUN)
         self._add_row(schedule, row)
 

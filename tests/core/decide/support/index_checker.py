@@ -6,7 +6,7 @@ from collections import Counter
 
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import encode
-from slimjobs.projections.runs.order import place_of
+from slimjobs.projections.queues.order import place_of
 from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
 
 

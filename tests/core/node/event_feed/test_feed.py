@@ -108,5 +108,5 @@ async def test_records_skip_a_gap_unless_another_node_may_fill_it() -> None:
     state.members["other"] = 99
     assert "; other may have older entries. Add" in (await first_page()).detail
     assert (await first_page(accept_gap=True)).first == last
-    state.history_dropped["other"] = last - 1
+    state.dropped_through["other"] = last - 1
     assert (await first_page()).first == last

@@ -89,7 +89,7 @@ def _progress_events(run: Run, job: ObservedJob) -> tuple[Event, ...]:
     # The log has a running attempt that ended unobserved, and the object no longer reports it.
     is_reported = any(attempt.number >= run.attempt for attempt in job.attempts)
     if job.phase is Phase.PENDING and not (run.attempt_ended or is_reported):
-        events.append(AttemptEnded(run.run, run.attempt, run.history[-1].at, None, "Lost"))
+        events.append(AttemptEnded(run.run, run.attempt, run.events[-1].at, None, "Lost"))
     if waits and (events or run.status is not RunStatus.IMAGE_PULL_BACK_OFF):
         events.append(ImageNotPulled(run.run, job.detail))
     return tuple(events)

@@ -33,8 +33,8 @@ from slimjobs.eventlog.events.names import BASIC_NAME_RULE, is_basic_name
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunAdmitted, RunDue, RunEnqueued, pack_ids, unpack_ids
 from slimjobs.eventlog.events.schedules import Author
+from slimjobs.projections.queues.order import band_of
 from slimjobs.projections.runs.listing import oldest_tombstone
-from slimjobs.projections.runs.order import band_of
 from slimjobs.projections.runs.why import not_ready
 from slimjobs.projections.state import DEFAULT_DEFINITION, State, Version, caller_bytes
 

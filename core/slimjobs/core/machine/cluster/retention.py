@@ -56,7 +56,7 @@ class RetentionTimer:
         state = journal.state
         for name, node in sorted(state.members.items()) if state.level > FIRST_LEVEL else ():
             start = self._reports.log_start_of(node)
-            if start.reason is not None and start.dropped > state.history_dropped.get(name, 0):
+            if start.reason is not None and start.dropped > state.dropped_through.get(name, 0):
                 journal.record((HistoryDropped(name, start.dropped, start.reason),), causes.RETENTION, now.wall_ms)
 
     def write_checkpoint_if_due(self, now: Now) -> None:

@@ -107,7 +107,7 @@ class EventFeed:
             begin = found.oldest
             # Level 1 does not record what the members have dropped, so any of them may still have older records.
             others = sorted(name for name, node in state.members.items() if node != self._machine.hello.node)
-            holders = ", ".join(name for name in others if state.history_dropped.get(name, 0) < begin - 1)
+            holders = ", ".join(name for name in others if state.dropped_through.get(name, 0) < begin - 1)
             if holders and not accept_gap:
                 advice = "Add them to the archiver's --url, or record a gap with --accept-gap"
                 return NoLeader(f"this node's log begins at index {begin}; {holders} may have older entries. {advice}")

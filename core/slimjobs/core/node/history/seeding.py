@@ -27,7 +27,7 @@ from slimjobs.projections.history.merging import closed_run
 from slimjobs.projections.history.rows import POSITION_BITS, HistoryProgress, StoredRun
 from slimjobs.projections.history.seeding import rows_of_state, slices_before
 from slimjobs.projections.history.views import HistoryGap, HistoryStatus
-from slimjobs.projections.state import HistoryEvent, State
+from slimjobs.projections.state import LoggedEvent, State
 
 EVENT_BYTES: Final = 50
 """An event of a snapshot or of a large record counts as this much of the log."""
@@ -49,7 +49,7 @@ def seed(
     transaction: Transaction,
     progress: HistoryProgress,
     state: State,
-    runs: Iterable[list[HistoryEvent]],
+    runs: Iterable[list[LoggedEvent]],
     first: int,
 ) -> Iterator[int]:
     """Store what a snapshot knows of the time before the index `first`. Yields the work done, in bytes of log.

@@ -29,7 +29,7 @@ from slimjobs.eventlog.storage.snapshots import SnapshotReader, snapshot_indices
 from slimjobs.projections.history.mapping import RowMapper
 from slimjobs.projections.history.rows import HistoryProgress
 from slimjobs.projections.history.rules import locate, map_events, slices
-from slimjobs.projections.snapshot import restore, run_histories
+from slimjobs.projections.snapshot import events_of_runs, restore
 from slimjobs.projections.state import State
 
 BATCH_BYTES: Final = 256 * 1024
@@ -184,7 +184,7 @@ class HistoryWriter:
                 error, earliest = unreadable, index + 2
                 continue
             first, self._is_half_seeded = first if earliest <= first else index + 1, True
-            steps = seed(self.tables, self.transaction, self.progress, state, run_histories(frames), first)
+            steps = seed(self.tables, self.transaction, self.progress, state, events_of_runs(frames), first)
             del state
             with closing(frames):
                 yield from steps

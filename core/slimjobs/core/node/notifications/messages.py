@@ -49,44 +49,44 @@ def message_headers(key: NotificationId, body: bytes, secrets: Sequence[bytes], 
 
 
 def _data(notification: Notification) -> dict[str, object]:
-    subject = notification.subject
-    if isinstance(subject, SkippedInstants):
+    details = notification.details
+    if isinstance(details, SkippedInstants):
         return {
             "Job": notification.job,
-            "Schedule": schedule_id_text(subject.schedule),
+            "Schedule": schedule_id_text(details.schedule),
             "Reason": notification.reason,
-            "Count": subject.count,
-            "Instant": subject.first,
-            "Until": subject.last,
+            "Count": details.count,
+            "Instant": details.first,
+            "Until": details.last,
         }
     return {
         "Job": notification.job,
-        "Id": run_id_text(subject.run),
+        "Id": run_id_text(details.run),
         "Status": notification.outcome,
         "Reason": notification.reason,
-        "Attempts": subject.attempts,
-        "AttemptReason": subject.attempt_reason,
-        "ExitCode": subject.exit_code,
-        "InQueueTimestamp": subject.enqueued_at,
-        "StartTimestamp": subject.admitted_at,
+        "Attempts": details.attempts,
+        "AttemptReason": details.attempt_reason,
+        "ExitCode": details.exit_code,
+        "InQueueTimestamp": details.enqueued_at,
+        "StartTimestamp": details.admitted_at,
         "FinishTimestamp": notification.at,
     }
 
 
 def _sentence(notification: Notification) -> str:
-    subject = notification.subject
-    if isinstance(subject, SkippedInstants):
-        when = f"at {_time(subject.first)}"
-        if subject.count > 1:
-            when = f"{subject.count} times from {_time(subject.first)} to {_time(subject.last)}"
+    details = notification.details
+    if isinstance(details, SkippedInstants):
+        when = f"at {_time(details.first)}"
+        if details.count > 1:
+            when = f"{details.count} times from {_time(details.first)} to {_time(details.last)}"
         return f"Job {notification.job} did not start on schedule {when}: {notification.reason}"
-    run = f"Run {notification.job}/{run_id_text(subject.run)}"
+    run = f"Run {notification.job}/{run_id_text(details.run)}"
     if notification.outcome is NotifyOutcome.SUCCEEDED:
-        return f"{run} succeeded in {max(notification.at - subject.admitted_at, 0) / 1000:.0f} s"
+        return f"{run} succeeded in {max(notification.at - details.admitted_at, 0) / 1000:.0f} s"
     text = f"{run} failed: {notification.reason}"
-    if subject.attempt_reason:
-        exit_code = "" if subject.exit_code is None else f" with exit code {subject.exit_code}"
-        text += f" (attempt {subject.attempts}: {subject.attempt_reason}{exit_code})"
+    if details.attempt_reason:
+        exit_code = "" if details.exit_code is None else f" with exit code {details.exit_code}"
+        text += f" (attempt {details.attempts}: {details.attempt_reason}{exit_code})"
     return text
 
 

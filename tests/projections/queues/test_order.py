@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.projections.runs.order import CHUNK_SIZE, ORDINAL_BITS, Band, Lane, QueueOrder
+from slimjobs.projections.queues.order import CHUNK_SIZE, ORDINAL_BITS, Band, PlaceSet, QueueOrder
 
 
 def run_of(ordinal: int) -> RunId:
@@ -23,7 +23,7 @@ class QueueAgainstAList(RuleBasedStateMachine):
     def __init__(self) -> None:
         super().__init__()
         self.order = QueueOrder()
-        self.lane = Lane()
+        self.lane = PlaceSet()
         self.places: list[int] = []
 
     @rule(
@@ -99,7 +99,7 @@ TestQueueAgainstAList.settings = settings(max_examples=30, stateful_step_count=2
 
 
 def test_lane_has_no_duplicates_after_emptied_chunk() -> None:
-    lane = Lane()
+    lane = PlaceSet()
     lane.add(0)
     lane.add(CHUNK_SIZE)
     lane.remove(CHUNK_SIZE)
@@ -108,7 +108,7 @@ def test_lane_has_no_duplicates_after_emptied_chunk() -> None:
 
 
 def test_lane_stays_small_behind_waiting_run() -> None:
-    lane = Lane()
+    lane = PlaceSet()
     lane.add(0)
     for ordinal in range(1, 100 * CHUNK_SIZE):
         lane.add(ordinal)

@@ -9,8 +9,8 @@ import pytest
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.projections.fold import apply_events
-from slimjobs.projections.runs import delays
-from slimjobs.projections.runs.delays import Delays
+from slimjobs.projections.queues import delays
+from slimjobs.projections.queues.delays import Delays
 from tests.core.decide.support.log_builder import FIB, LogBuilder, run_of
 
 

@@ -1,9 +1,12 @@
 """The order of a queue: finds the n-th run and the position of a run in O(log n), with little memory.
 
-Each priority is a *band*. A run that joins a band gets the band's next *ordinal*, and band and ordinal together are its
-*place*: one number by which the whole queue is sorted. Ordinals are never reused, so the order of two runs never
-changes, and a position is the number of smaller places still in the queue. Ordinals are bits in masks of 256, called
-chunks. A Fenwick tree over the counts of a band's chunks gives the number of runs before a chunk.
+    band       the runs of one priority. Band 0 has the highest priority
+    ordinal    the sequence number that a run gets when it joins its band. It is never reused
+    place      band and ordinal as one number, by which the whole queue is sorted. A run's place never changes
+    position   1 plus the number of smaller places still in the queue: the `PositionInQueue` that users see
+
+Ordinals are bits in masks of 256, called chunks. A Fenwick tree over the counts of a band's chunks gives the number of
+runs before a chunk.
 """
 
 from __future__ import annotations
@@ -37,7 +40,7 @@ def place_of(ordinal: int, overrides: Overrides) -> int:
     return (DEFAULT_BAND - (overrides.priority or 0)) << ORDINAL_BITS | ordinal
 
 
-class Lane:
+class PlaceSet:
     """A set of places that iterates in order.
 
     Most places follow the one before, and are removed in order. So the newest ones without a gap are kept as two
@@ -60,7 +63,7 @@ class Lane:
         return self.before(1 << 2 * ORDINAL_BITS)
 
     def add(self, place: int) -> None:
-        """Adds a place, which must not be in the lane."""
+        """Adds a place, which must not be in the set."""
         if place != self._next:
             self._flush()
             self._first = place
@@ -78,7 +81,7 @@ class Lane:
             self._first, self._counts = end, None
 
     def remove(self, place: int) -> None:
-        """Removes a place, which must be in the lane."""
+        """Removes a place, which must be in the set."""
         if self._first <= place < self._next:
             if place == self._first:
                 self._first += 1

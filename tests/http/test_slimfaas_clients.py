@@ -13,7 +13,8 @@ from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.node.access_tokens import AccessTokens
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, RestartPolicy, Visibility
 from slimjobs.http.context import ApiSettings
-from slimjobs.http.schemas.requests import BadBody, read_trigger
+from slimjobs.http.routes.bodies import BadBody
+from slimjobs.http.routes.trigger_bodies import read_trigger
 from tests.http.support.client import running
 from tests.http.support.live_node import live_node
 

@@ -73,7 +73,14 @@ def create_app(
     """
     api = ApiContext(service, settings, trio.Event() if stop is None else stop, metrics or ProcessMetrics())
     api.awaits_pods, api.backups = awaits_pods, backups or api.backups
+    api.openapi_document = _openapi_document
     return Application(api, authenticator or NullAuthenticator())
+
+
+def _openapi_document() -> bytes:
+    from slimjobs.http.openapi.document import document  # loaded on demand: few nodes are ever asked for it
+
+    return document()
 
 
 class Application:

@@ -15,7 +15,7 @@ import trio
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.configuration.stateful_set import parse_pod_name
 from slimjobs.core.decide.commands import Command
-from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, Refusal
+from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, OutcomeUnknown, Refusal
 from slimjobs.core.json.tree import printable
 from slimjobs.core.machine.requests.queries import CheckTrigger, ListFires, ListRuns, ListSchedules, ShowRun, ShowStatus
 from slimjobs.core.node.backups.api import BackupService, NoBackups
@@ -26,7 +26,7 @@ from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.middleware.tracing import Trace
 from slimjobs.http.middleware.trust import Caller, Network
-from slimjobs.http.problems import refusal_response
+from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response
 from slimjobs.http.responses import HttpResponse
 from slimjobs.http.server import ConnectionLimits
 from slimjobs.projections.views import RunDetail
@@ -146,6 +146,7 @@ class ApiContext:
         self._stop = stop
         self.awaits_pods: Callable[[], bool] = lambda: False
         self.backups: BackupService = NoBackups()
+        self.openapi_document: Callable[[], bytes] = lambda: b"{}"
         self.newest_index = 0
         self.counted_until = 0
         self.metrics_lock = trio.Lock()
@@ -214,6 +215,13 @@ class ApiContext:
             raise TypeError(f"unexpected reply to {context.path}: {type(reply.value).__name__}")
         self.metrics.count_refusal(reply.value)
         return msgspec.structs.replace(refusal_response(reply.value, context.path, lines), index=reply.index)
+
+    def failure(self, reply: Reply, context: RequestContext, if_unknown: str) -> HttpResponse:
+        """The response to a command that did not succeed. If its outcome is unknown, `if_unknown` says what to do."""
+        if not isinstance(reply.value, OutcomeUnknown):
+            return self.refusal(reply, context)
+        unknown = problem(PROBLEM_TYPES[OutcomeUnknown], if_unknown, context.path, {})
+        return msgspec.structs.replace(unknown, index=reply.index)
 
     async def forbidden(self, job: str, context: RequestContext, stale: bool = False) -> HttpResponse | None:
         """The 403 for a caller that may not see this job; None if it may.

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Iterable, Iterator
-from typing import Final
+from collections.abc import AsyncGenerator, Callable, Iterable, Iterator
+from typing import Final, TypeVar
 
 import msgspec
 
@@ -19,6 +19,22 @@ WITHOUT_CONTENT: Final = (NO_CONTENT, NOT_MODIFIED)
 CHUNK_BYTES: Final = 64 * 1024
 
 Header = tuple[bytes, bytes]
+_Class = TypeVar("_Class", bound=type)
+
+SCHEMA_NAME: Final = "__schema_name__"
+
+
+def schema_name(name: str) -> Callable[[_Class], _Class]:
+    """A class decorator that gives a struct or enum its name in the OpenAPI document. Subclasses need their own.
+
+    Client generators turn it into a class name, so a released one never changes.
+    """
+
+    def declare(cls: _Class) -> _Class:
+        setattr(cls, SCHEMA_NAME, name)
+        return cls
+
+    return declare
 
 
 class HttpResponse(msgspec.Struct, frozen=True):

@@ -7,7 +7,7 @@ from slimjobs.core.machine.inputs import JobObserved
 from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import SIDECARS_TO_STOP, Changed, Listed, ObservedAttempt, Phase, Unavailable, Unobserved
-from slimjobs.http.schemas.responses import run_json
+from slimjobs.http.rendering import run_json
 from slimjobs.projections.views import RunStatus
 from tests.core.machine.support.requests import run_of, trigger
 from tests.core.machine.support.timeline import SECOND

@@ -21,8 +21,10 @@ from slimjobs.http.context import ApiContext, ApiSettings
 from slimjobs.http.framework import QuartApp
 from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.openapi.refusals import EXAMPLE_DETAILS, EXAMPLES
+from slimjobs.http.routes.cluster import TRANSFER_BODY
+from slimjobs.http.routes.schedule_body import SCHEDULE_KEYS, read_schedule
 from slimjobs.http.routes.table import ROUTES, TAGS
-from slimjobs.http.schemas import requests
+from slimjobs.http.routes.trigger_bodies import BATCH_ITEM
 from tests.http.openapi.support.conformance import DOCUMENT, check, resolved
 from tests.http.support.client import Client
 from tests.http.support.memory_service import MemoryService
@@ -135,9 +137,9 @@ def test_rate_limited_routes_document_429() -> None:
     ("component", "keys"),
     [
         ("TriggerAsked", job_fields.OVERRIDE_KEYS),
-        ("LineAsked", requests.BATCH_KEYS),
-        ("ScheduleAsked", requests.SCHEDULE_KEYS),
-        ("TransferAsked", requests.TRANSFER_KEYS),
+        ("LineAsked", BATCH_ITEM.keys),
+        ("ScheduleAsked", SCHEDULE_KEYS),
+        ("TransferAsked", TRANSFER_BODY.keys),
         ("ResourcesAsked", resources.KEYS),
         ("VariableAsked", environments.KEYS),
     ],
@@ -149,7 +151,7 @@ def test_body_keys_match_readers(component: str, keys: Mapping[str, str]) -> Non
 
 
 def test_defaults_match_readers() -> None:
-    plan = requests.read_schedule(b'{"Schedule":"@daily"}', "UTC")
+    plan = read_schedule(b'{"Schedule":"@daily"}', "UTC")
     properties = DOCUMENT["components"]["schemas"]["ScheduleAsked"]["properties"]
     assert properties["ConcurrencyPolicy"]["default"] == plan.plan.concurrency
     assert properties["StartingDeadlineSeconds"]["default"] == plan.plan.starting_deadline_seconds

@@ -39,7 +39,7 @@ from slimjobs.http.framework import BODY_SECONDS
 from slimjobs.http.problems import PROBLEM_TYPES
 from slimjobs.http.routes.parameters import MAX_UNKNOWN
 from slimjobs.http.routes.runs import IDLE_SECONDS
-from slimjobs.http.schemas.requests import MAX_BATCH
+from slimjobs.http.routes.trigger_bodies import MAX_BATCH
 from slimjobs.http.server import ConnectionLimits
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES
 from slimjobs.projections.views import RunStatus

@@ -29,7 +29,7 @@ from slimjobs.deploy.cli.tables import utc_time
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
-from slimjobs.http.schemas.responses import run_json, status_json
+from slimjobs.http.rendering import run_json, status_json
 from slimjobs.projections.runs.listing import (
     detail_of_run,
     first_page,

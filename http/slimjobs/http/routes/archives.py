@@ -6,42 +6,47 @@ the same callers.
 
 from __future__ import annotations
 
-from typing import Annotated, Final
+from typing import Final
 
 import msgspec
 import trio
 
+from slimjobs.core.configuration.readers import IntegerReader
 from slimjobs.core.decide.commands import ArchiveUpdated, UpdateArchive
-from slimjobs.core.decide.errors import Invalid, NoLeader, NotPossible
+from slimjobs.core.decide.errors import NoLeader, NotPossible
 from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.node.event_feed.records import RecordPage
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.archives import ARCHIVE_ID, ArchiveAdvanced, ArchiveForgotten, is_archive_id
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.http.context import ApiContext, BadRequest, RequestContext
-from slimjobs.http.responses import HttpResponse, json_response
-from slimjobs.http.routes.declaration import JSON_TYPE, READ, WRITE, BodySpec, RouteGroup, json_spec
+from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.http.responses import HttpResponse, json_response, schema_name
+from slimjobs.http.routes.bodies import Body, Field
+from slimjobs.http.routes.declaration import READ, WRITE, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import RouteArguments, bad_request, in_path, integer, switch
-from slimjobs.http.schemas.requests import MAX_INDEX, BadBody, read_archive_report
 from slimjobs.projections.views import RunPage
 
+MAX_INDEX: Final = 10**15 - 1
 READ_TIMEOUT_SECONDS: Final = 5.0
 
 ARCHIVE: Final = in_path("id", f"^{ARCHIVE_ID}$", "9f86d081884c7d65", "The id of an archive.")
 FROM: Final = integer("from", 1, MAX_INDEX, 1, 1, "The index of the first entry.")
 ACCEPT_GAP: Final = switch("acceptGap", "Skip what this node has dropped, even if another node may still have it.")
 
-_LogIndex = Annotated[int, msgspec.Meta(ge=0, le=MAX_INDEX)]
+THROUGH: Final = Field("Through", IntegerReader(0, MAX_INDEX), required=True)
+GAP_FIRST: Final = Field("GapFirst", IntegerReader(0, MAX_INDEX))
+GAP_LAST: Final = Field("GapLast", IntegerReader(0, MAX_INDEX))
+REPORT_BODY: Final = Body(
+    "ArchiveReport",
+    "The last index that the archive covers, and the entries of a recent gap in it.",
+    THROUGH,
+    GAP_FIRST,
+    GAP_LAST,
+    example={"Through": 1},
+)
 
 
-class ArchiveReportRequest(msgspec.Struct, frozen=True, rename="pascal", forbid_unknown_fields=True):
-    """The last index that the archive covers, and the entries of a recent gap in it."""
-
-    through: _LogIndex
-    gap_first: _LogIndex | None = None
-    gap_last: _LogIndex | None = None
-
-
+@schema_name("Archive")
 class ArchiveJson(msgspec.Struct, frozen=True, rename="pascal"):
     """An archive, and the highest index that was reported for it; -1 if it was unknown."""
 
@@ -81,14 +86,12 @@ async def read_records(api: ApiContext, context: RequestContext, arguments: Rout
     json_spec(200, "Retention keeps the log after this index.", ArchiveJson("9f86d081884c7d65", 1)),
     refusals=(*WRITE, NotPossible),
     parameters=(ARCHIVE,),
-    body=BodySpec({JSON_TYPE: (ArchiveReportRequest, {"Through": 1})}, required=True),
+    body=REPORT_BODY,
     description="For `slimjobs archive`. An index below one that was reported before changes nothing.",
 )
 async def report_archive(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    try:
-        change = read_archive_report(arguments[ARCHIVE], arguments.request.body)
-    except BadBody as error:
-        raise BadRequest(Invalid(error.problems)) from None
+    body = REPORT_BODY.read(arguments.request.body)
+    change = ArchiveAdvanced(arguments[ARCHIVE], Index(body[THROUGH] or 0), body[GAP_FIRST] or 0, body[GAP_LAST] or 0)
     return await _update(api, context, change)
 
 

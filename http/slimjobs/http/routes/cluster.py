@@ -5,13 +5,16 @@ Names and addresses of nodes concern only operators, so external callers get 403
 
 from __future__ import annotations
 
+import re
 import time
-from typing import Final
+from collections.abc import Sequence
+from typing import Annotated, Final
 
 import msgspec
 import trio
 
-from slimjobs.core.configuration.setting_types import NODE_NAME
+from slimjobs.core.configuration.readers import checked_string
+from slimjobs.core.configuration.setting_types import NAME, NODE_NAME
 from slimjobs.core.decide.commands import (
     ClockResetResult,
     Removed,
@@ -22,25 +25,76 @@ from slimjobs.core.decide.commands import (
     TransferLeadership,
     Transferred,
 )
-from slimjobs.core.decide.errors import Invalid, NotPossible, OutcomeUnknown, QueueFull
+from slimjobs.core.decide.errors import NotPossible, QueueFull
+from slimjobs.core.json.tree import printable
 from slimjobs.core.machine.requests.queries import ClusterView, ShowCluster
 from slimjobs.core.node.backups.document import BackupHead, UnusableBackup, errors_of, read
 from slimjobs.core.node.backups.reading import read_any
 from slimjobs.core.node.backups.slimfaas_cron import warnings_of
-from slimjobs.core.node.service import Reply
-from slimjobs.http.context import ApiContext, BadRequest, RequestContext
-from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import ClockResetJson, MemberRemovedJson, RestoredJson, TransferJson, TransferRequest
-from slimjobs.http.problems import PROBLEM_TYPES, problem
-from slimjobs.http.responses import HttpResponse, json_response
+from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.http.rendering import cluster_json
+from slimjobs.http.responses import HttpResponse, json_response, schema_name
+from slimjobs.http.routes import examples
+from slimjobs.http.routes.bodies import Body, Field, problems_of_unexpected_body
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, WRITE, BodySpec, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import STALE, RouteArguments, bad_request, in_path
-from slimjobs.http.schemas.requests import BadBody, node_name_error, problems_of_unexpected_body, read_transfer
-from slimjobs.http.schemas.responses import cluster_json
+
+_UNKNOWN: Final = "The request may or may not have been carried out."
+_SEE_CLUSTER: Final = f"{_UNKNOWN} GET /cluster shows the result once there is a leader again."
+
+
+def _node_name_error(name: str) -> str | None:
+    """Why this text cannot name a node; None if it can."""
+    return None if re.fullmatch(NODE_NAME, name) else f"'{printable(name)}' is not {NAME.description}"
+
 
 NODE: Final = in_path("name", f"^{NODE_NAME}$", "c", "The name of a node.")
 
+TO: Final = Field("To", checked_string(_node_name_error), type=Annotated[str, msgspec.Meta(pattern=f"^{NODE_NAME}$")])
+TRANSFER_BODY: Final = Body(
+    "TransferAsked",
+    "The node that shall lead. By default, the one with the most up-to-date log.",
+    TO,
+    example={"To": "b"},
+)
+
 group: Final = RouteGroup("cluster", external_error="Only internal callers may see or change the cluster.")
+
+
+@schema_name("TransferTold")
+class TransferJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """The node that was asked to take over as leader."""
+
+    to: str
+
+
+@schema_name("MemberRemoved")
+class MemberRemovedJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """The node that was removed from the cluster."""
+
+    name: str
+
+
+@schema_name("SchedulesRestored")
+class RestoredJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
+    """How many schedules were restored, and how many already existed.
+
+    For a backup of SlimFaas, `Errors` names invalid entries, and `Warnings` those that now fire at other times.
+    """
+
+    restored: int
+    known: int
+    errors: Sequence[str] | None = None
+    warnings: Sequence[str] | None = None
+
+
+@schema_name("ClockResetResult")
+class ClockResetJson(msgspec.Struct, frozen=True, rename={"reset": "Reset", "from_ms": "From", "to_ms": "To"}):
+    """Whether the log was ahead and has been reset, and its time before and after (Unix ms)."""
+
+    reset: bool
+    from_ms: int
+    to_ms: int
 
 
 @group.add(
@@ -64,17 +118,14 @@ async def show_cluster(api: ApiContext, context: RequestContext, arguments: Rout
     "Transfer leadership to another node",
     json_spec(202, "The node was asked to take over.", TransferJson("b")),
     refusals=(*WRITE, NotPossible),
-    body=BodySpec({JSON_TYPE: (TransferRequest, {"To": "b"})}),
+    body=TRANSFER_BODY,
 )
 async def transfer(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    try:
-        to = read_transfer(arguments.request.body)
-    except BadBody as error:
-        raise BadRequest(Invalid(error.problems)) from None
+    to = TRANSFER_BODY.read(arguments.request.body)[TO] or ""
     reply = await api.command(TransferLeadership(to), context)
     if isinstance(reply.value, Transferred):
         return json_response(202, TransferJson(reply.value.to), reply.index)
-    return _failure(api, reply, context)
+    return api.failure(reply, context, _SEE_CLUSTER)
 
 
 @group.add(
@@ -87,12 +138,12 @@ async def transfer(api: ApiContext, context: RequestContext, arguments: RouteArg
 )
 async def remove(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     name = arguments[NODE]
-    if (error := node_name_error(name)) is not None:
+    if (error := _node_name_error(name)) is not None:
         raise bad_request(error)
     reply = await api.command(RemoveMember(name), context)
     if isinstance(reply.value, Removed):
         return json_response(200, MemberRemovedJson(reply.value.name), reply.index)
-    return _failure(api, reply, context)
+    return api.failure(reply, context, _SEE_CLUSTER)
 
 
 @group.add(
@@ -116,7 +167,7 @@ async def restore(api: ApiContext, context: RequestContext, arguments: RouteArgu
         warnings = await trio.to_thread.run_sync(warnings_of, head)
         restored = RestoredJson(reply.value.schedules, reply.value.known, errors_of(head) or None, warnings or None)
         return json_response(200, restored, reply.index)
-    return _failure(api, reply, context)
+    return api.failure(reply, context, _SEE_CLUSTER)
 
 
 @group.add(
@@ -133,17 +184,4 @@ async def reset_clock(api: ApiContext, context: RequestContext, arguments: Route
     reply = await api.command(ResetClock(), context)
     if isinstance(result := reply.value, ClockResetResult):
         return json_response(200, ClockResetJson(result.changed, result.from_ms, result.to_ms), reply.index)
-    return _failure(api, reply, context, "It is safe to repeat it.")
-
-
-def _failure(
-    api: ApiContext,
-    reply: Reply,
-    context: RequestContext,
-    advice: str = "GET /cluster shows the result once there is a leader again.",
-) -> HttpResponse:
-    """The response to a command that was refused, or whose outcome is unknown."""
-    if not isinstance(reply.value, OutcomeUnknown):
-        return api.refusal(reply, context)
-    detail = f"The request may or may not have been carried out. {advice}"
-    return msgspec.structs.replace(problem(PROBLEM_TYPES[OutcomeUnknown], detail, context.path, {}), index=reply.index)
+    return api.failure(reply, context, f"{_UNKNOWN} It is safe to repeat it.")

@@ -26,6 +26,7 @@ from slimjobs.http.middleware.negotiation import not_acceptable
 from slimjobs.http.middleware.origins import OPEN_TO_OTHER_ORIGINS
 from slimjobs.http.problems import history_problem, refusal_response, with_token_error
 from slimjobs.http.responses import JSON, NDJSON, HttpResponse, StreamingResponse
+from slimjobs.http.routes.bodies import Body
 from slimjobs.http.routes.parameters import JOB, Parameter, RawRequest, RouteArguments
 
 JSON_TYPE: Final = JSON.decode()
@@ -36,7 +37,7 @@ WITH_BODY: Final = frozenset({"POST", "PUT"})
 """The methods whose bodies are read."""
 
 Media = Mapping[str, tuple[Any, object]]
-"""Content by media type: its type, or a schema if Python's types cannot express it; and an example."""
+"""Content by media type: its type, `Body` or JSON Schema, and an example. A schema may contain a `Body`."""
 
 RefusalKind = type[Refusal] | int
 """A refusal by the service as its type, or one of plain HTTP as its status."""
@@ -50,7 +51,10 @@ Handler = Callable[[ApiContext, RequestContext, RouteArguments], Awaitable[HttpR
 
 
 class BodySpec(msgspec.Struct, frozen=True):
-    """A request body. If it is not `required`, an absent one counts as an empty object."""
+    """The content of a request. A route that takes a single JSON object is declared with its `Body` instead.
+
+    If the content is not `required`, its absence counts as an empty object. `is_batch` selects the larger size limit.
+    """
 
     media: Media
     required: bool = False
@@ -144,19 +148,33 @@ class RouteGroup:
         *responses: ResponseSpec,
         refusals: tuple[RefusalKind, ...] = (),
         parameters: tuple[Parameter[object], ...] = (),
-        body: BodySpec | None = None,
+        body: Body | BodySpec | None = None,
         description: str = "",
         ignores_query: bool = False,
     ) -> Callable[[Handler], Handler]:
         """Declare the decorated function as the handler of an operation such as `GET /job/{name}`."""
         method, path = operation.split()
         media = tuple(dict.fromkeys(media for spec in responses for media in spec.media))
+        if isinstance(body, Body):
+            body = BodySpec({JSON_TYPE: (body, body.example)}, required=any(field.required for field in body.fields))
 
         def declare(handler: Handler) -> Handler:
             route = Route(
-                handler, method, path, name, summary, self._tag, responses, media, refusals, parameters, body,
-                description, ignores_query or self._ignores_query, self._external_error,
-            )  # fmt: skip
+                handler=handler,
+                method=method,
+                path=path,
+                name=name,
+                summary=summary,
+                tag=self._tag,
+                responses=responses,
+                media=media,
+                refusals=refusals,
+                parameters=parameters,
+                body=body,
+                description=description,
+                ignores_query=ignores_query or self._ignores_query,
+                external_error=self._external_error,
+            )
             self.routes.append(route)
             return handler
 

@@ -33,14 +33,25 @@ from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.middleware.negotiation import accepts_explicitly
-from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import CURSOR, ID
 from slimjobs.http.problems import plain_problem, refusal_response
 from slimjobs.http.responses import EVENT_STREAM, NDJSON, Header, HttpResponse, StreamingResponse
+from slimjobs.http.routes import examples
 from slimjobs.http.routes.declaration import NDJSON_TYPE, READ, ResponseSpec, RouteGroup
-from slimjobs.http.routes.parameters import STALE, Parameter, RouteArguments, bad_request, instant, integer, job_filter
+from slimjobs.http.routes.parameters import (
+    ID,
+    STALE,
+    Parameter,
+    RouteArguments,
+    bad_request,
+    instant,
+    integer,
+    job_filter,
+)
 from slimjobs.projections.state import DEFAULT_DEFINITION
 from slimjobs.projections.views import RunPage
+
+CURSOR: Final = "^[0-9]{1,15}(\\.[0-9]{1,9})?$"
+
 
 MAX_STREAMS: Final = 64
 """How many internal callers may read events at once, and as many external ones, so neither can keep out the other."""

@@ -42,13 +42,13 @@ from slimjobs.core.ports import OutputMissing, OutputUnavailable
 from slimjobs.eventlog.events.runs import RunId, job_object_name, parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.http.context import ApiContext, RequestContext
-from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import ID
 from slimjobs.http.problems import PROBLEM_TYPES, plain_problem, problem, refusal_response
 from slimjobs.http.responses import JSON, HttpResponse, StreamingResponse, json_response
+from slimjobs.http.routes import examples
 from slimjobs.http.routes.declaration import JSON_TYPE, NDJSON_TYPE, READ, ResponseSpec, RouteGroup
 from slimjobs.http.routes.history_lists import CSV_TYPE, LIST_PARAMETERS, HistoryList, start_headers
 from slimjobs.http.routes.parameters import (
+    ID,
     RUN,
     STALE,
     Parameter,

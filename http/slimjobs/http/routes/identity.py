@@ -8,7 +8,7 @@ from typing import Final, Literal
 import msgspec
 
 from slimjobs.http.context import ApiContext, RequestContext
-from slimjobs.http.responses import HttpResponse, json_response
+from slimjobs.http.responses import HttpResponse, json_response, schema_name
 from slimjobs.http.routes.declaration import RouteGroup, json_spec
 from slimjobs.http.routes.parameters import RouteArguments
 
@@ -17,6 +17,7 @@ group: Final = RouteGroup("node", ignores_query=True)
 TokenKind = Literal["Named", "ServiceAccount"]
 
 
+@schema_name("WhoAmI")
 class WhoAmIJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The caller. `Name` is its token's, user's or service account's, if any; `Reason` says why it is external.
 

@@ -4,15 +4,23 @@ from __future__ import annotations
 
 from typing import Final
 
+import msgspec
+
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.metrics import page
-from slimjobs.http.openapi.wire import HealthJson
 from slimjobs.http.problems import plain_problem
-from slimjobs.http.responses import HttpResponse, json_response
+from slimjobs.http.responses import HttpResponse, json_response, schema_name
 from slimjobs.http.routes.declaration import JSON_TYPE, TEXT, ResponseSpec, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import RouteArguments
 
 group: Final = RouteGroup("node", ignores_query=True)
+
+
+@schema_name("Alive")
+class HealthJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """The status of the node."""
+
+    status: str
 
 
 @group.add(
@@ -59,6 +67,4 @@ async def show_metrics(api: ApiContext, context: RequestContext, arguments: Rout
     refusals=(429,),
 )
 async def show_openapi(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    from slimjobs.http.openapi.document import document  # it imports all routes, and few nodes ever need it
-
-    return HttpResponse(200, document())
+    return HttpResponse(200, api.openapi_document())

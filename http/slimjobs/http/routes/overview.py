@@ -11,8 +11,8 @@ from slimjobs.core.node.history.api import HistoryQueries
 from slimjobs.core.node.history.filters import TIME_FORMS
 from slimjobs.core.node.history.rendering import OutcomeJson, RecentJson
 from slimjobs.http.context import ApiContext, RequestContext
-from slimjobs.http.openapi import examples
 from slimjobs.http.responses import HttpResponse, json_response
+from slimjobs.http.routes import examples
 from slimjobs.http.routes.declaration import JSON_TYPE, ResponseSpec, RouteGroup
 from slimjobs.http.routes.history import JOB_FILTER, REFUSALS, START_HEADERS
 from slimjobs.http.routes.history_lists import start_headers

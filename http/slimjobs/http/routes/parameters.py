@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final, Generic, Literal, TypeVar, cast
+from typing import Annotated, Any, Final, Generic, Literal, TypeVar, cast
 
 import msgspec
 
@@ -14,12 +14,16 @@ from slimjobs.core.json.tree import printable
 from slimjobs.core.node.history.filters import TIME_FORMS, parse_time
 from slimjobs.eventlog.events.names import BASIC_NAME_RULE, MAX_JOB_NAME, job_name
 from slimjobs.http.context import BadRequest, parse_job_name
-from slimjobs.http.openapi.examples import ID as EXAMPLE_ID
-from slimjobs.http.openapi.wire import ID, JOB_NAME
+from slimjobs.http.routes import examples
 
 MAX_UNKNOWN: Final = 10  # each one reported is compared with every known one
 MAX_CURSOR_CHARACTERS: Final = 1000
 
+JOB_NAME: Final = "^[A-Za-z0-9][A-Za-z0-9-]{1,28}[A-Za-z0-9]$|^[A-Za-z0-9]([A-Za-z0-9._-]{0,50}[A-Za-z0-9])?$"
+"""Two alternatives: a name that may fall back to Default, and that of a declared job."""
+ID: Final = "^[a-z2-7]{16}$"
+
+Id = Annotated[str, msgspec.Meta(pattern=ID)]
 Schema = dict[str, Any]  # a JSON Schema 2020-12, which Python's types cannot describe
 
 _SWITCH: Final = {"true": True, "1": True, "": True, "false": False, "0": False}
@@ -167,7 +171,7 @@ JOB: Final = msgspec.structs.replace(
     ),
     parse=parse_job_name,
 )
-RUN: Final = in_path("id", ID, EXAMPLE_ID, "The id of a run.")
+RUN: Final = in_path("id", ID, examples.ID, "The id of a run.")
 KEY: Final[Parameter[bytes | None]] = Parameter(
     "Idempotency-Key",
     "header",

@@ -2,23 +2,75 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Final
+import re
+from typing import Annotated, Final
 
 import msgspec
 
+from slimjobs.core.configuration.readers import MAX_INTEGER, IntegerReader, checked_string, read_instant
 from slimjobs.core.decide.commands import QueueRestricted, RestrictQueue
-from slimjobs.core.decide.errors import Invalid, NotPossible, OutcomeUnknown, UnknownQueue
-from slimjobs.eventlog.events.queues import QueueEvent, QueueLimitChanged, QueueResumed
-from slimjobs.http.context import ApiContext, BadRequest, RequestContext
-from slimjobs.http.openapi.examples import AT
-from slimjobs.http.openapi.wire import QueueJson, QueueLimitRequest, QueuePauseRequest
-from slimjobs.http.problems import PROBLEM_TYPES, problem
-from slimjobs.http.responses import HttpResponse, json_response
-from slimjobs.http.routes.declaration import JSON_TYPE, WRITE, BodySpec, RouteGroup, json_spec
+from slimjobs.core.decide.errors import NotPossible, UnknownQueue
+from slimjobs.core.json.tree import JsonLocation
+from slimjobs.eventlog.events.queues import (
+    MAX_NOTE_CHARACTERS,
+    QueueEvent,
+    QueueLimitChanged,
+    QueuePaused,
+    QueueResumed,
+)
+from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.http.rendering import QueueLimitJson, QueuePauseJson, limit_json, pause_json
+from slimjobs.http.responses import HttpResponse, json_response, schema_name
+from slimjobs.http.routes.bodies import BadBody, Body, Field, problems_of_unexpected_body
+from slimjobs.http.routes.declaration import WRITE, RouteGroup, json_spec
+from slimjobs.http.routes.examples import AT
 from slimjobs.http.routes.parameters import JOB, RouteArguments
-from slimjobs.http.schemas.requests import BadBody, problems_of_unexpected_body, read_limit, read_pause
-from slimjobs.http.schemas.responses import QueueLimitJson, QueuePauseJson, limit_json, pause_json
+
+WITHOUT_CONTROLS: Final = "^[^\\u0000-\\u001f\\u007f-\\u009f]*$"
+
+
+def _note_error(note: str) -> str | None:
+    if len(note) <= MAX_NOTE_CHARACTERS and re.fullmatch(WITHOUT_CONTROLS, note):
+        return None
+    return f"must be one line of at most {MAX_NOTE_CHARACTERS} characters, without control characters"
+
+
+def _read_limit(location: JsonLocation) -> int | None:
+    """Zero is invalid, but passed on: the decision's error names the range, and explains how to stop a queue."""
+    return 0 if location.value == "0" else IntegerReader(1)(location)
+
+
+UNTIL: Final = Field("Until", read_instant)
+REASON: Final = Field(
+    "Reason",
+    checked_string(_note_error),
+    type=Annotated[str, msgspec.Meta(pattern=WITHOUT_CONTROLS, max_length=MAX_NOTE_CHARACTERS)],
+)
+LIMIT: Final = Field("Limit", _read_limit, required=True, type=Annotated[int, msgspec.Meta(ge=1, le=MAX_INTEGER)])
+PAUSE_BODY: Final = Body(
+    "QueuePauseRequest",
+    "When the pause ends by itself, within 366 days, and a reason for other operators.",
+    UNTIL,
+    REASON,
+    example={"Reason": "maintenance"},
+)
+LIMIT_BODY: Final = Body(
+    "QueueLimitRequest",
+    "How many runs may hold a slot, below `NumberParallelJob`. The other keys are as for a pause.",
+    LIMIT,
+    inherited=PAUSE_BODY.fields,
+    example={"Limit": 1},
+)
+
+
+@schema_name("Queue")
+class QueueJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """The pause and the limit of a queue; null if it has none."""
+
+    name: str
+    pause: QueuePauseJson | None
+    limit: QueueLimitJson | None
+
 
 REFUSALS: Final = (*WRITE, UnknownQueue, NotPossible)
 UNRESTRICTED: Final = QueueJson("fibonacci", None, None)
@@ -33,11 +85,12 @@ group: Final = RouteGroup("queues", external_error="Only internal callers may pa
     json_spec(200, "The queue is paused.", QueueJson("fibonacci", QueuePauseJson(AT, -1, "maintenance"), None)),
     refusals=REFUSALS,
     parameters=(JOB,),
-    body=BodySpec({JSON_TYPE: (QueuePauseRequest, {"Reason": "maintenance"})}),
+    body=PAUSE_BODY,
     description="Triggers are still accepted, and active runs go on. Pausing again replaces `Until` and `Reason`.",
 )
 async def pause_queue(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    return await _restrict(api, context, _read(read_pause, arguments))
+    body = PAUSE_BODY.read(arguments.request.body)
+    return await _restrict(api, context, QueuePaused(arguments[JOB], body[UNTIL], body[REASON] or ""))
 
 
 @group.add(
@@ -50,7 +103,7 @@ async def pause_queue(api: ApiContext, context: RequestContext, arguments: Route
 )
 async def resume_queue(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     if problems := problems_of_unexpected_body(arguments.request.body):
-        raise BadRequest(Invalid(problems))
+        raise BadBody(problems)
     return await _restrict(api, context, QueueResumed(arguments[JOB]))
 
 
@@ -61,11 +114,13 @@ async def resume_queue(api: ApiContext, context: RequestContext, arguments: Rout
     json_spec(200, "The limit is in force.", QueueJson("fibonacci", None, QueueLimitJson(AT, -1, "", 1))),
     refusals=REFUSALS,
     parameters=(JOB,),
-    body=BodySpec({JSON_TYPE: (QueueLimitRequest, {"Limit": 1})}, required=True),
+    body=LIMIT_BODY,
     description="Active runs above the limit go on; no run starts until fewer hold a slot.",
 )
 async def limit_queue(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    return await _restrict(api, context, _read(read_limit, arguments))
+    body = LIMIT_BODY.read(arguments.request.body)
+    change = QueueLimitChanged(arguments[JOB], body[LIMIT], body[UNTIL], body[REASON] or "")
+    return await _restrict(api, context, change)
 
 
 @group.add(
@@ -80,20 +135,10 @@ async def remove_limit(api: ApiContext, context: RequestContext, arguments: Rout
     return await _restrict(api, context, QueueLimitChanged(arguments[JOB]))
 
 
-def _read(reader: Callable[[str, bytes], QueueEvent], arguments: RouteArguments) -> QueueEvent:
-    try:
-        return reader(arguments[JOB], arguments.request.body)
-    except BadBody as error:
-        raise BadRequest(Invalid(error.problems)) from None
-
-
 async def _restrict(api: ApiContext, context: RequestContext, change: QueueEvent) -> HttpResponse:
     reply = await api.command(RestrictQueue(change), context)
     if isinstance(result := reply.value, QueueRestricted):
         queue = QueueJson(change.job, pause_json(result.pause, internal=True), limit_json(result.limit, internal=True))
         return json_response(200, queue, reply.index)
-    if isinstance(result, OutcomeUnknown):
-        detail = "The queue may or may not have been changed. Repeat the request, or look at /jobs/status."
-        unknown = problem(PROBLEM_TYPES[OutcomeUnknown], detail, context.path, {})
-        return msgspec.structs.replace(unknown, index=reply.index)
-    return api.refusal(reply, context)
+    if_unknown = "The queue may or may not have been changed. Repeat the request, or look at /jobs/status."
+    return api.failure(reply, context, if_unknown)

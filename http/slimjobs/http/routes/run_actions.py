@@ -44,17 +44,18 @@ from slimjobs.core.node.service import Reply, SelectedRuns
 from slimjobs.eventlog.events.runs import CANCELLED, RUN_ID_BYTES, RunId, parse_run_id, run_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, BadRequest, RequestContext, acquire_slot, new_run_ids
-from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import CountJson, CreatedJson
 from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response, unknown_outcome
-from slimjobs.http.responses import HttpResponse, json_response
+from slimjobs.http.responses import HttpResponse, json_response, schema_name
+from slimjobs.http.routes import examples
+from slimjobs.http.routes.bodies import problems_of_unexpected_body
+from slimjobs.http.routes.creation import REPLAYABLE, CreatedJson, created, not_created
 from slimjobs.http.routes.declaration import ENQUEUE, JSON_TYPE, WRITE, ResponseSpec, RouteGroup, json_spec
 from slimjobs.http.routes.history import RUN_FILTERS, START_HEADERS, check_period, invalid_id, no_such_run, run_filter
 from slimjobs.http.routes.history_lists import start_headers
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
 from slimjobs.http.routes.parameters import KEY, RUN, RouteArguments, bad_request, switch
-from slimjobs.http.routes.triggers import QUEUE_TIMEOUT_SECONDS, REPLAYABLE, created, not_created
-from slimjobs.http.schemas.requests import MAX_BATCH, problems_of_unexpected_body
+from slimjobs.http.routes.trigger_bodies import MAX_BATCH
+from slimjobs.http.routes.triggers import QUEUE_TIMEOUT_SECONDS
 from slimjobs.projections.history.views import (
     HistoryResult,
     HistoryStart,
@@ -84,7 +85,21 @@ UNFINISHED: Final = tuple(status for status in HistoryStatus if status not in EN
 
 DRY_RUN: Final = switch("dryRun", "Only count the runs.")
 INCLUDE_RETRIED: Final = switch("includeRetried", "Also retry unsuccessful runs that have a retry already.")
-_COUNTED: Final = ResponseSpec(200, "The number of runs.", {JSON_TYPE: (CountJson, CountJson(3))})
+
+
+@schema_name("Count")
+class CountJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """The number of runs that an action was applied to, or in a dry run would be.
+
+    A retry also counts the matching runs that it left out, unless its response is replayed.
+    """
+
+    count: int
+    skipped_retried: int | msgspec.UnsetType = msgspec.UNSET
+    skipped_cancelled: int | msgspec.UnsetType = msgspec.UNSET
+
+
+_COUNTED: Final = json_spec(200, "The number of runs.", CountJson(3))
 _FILTERED: Final = "For internal callers. It needs at least one of the filters of `GET /runs`."
 _SPARED: Final = "Unfinished runs that were triggered before `from` are left alone."
 _IN_BATCHES: Final = "An error midway has the `Count` so far; repeat the request for the rest."

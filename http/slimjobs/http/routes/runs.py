@@ -25,10 +25,11 @@ from slimjobs.core.ports import OutputMissing, OutputUnavailable
 from slimjobs.eventlog.events.record import TYPE_NAMES
 from slimjobs.eventlog.events.runs import CANCELLED, RunFailed, job_object_name, parse_run_id, run_id_text
 from slimjobs.http.context import ApiContext, RequestContext
-from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import CreatedJson
 from slimjobs.http.problems import PROBLEM_TYPES, plain_problem, problem, unknown_outcome
+from slimjobs.http.rendering import run_json, status_json
 from slimjobs.http.responses import Header, HttpResponse, StreamingResponse, json_response
+from slimjobs.http.routes import examples
+from slimjobs.http.routes.creation import CreatedJson
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, TEXT, WRITE, Media, ResponseSpec, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import (
     CONTINUE,
@@ -42,7 +43,6 @@ from slimjobs.http.routes.parameters import (
     one_of,
     switch,
 )
-from slimjobs.http.schemas.responses import run_json, status_json
 from slimjobs.projections.history.rows import StoredRun
 from slimjobs.projections.runs.listing import MAX_STATUS_ROWS
 from slimjobs.projections.views import DefinitionStatus, RunDetail, RunPage, RunRow, RunStatus, Status

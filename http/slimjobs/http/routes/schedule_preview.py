@@ -13,8 +13,8 @@ from slimjobs.core.configuration.cron import CronError, CronExpression, Timetabl
 from slimjobs.core.configuration.cron.instants import LAST_SECOND
 from slimjobs.core.decide.errors import FieldError, Invalid
 from slimjobs.http.context import ApiContext, BadRequest, RequestContext
-from slimjobs.http.openapi import examples
-from slimjobs.http.responses import HttpResponse, json_response
+from slimjobs.http.responses import HttpResponse, json_response, schema_name
+from slimjobs.http.routes import examples
 from slimjobs.http.routes.declaration import RouteGroup, json_spec
 from slimjobs.http.routes.parameters import Parameter, RouteArguments, instant, integer
 
@@ -46,6 +46,7 @@ AFTER: Final = instant("from", "Only instants after this time; by default now.")
 group: Final = RouteGroup("schedules")
 
 
+@schema_name("SchedulePreview")
 class PreviewJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The next instants of an expression in a time zone."""
 

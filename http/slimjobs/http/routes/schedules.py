@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+import msgspec
+
 from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.configuration.job_warnings import step_warnings
 from slimjobs.core.decide.commands import (
@@ -16,48 +18,27 @@ from slimjobs.core.decide.commands import (
     ScheduleCreated,
     ScheduleUpdated,
 )
-from slimjobs.core.decide.errors import (
-    DeclaredElsewhere,
-    Invalid,
-    KeyReused,
-    QueueFull,
-    TooManyKeys,
-    UnknownSchedule,
-)
+from slimjobs.core.decide.errors import DeclaredElsewhere, Invalid, KeyReused, QueueFull, TooManyKeys, UnknownSchedule
 from slimjobs.core.json.tree import printable
 from slimjobs.core.machine.requests.queries import ListFires, ListSchedules
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.http.context import ApiContext, RequestContext, new_run_ids
-from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import ID, CreatedJson, FiresJson, PausedJson, ScheduleRequest
 from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response
-from slimjobs.http.responses import HttpResponse, StreamingResponse, json_array_response, json_response
-from slimjobs.http.routes.declaration import (
-    ENQUEUE,
-    JSON_TYPE,
-    READ,
-    WRITE,
-    BodySpec,
-    ResponseSpec,
-    RouteGroup,
-    json_spec,
-)
+from slimjobs.http.rendering import ScheduleJson, schedule_json
+from slimjobs.http.responses import HttpResponse, StreamingResponse, json_array_response, json_response, schema_name
+from slimjobs.http.routes import examples
+from slimjobs.http.routes.bodies import BadBody, problems_of_unexpected_body
+from slimjobs.http.routes.creation import REPLAYABLE, CreatedJson, created, not_created
+from slimjobs.http.routes.declaration import ENQUEUE, JSON_TYPE, READ, WRITE, ResponseSpec, RouteGroup, json_spec
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems
-from slimjobs.http.routes.parameters import JOB, KEY, STALE, RouteArguments, in_path, instant, integer
+from slimjobs.http.routes.parameters import ID, JOB, KEY, STALE, Id, RouteArguments, in_path, instant, integer
 from slimjobs.http.routes.query_warnings import query_warnings
 from slimjobs.http.routes.run_warnings import run_warnings
-from slimjobs.http.routes.triggers import ENQUEUED, REPLAYABLE, created, not_created
-from slimjobs.http.schemas.requests import (
-    SCHEDULE_KEYS,
-    BadBody,
-    ParsedSchedule,
-    problems_of_unexpected_body,
-    read_schedule,
-)
-from slimjobs.http.schemas.responses import ScheduleJson, schedule_json
-from slimjobs.projections.views import FireList, ScheduleList
+from slimjobs.http.routes.schedule_body import SCHEDULE_BODY, SCHEDULE_KEYS, ParsedSchedule, read_schedule
+from slimjobs.http.routes.triggers import ENQUEUED
+from slimjobs.projections.views import Fire, FireList, ScheduleList
 
 MAX_FIRES: Final = 1000
 MAX_MS: Final = 999_999_999_999_999
@@ -76,6 +57,22 @@ _WHO_MAY: Final = (
 group: Final = RouteGroup("schedules")
 
 
+@schema_name("Paused")
+class PausedJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """A schedule, and whether it is now paused."""
+
+    id: Id
+    paused: bool
+
+
+@schema_name("Fires")
+class FiresJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """Outcomes, latest first. Those before `KeptFrom` are only in the log; -1 if none are missing."""
+
+    fires: Sequence[Fire]
+    kept_from: int
+
+
 @group.add(
     "POST /job-schedules/{name}",
     "addSchedule",
@@ -89,7 +86,7 @@ group: Final = RouteGroup("schedules")
     ),
     refusals=(*WRITE, KeyReused, QueueFull, TooManyKeys),
     parameters=(JOB, KEY),
-    body=BodySpec({JSON_TYPE: (ScheduleRequest, {"Schedule": "0 0 * * *", "Args": ["42"]})}, required=True),
+    body=SCHEDULE_BODY,
     ignores_query=True,
 )
 async def add(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:

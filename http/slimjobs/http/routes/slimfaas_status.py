@@ -12,7 +12,7 @@ from slimjobs.core.configuration.rendering import ResourcesJson, redact
 from slimjobs.core.machine.requests.queries import ShowStatus
 from slimjobs.eventlog.events.definitions import Resources, Visibility
 from slimjobs.http.context import ApiContext, RequestContext
-from slimjobs.http.responses import HttpResponse, json_response
+from slimjobs.http.responses import HttpResponse, json_response, schema_name
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, ResponseSpec, RouteGroup
 from slimjobs.http.routes.parameters import STALE, RouteArguments
 from slimjobs.projections.views import DefinitionStatus, RunStatus, ScheduleRow, Status
@@ -20,6 +20,7 @@ from slimjobs.projections.views import DefinitionStatus, RunStatus, ScheduleRow,
 group: Final = RouteGroup("runs")
 
 
+@schema_name("SlimFaasRun")
 class SlimFaasRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A run that holds a slot. `ElementId` is its id."""
 
@@ -30,6 +31,7 @@ class SlimFaasRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     start_timestamp: int
 
 
+@schema_name("SlimFaasSchedule")
 class SlimFaasScheduleJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A schedule and its overrides. `NextExecutionTimestamp` is null if it is paused or never due."""
 
@@ -42,6 +44,7 @@ class SlimFaasScheduleJson(msgspec.Struct, frozen=True, rename="pascal"):
     time_zone: str
 
 
+@schema_name("SlimFaasJob")
 class SlimFaasJobJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A definition with its schedules, its first 100 active runs, and the number of queued ones."""
 

@@ -17,7 +17,7 @@ from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.node.history.api import HistoryError
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.http.context import ApiContext
-from slimjobs.http.openapi.wire import CreatedJson
+from slimjobs.http.routes.creation import CreatedJson
 from slimjobs.http.routes.parameters import Parameter
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES, SHORT_BYTES
 from slimjobs.projections.history.views import HistoryStatus

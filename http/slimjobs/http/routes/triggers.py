@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from typing import Annotated, Final
+from typing import Final
 
 import msgspec
 import trio
@@ -18,14 +18,16 @@ from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, OutcomeUn
 from slimjobs.core.machine.requests.queries import CheckTrigger
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Overrides
-from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext, acquire_slot, new_run_ids
 from slimjobs.http.middleware.tracing import with_trace, within_size_limit
-from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import BatchItemJson, BatchItemRequest, CreatedJson, DryRunJson, TriggerRequest
-from slimjobs.http.problems import refusal_response, unknown_outcome, unknown_outcomes
-from slimjobs.http.responses import JSON, NDJSON, HttpResponse, json_response
+from slimjobs.http.problems import refusal_response, unknown_outcomes
+from slimjobs.http.rendering import DefinitionJson, definition_json
+from slimjobs.http.responses import NDJSON, HttpResponse, json_response, schema_name
+from slimjobs.http.routes import examples
+from slimjobs.http.routes.bodies import BadBody
+from slimjobs.http.routes.creation import REPLAYABLE, CreatedJson, created, not_created
 from slimjobs.http.routes.declaration import (
     ENQUEUE,
     JSON_TYPE,
@@ -37,21 +39,19 @@ from slimjobs.http.routes.declaration import (
     json_spec,
 )
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
-from slimjobs.http.routes.parameters import JOB, KEY, Parameter, RouteArguments, in_path
+from slimjobs.http.routes.parameters import JOB, KEY, Id, Parameter, RouteArguments, in_path
 from slimjobs.http.routes.query_warnings import query_warnings
 from slimjobs.http.routes.run_warnings import run_warnings
-from slimjobs.http.routes.trigger_wait import TRIGGER_WAIT, wait_for_end
-from slimjobs.http.schemas.requests import (
-    BATCH_KEYS,
+from slimjobs.http.routes.trigger_bodies import (
+    BATCH_ITEM,
     MAX_BATCH,
-    BadBody,
+    TRIGGER_BODY,
     Batch,
     NamedTrigger,
-    ParsedBody,
     read_batch,
     read_trigger,
 )
-from slimjobs.http.schemas.responses import definition_json
+from slimjobs.http.routes.trigger_wait import TRIGGER_WAIT, wait_for_end
 from slimjobs.http.server.budgets import PARSE_SLICE_BYTES
 from slimjobs.projections.views import DryRun
 
@@ -70,7 +70,28 @@ URL_RULES: Final = (
 
 group: Final = RouteGroup("runs", ignores_query=True)
 
-REPLAYABLE: Final = ("Location", "Idempotent-Replayed")
+
+@schema_name("DryRun")
+class DryRunJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
+    """The run that a trigger would create. `Queue` names the definition that applies: the job's, or `default`."""
+
+    job: str
+    queue: str
+    path: str
+    starts_at_once: bool
+    definition: DefinitionJson
+    warnings: tuple[str, ...] | None = None
+
+
+@schema_name("MadeOfBatch")
+class BatchItemJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
+    """The run created by one trigger of a batch. The first one has the `Warnings` about the whole batch."""
+
+    id: Id
+    name: str
+    warnings: tuple[str, ...] | None = None
+
+
 ENQUEUED: Final = ResponseSpec(
     202,
     "The run was enqueued. After `wait`, with its status unless that could not be read.",
@@ -82,9 +103,6 @@ CHECKED: Final = json_spec(
     200, "The trigger would be accepted.", DryRunJson("fibonacci", "fibonacci", "", True, examples.DEFINITION)
 )
 DRY_RUN_REFUSALS: Final = tuple(each for each in ENQUEUE if each is not OutcomeUnknown)
-OVERRIDES: Final = BodySpec(
-    {JSON_TYPE: (TriggerRequest, {"Args": ["42"], "Environments": [{"name": "LEVEL", "value": "info"}]})}
-)
 
 
 def _rest_of_path(max_length: int) -> Parameter[str]:
@@ -110,7 +128,7 @@ def match(path: str) -> tuple[Route, dict[str, str]] | None:
     ENQUEUED,
     refusals=ENQUEUE,
     parameters=(JOB, _rest_of_path(MAX_PATH_CHARACTERS - len("/logs")), KEY, TRIGGER_WAIT),
-    body=OVERRIDES,
+    body=TRIGGER_BODY,
     description="A path may have any number of segments, and may equal the path of another route.",
 )
 @group.add(
@@ -120,7 +138,7 @@ def match(path: str) -> tuple[Route, dict[str, str]] | None:
     ENQUEUED,
     refusals=ENQUEUE,
     parameters=(JOB, REST_OF_PATH, KEY, TRIGGER_WAIT),
-    body=OVERRIDES,
+    body=TRIGGER_BODY,
     description="The same, with the path after the job's name passed to the run as `SLIMFAAS_JOB_PATH`.",
 )
 @group.add(
@@ -130,7 +148,7 @@ def match(path: str) -> tuple[Route, dict[str, str]] | None:
     ENQUEUED,
     refusals=ENQUEUE,
     parameters=(JOB, KEY, TRIGGER_WAIT),
-    body=OVERRIDES,
+    body=TRIGGER_BODY,
     description="Names without a definition use the definition `Default`. The response is sent once a majority of the "
     "nodes has the run on disk.",
 )
@@ -167,7 +185,7 @@ def _query_warnings(arguments: RouteArguments) -> tuple[str, ...]:
     CHECKED,
     refusals=DRY_RUN_REFUSALS,
     parameters=(JOB, REST_OF_PATH, KEY),
-    body=OVERRIDES,
+    body=TRIGGER_BODY,
 )
 @group.add(
     "POST /dry-run/{name}",
@@ -176,7 +194,7 @@ def _query_warnings(arguments: RouteArguments) -> tuple[str, ...]:
     CHECKED,
     refusals=DRY_RUN_REFUSALS,
     parameters=(JOB, KEY),
-    body=OVERRIDES,
+    body=TRIGGER_BODY,
     description="It is refused exactly as the trigger would be now. Nothing is written, and the key stays unused.",
 )
 async def dry_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
@@ -199,7 +217,7 @@ def _read_single(context: RequestContext, arguments: RouteArguments) -> Trigger 
     """The trigger of one run, with the problems found so far; only these if its body cannot be read at all."""
     job, path, key, body = arguments[JOB], arguments[REST_OF_PATH], arguments[KEY], arguments.request.body
     problems = [*_path_problems(path), *key_problems(key)]
-    overrides: ParsedBody | None
+    overrides: object
     try:
         overrides = read_trigger(body)
     except BadBody as error:
@@ -211,25 +229,6 @@ def _read_single(context: RequestContext, arguments: RouteArguments) -> Trigger 
     digests = None if problems else idempotency_key(key, f"/job/{job}/{path}", context, [NamedTrigger(job, overrides)])
     requested = RunRequest(run, job, with_trace(overrides, context.trace.variables), path)
     return Trigger((requested,), context.caller.internal, digests, tuple(problems))
-
-
-def created(
-    status: int, parent_path: str, resource: bytes, is_replayed: bool, index: int, warnings: tuple[str, ...] = ()
-) -> HttpResponse:
-    """The response with the id and the location of a new run or schedule."""
-    text = run_id_text(RunId(resource)).encode()
-    headers = ((b"location", b"%b/%b" % (parent_path.encode(), text)), *replayed(is_replayed))
-    body = msgspec.json.encode(CreatedJson(text.decode(), warnings=warnings or None))
-    return HttpResponse(status, body, JSON, headers, index)
-
-
-def not_created(api: ApiContext, context: RequestContext, reply: Reply, parent_path: str, new: RunId) -> HttpResponse:
-    """The response to a refused creation. If its outcome is unknown, it has the id that the resource would have."""
-    if not isinstance(reply.value, OutcomeUnknown):
-        return api.refusal(reply, context)
-    [resource] = reply.value.runs or (new,)
-    unknown = unknown_outcome(reply.value.detail, parent_path, resource, context.path)
-    return msgspec.structs.replace(unknown, index=reply.index)
 
 
 # A batch of ten thousand runs costs each node some 100 ms, and the one that reads it twice that. A dozen of them at
@@ -252,8 +251,8 @@ def not_created(api: ApiContext, context: RequestContext, reply: Reply, parent_p
     body=BodySpec(
         {
             JSON_TYPE: (
-                Annotated[Sequence[BatchItemRequest], msgspec.Meta(min_length=1, max_length=MAX_BATCH)],
-                [{"Name": "fibonacci", "Args": ["42"]}],
+                {"type": "array", "items": BATCH_ITEM, "maxItems": MAX_BATCH, "minItems": 1},
+                [BATCH_ITEM.example],
             ),
             NDJSON_TYPE: ({"type": "string", "format": "ndjson"}, '{"Name":"fibonacci"}\n{"Name":"fibonacci"}\n'),
         },
@@ -299,7 +298,7 @@ async def _trigger_batch(api: ApiContext, context: RequestContext, arguments: Ro
     digests = None if problems else idempotency_key(key, "/jobs", context, batch.triggers)
     reply = await _submit(api, requested, context, digests, problems)
     if isinstance(reply.value, RunsAccepted):
-        warnings = query_warnings(arguments.request.query, BATCH_KEYS)
+        warnings = query_warnings(arguments.request.query, BATCH_ITEM.keys)
         warnings += run_warnings(api, context, ((line.job, line.overrides) for line in batch.triggers))
         return _accepted_batch(batch, reply.value, reply.index, warnings)
     if isinstance(reply.value, OutcomeUnknown):

@@ -10,7 +10,7 @@ from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, check
 from slimjobs.core.decide.overrides.unsafe_variables import UNSAFE
 from slimjobs.core.decide.overrides.violations import OverrideNotListed, VariableRule
 from slimjobs.eventlog.events.definitions import Overrides
-from slimjobs.http.schemas.requests import read_trigger
+from slimjobs.http.routes.trigger_bodies import read_trigger
 
 SECRET = {"secretKeyRef": {"name": "database", "key": "password"}}
 OTHER_SECRET = {"secretKeyRef": {"name": "other", "key": "password"}}

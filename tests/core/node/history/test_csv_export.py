@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from slimjobs.core.node.history.csv_export import change_csv, csv_rows, run_csv
 from slimjobs.core.node.history.rendering import FieldChangeJson, last_lines
-from slimjobs.http.openapi.examples import CHANGE, PAST_RUN
+from slimjobs.http.routes.examples import CHANGE, PAST_RUN
 
 
 def parse(data):

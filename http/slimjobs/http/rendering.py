@@ -22,6 +22,7 @@ from slimjobs.eventlog.events.levels import addition_of
 from slimjobs.eventlog.events.record import TYPE_NAMES
 from slimjobs.eventlog.events.runs import FollowUpDropped, FollowUpEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
+from slimjobs.http.responses import schema_name
 from slimjobs.projections.views import (
     DefinitionStatus,
     FollowUp,
@@ -58,11 +59,13 @@ def _definition_field(field: JobField) -> tuple[str, Any, Any]:
     return field.name, rendered_type(field) | None if field.is_nullable else rendered_type(field), default
 
 
+@schema_name("Definition")
 @with_fields(map(_definition_field, DEFINITION_FIELDS))
 class DefinitionJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A definition with the keys of the configuration."""
 
 
+@schema_name("Run")
 class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
     """One run with all its details."""
 
@@ -89,6 +92,7 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
     follow_ups: Sequence[FollowUp] = ()
 
 
+@schema_name("Schedule")
 @with_fields((field.name, rendered_type(field) | None, None) for field in SCHEDULE_OVERRIDE_FIELDS)
 class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
     """One schedule: its settings and when it fires. Without overrides, `Args` is null and the others are omitted."""
@@ -106,6 +110,7 @@ class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=T
     args: Sequence[str] | None
 
 
+@schema_name("QueuePause")
 class QueuePauseJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A pause. `Until` is -1 if only an operator ends it. `Reason` is empty for external callers."""
 
@@ -114,12 +119,14 @@ class QueuePauseJson(msgspec.Struct, frozen=True, rename="pascal"):
     reason: str
 
 
+@schema_name("QueueLimit")
 class QueueLimitJson(QueuePauseJson, frozen=True):
     """A limit on the runs that hold a slot, below `NumberParallelJob`. The other keys are as in a pause."""
 
     limit: int
 
 
+@schema_name("DefinitionStatus")
 class DefinitionStatusJson(msgspec.Struct, frozen=True, rename="pascal"):
     """One definition with its queue, active runs and schedules. A removed one only finishes its remaining runs."""
 
@@ -140,11 +147,13 @@ class DefinitionStatusJson(msgspec.Struct, frozen=True, rename="pascal"):
     limit: QueueLimitJson | None = None
 
 
+@schema_name("Status")
 class StatusJson(msgspec.Struct, frozen=True, rename="pascal"):
     definitions: Sequence[DefinitionStatusJson]
     problems: Sequence[str]
 
 
+@schema_name("Cluster")
 class ClusterJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The cluster, as the node `ToldBy` sees it. `Problems` names its peers that belong to another cluster."""
 

@@ -24,7 +24,7 @@ from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
 from slimjobs.eventlog.events.record import TYPE_NAMES
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
-from slimjobs.http.schemas.responses import (
+from slimjobs.http.rendering import (
     ClusterJson,
     DefinitionStatusJson,
     RunJson,

@@ -20,7 +20,9 @@ from slimjobs.core.node.backups.document import document, head_of, read_head
 from slimjobs.core.node.backups.document import read as read_backup
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Resources, RestartPolicy
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleId
-from slimjobs.http.schemas.requests import MAX_BATCH, BadBody, NamedTrigger, read_batch, read_schedule, read_trigger
+from slimjobs.http.routes.bodies import BadBody
+from slimjobs.http.routes.schedule_body import read_schedule
+from slimjobs.http.routes.trigger_bodies import MAX_BATCH, NamedTrigger, read_batch, read_trigger
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 
 

@@ -15,8 +15,11 @@ from slimjobs.core.node.backups.document import UnusableBackup, document, head_o
 from slimjobs.core.node.backups.document import read as read_backup
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides
 from slimjobs.eventlog.events.schedules import ScheduleId
-from slimjobs.http.schemas import requests
-from slimjobs.http.schemas.requests import BadBody, read_batch, read_schedule, read_trigger
+from slimjobs.http.routes.bodies import BadBody
+from slimjobs.http.routes.cluster import TRANSFER_BODY
+from slimjobs.http.routes.queues import LIMIT_BODY, PAUSE_BODY
+from slimjobs.http.routes.schedule_body import read_schedule
+from slimjobs.http.routes.trigger_bodies import read_batch, read_trigger
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 
 ENCODINGS = ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]
@@ -34,9 +37,9 @@ def test_commented_trigger():
     [
         (read_trigger, '"Args": ["é#", "//", "/*", ",]", "\\\\", "\\""]'),
         (lambda body: read_schedule(body, "UTC"), '"Schedule": "*/5 * * * *"'),
-        (requests.read_transfer, '"To": "b"'),
-        (lambda body: requests.read_pause("job", body), '"Reason": "see #4"'),
-        (lambda body: requests.read_limit("job", body), '"Limit": 2'),
+        (TRANSFER_BODY.read, '"To": "b"'),
+        (PAUSE_BODY.read, '"Reason": "see #4"'),
+        (LIMIT_BODY.read, '"Limit": 2'),
     ],
 )
 def test_every_body_takes_comments(read, member, end, encoding):

@@ -1,0 +1,82 @@
+"""The body that adds a schedule.
+
+The configuration has schedules with the same keys, except `Paused`, so `configuration.schedules` reads those. Their
+fields here only give the schema, and a test compares the two.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta
+
+from slimjobs.core.configuration import schedules
+from slimjobs.core.configuration.job_fields import RECURRING_FIELDS
+from slimjobs.core.configuration.readers import IntegerReader, JsonObject, known_keys, one_of, read_boolean, read_string
+from slimjobs.core.json.strict import BodyDocument
+from slimjobs.core.json.tree import JsonLocation, JsonMembers
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
+from slimjobs.http.routes import bodies
+from slimjobs.http.routes.bodies import Body, Field
+from slimjobs.http.routes.trigger_bodies import override_fields
+
+Cron = Annotated[
+    str,
+    Meta(
+        description="A cron expression with five fields, or a macro such as `@hourly`.",
+        extra_json_schema={"format": "cron"},
+    ),
+]
+TimeZone = Annotated[
+    str, Meta(description="An IANA time zone, such as Europe/Paris.", extra_json_schema={"format": "time-zone"})
+]
+
+PAUSED: Final = Field("Paused", read_boolean, default=False)
+SCHEDULE_BODY: Final = Body(
+    "ScheduleAsked",
+    "When to trigger the job, and overrides of its definition for these runs. "
+    "The other keys of a listed schedule, such as `Id`, are ignored.",
+    Field("Schedule", read_string, required=True, type=Cron),
+    Field("TimeZone", read_string, type=TimeZone),
+    Field("ConcurrencyPolicy", one_of(ConcurrencyPolicy), default=ConcurrencyPolicy.ALLOW, type=ConcurrencyPolicy),
+    Field("StartingDeadlineSeconds", IntegerReader(0), default=schedules.STARTING_DEADLINE_SECONDS),
+    PAUSED,
+    inherited=override_fields(RECURRING_FIELDS),
+    example={"Schedule": "0 0 * * *", "Args": ["42"]},
+)
+
+SCHEDULE_KEYS: Final = known_keys(*schedules.KEYS.values(), PAUSED.key)
+_LISTED_SCHEDULE_KEYS: Final = known_keys(
+    *SCHEDULE_KEYS.values(), "Id", "Name", "Source", "NextExecutionTimestamp", "LastExecutionTimestamp"
+)
+"""In an item of a list that is posted back, the keys that only the service sets are ignored."""
+
+
+class ParsedSchedule(msgspec.Struct, frozen=True):
+    """A schedule, and whether it starts paused."""
+
+    plan: Plan
+    paused: bool
+
+
+def read_schedule(body: bytes, default_time_zone: str) -> ParsedSchedule:
+    """Read a schedule: when it fires, and the overrides of its runs. Raises BadBody."""
+    document = BodyDocument()
+    root = bodies.root_object(document, body)
+    is_listed = any(key.lower() in ("id", "source") for key, _ in root.members())
+    fields = JsonObject(root, _LISTED_SCHEDULE_KEYS if is_listed else SCHEDULE_KEYS)
+    if is_listed:
+        fields.get("Environments", _report_masked_variables)
+    declared, paused = schedules.read_schedule(fields), bool(PAUSED.value_in(fields))
+    parsed = [] if declared is None else [ParsedSchedule(declared.plan(default_time_zone), paused)]
+    bodies.raise_errors(document, parsed)
+    return parsed[0]
+
+
+def _report_masked_variables(variables: JsonLocation) -> None:
+    """External callers see only the names of variables. Posted back like that, their values would become empty."""
+    for index, item in enumerate(variables.value if isinstance(variables.value, list) else ()):
+        if isinstance(item, JsonMembers) and [key for key, _ in item] == ["name"]:
+            message = "its value is hidden from external callers; add 'value' or 'valueFrom'"
+            JsonLocation(variables.document, item, variables, index).error(message)

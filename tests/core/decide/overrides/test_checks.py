@@ -10,17 +10,17 @@ from hypothesis import strategies as st
 
 from slimjobs.core.configuration.quantities import parse_quantity
 from slimjobs.core.configuration.readers import MAX_INTEGER
+from slimjobs.core.decide.errors import FieldError
 from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, Violations, check
 from slimjobs.core.decide.overrides.violations import (
-    ImageNotAllowed,
-    NoImage,
-    NumberOutOfRange,
-    ReferenceNotAllowed,
-    RequestAboveLimit,
-    ResourceAboveCeiling,
-    UnboundedLimit,
-    UnknownResource,
-    Violation,
+    image_not_allowed,
+    no_image,
+    number_out_of_range,
+    reference_not_allowed,
+    request_above_limit,
+    resource_above_ceiling,
+    unbounded_limit,
+    unknown_resource,
 )
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Resources, RestartPolicy
 from slimjobs.projections.runs.effective import effective
@@ -34,11 +34,11 @@ FIBONACCI = Definition(
 )
 
 
-def invalid_overrides(definition: Definition, overrides: Overrides) -> tuple[Violation, ...]:
+def invalid_overrides(definition: Definition, overrides: Overrides) -> tuple[FieldError, ...]:
     """The violations of these overrides. None of them may be of the forbidden kind."""
-    violations = check(definition, overrides)
-    assert violations.forbidden == ()
-    return violations.invalid
+    found = check(definition, overrides)
+    assert found.forbidden == ()
+    return found.invalid
 
 
 # Image --------------------------------------------------------------------------------------------------------------
@@ -52,7 +52,7 @@ def test_own_or_whitelisted_image_is_allowed(image: str | None) -> None:
 def test_refused_image_lists_allowed_ones() -> None:
     (violation,) = invalid_overrides(FIBONACCI, Overrides(image="evil:1"))
 
-    assert violation == ImageNotAllowed("/Image", "evil:1", (IMAGE, *WHITELIST))
+    assert violation == image_not_allowed("/Image", "evil:1", (IMAGE, *WHITELIST))
     assert violation.detail == (
         "image 'evil:1' is not allowed; allowed: 'axaguildev/fibonacci-batch:latest', 'axaguildev/fibonacci-batch:*'"
     )
@@ -60,14 +60,14 @@ def test_refused_image_lists_allowed_ones() -> None:
 
 def test_empty_whitelist_allows_only_own_image() -> None:
     assert invalid_overrides(Definition(image="a:1"), Overrides(image="a:2")) == (
-        ImageNotAllowed("/Image", "a:2", ("a:1",)),
+        image_not_allowed("/Image", "a:2", ("a:1",)),
     )
 
 
 @pytest.mark.parametrize("image", [None, ""])
 def test_missing_image_is_refused(image: str | None) -> None:
     (violation,) = check(Definition(), Overrides(image=image), image_required=True).invalid
-    assert violation == NoImage("/Image", ())
+    assert violation == no_image("/Image", ())
     assert "give it an Image or an ImagesWhitelist" in violation.detail
 
     (violation,) = check(Definition(), Overrides(image=image), image_required=False).invalid
@@ -79,7 +79,7 @@ def test_whitelist_without_image_needs_override() -> None:
 
     assert invalid_overrides(definition, Overrides(image="a:1")) == ()
     (violation,) = check(definition, Overrides(args=("1",)), image_required=True).invalid
-    assert violation == NoImage("/Image", ("a:*",))
+    assert violation == no_image("/Image", ("a:*",))
     assert violation.detail.endswith("allowed: 'a:*'")
 
 
@@ -87,12 +87,12 @@ def test_command_needs_image_only_if_required() -> None:
     definition = Definition(command=("fibonacci",))
 
     assert check(definition, Overrides(), image_required=False) == NO_VIOLATIONS
-    assert check(definition, Overrides(), image_required=True).invalid == (NoImage("/Image", ()),)
+    assert check(definition, Overrides(), image_required=True).invalid == (no_image("/Image", ()),)
 
 
 def test_command_does_not_allow_other_images() -> None:
     assert invalid_overrides(Definition(command=("fibonacci",)), Overrides(image="a:1")) == (
-        ImageNotAllowed("/Image", "a:1", ()),
+        image_not_allowed("/Image", "a:1", ()),
     )
 
 
@@ -125,39 +125,37 @@ def test_amounts_up_to_ceiling_are_accepted(defined: Resources, requested: Resou
 
 
 @pytest.mark.parametrize(
-    ("defined", "requested", "violations"),
+    ("defined", "requested", "expected"),
     [
         # The definition's limit caps limits, and its request caps requests.
-        (BOTH, Resources({}, {"memory": "2Gi"}), [ResourceAboveCeiling("/Resources/Limits/memory", "2Gi", "1Gi")]),
-        (BOTH, Resources({"cpu": "401m"}), [ResourceAboveCeiling("/Resources/Requests/cpu", "401m", "400m")]),
-        (BOTH, Resources({}, {"memory": "1100M"}), [ResourceAboveCeiling("/Resources/Limits/memory", "1100M", "1Gi")]),
+        (BOTH, Resources({}, {"memory": "2Gi"}), [resource_above_ceiling("/Resources/Limits/memory", "2Gi", "1Gi")]),
+        (BOTH, Resources({"cpu": "401m"}), [resource_above_ceiling("/Resources/Requests/cpu", "401m", "400m")]),
+        (BOTH, Resources({}, {"memory": "1100M"}),
+         [resource_above_ceiling("/Resources/Limits/memory", "1100M", "1Gi")]),
         # If the definition has only one of the two, it caps both.
-        (LIMITS_ONLY, Resources({"cpu": "1100m"}), [ResourceAboveCeiling("/Resources/Requests/cpu", "1100m", "1")]),
-        (REQUESTS_ONLY, Resources({}, {"cpu": "1"}), [ResourceAboveCeiling("/Resources/Limits/cpu", "1", "400m")]),
+        (LIMITS_ONLY, Resources({"cpu": "1100m"}), [resource_above_ceiling("/Resources/Requests/cpu", "1100m", "1")]),
+        (REQUESTS_ONLY, Resources({}, {"cpu": "1"}), [resource_above_ceiling("/Resources/Limits/cpu", "1", "400m")]),
         # A resource that the definition does not name cannot be set, not even to zero.
-        (REQUESTS_ONLY, Resources({}, {"gpu": "1"}), [UnknownResource("/Resources/Limits/gpu", "gpu", ("cpu",))]),
-        (Resources(), Resources({"cpu": "0"}), [UnknownResource("/Resources/Requests/cpu", "cpu", ())]),
+        (REQUESTS_ONLY, Resources({}, {"gpu": "1"}), [unknown_resource("/Resources/Limits/gpu", "gpu", ("cpu",))]),
+        (Resources(), Resources({"cpu": "0"}), [unknown_resource("/Resources/Requests/cpu", "cpu", ())]),
         # After merging, the request is above its limit. The pointer names what the trigger can change.
-        (BOTH, Resources({}, {"cpu": "200m"}), [RequestAboveLimit("/Resources/Limits/cpu", "400m", "200m")]),
-        (BOTH, Resources({"cpu": "3m"}, {"cpu": "2m"}), [RequestAboveLimit("/Resources/Requests/cpu", "3m", "2m")]),
+        (BOTH, Resources({}, {"cpu": "200m"}), [request_above_limit("/Resources/Limits/cpu", "400m", "200m")]),
+        (BOTH, Resources({"cpu": "3m"}, {"cpu": "2m"}), [request_above_limit("/Resources/Requests/cpu", "3m", "2m")]),
         # Reported once: lowered to the ceiling, the request is also below its limit.
-        (BOTH, Resources({"cpu": "2"}), [ResourceAboveCeiling("/Resources/Requests/cpu", "2", "400m")]),
+        (BOTH, Resources({"cpu": "2"}), [resource_above_ceiling("/Resources/Requests/cpu", "2", "400m")]),
         # Kubernetes treats a limit of zero as no limit.
-        (BOTH, Resources({}, {"memory": "0"}), [UnboundedLimit("/Resources/Limits/memory", "1Gi")]),
-        (BOTH, Resources({"cpu": "0"}, {"cpu": "0"}), [UnboundedLimit("/Resources/Limits/cpu", "1")]),
-        (REQUESTS_ONLY, Resources({}, {"cpu": "0"}), [UnboundedLimit("/Resources/Limits/cpu", "400m")]),
+        (BOTH, Resources({}, {"memory": "0"}), [unbounded_limit("/Resources/Limits/memory", "1Gi")]),
+        (BOTH, Resources({"cpu": "0"}, {"cpu": "0"}), [unbounded_limit("/Resources/Limits/cpu", "1")]),
+        (REQUESTS_ONLY, Resources({}, {"cpu": "0"}), [unbounded_limit("/Resources/Limits/cpu", "400m")]),
         # If the definition contradicts itself, the trigger must still not touch the contradiction.
-        (CONTRADICTORY, Resources({"cpu": "1m"}), [RequestAboveLimit("/Resources/Requests/cpu", "1m", "0")]),
+        (CONTRADICTORY, Resources({"cpu": "1m"}), [request_above_limit("/Resources/Requests/cpu", "1m", "0")]),
         # A slash in a name is escaped in the pointer.
-        (LIMITS_ONLY, Resources({}, {"x/gpu": "3"}), [ResourceAboveCeiling("/Resources/Limits/x~1gpu", "3", "2")]),
+        (LIMITS_ONLY, Resources({}, {"x/gpu": "3"}), [resource_above_ceiling("/Resources/Limits/x~1gpu", "3", "2")]),
     ],
 )  # fmt: skip
-def test_refused_resource_has_its_ceiling(
-    defined: Resources, requested: Resources, violations: list[Violation]
-) -> None:
+def test_refused_resource_has_its_ceiling(defined: Resources, requested: Resources, expected: list[FieldError]) -> None:
     assert (
-        list(invalid_overrides(Definition(image=IMAGE, resources=defined), Overrides(resources=requested)))
-        == violations
+        list(invalid_overrides(Definition(image=IMAGE, resources=defined), Overrides(resources=requested))) == expected
     )
 
 
@@ -198,19 +196,19 @@ def test_literals_and_known_references_are_allowed(variable: EnvironmentVariable
 def test_new_reference_is_forbidden(reference: bytes) -> None:
     overrides = Overrides(environments=(EnvironmentVariable("A", "1"), EnvironmentVariable("B", value_from=reference)))
 
-    violations = check(WITH_SECRET, overrides)
+    found = check(WITH_SECRET, overrides)
 
-    assert violations.forbidden == (ReferenceNotAllowed("/Environments/1/valueFrom", "B"),)
-    assert violations.invalid == ()
-    assert "AllowReferenceOverrides" in violations.forbidden[0].detail
+    assert found.forbidden == (reference_not_allowed("/Environments/1/valueFrom", "B"),)
+    assert found.invalid == ()
+    assert "AllowReferenceOverrides" in found.forbidden[0].detail
 
 
 def test_unknown_reference_kind_is_forbidden() -> None:
     reference = b'{"fileKeyRef":{"key":"password","path":"/etc/x"}}'
 
-    violations = check(WITH_SECRET, Overrides(environments=(EnvironmentVariable("A", value_from=reference),)))
+    found = check(WITH_SECRET, Overrides(environments=(EnvironmentVariable("A", value_from=reference),)))
 
-    assert violations.forbidden == (ReferenceNotAllowed("/Environments/0/valueFrom", "A"),)
+    assert found.forbidden == (reference_not_allowed("/Environments/0/valueFrom", "A"),)
 
 
 def test_definition_can_allow_new_references() -> None:
@@ -230,8 +228,8 @@ def test_numbers_in_range_are_accepted(number: int) -> None:
 @pytest.mark.parametrize("number", [-1, MAX_INTEGER + 1])
 def test_numbers_out_of_range_are_refused(number: int) -> None:
     assert invalid_overrides(FIBONACCI, Overrides(backoff_limit=number, ttl_seconds_after_finished=number)) == (
-        NumberOutOfRange("/BackoffLimit", number, MAX_INTEGER),
-        NumberOutOfRange("/TtlSecondsAfterFinished", number, MAX_INTEGER),
+        number_out_of_range("/BackoffLimit", number, MAX_INTEGER),
+        number_out_of_range("/TtlSecondsAfterFinished", number, MAX_INTEGER),
     )
 
 
@@ -251,12 +249,12 @@ def test_all_violations_have_batch_pointers() -> None:
 
     assert check(FIBONACCI, overrides, "/3") == Violations(
         invalid=(
-            ImageNotAllowed("/3/Image", "evil:1", (IMAGE, *WHITELIST)),
-            UnknownResource("/3/Resources/Requests/gpu", "gpu", ("cpu", "memory")),
-            ResourceAboveCeiling("/3/Resources/Limits/memory", "2Gi", "400Mi"),
-            NumberOutOfRange("/3/BackoffLimit", -1, MAX_INTEGER),
+            image_not_allowed("/3/Image", "evil:1", (IMAGE, *WHITELIST)),
+            unknown_resource("/3/Resources/Requests/gpu", "gpu", ("cpu", "memory")),
+            resource_above_ceiling("/3/Resources/Limits/memory", "2Gi", "400Mi"),
+            number_out_of_range("/3/BackoffLimit", -1, MAX_INTEGER),
         ),
-        forbidden=(ReferenceNotAllowed("/3/Environments/0/valueFrom", "A"),),
+        forbidden=(reference_not_allowed("/3/Environments/0/valueFrom", "A"),),
     )
 
 

@@ -8,7 +8,7 @@ from slimjobs.core.configuration.job_fields import OVERRIDE_FIELDS
 from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, check
 from slimjobs.core.decide.overrides.unsafe_variables import UNSAFE
-from slimjobs.core.decide.overrides.violations import OverrideNotListed, VariableRule
+from slimjobs.core.decide.overrides.violations import VariableRule, variable_not_allowed
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.http.routes.trigger_bodies import read_trigger
 
@@ -17,6 +17,7 @@ OTHER_SECRET = {"secretKeyRef": {"name": "other", "key": "password"}}
 CONFIG_MAP = {"configMapKeyRef": {"name": "settings", "key": "host"}}
 POD_NAME = {"fieldRef": {"fieldPath": "metadata.name"}}
 ANNOTATION = {"fieldRef": {"fieldPath": "metadata.annotations['token']"}}
+NOT_LISTED = "not in AllowedOverrides"
 NOW = 1_800_000_000_000
 EVERY_OVERRIDE = {
     "Args": [],
@@ -50,7 +51,9 @@ def rule(name, reference=None, **keys):
         return None
     [violation] = found.forbidden
     assert (violation.pointer, found.invalid) == ("/Environments/0", ())
-    return OverrideNotListed if isinstance(violation, OverrideNotListed) else violation.rule
+    if violation.detail.startswith(f"external callers may not override 'Environments/{name}'"):
+        return NOT_LISTED
+    return {variable_not_allowed(violation.pointer, name, each): each for each in VariableRule}[violation]
 
 
 def template(**container):
@@ -205,7 +208,7 @@ def test_empty_list_restricts_only_external_callers():
 def test_patterns_match_whole_names_in_their_case():
     names = ("REPORT_DAY", "REPORT_", "MY_REPORT_DAY", "report_day")
     found = [rule(name, AllowedOverrides=["Environments/REPORT_*"]) for name in names]
-    assert found == [None, None, OverrideNotListed, OverrideNotListed]
+    assert found == [None, None, NOT_LISTED, NOT_LISTED]
 
 
 def test_unlisted_key_is_forbidden_even_if_invalid():

@@ -1,5 +1,9 @@
-"""Checks what a trigger or schedule may override of its definition. Pure, and independent of the state.
+"""Checks what a trigger or schedule may override of its job's definition. Pure, and independent of the state.
 
-Reading order: `checks` (rules for all callers), `violations` (the errors), `images`, `external` (further rules for
-external callers), which uses `references` and `unsafe_variables`.
+An operator writes the definition, but any caller of the job may send overrides, so the definition sets their bounds:
+the allowed `images`, a ceiling for each resource, and the Secrets that variables may refer to. `checks.check` applies
+these rules to all callers. `external` adds those for external callers, who must not use a variable to expose a Secret
+(`references`) or to make the program load other code (`unsafe_variables`).
+
+Each broken rule gives a `FieldError`, worded in `violations`. It is either *invalid* (400) or *forbidden* (403).
 """

@@ -21,24 +21,11 @@ import msgspec
 from slimjobs.core.configuration.job_fields import MAX_DELAY_SECONDS, OVERRIDE_FIELDS
 from slimjobs.core.configuration.quantities import parse_quantity
 from slimjobs.core.configuration.readers import IntegerReader
+from slimjobs.core.decide.errors import FieldError
+from slimjobs.core.decide.overrides import violations
 from slimjobs.core.decide.overrides.external import external_violations
 from slimjobs.core.decide.overrides.images import allowed_images, image_allowed
 from slimjobs.core.decide.overrides.references import OPEN_REFERENCES
-from slimjobs.core.decide.overrides.violations import (
-    DelayNotAllowed,
-    DelayTooLong,
-    ImageNotAllowed,
-    NoImage,
-    NumberOutOfRange,
-    PriorityNotAllowed,
-    ReferenceNotAllowed,
-    RequestAboveLimit,
-    ResourceAboveCeiling,
-    RestartNotAllowed,
-    UnboundedLimit,
-    UnknownResource,
-    Violation,
-)
 from slimjobs.core.json.strict import pointer_token
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Resources, RestartPolicy
 from slimjobs.projections.runs.effective import merged_resources
@@ -53,8 +40,8 @@ UNBOUNDED_AT_ZERO: Final = frozenset({"cpu", "memory", "ephemeral-storage"})
 class Violations(NamedTuple):
     """The errors of overrides: invalid values (400), and values that the caller may not set (403)."""
 
-    invalid: tuple[Violation, ...] = ()
-    forbidden: tuple[Violation, ...] = ()
+    invalid: tuple[FieldError, ...] = ()
+    forbidden: tuple[FieldError, ...] = ()
 
 
 NO_VIOLATIONS: Final = Violations()
@@ -74,7 +61,7 @@ def check(
     With `image_required` (Kubernetes), a run needs an image even if the definition has a command. `internal`: the
     overrides were written by an internal caller or an operator. `wall_ms`: the time from which a delay counts.
     """
-    invalid: list[Violation] = []
+    invalid: list[FieldError] = []
     if overrides.image or not (definition.image or (definition.command and not image_required)):
         invalid += _check_image(definition, overrides.image or "", pointer, image_required)
     if overrides.resources is not None:
@@ -82,13 +69,15 @@ def check(
     for field, bounds in _INTEGER_FIELDS:
         number = getattr(overrides, field.name)
         if number is not None and not bounds.minimum <= number <= bounds.maximum:
-            invalid.append(NumberOutOfRange(f"{pointer}/{field.key}", number, bounds.maximum, bounds.minimum))
+            invalid.append(
+                violations.number_out_of_range(f"{pointer}/{field.key}", number, bounds.maximum, bounds.minimum)
+            )
     if overrides.restart_policy is RestartPolicy.ON_FAILURE and definition.pod_failure_policy is not None:
-        invalid.append(RestartNotAllowed(f"{pointer}/RestartPolicy"))
+        invalid.append(violations.restart_not_allowed(f"{pointer}/RestartPolicy"))
     delay_seconds = 0 if overrides.not_before is None else -((wall_ms - overrides.not_before) // 1000)
     if delay_seconds > MAX_DELAY_SECONDS:
-        invalid.append(DelayTooLong(f"{pointer}/NotBefore", MAX_DELAY_SECONDS // (24 * 3600)))
-    forbidden: tuple[Violation, ...] = ()
+        invalid.append(violations.delay_too_long(f"{pointer}/NotBefore", MAX_DELAY_SECONDS // (24 * 3600)))
+    forbidden: tuple[FieldError, ...] = ()
     if not internal and (overrides.environments or definition.allowed_overrides is not None):
         forbidden = tuple(external_violations(definition, overrides, pointer))
         # No value would make a forbidden key acceptable, so errors in its value are not reported.
@@ -98,39 +87,41 @@ def check(
         forbidden = tuple(_check_references(definition, overrides.environments, f"{pointer}/Environments"))
     if not internal and not forbidden:
         if (priority := overrides.priority or 0) > definition.max_priority:
-            forbidden += (PriorityNotAllowed(f"{pointer}/Priority", priority, definition.max_priority),)
+            forbidden += (violations.priority_not_allowed(f"{pointer}/Priority", priority, definition.max_priority),)
         if delay_seconds > definition.max_delay_seconds:
-            forbidden += (DelayNotAllowed(f"{pointer}/NotBefore", delay_seconds, definition.max_delay_seconds),)
+            forbidden += (
+                violations.delay_not_allowed(f"{pointer}/NotBefore", delay_seconds, definition.max_delay_seconds),
+            )
     return Violations(tuple(invalid), forbidden) if invalid or forbidden else NO_VIOLATIONS
 
 
-def _check_image(definition: Definition, requested: str, pointer: str, image_required: bool) -> Iterator[Violation]:
+def _check_image(definition: Definition, requested: str, pointer: str, image_required: bool) -> Iterator[FieldError]:
     """The image must be the definition's or match its whitelist. It may be missing only if a command alone can run."""
     if requested:
         if not image_allowed(definition, requested):
-            yield ImageNotAllowed(f"{pointer}/Image", requested, allowed_images(definition))
+            yield violations.image_not_allowed(f"{pointer}/Image", requested, allowed_images(definition))
     elif image_required or not definition.command:
-        yield NoImage(f"{pointer}/Image", allowed_images(definition), command_suffices=not image_required)
+        yield violations.no_image(f"{pointer}/Image", allowed_images(definition), command_suffices=not image_required)
 
 
-def _check_resources(defined: Resources, requested: Resources, pointer: str) -> Iterator[Violation]:
+def _check_resources(defined: Resources, requested: Resources, pointer: str) -> Iterator[FieldError]:
     """Only resources of the definition, none above its ceiling, and once merged no request above its limit."""
     ceilings = Resources({**defined.limits, **defined.requests}, {**defined.requests, **defined.limits})
     yield from _above_ceilings(requested.requests, ceilings.requests, f"{pointer}/Requests")
     yield from _above_ceilings(requested.limits, ceilings.limits, f"{pointer}/Limits")
     for name, amount in requested.limits.items():
         if name in ceilings.limits and _is_unbounded(name, amount, ceilings.limits[name]):
-            yield UnboundedLimit(f"{pointer}/Limits/{pointer_token(name)}", ceilings.limits[name])
+            yield violations.unbounded_limit(f"{pointer}/Limits/{pointer_token(name)}", ceilings.limits[name])
     yield from _above_limits(requested, merged_resources(defined, requested), ceilings, pointer)
 
 
-def _above_ceilings(requested: Mapping[str, str], ceilings: Mapping[str, str], pointer: str) -> Iterator[Violation]:
+def _above_ceilings(requested: Mapping[str, str], ceilings: Mapping[str, str], pointer: str) -> Iterator[FieldError]:
     for name, amount in requested.items():
         ceiling = ceilings.get(name)
         if ceiling is None:
-            yield UnknownResource(f"{pointer}/{pointer_token(name)}", name, tuple(ceilings))
+            yield violations.unknown_resource(f"{pointer}/{pointer_token(name)}", name, tuple(ceilings))
         elif _nanos(amount) > _nanos(ceiling):
-            yield ResourceAboveCeiling(f"{pointer}/{pointer_token(name)}", amount, ceiling)
+            yield violations.resource_above_ceiling(f"{pointer}/{pointer_token(name)}", amount, ceiling)
 
 
 # The kubelet leaves a quota or memory limit of 0 unset (pkg/kubelet/kuberuntime), so a limit of 0 would get around
@@ -139,7 +130,7 @@ def _is_unbounded(name: str, limit: str, ceiling: str) -> bool:
     return name in UNBOUNDED_AT_ZERO and _nanos(limit) == 0 < _nanos(ceiling)
 
 
-def _above_limits(requested: Resources, merged: Resources, ceilings: Resources, pointer: str) -> Iterator[Violation]:
+def _above_limits(requested: Resources, merged: Resources, ceilings: Resources, pointer: str) -> Iterator[FieldError]:
     """Requests above their limits. An amount above its ceiling is already reported, so the ceiling replaces it here."""
     for name in {**requested.requests, **requested.limits}:
         if name not in ceilings.limits or name not in merged.requests or name not in merged.limits:
@@ -148,19 +139,19 @@ def _above_limits(requested: Resources, merged: Resources, ceilings: Resources, 
         limit = min(merged.limits[name], ceilings.limits[name], key=_nanos)
         if _nanos(request) > _nanos(limit) and not _is_unbounded(name, limit, ceilings.limits[name]):
             kind = "Requests" if name in requested.requests else "Limits"
-            yield RequestAboveLimit(f"{pointer}/{kind}/{pointer_token(name)}", request, limit)
+            yield violations.request_above_limit(f"{pointer}/{kind}/{pointer_token(name)}", request, limit)
 
 
 def _check_references(
     definition: Definition, requested: tuple[EnvironmentVariable, ...], pointer: str
-) -> Iterator[Violation]:
+) -> Iterator[FieldError]:
     """References to a Secret or ConfigMap must be in the definition too. The variable's name does not matter."""
     if not any(variable.value_from for variable in requested):
         return
     known = {reference for variable in definition.environments for reference in _references(variable)}
     for position, variable in enumerate(requested):
         if _references(variable) - known:
-            yield ReferenceNotAllowed(f"{pointer}/{position}/valueFrom", variable.name)
+            yield violations.reference_not_allowed(f"{pointer}/{position}/valueFrom", variable.name)
 
 
 def _references(variable: EnvironmentVariable) -> set[tuple[str, str, str]]:

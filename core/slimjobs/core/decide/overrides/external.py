@@ -19,6 +19,8 @@ from functools import lru_cache
 from typing import Final
 
 from slimjobs.core.configuration.job_fields import ALL_VARIABLES, OVERRIDE_FIELDS, VARIABLE_PREFIX
+from slimjobs.core.decide.errors import FieldError
+from slimjobs.core.decide.overrides import violations
 from slimjobs.core.decide.overrides.images import segments_match, split_pattern
 from slimjobs.core.decide.overrides.references import (
     DefinedVariables,
@@ -28,7 +30,7 @@ from slimjobs.core.decide.overrides.references import (
     target,
 )
 from slimjobs.core.decide.overrides.unsafe_variables import HARMLESS, is_unsafe, normalized
-from slimjobs.core.decide.overrides.violations import OverrideNotListed, VariableNotAllowed, VariableRule, Violation
+from slimjobs.core.decide.overrides.violations import VariableRule
 from slimjobs.core.job_context import CONTEXT_VARIABLES
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Resources
 
@@ -42,14 +44,14 @@ _TRACE_CONTEXT: Final[Mapping[str, re.Pattern[str]]] = {
 _UNCHANGED: Final = (None, "", Resources())
 
 
-def external_violations(definition: Definition, overrides: Overrides, pointer: str = "") -> Iterator[Violation]:
+def external_violations(definition: Definition, overrides: Overrides, pointer: str = "") -> Iterator[FieldError]:
     """The overrides that an external caller has no right to, each with a JSON pointer that begins with `pointer`."""
     allowed = definition.allowed_overrides
     if allowed is not None:
         for field in OVERRIDE_FIELDS:
             is_set = getattr(overrides, field.name) not in _UNCHANGED
             if is_set and field.key != ALL_VARIABLES and field.key not in allowed:
-                yield OverrideNotListed(f"{pointer}/{field.key}", field.key, allowed)
+                yield violations.override_not_listed(f"{pointer}/{field.key}", field.key, allowed)
     if not overrides.environments:
         return
     defined, selects = defined_variables(definition), _selector(allowed or ())
@@ -57,9 +59,9 @@ def external_violations(definition: Definition, overrides: Overrides, pointer: s
         variable_pointer, entry = f"{pointer}/Environments/{position}", VARIABLE_PREFIX + variable.name
         selected = _is_trace_context(variable) or selects(variable.name)
         if allowed is not None and not selected and ALL_VARIABLES not in allowed:
-            yield OverrideNotListed(variable_pointer, entry, allowed)
+            yield violations.override_not_listed(variable_pointer, entry, allowed)
         elif (rule := _broken_rule(definition, defined, variable, selected)) is not None:
-            yield VariableNotAllowed(variable_pointer, variable.name, rule)
+            yield violations.variable_not_allowed(variable_pointer, variable.name, rule)
 
 
 @lru_cache(maxsize=32)  # a batch may have fifty thousand variables

@@ -1,186 +1,102 @@
-"""The errors that `checks.check` finds: one type per rule, with the requested and the allowed values.
-
-`pointer` is a JSON pointer into the request body, and `detail` is the message.
-"""
+"""The error for each rule that overrides can break. `pointer` is a JSON pointer into the request body."""
 
 from __future__ import annotations
 
 import enum
 from typing import Final
 
-import msgspec
-
+from slimjobs.core.decide.errors import FieldError
 from slimjobs.eventlog.events.definitions import MIN_PRIORITY
 
 MAX_LISTED: Final = 10
 MAX_QUOTED_CHARACTERS: Final = 100  # limits how much of the caller's input a message repeats
 
 
-class ImageNotAllowed(msgspec.Struct, frozen=True):
+def image_not_allowed(pointer: str, requested: str, allowed: tuple[str, ...]) -> FieldError:
     """The image is neither the definition's nor matched by its whitelist."""
-
-    pointer: str
-    requested: str
-    allowed: tuple[str, ...]
-
-    @property
-    def detail(self) -> str:
-        return f"image {_quoted(self.requested)} is not allowed; allowed: {_listed(self.allowed)}"
+    return FieldError(pointer, f"image {_quoted(requested)} is not allowed; allowed: {_listed(allowed)}")
 
 
-class NoImage(msgspec.Struct, frozen=True):
+def no_image(pointer: str, allowed: tuple[str, ...], *, command_suffices: bool = False) -> FieldError:
     """Neither the definition nor the trigger names an image, and there is no command to run without one.
 
     `command_suffices`: the jobs run as processes, which need no image.
     """
-
-    pointer: str
-    allowed: tuple[str, ...]
-    command_suffices: bool = False
-
-    @property
-    def detail(self) -> str:
-        if self.command_suffices:
-            return "the job's definition has no Command; add one"
-        if self.allowed:
-            return f"the job's definition has no Image, so a trigger must give one; allowed: {_listed(self.allowed)}"
-        return "the job's definition has no Image and allows none; give it an Image or an ImagesWhitelist"
+    if command_suffices:
+        detail = "the job's definition has no Command; add one"
+    elif allowed:
+        detail = f"the job's definition has no Image, so a trigger must give one; allowed: {_listed(allowed)}"
+    else:
+        detail = "the job's definition has no Image and allows none; give it an Image or an ImagesWhitelist"
+    return FieldError(pointer, detail)
 
 
-class UnknownResource(msgspec.Struct, frozen=True):
+def unknown_resource(pointer: str, requested: str, known: tuple[str, ...]) -> FieldError:
     """The definition does not mention this resource."""
-
-    pointer: str
-    requested: str
-    known: tuple[str, ...]
-
-    @property
-    def detail(self) -> str:
-        return f"resource {_quoted(self.requested)} is not in the job's definition; it has: {_listed(self.known)}"
+    detail = f"resource {_quoted(requested)} is not in the job's definition; it has: {_listed(known)}"
+    return FieldError(pointer, detail)
 
 
-class ResourceAboveCeiling(msgspec.Struct, frozen=True):
+def resource_above_ceiling(pointer: str, requested: str, ceiling: str) -> FieldError:
     """The trigger asks for more than the definition allows."""
-
-    pointer: str
-    requested: str
-    ceiling: str
-
-    @property
-    def detail(self) -> str:
-        return f"{self.requested} is above the job's ceiling of {self.ceiling}"
+    return FieldError(pointer, f"{requested} is above the job's ceiling of {ceiling}")
 
 
-class UnboundedLimit(msgspec.Struct, frozen=True):
+def unbounded_limit(pointer: str, ceiling: str) -> FieldError:
     """A limit of zero, which Kubernetes treats as no limit."""
-
-    pointer: str
-    ceiling: str
-
-    @property
-    def detail(self) -> str:
-        return (
-            "Kubernetes treats a limit of 0 as no limit; use a value above 0, up to the job's ceiling of "
-            f"{self.ceiling}"
-        )
+    detail = f"Kubernetes treats a limit of 0 as no limit; use a value above 0, up to the job's ceiling of {ceiling}"
+    return FieldError(pointer, detail)
 
 
-class RequestAboveLimit(msgspec.Struct, frozen=True):
+def request_above_limit(pointer: str, request: str, limit: str) -> FieldError:
     """Once merged with the definition, the run's request would be above its limit."""
-
-    pointer: str
-    request: str
-    limit: str
-
-    @property
-    def detail(self) -> str:
-        return f"the run's request of {self.request} is above its ceiling, the run's limit of {self.limit}"
+    return FieldError(pointer, f"the run's request of {request} is above its ceiling, the run's limit of {limit}")
 
 
-class NumberOutOfRange(msgspec.Struct, frozen=True):
+def number_out_of_range(pointer: str, requested: int, maximum: int, minimum: int = 0) -> FieldError:
     """A number outside the bounds of its field."""
-
-    pointer: str
-    requested: int
-    maximum: int
-    minimum: int = 0
-
-    @property
-    def detail(self) -> str:
-        return f"must be a whole number from {self.minimum} to {self.maximum}, not {self.requested}"
+    return FieldError(pointer, f"must be a whole number from {minimum} to {maximum}, not {requested}")
 
 
-class ReferenceNotAllowed(msgspec.Struct, frozen=True):
+def reference_not_allowed(pointer: str, variable: str) -> FieldError:
     """A reference to a Secret or ConfigMap that the definition does not have.
 
     The message names only the variable. An external caller may get it for a schedule of another author.
     """
-
-    pointer: str
-    variable: str
-
-    @property
-    def detail(self) -> str:
-        return (
-            f"the reference of variable {_quoted(self.variable)} is not in the job's definition; a trigger may add "
-            'references only if the definition has "AllowReferenceOverrides": true'
-        )
+    detail = (
+        f"the reference of variable {_quoted(variable)} is not in the job's definition; a trigger may add "
+        'references only if the definition has "AllowReferenceOverrides": true'
+    )
+    return FieldError(pointer, detail)
 
 
-class OverrideNotListed(msgspec.Struct, frozen=True):
+def override_not_listed(pointer: str, requested: str, allowed: tuple[str, ...]) -> FieldError:
     """An external caller overrides something that the definition's `AllowedOverrides` does not list."""
-
-    pointer: str
-    requested: str
-    allowed: tuple[str, ...]
-
-    @property
-    def detail(self) -> str:
-        return (
-            f"external callers may not override {_quoted(self.requested)}; the job's AllowedOverrides are: "
-            f"{_listed(self.allowed)}"
-        )
+    detail = (
+        f"external callers may not override {_quoted(requested)}; the job's AllowedOverrides are: {_listed(allowed)}"
+    )
+    return FieldError(pointer, detail)
 
 
-class PriorityNotAllowed(msgspec.Struct, frozen=True):
+def priority_not_allowed(pointer: str, requested: int, maximum: int) -> FieldError:
     """An external caller asks for a priority above the definition's `MaxPriority`."""
-
-    pointer: str
-    requested: int
-    maximum: int
-
-    @property
-    def detail(self) -> str:
-        return (
-            f"external callers may use a Priority from {MIN_PRIORITY} to {self.maximum} (the job's MaxPriority), "
-            f"not {self.requested}"
-        )
+    detail = (
+        f"external callers may use a Priority from {MIN_PRIORITY} to {maximum} (the job's MaxPriority), not {requested}"
+    )
+    return FieldError(pointer, detail)
 
 
-class DelayNotAllowed(msgspec.Struct, frozen=True):
+def delay_not_allowed(pointer: str, seconds: int, maximum: int) -> FieldError:
     """An external caller asks for a `NotBefore` that is further ahead than the definition's `MaxDelaySeconds`."""
-
-    pointer: str
-    seconds: int
-    maximum: int
-
-    @property
-    def detail(self) -> str:
-        return (
-            f"external callers may use a NotBefore at most {self.maximum} s ahead (the job's MaxDelaySeconds), "
-            f"not {self.seconds} s"
-        )
+    detail = (
+        f"external callers may use a NotBefore at most {maximum} s ahead (the job's MaxDelaySeconds), not {seconds} s"
+    )
+    return FieldError(pointer, detail)
 
 
-class DelayTooLong(msgspec.Struct, frozen=True):
+def delay_too_long(pointer: str, maximum_days: int) -> FieldError:
     """A `NotBefore` that is further ahead than any caller may ask for."""
-
-    pointer: str
-    maximum_days: int
-
-    @property
-    def detail(self) -> str:
-        return f"must be at most {self.maximum_days} days ahead"
+    return FieldError(pointer, f"must be at most {maximum_days} days ahead")
 
 
 class VariableRule(enum.Enum):
@@ -193,44 +109,14 @@ class VariableRule(enum.Enum):
     CONTEXT = "the service sets it to describe the run, and the job's AllowedOverrides does not name it"
 
 
-class VariableNotAllowed(msgspec.Struct, frozen=True):
+def variable_not_allowed(pointer: str, variable: str, rule: VariableRule) -> FieldError:
     """An external caller sets a variable that could expose a Secret or run other code."""
-
-    pointer: str
-    variable: str
-    rule: VariableRule
-
-    @property
-    def detail(self) -> str:
-        return f"external callers may not set variable {_quoted(self.variable)}: {self.rule.value}"
+    return FieldError(pointer, f"external callers may not set variable {_quoted(variable)}: {rule.value}")
 
 
-class RestartNotAllowed(msgspec.Struct, frozen=True):
+def restart_not_allowed(pointer: str) -> FieldError:
     """Kubernetes rejects a Job that has both a pod failure policy and restarts within its pod."""
-
-    pointer: str
-
-    @property
-    def detail(self) -> str:
-        return "must be Never, because the job's definition has a PodFailurePolicy"
-
-
-Violation = (
-    ImageNotAllowed
-    | NoImage
-    | UnknownResource
-    | ResourceAboveCeiling
-    | UnboundedLimit
-    | RequestAboveLimit
-    | NumberOutOfRange
-    | ReferenceNotAllowed
-    | OverrideNotListed
-    | VariableNotAllowed
-    | PriorityNotAllowed
-    | DelayNotAllowed
-    | DelayTooLong
-    | RestartNotAllowed
-)
+    return FieldError(pointer, "must be Never, because the job's definition has a PodFailurePolicy")
 
 
 def _quoted(text: str) -> str:

@@ -25,7 +25,6 @@ from slimjobs.core.decide.errors import (
     Refusal,
 )
 from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, check
-from slimjobs.core.decide.overrides.violations import Violation
 from slimjobs.core.decide.runs.admission import startable
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
 from slimjobs.eventlog.events.definitions import Visibility
@@ -193,7 +192,7 @@ def undefined_name(job: str, pointer: str = "", names: Collection[str] = ()) -> 
     return FieldError(pointer, f"'{job}' is not defined, and {rule}{did_you_mean(job, names)}")
 
 
-def _field_error(job: str, version: Version, violation: Violation, suggestion: str | None) -> FieldError:
+def _field_error(job: str, version: Version, violation: FieldError, suggestion: str | None) -> FieldError:
     """The problem to report. If the name was misspelled, it says that another definition is used."""
     suggested = f" (did you mean '{suggestion}'?)" if suggestion else ""
     instead = f"'{job}' is not defined{suggested}, so the definition '{version.name}' is used: "

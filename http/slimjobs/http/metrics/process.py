@@ -8,16 +8,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.errors import DiskFull, QueueFull, Refusal, TooManyKeys
 from slimjobs.core.node.memory_budget import MemoryBudget
 from slimjobs.eventlog.histogram import Histogram, histogram
 from slimjobs.eventlog.storage.files import Volume
-
-if TYPE_CHECKING:
-    from slimjobs.http.server.budgets import BodyBudget, ResponseBudget
 
 BOUNDS_US: Final = (1_000, 2_500, 5_000, 10_000, 25_000, 100_000, 250_000, 1_000_000, 5_000_000, 30_000_000)
 METHODS: Final = frozenset({"GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS"})
@@ -31,6 +28,16 @@ LONG_BODIES, LONG_RESPONSES, MEMORY = "long_bodies_bytes", "long_answers_bytes",
 
 _NO_CALLS: Final[Mapping[tuple[str, str], Histogram]] = {}
 _TOO_LARGE: Final = 413
+
+
+class BudgetUsage(Protocol):
+    """What the metrics show of a memory budget of the server, in bytes."""
+
+    size: int
+
+    @property
+    def taken(self) -> int:
+        """The bytes in use."""
 
 
 class ProcessMetrics:
@@ -63,8 +70,8 @@ class ProcessMetrics:
         self.durations: dict[str, Histogram] = {}
         self.refusals: Counter[str] = Counter()
         self.connections: Counter[str] = Counter()
-        self.bodies: tuple[BodyBudget, ...] = ()
-        self.responses: ResponseBudget | None = None
+        self.bodies: tuple[BudgetUsage, ...] = ()
+        self.responses: BudgetUsage | None = None
 
     def count_response(self, route: str, method: str, status: int, seconds: float) -> None:
         """Count a completed request. Status 0 means that its client disconnected first."""

@@ -1,4 +1,4 @@
-"""Refusals as problem documents (RFC 9457). The table `PROBLEM_TYPES` maps each to its status."""
+"""Refusals as problem documents (RFC 9457). Each type of refusal has one row in `PROBLEM_TYPES`."""
 
 from __future__ import annotations
 
@@ -28,40 +28,74 @@ from slimjobs.core.decide.errors import (
     WrongState,
 )
 from slimjobs.core.node.history.api import HistoryError, HistoryRefused, HistoryTooLarge
+from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.http.responses import Header, HttpResponse, StreamingResponse
 
 PROBLEM_JSON: Final = b"application/problem+json"
+EXAMPLE_ID: Final = RunId(bytes(10))
 
 Member = str | int | Sequence[Mapping[str, str | int]] | Sequence[str]
 
 
 class ProblemType(msgspec.Struct, frozen=True):
-    """A kind of problem: status, type (the end of a URN) and title, which are always the same."""
+    """A kind of problem: its status, the end of its type's URN, its title, and an example for the OpenAPI document."""
 
     status: int
     slug: str
     title: str
+    example: Refusal | None = None
 
 
 PROBLEM_TYPES: Final[Mapping[type[Refusal], ProblemType]] = {
-    Invalid: ProblemType(400, "invalid", "The request is invalid"),
-    Forbidden: ProblemType(403, "forbidden", "The caller may not do this"),
-    UnknownRun: ProblemType(404, "unknown-run", "The run does not exist"),
-    WrongState: ProblemType(409, "wrong-state", "The state of the run does not allow this"),
-    UnknownSchedule: ProblemType(404, "unknown-schedule", "The schedule does not exist"),
-    UnknownQueue: ProblemType(404, "unknown-queue", "The job has no queue of its own"),
-    DeclaredElsewhere: ProblemType(
-        409, "declared-elsewhere", "The schedule is declared by the configuration or a CronJob"
+    Invalid: ProblemType(
+        400,
+        "invalid",
+        "The request is invalid",
+        Invalid((FieldError("/Argz", "unknown key 'Argz'; did you mean 'Args'?"),)),
     ),
-    EventsGone: ProblemType(410, "events-gone", "The requested events are no longer available"),
-    NotPossible: ProblemType(409, "not-possible", "The current state of the cluster does not allow this"),
-    KeyReused: ProblemType(422, "key-reused", "The Idempotency-Key was used with another body"),
-    QueueFull: ProblemType(429, "queue-full", "A limit on queued runs or schedules is reached"),
-    TooManyKeys: ProblemType(429, "too-many-keys", "The limit on idempotency keys is reached"),
-    NoLeader: ProblemType(503, "no-leader", "The service is temporarily unavailable"),
-    OutcomeUnknown: ProblemType(504, "outcome-unknown", "The outcome is unknown"),
-    DiskFull: ProblemType(507, "no-room", "The log's disk is full"),
+    Forbidden: ProblemType(403, "forbidden", "The caller may not do this", Forbidden("Job 'secret' is private.")),
+    UnknownRun: ProblemType(404, "unknown-run", "The run does not exist", UnknownRun("fibonacci", EXAMPLE_ID)),
+    WrongState: ProblemType(
+        409,
+        "wrong-state",
+        "The state of the run does not allow this",
+        WrongState(EXAMPLE_ID, "Running", "", "only a run that has ended can be retried"),
+    ),
+    UnknownSchedule: ProblemType(
+        404, "unknown-schedule", "The schedule does not exist", UnknownSchedule("fibonacci", ScheduleId(EXAMPLE_ID))
+    ),
+    UnknownQueue: ProblemType(404, "unknown-queue", "The job has no queue of its own", UnknownQueue("fibonacci")),
+    DeclaredElsewhere: ProblemType(
+        409,
+        "declared-elsewhere",
+        "The schedule is declared by the configuration or a CronJob",
+        DeclaredElsewhere("fibonacci", ScheduleId(EXAMPLE_ID), Source.CONFIGURATION),
+    ),
+    EventsGone: ProblemType(
+        410,
+        "events-gone",
+        "The requested events are no longer available",
+        EventsGone(501, "older ones are no longer kept"),
+    ),
+    NotPossible: ProblemType(
+        409,
+        "not-possible",
+        "The current state of the cluster does not allow this",
+        NotPossible("Node 'b' is not a member."),
+    ),
+    KeyReused: ProblemType(422, "key-reused", "The Idempotency-Key was used with another body", KeyReused()),
+    QueueFull: ProblemType(
+        429,
+        "queue-full",
+        "A limit on queued runs or schedules is reached",
+        QueueFull("1000 runs are queued for 'fibonacci'; the limit is 1000 (MaxQueuedJobs of its definition)."),
+    ),
+    TooManyKeys: ProblemType(429, "too-many-keys", "The limit on idempotency keys is reached", TooManyKeys(100_000)),
+    NoLeader: ProblemType(503, "no-leader", "The service is temporarily unavailable", NoLeader()),
+    OutcomeUnknown: ProblemType(504, "outcome-unknown", "The outcome is unknown", OutcomeUnknown()),
+    DiskFull: ProblemType(507, "no-room", "The log's disk is full", DiskFull()),
 }
 
 DETAILS: Final[Mapping[int, str]] = {

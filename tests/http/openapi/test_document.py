@@ -5,7 +5,9 @@
 
 from __future__ import annotations
 
+import importlib
 import json
+import pkgutil
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -14,14 +16,20 @@ import pytest
 import trio
 
 from slimjobs.core.configuration import environments, job_fields, resources
+from slimjobs.core.configuration.readers import IntegerReader, read_boolean
 from slimjobs.core.configuration.schedules import STARTING_DEADLINE_SECONDS
 from slimjobs.core.decide.errors import Refusal
+from slimjobs.http import routes
 from slimjobs.http.application import PROBES
 from slimjobs.http.context import ApiContext, ApiSettings
 from slimjobs.http.framework import QuartApp
 from slimjobs.http.metrics.process import ProcessMetrics
-from slimjobs.http.openapi.refusals import EXAMPLE_DETAILS, EXAMPLES
+from slimjobs.http.openapi.refusals import EXAMPLE_DETAILS
+from slimjobs.http.openapi.schemas import schemas_of
+from slimjobs.http.problems import PROBLEM_TYPES
+from slimjobs.http.routes.bodies import BadBody, Body, Field
 from slimjobs.http.routes.cluster import TRANSFER_BODY
+from slimjobs.http.routes.declaration import RouteGroup
 from slimjobs.http.routes.schedule_body import SCHEDULE_KEYS, read_schedule
 from slimjobs.http.routes.table import ROUTES, TAGS
 from slimjobs.http.routes.trigger_bodies import BATCH_ITEM
@@ -124,8 +132,43 @@ def test_references_resolve_and_components_are_used() -> None:
 
 
 def test_every_refusal_has_an_example() -> None:
-    explained = {re.sub(r"\W", "", kind.__name__) for kind in EXAMPLES} | {"OutcomeUnknown"}
-    assert explained == {kind.__name__ for kind in Refusal.__args__}
+    assert {kind: type(row.example) for kind, row in PROBLEM_TYPES.items()} == {kind: kind for kind in Refusal.__args__}
+
+
+def test_every_declared_route_is_in_the_table() -> None:
+    modules = [
+        importlib.import_module(f"{routes.__name__}.{each.name}") for each in pkgutil.iter_modules(routes.__path__)
+    ]
+    groups = [each for module in modules for each in vars(module).values() if isinstance(each, RouteGroup)]
+    assert {route.name for group in groups for route in group.routes} == {route.name for route in ROUTES}
+
+
+def test_reader_and_schema_follow_from_a_body() -> None:
+    count, force = Field("Count", IntegerReader(1, 9), required=True), Field("Force", read_boolean, default=False)
+    body = Body("DrainRequest", "How to drain.", count, force, example={"Count": 1})
+
+    values = body.read(b'{"count": "3"}')
+    assert (values[count], values[force]) == (3, False)
+    with pytest.raises(BadBody) as raised:
+        body.read(b'{"Force": 1, "Other": 1}')
+    assert [each.pointer for each in raised.value.problems] == ["/Other", "", "/Force"]
+
+    schema = schemas_of([body])[1]["DrainRequest"]
+    assert schema["required"] == ["Count"]
+    assert schema["properties"]["Count"] == {"type": "integer", "minimum": 1, "maximum": 9}
+    assert schema["properties"]["Force"]["default"] is False
+
+
+@pytest.mark.parametrize(
+    ("body", "error"),
+    [
+        (Body("DrainRequest", "", Field("Mode", lambda _: None), example={}), "'Mode' needs a type"),
+        (Body("RunRow", "", example={}), "several schemas are named RunRow"),
+    ],
+)
+def test_body_without_a_schema_of_its_own_is_rejected(body: Body, error: str) -> None:
+    with pytest.raises(LookupError, match=error):
+        schemas_of([body])
 
 
 def test_rate_limited_routes_document_429() -> None:

@@ -7,30 +7,10 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.decide.errors import (
-    DeclaredElsewhere,
-    DiskFull,
-    EventsGone,
-    FieldError,
-    Forbidden,
-    Invalid,
-    KeyReused,
-    NoLeader,
-    NotPossible,
-    OutcomeUnknown,
-    QueueFull,
-    Refusal,
-    TooManyKeys,
-    UnknownQueue,
-    UnknownRun,
-    UnknownSchedule,
-    WrongState,
-)
-from slimjobs.eventlog.events.definitions import Source
-from slimjobs.eventlog.events.runs import RunId
-from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.core.decide.errors import OutcomeUnknown
 from slimjobs.http.problems import (
     DETAILS,
+    EXAMPLE_ID,
     PROBLEM_JSON,
     PROBLEM_TYPES,
     plain_problem,
@@ -40,25 +20,6 @@ from slimjobs.http.problems import (
 )
 from slimjobs.http.routes.declaration import RefusalKind
 from slimjobs.http.routes.parameters import Schema
-
-RUN: Final = RunId(bytes(10))
-
-EXAMPLES: Final[Mapping[type[Refusal], Refusal]] = {
-    Invalid: Invalid((FieldError("/Argz", "unknown key 'Argz'; did you mean 'Args'?"),)),
-    Forbidden: Forbidden("Job 'secret' is private."),
-    UnknownRun: UnknownRun("fibonacci", RUN),
-    WrongState: WrongState(RUN, "Running", "", "only a run that has ended can be retried"),
-    UnknownSchedule: UnknownSchedule("fibonacci", ScheduleId(RUN)),
-    UnknownQueue: UnknownQueue("fibonacci"),
-    DeclaredElsewhere: DeclaredElsewhere("fibonacci", ScheduleId(RUN), Source.CONFIGURATION),
-    EventsGone: EventsGone(501, "older ones are no longer kept"),
-    NotPossible: NotPossible("Node 'b' is not a member."),
-    KeyReused: KeyReused(),
-    QueueFull: QueueFull("1000 runs are queued for 'fibonacci'; the limit is 1000 (MaxQueuedJobs of its definition)."),
-    TooManyKeys: TooManyKeys(100_000),
-    NoLeader: NoLeader(),
-    DiskFull: DiskFull(),
-}
 
 EXAMPLE_DETAILS: Final[Mapping[int, str]] = {
     **DETAILS,
@@ -122,7 +83,7 @@ def response_of(kinds: Sequence[RefusalKind]) -> Schema:
         "properties": {"type": {"enum": types}, "status": {"const": status}},
     }
     if OutcomeUnknown in kinds:
-        batch = unknown_outcomes(OutcomeUnknown().detail, [("fibonacci", RUN)], "/jobs")
+        batch = unknown_outcomes(OutcomeUnknown().detail, [("fibonacci", EXAMPLE_ID)], "/jobs")
         examples["outcome-unknown-of-batch"] = {"value": msgspec.json.decode(batch.body)}
     return {
         "description": "; ".join(dict.fromkeys(each["value"]["title"] for each in examples.values())) + ".",
@@ -135,8 +96,10 @@ def _example(kind: RefusalKind) -> Schema:
     if isinstance(kind, int):
         response = plain_problem(kind, EXAMPLE_DETAILS[kind], "/job/fibonacci")
     elif kind is OutcomeUnknown:
-        response = unknown_outcome(OutcomeUnknown().detail, "/job/fibonacci", RUN, "/job/fibonacci")
+        response = unknown_outcome(OutcomeUnknown().detail, "/job/fibonacci", EXAMPLE_ID, "/job/fibonacci")
     else:
-        response = refusal_response(EXAMPLES[kind], "/job/fibonacci")
+        example = PROBLEM_TYPES[kind].example
+        assert example is not None, f"{kind.__name__} needs an example in PROBLEM_TYPES"
+        response = refusal_response(example, "/job/fibonacci")
     document: Schema = msgspec.json.decode(response.body)
     return document

@@ -1,9 +1,17 @@
 """The REST API: parses requests into commands and queries, and renders results and refusals as JSON.
 
+It keeps no state about jobs. A handler passes its command or query to the node, together with whether the caller is
+internal, and the node decides. So any node can serve any request, and a response names the log index that it reflects.
+
+    server/ -> application -> framework (Quart) -> routes/ -> context -> the node
+                    |                                 ^
+                    +----------- triggers ------------+
+
+`server` holds the connections. `application` identifies the caller and applies its limits, with the help of
+`middleware`. Triggers skip Quart, which would cost more than all their other work. A handler returns one of the
+`responses`; `rendering` has the JSON of runs, definitions and schedules, and `problems` that of refusals. `metrics`,
+`openapi` and `dashboard` each produce one page.
+
 Only this package imports Quart and Hypercorn. It may not import `deploy` or the Kubernetes orchestrator. A node uses
 `application.create_app`, `context.ApiSettings`, and `listen` and `serve` of `server`.
-
-Reading order, along the path of a request: `server/` (connections), `application` and `middleware/` (the caller and its
-limits), `framework`, `context` and `routes/` (the handler), `schemas/` (bodies), `responses` and `problems`.
-`metrics/`, `openapi/` and `dashboard/` each produce one page.
 """

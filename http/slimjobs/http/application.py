@@ -175,7 +175,7 @@ class Application:
             body.release()
 
     def _check_memory(self, method: str, context: RequestContext) -> HttpResponse | None:
-        """The 503 for a request above the minimum while memory is short; None if the request may go on."""
+        """The 503 if memory is short and the guaranteed number of requests is in progress; else None."""
         # Deletes free memory and metrics show the shortage, so they get a reserve. Probes get a larger one.
         has_reserve = method == "DELETE" or context.path in ("/metrics", "/runs/cancel", "/runs/delete")
         reserve = 1.0 if context.path in PROBES else 0.5 if has_reserve else 0.0

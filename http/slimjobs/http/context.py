@@ -38,7 +38,7 @@ MAX_CONCURRENT_VIEWS: Final = 4
 """How many queries with a potentially large result run at once for internal callers; the same for external ones."""
 
 QUEUE_TIMEOUT_SECONDS: Final = 5.0
-"""How long a request waits for one of these slots."""
+"""How long such a query waits for its turn before it is refused."""
 
 View = ListRuns | ShowRun | CheckTrigger | ListSchedules | ListFires | ShowStatus
 _T = TypeVar("_T")
@@ -90,7 +90,7 @@ def api_settings(
 def service_names(settings: Settings) -> Iterator[str]:
     """The names of this service that look like public domain names: those configured, and those of its nodes.
 
-    In a namespace `jobs`, `slimfaas.jobs` is one too, if the Service has the name of the StatefulSet.
+    For the pod `slimfaas-0` in the namespace `jobs`, they include `slimfaas.jobs`, the usual name of its Service.
     """
     yield from settings.host_names
     yield settings.node_name.lower()
@@ -130,13 +130,10 @@ class BadRequest(Exception):
 
 
 class ApiContext:
-    """The service as the routes see it.
+    """The service as the routes see it, and what they keep between requests.
 
-    `newest_index` is the newest log index that any response reflected, and `counted_until` that of the last counters on
-    the metrics page. One such page is written at a time. `metrics_pages` has the last ones, for internal (True) and
-    external callers, with the time when they were started. `streams` counts the open event streams of both,
-    `exports` their exports of the history, and `long_batches` and `previews` serialise their large batches and their
-    previews of schedules. `bulk_lock` does the same for requests that cancel or delete many runs.
+    An attribute with boolean keys has one value for internal (True) and one for external callers, so that neither
+    kind can use up the share of the other.
     """
 
     def __init__(self, service: NodeService, settings: ApiSettings, stop: trio.Event, metrics: ProcessMetrics) -> None:
@@ -147,16 +144,16 @@ class ApiContext:
         self.awaits_pods: Callable[[], bool] = lambda: False
         self.backups: BackupService = NoBackups()
         self.openapi_document: Callable[[], bytes] = lambda: b"{}"
-        self.newest_index = 0
-        self.counted_until = 0
+        self.newest_index = 0  # the newest log index that any response reflected
+        self.counted_until = 0  # the log index of the counters on the last metrics page
         self.metrics_lock = trio.Lock()
-        self.metrics_pages: dict[bool, tuple[float, bytes]] = {}
-        self.streams = Counter[bool]()
-        self.exports = Counter[bool]()
+        self.metrics_pages: dict[bool, tuple[float, bytes]] = {}  # the last page, and when it was started
+        self.streams = Counter[bool]()  # open event streams
+        self.exports = Counter[bool]()  # exports of the history in progress
         self.waiting_triggers, self.waiting_bytes = Counter[bool](), Counter[bool]()
-        self.long_batches = {True: trio.Lock(), False: trio.Lock()}
-        self.previews = {True: trio.Lock(), False: trio.Lock()}
-        self.bulk_lock = trio.Lock()
+        self.long_batches = {True: trio.Lock(), False: trio.Lock()}  # one large batch at a time
+        self.previews = {True: trio.Lock(), False: trio.Lock()}  # one preview of a schedule at a time
+        self.bulk_lock = trio.Lock()  # one request at a time cancels or deletes many runs
         kinds = product((True, False), repeat=2)  # internal or external, stale or not
         self._views = {each: trio.CapacityLimiter(MAX_CONCURRENT_VIEWS) for each in kinds}
 
@@ -173,7 +170,7 @@ class ApiContext:
     # callers would decide how much time and memory that takes. Stale reads have limits of their own, so that they never
     # queue behind reads that wait for a leader.
     async def view(self, query: View, stale: bool) -> Reply:
-        """Run a query with a potentially large result, once a slot is free."""
+        """Run a query with a potentially large result, once fewer than `MAX_CONCURRENT_VIEWS` others run."""
         async with acquire_slot(self._views[query.internal, stale], QUEUE_TIMEOUT_SECONDS) as acquired:
             if not acquired:
                 return Reply(Index(self.newest_index), NoLeader("too many large responses are being sent"))

@@ -61,7 +61,7 @@ def import_web_framework() -> None:
         import hypercorn.protocol  # noqa: F401
         import prometheus_client  # noqa: F401
         import quart_trio  # noqa: F401
-    except Exception:  # noqa: BLE001 - another version needs one of them; the next import is then a usual one
+    except Exception:  # noqa: BLE001 - this version needs a hidden module, so let it be imported again normally
         hidden += [name for name in sys.modules.keys() - before if name.partition(".")[0] in _FRAMEWORK]
     finally:
         for name in hidden:

@@ -138,7 +138,7 @@ def history_problem(error: HistoryError, instance: str) -> HttpResponse:
 def with_token_error(response: HttpResponse | StreamingResponse, reason: str) -> HttpResponse | StreamingResponse:
     """The response for a caller that is external although it sent a token. A 403 gets the reason in its `detail`.
 
-    It is no 401: the token may be meant for a gateway, and public jobs need none.
+    The status does not become 401: the token may be meant for a gateway, and public jobs need none.
     """
     if isinstance(response, HttpResponse) and response.status == 403:
         document = msgspec.json.decode(response.body)
@@ -157,7 +157,7 @@ def unknown_outcome(detail: str, parent_path: str, resource: RunId, instance: st
 
 
 def unknown_outcomes(detail: str, runs: Sequence[tuple[str, RunId]], instance: str) -> HttpResponse:
-    """The same for a batch, even of one. `runs` are (job, id) in the order of its triggers."""
+    """The 504 if the runs of a batch may have been created. `runs` are (job, id) in the order of its triggers."""
     members: dict[str, Member] = {
         "Ids": [run_id_text(run) for _, run in runs],
         "Locations": [run_location(job, run) for job, run in runs],

@@ -1,4 +1,6 @@
-"""The web page at `/`: `files` serves `static/`, a client of the public routes. It imports nothing of the node.
+"""The web page at `/`. `files` serves `static/`, and imports nothing of the node.
 
-The page consists of ES modules without a build step. Begin with `static/index.html` and `static/main.js`.
+The page runs in the browser as a client of the public routes, so it can do only what its visitor may do. It consists of
+ES modules without a build step. `main.js` shows the one of the `views/` that `routes.js` chooses for the URL. Views are
+built from `parts/` and `charts/`, open `dialogs/` for changes, and reach the service through `lib/`.
 """

@@ -1,5 +1,8 @@
-"""`GET /metrics` for Prometheus: `table` (all metrics), `process` (counters), `samples` (values), `page` (the text).
+"""`GET /metrics` for Prometheus.
 
-Values counted in the log are the same at every node and survive restarts: to combine several nodes, take the maximum.
-Values that a node measures are its own: take the sum.
+There is no registry of metric objects. For each scrape, `samples` copies the current values, and `page` formats them in
+a thread with the names and labels from `table`. The values are of two kinds:
+
+- Those counted in the log are the same at every node and survive restarts. To combine nodes, take the maximum.
+- Those that a node measures, such as the counters in `process`, are its own. To combine nodes, take the sum.
 """

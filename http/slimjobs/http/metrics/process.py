@@ -43,12 +43,12 @@ class BudgetUsage(Protocol):
 class ProcessMetrics:
     """All metrics of the process.
 
-    `requests` by route, method and status; `durations` by route (us); `refusals` by limit; open `connections` by host;
-    the memory budgets of `bodies` and `responses`.
+    The server and the application count `requests` by route, method and status, their `durations` by route, `refusals`
+    by limit, and open `connections` by host. They also set the budgets of `bodies` and `responses`.
 
-    From elsewhere: the log's `limits`, the durations of its fdatasyncs (us) and of calls to the API server by verb and
-    outcome (us), and the directory whose disk usage is shown, with its `volume` if that is not the file system;
-    the `memory` budget.
+    The arguments are measured elsewhere. `syncs` has the durations of the log's fdatasyncs, and `calls` those of calls
+    to the API server, by verb and outcome. The disk usage is that of `directory`; `volume` replaces the figures of its
+    file system. All durations are in microseconds.
     """
 
     def __init__(

@@ -27,7 +27,7 @@ MS, US = 1_000, 1_000_000
 
 
 class Durations(NamedTuple):
-    """A copy of a histogram of whole numbers, with how many of their unit make a second."""
+    """A copy of a histogram of durations. `per_second` gives their unit: 1000 for milliseconds."""
 
     histogram: Histogram
     per_second: int

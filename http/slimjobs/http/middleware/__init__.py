@@ -1,5 +1,10 @@
-"""The steps that every request passes before and after its route. They import neither Quart nor a route.
+"""The steps that a request passes before and after its route. They import neither Quart nor a route.
 
-Reading order: `trust`, `origins` and `sidecars` (internal or external caller), `tracing` (request ids), `negotiation`
-(`Accept` and `Content-Encoding`), `request_log`.
+They are plain calls from `application`, not a chain of ASGI wrappers. The main one is `trust`, which classifies the
+caller as internal or external from its address or token; all permissions follow from that. An address does not count
+if the request may be on behalf of someone else: a web page of another origin (`origins`, `cors`), or any client of a
+service mesh (`sidecars`).
+
+`tracing` gives the request its id, `negotiation` checks `Accept` and `Content-Encoding`, and `request_log` writes one
+log message when the request ends.
 """

@@ -2,7 +2,7 @@
 
 Unless `cors` allows its origin, such a page can read no response, and the preflight of a token or a DELETE fails.
 But a POST needs no preflight, whether it has no body or one that is labelled as text (Fetch standard, "CORS-safelisted
-request-header"). It arrives from the address of the page's visitor, which therefore must not vouch for it.
+request-header"). It arrives from the address of the page's visitor, so that address must not make it internal.
 """
 
 from __future__ import annotations

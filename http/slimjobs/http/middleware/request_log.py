@@ -1,7 +1,7 @@
 """One log message per request. For a refused request it names the caller and the reason.
 
 Successes are logged at debug level: the metrics count them, and a log line costs a tenth of a trigger.
-So are refusals above a rate limit, so that a flood cannot fill the disk that holds the messages.
+Messages about refusals are rate-limited, so that a flood cannot fill the disk. The excess goes to debug level too.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ ADDRESS_LINES_PER_SECOND, ADDRESS_LINES_BURST = 2.0, 50
 """The limit for one address, so that its flood does not hide the refusals of others."""
 
 ADDRESS_BUCKETS: Final = 256
-"""Addresses share so many limits by their hash, which bounds the memory."""
+"""Addresses are hashed into this many rate limiters, so that memory does not grow with the number of addresses."""
 
 REASON_CHARACTERS: Final = 500
 

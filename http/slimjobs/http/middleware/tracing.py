@@ -54,9 +54,9 @@ def trace_of(headers: Mapping[bytes, bytes]) -> Trace:
 
 
 def within_size_limit(variables: Sequence[EnvironmentVariable], runs: int) -> Sequence[EnvironmentVariable]:
-    """The variables if this many runs may each have a copy, else none.
+    """The trace variables for a batch of this many runs; none if their copies would exceed `MAX_TRACE_BYTES`.
 
-    A short line of a long batch must not become a long one in the log.
+    The log stores a copy with each run, so the record could otherwise be many times as large as the request.
     """
     size = sum(len(each.name) + len(each.value or "") for each in variables)
     return variables if runs * size <= MAX_TRACE_BYTES else ()

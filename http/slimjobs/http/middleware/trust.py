@@ -55,7 +55,7 @@ _WITH_PORT: Final = re.compile(r"\[(?P<v6>[^\]]+)\](?::\w+)?|(?P<v4>[0-9.]+):\w+
 # Nobody can register a domain under these: RFC 6761, RFC 8375, an ICANN resolution, and Kubernetes' own names.
 _RESERVED_SUFFIXES: Final = (".localhost", ".test", ".home.arpa", ".internal", ".svc", ".cluster.local")
 _NO_TOP_LEVEL: Final = re.compile(r"(?!xn--).*[0-9-]")
-"""Addresses end like this, and many namespaces. Top-level domains have only letters, or begin with `xn--`."""
+"""Matches a label with a digit or hyphen, like `17` or `team-a`. Only top-level domains with `xn--` have those."""
 
 _BEARER: Final = re.compile(rb"bearer +([A-Za-z0-9._~+/-]+=*)", re.IGNORECASE)
 """RFC 6750 §2.1. Two such headers are joined by a comma, which does not match."""
@@ -142,8 +142,8 @@ class TrustPolicy:
     async def classify(self, peer: str, headers: Headers, local: str = "", scheme: str = "http") -> Caller:
         """Classify a request from this peer to this `local` address.
 
-        Header names are lower case, and repeated headers joined by commas. Waits only for the review of a token, if
-        that decides.
+        Header names are lower case, and repeated headers joined by commas. It waits only if the result depends on a
+        service account's token, which the orchestrator has to review.
         """
         authorization = headers.get(b"authorization", b"")
         bearer = _BEARER.fullmatch(authorization) if authorization else None
@@ -252,7 +252,7 @@ def _forwarded_for(headers: Headers) -> Sequence[str]:
 
 # A client can choose quoted parts of this header (`host`), so all of it is parsed by its grammar, or it is ignored.
 def _parse_forwarded(forwarded: str) -> Sequence[str]:
-    """The `for` of each element of `ForwardedRequest` (RFC 7239 §4); empty for an element without one."""
+    """The `for` of each element of `Forwarded` (RFC 7239 §4); empty for an element without one."""
     nodes: list[str] = []
     node, at = None, 0
     while (pair := _FORWARDED_PAIR.match(forwarded, at)) is not None:

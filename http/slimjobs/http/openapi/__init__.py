@@ -1,6 +1,9 @@
-"""The OpenAPI 3.1 document of the API, complete enough to generate a client from.
+"""Generates the OpenAPI 3.1 document of the API, complete enough to generate a client from.
 
-It is derived from the declarations in `routes`. Reading order: `wire` (bodies that have no struct elsewhere),
-`examples`, `schema_names`, `schemas` and `refusals` (structs and problems in the document), `document`.
-tests/http/openapi shows that the routes do what they declare.
+`document` turns each declaration in `routes` into an operation, so a new route needs nothing here. msgspec derives the
+JSON Schemas from structs: a response has one already, and `request_types` makes one for each request body. `schemas`
+gives them their public names. `refusals` produces its examples with the code that produces real responses.
+
+A node imports this package only when the document is first requested. The tests check every response that they get
+against the document.
 """

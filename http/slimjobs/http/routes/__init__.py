@@ -1,10 +1,11 @@
 """The routes of the REST API, a file per resource.
 
-Each handler follows its declaration: method, path, parameters, body, responses and errors. The URL map
-(`framework`), the parsing of parameters and the OpenAPI document (`openapi`) are all derived from it. Handlers do not
-import the web framework.
+A route is a handler with a `declaration` above it: method, path, `parameters`, body (see `bodies`), responses and
+refusals. The URL map, the parsing of requests and the OpenAPI document are all derived from that. A resource also owns
+the structs of its responses, unless others share them. `table` lists the resources.
 
-Reading order: `declaration`, `parameters`, `table` (all routes), then `triggers`, `runs`, `schedules`, `history`,
-`history_lists`, `overview`, `schedule_preview`, `events`, `archives`,
-`cluster`, `node`, `identity` and `dashboard`.
+A handler builds a command or query, passes it to the node through `ApiContext`, and renders the reply. To refuse a
+request itself, it raises `BadRequest`. It does not decide who may see a job, and does not import the web framework.
+
+`queues` is a short example of all this.
 """

@@ -143,7 +143,7 @@ class EventStreamer:
         self.index = index
 
     async def chunks(self) -> AsyncGenerator[bytes, None]:
-        """All events, in chunks. If too many streams began at the same moment, only a refusal."""
+        """All events, in chunks. If `MAX_STREAMS` was reached since the handler checked, only a refusal."""
         streams, internal = self._api.streams, self._query.internal
         if streams[internal] >= MAX_STREAMS:
             problem = _too_many(self._context).body

@@ -1,4 +1,4 @@
-"""The longer examples of the document."""
+"""Examples of responses for the OpenAPI document: those that are long, or that several routes share."""
 
 from __future__ import annotations
 

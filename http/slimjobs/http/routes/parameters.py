@@ -141,7 +141,7 @@ def switch(name: str, description: str) -> Parameter[bool]:
 
 
 def boolean_filter(name: str, description: str) -> Parameter[bool | None]:
-    """A switch for which off selects the opposite, unlike its absence."""
+    """A filter with three states: true, false, or None if it is absent and so excludes nothing."""
     return Parameter(name, "query", {"type": "boolean"}, True, description, _parse_switch, None, "true or false")
 
 

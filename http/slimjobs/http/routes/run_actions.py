@@ -78,7 +78,7 @@ MAX_SELECTIONS: Final = 5
 """How often a bulk retry selects its runs, if other requests keep retrying some of them first."""
 
 BATCH_SECONDS: Final = 10.0
-"""Longer than any command takes on a node that runs."""
+"""The timeout for one batch of cancellations or deletions. A working node answers every command sooner."""
 
 ENDED: Final = (HistoryStatus.SUCCEEDED, HistoryStatus.FAILED, HistoryStatus.DELETED)
 UNFINISHED: Final = tuple(status for status in HistoryStatus if status not in ENDED)
@@ -165,7 +165,7 @@ async def cancel_run(api: ApiContext, context: RequestContext, arguments: RouteA
     if isinstance(reply.value, OutcomeUnknown):
         detail = "The run may or may not have been cancelled. Cancel it again."
         return msgspec.structs.replace(unknown_outcome(detail, "/runs", run, context.path), index=reply.index)
-    if isinstance(reply.value, UnknownRun):  # it may have left the lists
+    if isinstance(reply.value, UnknownRun):  # it may have expired, and still be in the history
         past = await _find(api, context, run)
         if isinstance(past, HttpResponse):
             return past
@@ -218,13 +218,13 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
 async def _select_and_retry(
     api: ApiContext, context: RequestContext, requested: RunFilter, skips: RetrySkips, key: IdempotencyKey | None
 ) -> tuple[Reply, RetryCounts, HistoryStart]:
-    """Retry the runs that match now. The start says what the history lacked. Raises `HistoryError`."""
+    """Retry the runs that match now. Also returns which periods the history lacks. Raises `HistoryError`."""
     try:
         found = await _select_to_retry(api, requested, skips)
     except HistoryTooLarge as error:
         if key is None:
             raise
-        # The key may have been used while fewer runs matched.
+        # If this key succeeded while fewer runs matched, the leader replays that result. Otherwise it gives the error.
         reply = await api.command(Trigger((), True, key, (FieldError("", str(error)),)), context)
         return reply, RetryCounts(), HistoryStart()
     selection = found.value
@@ -282,10 +282,10 @@ async def _end_runs(
 ) -> HttpResponse:
     """Cancel or delete the runs that match now.
 
-    Runs that hold a slot come last. Before, their slots would go to queued runs that are about to be ended.
+    Runs that hold a slot are ended last. Otherwise their slots would go to queued runs that are about to be ended.
     """
     _check_request(arguments)
-    # An unfinished run overlaps every period up to now and beyond, so `from` as lists read it would spare none.
+    # In a list, `from` matches every unfinished run. Here it must exclude those that were triggered earlier.
     requested = msgspec.structs.replace(_required_filter(arguments), strict_from=True)
     where = _narrowed(requested, tuple(HistoryStatus) if delete else UNFINISHED)
     if where is None:

@@ -24,7 +24,7 @@ from slimjobs.projections.history.views import HistoryStatus
 from slimjobs.projections.views import RunDetail
 
 WAITING_SHARE: Final = 4
-"""Internal callers may wait on a quarter of the connections and of their budget for bodies, and external ones too.
+"""Waiting triggers may hold a quarter of the connections and of the body budget, for each kind of caller.
 Unlike a GET, a waiting trigger is never evicted for a new connection, since its caller would lose the id."""
 
 GRACE_SECONDS: Final = 1.0
@@ -32,7 +32,7 @@ GRACE_SECONDS: Final = 1.0
 
 _NUMBER: Final = re.compile(r"[0-9]{1,20}(\.[0-9]{1,20})?([eE][+-]?[0-9]{1,3})?")
 
-# Release 0.1.0 ignores the query of a trigger, so no value is an error.
+# Release 0.1.0 ignores the query of a trigger, so an invalid value must not be an error.
 TRIGGER_WAIT: Final[Parameter[float]] = Parameter(
     "wait",
     "query",

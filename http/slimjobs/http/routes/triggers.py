@@ -177,7 +177,7 @@ def _query_warnings(arguments: RouteArguments) -> tuple[str, ...]:
     return warnings
 
 
-# Not a parameter of the trigger: release 0.1.0 would ignore that, and run the job.
+# A dry run has its own path. Release 0.1.0 would ignore a query parameter on the trigger, and run the job.
 @group.add(
     "POST /dry-run/{name}/{id}",
     "dryRunWithPath",
@@ -214,7 +214,7 @@ async def dry_run(api: ApiContext, context: RequestContext, arguments: RouteArgu
 
 
 def _read_single(context: RequestContext, arguments: RouteArguments) -> Trigger | Invalid:
-    """The trigger of one run, with the problems found so far; only these if its body cannot be read at all."""
+    """The command for one run, carrying any errors found so far. `Invalid` if the body is not even a JSON object."""
     job, path, key, body = arguments[JOB], arguments[REST_OF_PATH], arguments[KEY], arguments.request.body
     problems = [*_path_problems(path), *key_problems(key)]
     overrides: object

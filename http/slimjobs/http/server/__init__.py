@@ -1,8 +1,14 @@
 """The HTTP server: Hypercorn's HTTP/1.1 and HTTP/2 protocols behind an accept loop that bounds what clients can hold.
 
-It serves any ASGI application and knows no route. Reading order: `listener` (connection limits, shutdown), `tls`,
-`client_stream` (timeouts), `strict_h11` (requests that are rejected as ambiguous), `adapter` and `adapter_http2` (the
-only modules that use Hypercorn's internals), `budgets` (memory of bodies and responses).
+It serves any ASGI application. No client, however slow, may keep others out or exhaust a small pod, so it has limits:
+
+- on connections (`listener`). At the limit, a new connection may evict one that is idle or only reads. A request that
+  may change something is never evicted, since its caller would not learn the outcome.
+- on the time that a client may take to send or to read (`client_stream`).
+- on the memory of request bodies and unread responses, over all connections together (`budgets`).
+
+`adapter` and `adapter_http2` drive Hypercorn's protocols, and are the only modules that use its internals. `strict_h11`
+rejects requests that a proxy might read differently, and `tls` reloads a renewed certificate.
 """
 
 from slimjobs.http.server.listener import AddressUnavailable, ConnectionLimits, listen, port_of, serve

@@ -42,7 +42,7 @@ from slimjobs.http.server.client_stream import WRITE_BYTES, ClientStream
 from slimjobs.http.server.strict_h11 import HEAD_BYTES, StrictParser, closing_response, head_length
 
 HEAD_SECONDS: Final = 75.0  # from the first byte of a head to its last, however long the keep-alive timeout is
-CHUNKED_BYTES: Final = 1024  # of a chunked body are parsed before other tasks run: 170 chunks at most
+CHUNKED_BYTES: Final = 1024  # other tasks run after this much of a chunked body is parsed: 170 chunks at most
 SAFE_METHODS: Final = frozenset({"GET", "HEAD", "OPTIONS"})
 # Short heads that are read even while memory is short. The application bounds how many of these it serves.
 _ESSENTIAL: Final = re.compile(rb"(?:GET /(?:health|ready|metrics)[ ?]|DELETE /).{0,1000}", re.DOTALL)
@@ -72,8 +72,8 @@ class ServerContext(NamedTuple):
 class AsgiRequest(TaskGroup, ABC):
     """One request, between Hypercorn and the application.
 
-    Hypercorn takes it for the task group that starts the application. In place of Hypercorn's queue, which blocks for
-    ever once the application stops reading, the body collects here until `receive` takes it.
+    Hypercorn is given it as the task group that starts the application. The body is buffered here until `receive`
+    takes it. Hypercorn's own queue would block forever once the application stops reading.
     """
 
     def __init__(self, context: ServerContext, client: ClientStream, cancel_scope: trio.CancelScope) -> None:
@@ -144,7 +144,7 @@ class AsgiRequest(TaskGroup, ABC):
                 await self._send_part({"type": "http.response.body", "body": part, "more_body": not self._is_last_part})
                 if not self._is_last_part:
                     await trio.lowlevel.checkpoint()  # for HEAD nothing is written, so nothing else would yield
-            await trio.lowlevel.checkpoint_if_cancelled()  # as it is after a failed write
+            await trio.lowlevel.checkpoint_if_cancelled()  # a failed write has cancelled the request
             responses.release(self._abort)
             self.is_complete = self._is_last_part
 

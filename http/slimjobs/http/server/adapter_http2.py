@@ -26,7 +26,7 @@ from slimjobs.http.server.client_stream import READ_BYTES, WRITE_SECONDS, Client
 from slimjobs.http.server.strict_h11 import HEAD_BYTES
 
 RESETS: Final = 200  # streams that may be reset or refused in a row; each complete response allows one more
-PARSED_BYTES: Final = 4096  # are parsed before other tasks run
+PARSED_BYTES: Final = 4096  # other tasks run after this much input is parsed
 UNPARSED_BYTES: Final = 2 * READ_BYTES  # h2 would collect 1 MiB of CONTINUATION frames before it checks their size
 GOAWAY_SECONDS: Final = 0.25
 

@@ -27,7 +27,7 @@ from slimjobs.http.server.strict_h11 import closing_response
 from slimjobs.http.server.tls import ServerCertificate
 
 BACKLOG: Final = 1024
-GRACE_SECONDS: Final = 2.0  # of the five in which a node stops, apart from the grace period of its jobs
+GRACE_SECONDS: Final = 2.0  # for open requests at shutdown; a node stops within 5 s, plus its jobs' grace period
 MAX_CONCURRENT_REFUSALS: Final = 64  # connections above a limit that get a 503; others are closed without a response
 EVICTION_GRACE_SECONDS: Final = 1.0  # a connection that was active this recently is not evicted for another of its host
 TLS_HANDSHAKE: Final = b"\x16"  # the first byte of every TLS connection

@@ -1,4 +1,4 @@
-// A timeline of runs with one lane per slot. Slots have no identity, so each run takes the first lane that is free.
+// A timeline of runs with one row (a lane) per slot. Slots have no identity, so each run takes the first free lane.
 
 import { svg } from "../lib/dom.js";
 import { SECOND, count, duration, now, shortTime, shorten } from "../lib/format.js";

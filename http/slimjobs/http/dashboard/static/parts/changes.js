@@ -29,12 +29,12 @@ function fieldChanges({ Fields: fields }) {
 
 const summary = ({ Kind: kind, Action: action }) => `${kind} ${action.replaceAll(/(?<=.)[A-Z]/g, " $&").toLowerCase()}`;
 
-export const changesTable = (changes, hasSubject) =>
+export const changesTable = (changes, showsWhatChanged) =>
   table(
     [
       { title: "Time", kind: "plain", cell: (change) => time(change.At) },
       { title: "Change", kind: "plain", cell: summary },
-      hasSubject && {
+      showsWhatChanged && {
         title: "Of",
         kind: "plain name",
         cell: (change) => (change.Job ? jobLink(change.Job) : change.Name),

@@ -15,7 +15,8 @@ import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
-REPOSITORY: Final = Path(__file__).parent.parent
+from tests.support.documents import REPOSITORY, read
+
 ROOTS: Final = ("eventlog", "projections", "core", "http", "deploy")
 LOCKS: Final = ("requirements.lock", "requirements-dev.lock", "requirements-cluster.lock")
 IGNORED_FOLDERS: Final = frozenset({"__pycache__", "data", "dist", "build"})
@@ -28,10 +29,6 @@ PIN: Final = re.compile(
 IMPORT: Final = re.compile(r"^ *(?:from (?:tests|\.)\S* import (?:\([^)]*\)|.*)|import tests.*)", re.M)
 TEST_MODULE: Final = re.compile(r"\b(test_\w+|conftest)\b")
 POSSESSIVE_GROUP: Final = re.compile(r"\)[*+?]\+")
-
-
-def read(path: str) -> str:
-    return (REPOSITORY / path).read_text(encoding="utf-8")
 
 
 def pins(lock: str) -> Mapping[str, str]:

@@ -9,6 +9,7 @@ import trio.testing
 
 from slimjobs.http.context import ApiSettings
 from tests.http.support.client import LOOPBACK, Client, running
+from tests.http.support.live_node import FakeOrchestrator
 from tests.http.support.memory_service import MemoryService
 
 
@@ -35,3 +36,8 @@ async def external_client(service: MemoryService) -> AsyncIterator[Client]:
 def clock() -> trio.testing.MockClock:
     """A clock that jumps ahead when nothing happens. The sockets get a little real time first."""
     return trio.testing.MockClock(autojump_threshold=0.01)
+
+
+@pytest.fixture
+def orchestrator():
+    return FakeOrchestrator()

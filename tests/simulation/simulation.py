@@ -21,7 +21,8 @@ from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.raft import Index
-from tests.core.machine.support.chaos import Chaos, restore_disk, run_of
+from tests.core.decide.support.log_builder import run_of
+from tests.core.machine.support.chaos import Chaos, restore_disk
 from tests.core.machine.support.cluster_world import Host
 from tests.core.machine.support.stored_world import StoredWorld
 from tests.core.machine.support.timeline import MILLISECOND, SECOND

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Final
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.errors import DiskFull
 from slimjobs.eventlog.events.definitions import Overrides
+from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support import disk_chaos
-from tests.core.machine.support.chaos import run_of
 from tests.core.machine.support.invariants import Invariant
 
 if TYPE_CHECKING:

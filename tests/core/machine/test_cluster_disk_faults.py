@@ -26,6 +26,7 @@ from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.slots import HARD_STATE, SLOT_OFFSETS
 from slimjobs.eventlog.storage.snapshots import snapshot_indices, snapshot_name
 from slimjobs.projections.views import RunDetail
+from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.chaos import DEFINITIONS, NAMES
 from tests.core.machine.support.cluster_steps import (
     FREQUENT_SNAPSHOTS,
@@ -42,7 +43,7 @@ from tests.core.machine.support.cluster_steps import (
 from tests.core.machine.support.cluster_world import ClusterWorld, Host
 from tests.core.machine.support.disk_chaos import DiskChaos
 from tests.core.machine.support.reporting import run_or_report, traces
-from tests.core.machine.support.requests import BIG, run_of, show, trigger
+from tests.core.machine.support.requests import BIG, show, trigger
 from tests.core.machine.support.stored_steps import RARE_SNAPSHOTS, accept, three_nodes
 from tests.core.machine.support.stored_world import StoredWorld
 from tests.core.machine.support.timeline import SECOND

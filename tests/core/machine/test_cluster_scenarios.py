@@ -40,6 +40,7 @@ from slimjobs.eventlog.raft import NodeId
 from slimjobs.eventlog.raft.messages import Append, TimeoutNow
 from slimjobs.eventlog.transport.hello import PROTOCOL, Hello, PeerConnected
 from slimjobs.projections.views import RunDetail, RunPage
+from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.cluster_steps import (
     DEFINITIONS,
     FREQUENT_SNAPSHOTS,
@@ -60,7 +61,7 @@ from tests.core.machine.support.cluster_steps import (
     three_nodes,
 )
 from tests.core.machine.support.cluster_world import ClusterWorld, Host
-from tests.core.machine.support.requests import BIG, delete, run_of, show, trigger
+from tests.core.machine.support.requests import BIG, delete, show, trigger
 from tests.core.machine.support.timeline import SECOND
 
 LATER = ("node-3", "node-4")

@@ -13,15 +13,12 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Unavailable
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.storage.requests import Persist
+from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.world import World, definition, runs_in
 from tests.seeds import seeds
 
 DEFINITIONS = {"fib": definition(cap=2), "web": definition(cap=1)}
 FREQUENT_SNAPSHOTS = MachineSettings(snapshot_interval_entries=7)
-
-
-def run_of(number: int) -> RunId:
-    return RunId(number.to_bytes(10, "big"))
 
 
 def trigger(*runs: int, job: str = "fib", key: str = "") -> Trigger:

@@ -28,8 +28,8 @@ from slimjobs.core.ports import DefinitionsFound, FoundDefinition
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
+from tests.core.decide.support.log_builder import run_of
 from tests.core.decide.support.schedule_clock import HOUR, ID
-from tests.core.machine.support.requests import run_of
 from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import FIRST

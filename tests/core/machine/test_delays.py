@@ -7,7 +7,8 @@ from slimjobs.core.machine.cluster.messages import validate_request
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.projections.views import RunStatus
-from tests.core.machine.support.requests import run_of, trigger
+from tests.core.decide.support.log_builder import run_of
+from tests.core.machine.support.requests import trigger
 from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import ASLEEP, status_of

@@ -12,7 +12,8 @@ from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides,
 from slimjobs.eventlog.events.queues import QueuePaused
 from slimjobs.eventlog.events.runs import FollowUpDropped, parse_run_id, run_id_text
 from slimjobs.projections.views import RunStatus
-from tests.core.machine.support.requests import delete, run_of, show, trigger
+from tests.core.decide.support.log_builder import run_of
+from tests.core.machine.support.requests import delete, show, trigger
 from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import configure, run_until

@@ -16,15 +16,14 @@ from slimjobs.core.supervisor.output_reads import (
     OutputRead,
 )
 from slimjobs.core.supervisor.supervisor import OUTPUT_WAIT_SECONDS
-from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.runs import OutputKept, RunFailed
-from slimjobs.eventlog.raft import EntryKind
 from slimjobs.eventlog.storage.requests import FreeSpace
 from slimjobs.projections.snapshot import snapshot_frames
 from tests.core.machine.support.failing_attempts import run_id, wait, work
 from tests.core.machine.support.orchestrator import output_of
 from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import KEPT, World, definition
+from tests.core.machine.support.world_steps import logged
 
 
 def failed(runs=1, ttl=KEPT, settings=None, **fields):
@@ -34,11 +33,6 @@ def failed(runs=1, ttl=KEPT, settings=None, **fields):
     world.call(Trigger(tuple(RunRequest(run_id(number), "job") for number in range(runs)), True))
     work(world)
     return world
-
-
-def logged(world, kind):
-    records = [decode_record(each.payload) for each in world.disk.history.values() if each.kind is EntryKind.RECORD]
-    return [event for record in records for event in record.events if type(event) is kind]
 
 
 def finish_reads(world):

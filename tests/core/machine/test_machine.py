@@ -34,7 +34,8 @@ from slimjobs.projections.runs.states import RunState
 from slimjobs.projections.runs.tables import MIN_LISTED_SECONDS
 from slimjobs.projections.snapshot import state_hash
 from slimjobs.projections.views import RunDetail, RunPage, RunStatus, Status, WhyKind
-from tests.core.machine.support.requests import delete, run_of, show, trigger
+from tests.core.decide.support.log_builder import run_of
+from tests.core.machine.support.requests import delete, show, trigger
 from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import InFlight, World, definition
 from tests.core.machine.support.world_steps import DEFINITIONS, run_until, status_of

@@ -29,8 +29,9 @@ from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from slimjobs.projections.schedules.tables import ROWS_KEPT, Schedules
+from tests.core.decide.support.log_builder import run_of
 from tests.core.decide.support.schedule_clock import HOUR, ID
-from tests.core.machine.support.requests import records_of, run_of
+from tests.core.machine.support.requests import records_of
 from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import FIRST

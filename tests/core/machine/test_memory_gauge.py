@@ -19,8 +19,9 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId
 from slimjobs.projections.schedules.tables import LedgerOutcome
 from slimjobs.projections.views import RunPage
+from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.cluster_steps import OLDER, followers, leader_of, three_nodes
-from tests.core.machine.support.requests import delete, run_of, trigger
+from tests.core.machine.support.requests import delete, trigger
 from tests.core.machine.support.world import World, definition
 
 SHORT, PLENTY = MemoryMeasured(-1), MemoryMeasured(20 << 20)

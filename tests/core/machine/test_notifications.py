@@ -18,14 +18,13 @@ from slimjobs.eventlog.events.notifications import (
     NotificationGivenUp,
     WebhookFailing,
 )
-from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan, ScheduleId, ScheduleSkipped
-from slimjobs.eventlog.raft import EntryKind
 from slimjobs.eventlog.storage.requests import FreeSpace
 from slimjobs.projections.metrics.webhooks import WebhookGauges, webhook_gauges
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from tests.core.machine.support.world import World, definition
+from tests.core.machine.support.world_steps import logged
 
 SECOND = 10**9
 FAILED, SUCCEEDED, SKIPPED = NotifyOutcome
@@ -88,11 +87,6 @@ def deliver(world, webhook="ops"):
         received.append(started)
         respond(world, started)
     return received
-
-
-def logged(world, kind):
-    records = [decode_record(each.payload) for each in world.disk.history.values() if each.kind is EntryKind.RECORD]
-    return [event for record in records for event in record.events if type(event) is kind]
 
 
 def problems(world):

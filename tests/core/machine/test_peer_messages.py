@@ -21,8 +21,9 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.cluster import CheckpointAgreed
 from slimjobs.eventlog.events.definitions import Overrides, Resources
 from slimjobs.eventlog.raft import Index, NodeId, Term
+from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.cluster_steps import followers, full_disks, intercept_first, leader_of, three_nodes
-from tests.core.machine.support.requests import run_of, trigger
+from tests.core.machine.support.requests import trigger
 from tests.eventlog.raft.support.single_node import ME, A, B, lead, node_with
 
 AT = Index(7)

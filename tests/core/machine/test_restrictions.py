@@ -13,8 +13,9 @@ from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, Queu
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.views import RunStatus, WhyKind
+from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.cluster_steps import OLDER, followers, leader_of, three_nodes
-from tests.core.machine.support.requests import delete, run_of, show, trigger
+from tests.core.machine.support.requests import delete, show, trigger
 from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import DEFAULT, World, definition
 from tests.core.machine.support.world_steps import ASLEEP, ON_CACHE, configure, run_until

@@ -28,9 +28,10 @@ from slimjobs.eventlog.raft import Index, NodeId
 from slimjobs.eventlog.raft.messages import Append, AppendResponse, CommitNotice
 from slimjobs.eventlog.storage.requests import FreeSpace
 from slimjobs.eventlog.transport.hello import PROTOCOL, Hello, PeerConnected
+from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.cluster_steps import three_nodes
 from tests.core.machine.support.cluster_world import ClusterWorld, Host
-from tests.core.machine.support.requests import run_of, show, trigger
+from tests.core.machine.support.requests import show, trigger
 from tests.core.machine.support.timeline import MILLISECOND, SECOND
 from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import DEFINITIONS

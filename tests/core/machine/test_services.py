@@ -34,7 +34,8 @@ from slimjobs.core.ports import (
 from slimjobs.core.supervisor.supervisor import FAILURES_TO_REPORT
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.projections.views import RunDetail, RunStatus, Status, Why, WhyKind
-from tests.core.machine.support.requests import delete, run_of, trigger
+from tests.core.decide.support.log_builder import run_of
+from tests.core.machine.support.requests import delete, trigger
 from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import ASLEEP, NAME, ON_CACHE, ON_DB, pass_seconds, status_of

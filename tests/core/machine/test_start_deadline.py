@@ -9,7 +9,8 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import SIDECARS_TO_STOP, Changed, Listed, ObservedAttempt, Phase, Unavailable, Unobserved
 from slimjobs.http.rendering import run_json
 from slimjobs.projections.views import RunStatus
-from tests.core.machine.support.requests import run_of, trigger
+from tests.core.decide.support.log_builder import run_of
+from tests.core.machine.support.requests import trigger
 from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import NAME, pass_seconds, status_of

@@ -13,18 +13,13 @@ from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.http.context import ApiSettings
 from tests.http.support.client import Client, running
-from tests.http.support.live_node import FakeOrchestrator, node_with_history
+from tests.http.support.live_node import node_with_history
 
 PRIVATE = Definition(image="a:1", number_parallel_job=1)
 PUBLIC = msgspec.structs.replace(PRIVATE, visibility=Visibility.PUBLIC)
 SECRET = "salaries"
 YEARLY = {"Schedule": "0 0 1 1 *"}
 CHANGES = [("POST", "/pause"), ("POST", "/resume"), ("DELETE", "")]
-
-
-@pytest.fixture
-def orchestrator():
-    return FakeOrchestrator()
 
 
 @pytest.fixture

@@ -21,7 +21,7 @@ from slimjobs.http.routes import history_lists
 from slimjobs.projections.history.views import HistoryGap, HistoryStart
 from slimjobs.projections.runs import tables
 from tests.http.support.client import TRUSTING, Client, running, until_closed
-from tests.http.support.live_node import FakeOrchestrator, node_with_history
+from tests.http.support.live_node import node_with_history
 from tests.http.support.runs import running_run, until
 
 DEFINITIONS = [
@@ -31,11 +31,6 @@ DEFINITIONS = [
 ]
 CSV = {"accept": "text/csv"}
 NDJSON = {"accept": "application/x-ndjson"}
-
-
-@pytest.fixture
-def orchestrator():
-    return FakeOrchestrator()
 
 
 @pytest.fixture

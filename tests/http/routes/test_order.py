@@ -16,7 +16,7 @@ from slimjobs.http.context import ApiSettings
 from slimjobs.http.routes.bodies import BadBody
 from slimjobs.http.routes.trigger_bodies import read_trigger
 from tests.http.support.client import Client, running
-from tests.http.support.live_node import FakeOrchestrator, node_with_history
+from tests.http.support.live_node import node_with_history
 from tests.http.support.runs import in_status, started, trigger
 
 DEFINITIONS = {
@@ -24,11 +24,6 @@ DEFINITIONS = {
     "slow": Definition(image="b:1", visibility=Visibility.PUBLIC, max_priority=2, max_delay_seconds=60),
 }
 INSTANT = 1_800_000_000_000
-
-
-@pytest.fixture
-def orchestrator():
-    return FakeOrchestrator()
 
 
 class StoppableClock(SystemClock):

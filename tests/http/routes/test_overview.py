@@ -11,17 +11,12 @@ from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiSettings
 from tests.http.support.client import Client, running
-from tests.http.support.live_node import FakeOrchestrator, node_with_history
+from tests.http.support.live_node import node_with_history
 
 DEFINITIONS = [
     ("default", Definition(image="a:1")),
     ("open", Definition(image="a:1", visibility=Visibility.PUBLIC, number_parallel_job=1)),
 ]
-
-
-@pytest.fixture
-def orchestrator():
-    return FakeOrchestrator()
 
 
 @pytest.fixture

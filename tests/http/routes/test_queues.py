@@ -10,7 +10,7 @@ import trio
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
 from tests.http.support.client import TRUSTING, Client, running
-from tests.http.support.live_node import FakeOrchestrator, node_with_history
+from tests.http.support.live_node import node_with_history
 from tests.http.support.runs import running_run, until
 
 DEFINITIONS = [
@@ -19,11 +19,6 @@ DEFINITIONS = [
     ("hidden", Definition(image="a:1", allow_public_parents=True)),
 ]
 NOTE = "a note for operators"
-
-
-@pytest.fixture
-def orchestrator():
-    return FakeOrchestrator()
 
 
 @pytest.fixture

@@ -21,7 +21,7 @@ from slimjobs.http.routes import run_actions
 from slimjobs.projections.history.views import HistoryStatus, RunFilter
 from slimjobs.projections.runs import tables
 from tests.http.support.client import Client, running
-from tests.http.support.live_node import FakeOrchestrator, node_with_history
+from tests.http.support.live_node import node_with_history
 from tests.http.support.runs import in_status, started, trigger, until
 
 SLOW = Definition(image="b:1", visibility=Visibility.PUBLIC, number_parallel_job=1)
@@ -34,11 +34,6 @@ KEY = {"idempotency-key": "once"}
 UNSAFE = {"Environments": [{"name": "LD_PRELOAD", "value": "x"}]}
 OF_CANCELLED = "/runs/retry?job=slow&reason=Cancelled"
 BULK = ["/runs/cancel", "/runs/retry", "/runs/delete"]
-
-
-@pytest.fixture
-def orchestrator():
-    return FakeOrchestrator()
 
 
 @pytest.fixture

@@ -11,18 +11,13 @@ from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.routes import trigger_wait
 from slimjobs.http.server import ConnectionLimits
 from tests.http.support.client import TRUSTING, Client, running
-from tests.http.support.live_node import FakeOrchestrator, node_with_history
+from tests.http.support.live_node import node_with_history
 from tests.http.support.runs import until
 
 OPEN = Definition(
     image="a:1", visibility=Visibility.PUBLIC, max_queued_jobs=2, environments=(EnvironmentVariable("A", "value"),)
 )
 KEY = {"idempotency-key": "one"}
-
-
-@pytest.fixture
-def orchestrator():
-    return FakeOrchestrator()
 
 
 @pytest.fixture

@@ -28,6 +28,7 @@ from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import Membership, NodeId
 from slimjobs.projections.state import EFFECTS
 from slimjobs.projections.views import RunDetail, RunStatus
+from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.cluster_world import ClusterWorld, Host
 from tests.core.machine.support.invariants import Invariant
 from tests.core.machine.support.network import HEALTHY, NetworkConditions
@@ -40,10 +41,6 @@ DEFINITIONS: Final[Mapping[str, Definition]] = {"fib": definition(cap=2), "web":
 FAULTS_SECONDS: Final = (5, 15, 25)
 TIMEOUT_SECONDS: Final = 120
 EXPECTED_OUTCOMES: Final = frozenset({RunStatus.SUCCEEDED, RunStatus.FAILED})
-
-
-def run_of(number: int) -> RunId:
-    return RunId(number.to_bytes(10, "big"))
 
 
 class Chaos:

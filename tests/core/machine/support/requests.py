@@ -8,14 +8,10 @@ from slimjobs.core.decide.commands import DeleteRun, RunRequest, Trigger
 from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Record, decode_record
-from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import Entry, EntryKind
+from tests.core.decide.support.log_builder import run_of
 
 BIG = Overrides(args=("x" * 20_000,))
-
-
-def run_of(number: int) -> RunId:
-    return RunId(number.to_bytes(10, "big"))
 
 
 def trigger(*runs: int, job: str = "fib", overrides: Overrides | None = None) -> Trigger:

@@ -7,7 +7,8 @@ from slimjobs.core.ports import ObservedService, Scaling
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.runs import job_object_name
 from slimjobs.projections.views import RunDetail, RunStatus
-from tests.core.machine.support.requests import run_of, show
+from tests.core.decide.support.log_builder import run_of
+from tests.core.machine.support.requests import records_of, show
 from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import DEFAULT, World, definition
 
@@ -45,3 +46,8 @@ def pass_seconds(world: World, seconds: int) -> None:
         for sent in list(world.in_flight):
             world.arrive(sent)
             world.reply(sent)
+
+
+def logged(world, kind):
+    records = records_of(world.disk.history.values())
+    return [event for record in records for event in record.events if type(event) is kind]

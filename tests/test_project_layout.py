@@ -1,5 +1,6 @@
 """The repository itself: its layout, its lock files, its wheel, and names that no file may contain."""
 
+import graphlib
 import os
 import re
 import subprocess
@@ -11,6 +12,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Final
 
+import grimp
 import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
@@ -109,6 +111,14 @@ def test_no_file_names_a_registry_or_local_path() -> None:
     seen = {path: path.read_text(encoding="utf-8", errors="replace") for path in files()}
     assert REPOSITORY / "Makefile" in seen
     assert [path for path, text in seen.items() if REGISTRY.search(text) or MACHINE_PATH.search(text)] == []
+
+
+def test_source_has_no_import_cycle() -> None:
+    # The graph also has the imports inside functions and under TYPE_CHECKING.
+    graph = grimp.build_graph(*(f"slimjobs.{name}" for name in (*ROOTS, "client")), cache_dir=None)
+    imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
+    order = list(graphlib.TopologicalSorter(imports).static_order())  # raises CycleError, which names the modules
+    assert order.index("slimjobs.core.ports") < order.index("slimjobs.deploy.entry")
 
 
 def test_no_file_imports_a_test_file() -> None:

@@ -29,7 +29,7 @@ DEFAULT_ROWS: Final = 50
 
 DEFAULT_TAIL_LINES: Final = 10
 MAX_TAIL_BYTES: Final = 64 * 1024
-CHANGE_KINDS: Final = ("Definition", "Schedule", "Queue", "Member", "Cluster", "Queue")
+CHANGE_KINDS: Final = ("Definition", "Schedule", "Queue", "Member", "Cluster")
 EPILOG: Final = f"{TIMES} Exits with 1 if the period begins before the history does."
 
 

@@ -1,7 +1,6 @@
 """The frozen lines of events.
 
-    python -m tests.core.audit.archive.test_lines     append missing golden lines, and rewrite the table of the
-format's page
+    python -m tests.core.audit.archive.test_lines     append missing golden lines, and rewrite the table in the docs
 
 A golden line never changes once it is released. Before that, remove it and run the above.
 """

@@ -70,7 +70,14 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     def enqueued(self, run: RunId, definition: int) -> RunEnqueued:
         """The event that enqueued it."""
         return RunEnqueued(
-            run, self.job, definition, self.overrides, self.path, self.retry_of, self.scheduled_at, self.declared
+            run=run,
+            job=self.job,
+            definition=definition,
+            overrides=self.overrides,
+            path=self.path,
+            retry_of=self.retry_of,
+            scheduled_at=self.scheduled_at,
+            declared=self.declared,
         )
 
     @property

@@ -327,15 +327,15 @@ def _lines(lifetime: _Lifetime, fired: FireTable, to_ms: int, expected: Iterator
             skipped = msgspec.structs.replace(skipped, until=instant, count=skipped.count + 1)
         elif span is not None and span.first <= instant and not fires:
             skipped = AuditLine(
-                lifetime.schedule,
-                lifetime.job,
-                instant,
-                instant,
-                1,
-                InstantOutcome.SKIPPED,
-                0,
-                span.reason,
-                span.detail,
+                schedule=lifetime.schedule,
+                job=lifetime.job,
+                instant=instant,
+                until=instant,
+                count=1,
+                outcome=InstantOutcome.SKIPPED,
+                late_ms=0,
+                reason=span.reason,
+                detail=span.detail,
             )
         elif (
             line := _instant_line(lifetime, instant, fires)

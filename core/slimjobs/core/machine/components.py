@@ -53,7 +53,16 @@ class Components:
         self.journal = journal = Journal(state, raft, self.disk)
         self.supervisor = supervisor = Supervisor(desired_of(state), settings.installation)
         self.reports = reports = MemberReports(raft, outbox, settings)
-        self.members = members = Members(raft, journal, reports, blank, cluster, backup, settings, checks_addresses)
+        self.members = members = Members(
+            raft=raft,
+            journal=journal,
+            reports=reports,
+            blank=blank,
+            cluster=cluster,
+            backup=backup,
+            settings=settings,
+            checks_addresses=checks_addresses,
+        )
         self.ticker = Ticker(raft, members, settings.election_milliseconds)
         self.gate = gate = LevelGate(raft, journal, members, settings)
         self.memory = memory = MemoryGauge(journal, reports, members, settings.limits, settings.name)

@@ -65,7 +65,15 @@ class Machine:
         checks_addresses: bool = False,
     ) -> None:
         self._parts = parts = Components(
-            start, state, writable_bytes, founding_id, settings, blank, cluster, backup, checks_addresses
+            start=start,
+            state=state,
+            writable_bytes=writable_bytes,
+            founding_id=founding_id,
+            settings=settings,
+            blank=blank,
+            cluster=cluster,
+            backup=backup,
+            checks_addresses=checks_addresses,
         )
         self._raft, self._journal, self._members = parts.raft, parts.journal, parts.members
         self._dispatcher, self._problems = parts.dispatcher, parts.problems
@@ -230,15 +238,15 @@ class Machine:
         archived = archived_through(self._journal.state)
         lag = 0 if archived is None else max(0, self._journal.index_to_archive - archived)
         return RaftStatus(
-            raft.term,
-            self.is_leader,
-            bool(raft.leader),
-            raft.last_index,
-            raft.commit,
-            applied_index,
-            voters,
-            archived,
-            lag,
+            term=raft.term,
+            is_leader=self.is_leader,
+            knows_leader=bool(raft.leader),
+            last_index=raft.last_index,
+            commit_index=raft.commit,
+            applied_index=applied_index,
+            voters=voters,
+            archived_index=archived,
+            archive_lag=lag,
         )
 
     @property

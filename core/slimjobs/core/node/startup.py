@@ -131,7 +131,15 @@ def _open(
     cluster = cluster_in_log(storage) or state.cluster
     checks = _log_enables_address_check(storage)
     machine = Machine(
-        start, state, storage.writable_bytes, secrets.token_hex(8), settings, storage.is_blank, cluster, backup, checks
+        start=start,
+        state=state,
+        writable_bytes=storage.writable_bytes,
+        founding_id=secrets.token_hex(8),
+        settings=settings,
+        blank=storage.is_blank,
+        cluster=cluster,
+        backup=backup,
+        checks_addresses=checks,
     )
     return OpenedNode(storage, machine)
 

@@ -72,36 +72,36 @@ def _parse_types(text: str) -> frozenset[str] | None:
 
 
 FROM: Final[Parameter[Cursor | None]] = Parameter(
-    "from",
-    "query",
-    {"type": "string", "pattern": CURSOR},
-    "7",
-    "`Index` of the first event, or only its part before the dot. By default the oldest event; for a live stream the "
+    name="from",
+    location="query",
+    schema={"type": "string", "pattern": CURSOR},
+    example="7",
+    description="`Index` of the first event, or only its part before the dot. By default the oldest event; for a live stream the "
     "next new one.",
-    parse_cursor,
-    None,
-    "an index such as 7, or that of an event such as 7.0",
+    parse=parse_cursor,
+    default=None,
+    expected="an index such as 7, or that of an event such as 7.0",
 )
 JOB_FILTER: Final = job_filter("Only events of this job.")
 TYPE_FILTER: Final[Parameter[frozenset[str] | None]] = Parameter(
-    "type",
-    "query",
-    {"type": "string", "pattern": f"^{_TYPE_PATTERN}(,{_TYPE_PATTERN})*$"},
-    "RunFailed,OutputKept",
-    "Only events of these types, separated by commas.",
-    _parse_types,
-    None,
-    f"one or more of {', '.join(_TYPES.values())}, separated by commas",
+    name="type",
+    location="query",
+    schema={"type": "string", "pattern": f"^{_TYPE_PATTERN}(,{_TYPE_PATTERN})*$"},
+    example="RunFailed,OutputKept",
+    description="Only events of these types, separated by commas.",
+    parse=_parse_types,
+    default=None,
+    expected=f"one or more of {', '.join(_TYPES.values())}, separated by commas",
 )
 RUN_FILTER: Final[Parameter[RunId | None]] = Parameter(
-    "run",
-    "query",
-    {"type": "string", "pattern": ID},
-    examples.ID,
-    "Only events of the run with this id.",
-    parse_run_id,
-    None,
-    "the id of a run: 16 characters of a-z and 2-7",
+    name="run",
+    location="query",
+    schema={"type": "string", "pattern": ID},
+    example=examples.ID,
+    description="Only events of the run with this id.",
+    parse=parse_run_id,
+    default=None,
+    expected="the id of a run: 16 characters of a-z and 2-7",
 )
 SINCE: Final = instant("since", "Only events from this time on. A live stream begins there.")
 UNTIL: Final = instant("until", "Only events before this time. Not for a live stream.")

@@ -105,7 +105,26 @@ EVENT: Final = (
     f'{{"Index":"7.0","At":{AT},"Cause":"external","Type":"RunEnqueued","Job":"fibonacci","Id":"{ID}","Definition":2}}'
 )
 CLUSTER: Final = ClusterJson(
-    "c1", "a", 3, [MemberRow("a", "a.jobs:3262", MemberRole.LEADER, True, 7, 7, 0, 0, "0.1.0", 5, "c0ffee")], "a", 2
+    "c1",
+    "a",
+    3,
+    [
+        MemberRow(
+            name="a",
+            address="a.jobs:3262",
+            role=MemberRole.LEADER,
+            voter=True,
+            index=7,
+            commit_index=7,
+            lag_entries=0,
+            last_contact_ms=0,
+            version="0.1.0",
+            checkpoint_index=5,
+            checkpoint_hash="c0ffee",
+        )
+    ],
+    "a",
+    2,
 )
 CALLER: Final = CallerJson(ActorKind.INTERNAL, "10.0.0.7", "4021c562-38", user="alice")
 PAST_RUN: Final = HistoryRunJson(
@@ -139,16 +158,24 @@ PAST_DETAIL: Final = HistoryRunDetailJson(
     log_events=[{"Index": "7.0", "At": AT, "Type": TYPE_NAMES[RunEnqueued], "Job": "fibonacci", "Id": ID}],
 )
 STATS: Final = StatsJson(
-    "fibonacci",
-    AT,
-    AT + 3_600_000,
-    58,
-    2,
-    0,
-    PercentilesJson(2, 500, 900, 900),
-    PercentilesJson(2500, 3100, 4000, 4000),
+    job="fibonacci",
+    from_ms=AT,
+    to_ms=AT + 3_600_000,
+    succeeded=58,
+    failed=2,
+    deleted=0,
+    wait_milliseconds=PercentilesJson(2, 500, 900, 900),
+    run_milliseconds=PercentilesJson(2500, 3100, 4000, 4000),
 )
 CHANGE: Final = ChangeJson(
-    7, AT, ChangeTopic.SCHEDULE, ID, "fibonacci", "Paused", CALLER, [FieldChangeJson("Paused", False, True)], False
+    index=7,
+    at=AT,
+    kind=ChangeTopic.SCHEDULE,
+    name=ID,
+    job="fibonacci",
+    action="Paused",
+    caller=CALLER,
+    fields=[FieldChangeJson("Paused", False, True)],
+    partial=False,
 )
 BACKUP: Final = BackupHead(1, "c1", 7, AT, checksum([]), [])

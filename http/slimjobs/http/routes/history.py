@@ -96,7 +96,16 @@ def _text(name: str, example: str, description: str) -> Parameter[str | None]:
 
     schema = {"type": "string", "pattern": "^[^\\u0000]+$", "maxLength": MAX_TEXT_CHARACTERS}
     expected = f"a text of 1 to {MAX_TEXT_CHARACTERS} characters without NUL"
-    return Parameter(name, "query", schema, example, description, parse, None, expected)
+    return Parameter(
+        name=name,
+        location="query",
+        schema=schema,
+        example=example,
+        description=description,
+        parse=parse,
+        default=None,
+        expected=expected,
+    )
 
 
 def _parse_ids(text: str) -> tuple[RunId, ...] | None:
@@ -120,44 +129,44 @@ CALLER: Final = _text(
 )
 KIND: Final = one_of("kind", list(ChangeTopic), "Definition", "Only changes of this kind.")
 STATUSES: Final[Parameter[tuple[HistoryStatus, ...]]] = Parameter(
-    "status",
-    "query",
-    {"type": "string", "pattern": "^({0})(,({0}))*$".format("|".join(HistoryStatus))},
-    "Failed,Deleted",
-    "Only runs with one of these statuses.",
-    parse_statuses,
-    (),
-    STATUS_FORMS,
+    name="status",
+    location="query",
+    schema={"type": "string", "pattern": "^({0})(,({0}))*$".format("|".join(HistoryStatus))},
+    example="Failed,Deleted",
+    description="Only runs with one of these statuses.",
+    parse=parse_statuses,
+    default=(),
+    expected=STATUS_FORMS,
 )
 SCHEDULE: Final[Parameter[ScheduleId | None]] = Parameter(
-    "schedule",
-    "query",
-    {"type": "string", "pattern": ID},
-    examples.ID,
-    "Only runs of this schedule.",
-    lambda text: None if (parsed := parse_run_id(text)) is None else ScheduleId(parsed),
-    None,
-    "the id of a schedule, 16 characters of a-z and 2-7",
+    name="schedule",
+    location="query",
+    schema={"type": "string", "pattern": ID},
+    example=examples.ID,
+    description="Only runs of this schedule.",
+    parse=lambda text: None if (parsed := parse_run_id(text)) is None else ScheduleId(parsed),
+    default=None,
+    expected="the id of a schedule, 16 characters of a-z and 2-7",
 )
 STEP: Final[Parameter[int]] = Parameter(
-    "step",
-    "query",
-    {"type": "string", "format": "duration", "default": "1h"},
-    "1d",
-    "Length of a step, such as `5m`, `1h` or `1d`, or in seconds; at most 366 days.",
-    lambda text: ms if (ms := parse_duration(text)) is not None and ms <= MAX_STEP_MS else None,
-    HOUR_MS,
-    f"{DURATION_FORMS}, from 1s to 366d",
+    name="step",
+    location="query",
+    schema={"type": "string", "format": "duration", "default": "1h"},
+    example="1d",
+    description="Length of a step, such as `5m`, `1h` or `1d`, or in seconds; at most 366 days.",
+    parse=lambda text: ms if (ms := parse_duration(text)) is not None and ms <= MAX_STEP_MS else None,
+    default=HOUR_MS,
+    expected=f"{DURATION_FORMS}, from 1s to 366d",
 )
 IDS: Final[Parameter[tuple[RunId, ...]]] = Parameter(
-    "id",
-    "query",
-    {"type": "string", "pattern": f"^[a-z2-7]{{16}}(,[a-z2-7]{{16}}){{0,{MAX_IDS - 1}}}$"},
-    examples.ID,
-    f"Only the runs with these ids, at most {MAX_IDS}.",
-    _parse_ids,
-    (),
-    f"1 to {MAX_IDS} ids with commas, each 16 characters of a-z and 2-7",
+    name="id",
+    location="query",
+    schema={"type": "string", "pattern": f"^[a-z2-7]{{16}}(,[a-z2-7]{{16}}){{0,{MAX_IDS - 1}}}$"},
+    example=examples.ID,
+    description=f"Only the runs with these ids, at most {MAX_IDS}.",
+    parse=_parse_ids,
+    default=(),
+    expected=f"1 to {MAX_IDS} ids with commas, each 16 characters of a-z and 2-7",
 )
 RUN_FILTERS: Final = (
     JOB_FILTER,

@@ -120,7 +120,14 @@ def integer(
         {} if default is None else {"default": default}
     )
     return Parameter(
-        name, "query", schema, example, description, parse, default, f"a whole number from {minimum} to {maximum}"
+        name=name,
+        location="query",
+        schema=schema,
+        example=example,
+        description=description,
+        parse=parse,
+        default=default,
+        expected=f"a whole number from {minimum} to {maximum}",
     )
 
 
@@ -130,19 +137,44 @@ def one_of(name: str, values: Sequence[_T], example: str, description: str) -> P
     by_text = {text.lower(): value for text, value in zip(texts, values, strict=True)}
     schema, expected = {"type": "string", "enum": texts}, f"one of {', '.join(texts)}"
     return Parameter(
-        name, "query", schema, example, description, lambda text: by_text.get(text.lower()), None, expected
+        name=name,
+        location="query",
+        schema=schema,
+        example=example,
+        description=description,
+        parse=lambda text: by_text.get(text.lower()),
+        default=None,
+        expected=expected,
     )
 
 
 def switch(name: str, description: str) -> Parameter[bool]:
     """On or off; the bare name means on."""
     schema = {"type": "boolean", "default": False}
-    return Parameter(name, "query", schema, False, description, _parse_switch, False, "true or false")
+    return Parameter(
+        name=name,
+        location="query",
+        schema=schema,
+        example=False,
+        description=description,
+        parse=_parse_switch,
+        default=False,
+        expected="true or false",
+    )
 
 
 def boolean_filter(name: str, description: str) -> Parameter[bool | None]:
     """A filter with three states: true, false, or None if it is absent and so excludes nothing."""
-    return Parameter(name, "query", {"type": "boolean"}, True, description, _parse_switch, None, "true or false")
+    return Parameter(
+        name=name,
+        location="query",
+        schema={"type": "boolean"},
+        example=True,
+        description=description,
+        parse=_parse_switch,
+        default=None,
+        expected="true or false",
+    )
 
 
 def _parse_switch(text: str) -> bool | None:
@@ -152,14 +184,32 @@ def _parse_switch(text: str) -> bool | None:
 def instant(name: str, description: str) -> Parameter[int | None]:
     """A time in ISO 8601 or Unix ms, as Unix ms."""
     schema, description = {"type": "string", "format": "instant"}, f"{description} ISO 8601 or Unix ms."
-    return Parameter(name, "query", schema, "2026-03-01T02:00Z", description, parse_time, None, TIME_FORMS)
+    return Parameter(
+        name=name,
+        location="query",
+        schema=schema,
+        example="2026-03-01T02:00Z",
+        description=description,
+        parse=parse_time,
+        default=None,
+        expected=TIME_FORMS,
+    )
 
 
 def job_filter(description: str) -> Parameter[str | None]:
     """The query parameter `job`."""
     schema = {"type": "string", "pattern": JOB_NAME}
     expected = f"the name of a job: 1 to {MAX_JOB_NAME} characters of a-z, 0-9, '-', '_' and '.'"
-    return Parameter("job", "query", schema, "fibonacci", description, job_name, None, expected)
+    return Parameter(
+        name="job",
+        location="query",
+        schema=schema,
+        example="fibonacci",
+        description=description,
+        parse=job_name,
+        default=None,
+        expected=expected,
+    )
 
 
 JOB: Final = msgspec.structs.replace(
@@ -183,14 +233,14 @@ KEY: Final[Parameter[bytes | None]] = Parameter(
     None,
 )
 STALE: Final[Parameter[bool]] = Parameter(
-    "consistency",
-    "query",
-    {"type": "string", "enum": ["linearizable", "stale"], "default": "linearizable"},
-    "stale",
-    "`stale` reads from this node's own state, without asking the leader.",
-    lambda text: {"linearizable": False, "stale": True}.get(text.lower()),
-    False,
-    "linearizable or stale",
+    name="consistency",
+    location="query",
+    schema={"type": "string", "enum": ["linearizable", "stale"], "default": "linearizable"},
+    example="stale",
+    description="`stale` reads from this node's own state, without asking the leader.",
+    parse=lambda text: {"linearizable": False, "stale": True}.get(text.lower()),
+    default=False,
+    expected="linearizable or stale",
 )
 CONTINUE: Final[Parameter[str]] = Parameter(
     "continue",

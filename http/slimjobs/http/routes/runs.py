@@ -62,14 +62,14 @@ _DECIMAL: Final = re.compile(r"[0-9]{1,20}(\.[0-9]{1,20})?([eE][+-]?[0-9]{1,3})?
 STATUS: Final = one_of("status", list(RunStatus), "Queued", "Only runs with this status.")
 LIMIT: Final = integer("limit", 1, MAX_ROWS, MAX_ROWS, 100, "Maximum number of runs; `Link` has the next page.")
 WAIT: Final[Parameter[float]] = Parameter(
-    "wait",
-    "query",
-    {"type": "number", "minimum": 0, "maximum": MAX_WAIT_SECONDS, "default": 0},
-    0.05,
-    "Wait up to this many seconds for the next change of status.",
-    lambda text: float(text) if _DECIMAL.fullmatch(text) and float(text) <= MAX_WAIT_SECONDS else None,
-    0.0,
-    f"a number of seconds from 0 to {MAX_WAIT_SECONDS:g}",
+    name="wait",
+    location="query",
+    schema={"type": "number", "minimum": 0, "maximum": MAX_WAIT_SECONDS, "default": 0},
+    example=0.05,
+    description="Wait up to this many seconds for the next change of status.",
+    parse=lambda text: float(text) if _DECIMAL.fullmatch(text) and float(text) <= MAX_WAIT_SECONDS else None,
+    default=0.0,
+    expected=f"a number of seconds from 0 to {MAX_WAIT_SECONDS:g}",
 )
 FOLLOW: Final = switch("follow", "Stream new output until the attempt ends.")
 TAIL: Final = integer("tail", 0, 1_000_000, None, 100, "Only this many of the last lines.")

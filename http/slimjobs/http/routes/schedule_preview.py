@@ -31,14 +31,14 @@ EXPRESSION: Final[Parameter[str]] = Parameter(
     required=True,
 )
 TIME_ZONE: Final[Parameter[str | None]] = Parameter(
-    "timeZone",
-    "query",
-    {"type": "string", "format": "time-zone"},
-    "Europe/Paris",
-    "An IANA time zone; by default that of `SlimFaas__JobDefaultTimeZone`.",
-    lambda text: text if len(text) <= MAX_ZONE_CHARACTERS else None,
-    None,
-    "an IANA time zone such as Europe/Paris",
+    name="timeZone",
+    location="query",
+    schema={"type": "string", "format": "time-zone"},
+    example="Europe/Paris",
+    description="An IANA time zone; by default that of `SlimFaas__JobDefaultTimeZone`.",
+    parse=lambda text: text if len(text) <= MAX_ZONE_CHARACTERS else None,
+    default=None,
+    expected="an IANA time zone such as Europe/Paris",
 )
 COUNT: Final = integer("count", 1, 20, 5, 5, "The number of instants.")
 AFTER: Final = instant("from", "Only instants after this time; by default now.")

@@ -60,7 +60,18 @@ class SlimFaasJobJson(msgspec.Struct, frozen=True, rename="pascal"):
     queue_length: int
 
 
-_EXAMPLE: Final = SlimFaasJobJson("fibonacci", Visibility.PUBLIC, "fibonacci:1", (), 2, None, (), (), (), 0)
+_EXAMPLE: Final = SlimFaasJobJson(
+    name="fibonacci",
+    visibility=Visibility.PUBLIC,
+    image="fibonacci:1",
+    images_whitelist=(),
+    number_parallel_job=2,
+    resources=None,
+    depends_on=(),
+    schedules=(),
+    running_jobs=(),
+    queue_length=0,
+)
 
 
 @group.add(

@@ -94,18 +94,18 @@ def gauges_of(state: State, *, internal: bool, problems: int) -> Gauges:
         rows[row_names[name if name in by_name else OTHERS]].schedules += count
     limited = ((queue.order.length, queue.max_queued) for queue in state.queues.values() if queue.max_queued)
     return Gauges(
-        tuple(row for name, row in rows.items() if name != OTHERS or row.slots or row.counters.accepted),
-        len(state.queued),
-        state.queued_bytes,
-        max(limited, key=lambda each: each[0] / each[1], default=(0, 0)),
-        len(state.keys),
-        max((len(queue.finished) for queue in state.queues.values()), default=0),
-        len(state.schedules.by_id),
-        state.schedules.override_bytes,
-        max(schedules.values(), default=0),
-        problems,
-        None if state.level == FIRST_LEVEL else max(state.keys.counts(state.at).values(), default=0),
-        webhook_gauges(state, internal=internal),
+        definitions=tuple(row for name, row in rows.items() if name != OTHERS or row.slots or row.counters.accepted),
+        queued_jobs=len(state.queued),
+        queued_bytes=state.queued_bytes,
+        most_queued=max(limited, key=lambda each: each[0] / each[1], default=(0, 0)),
+        idempotency_keys=len(state.keys),
+        finished_jobs=max((len(queue.finished) for queue in state.queues.values()), default=0),
+        schedules=len(state.schedules.by_id),
+        schedule_bytes=state.schedules.override_bytes,
+        most_schedules=max(schedules.values(), default=0),
+        problems=problems,
+        most_keys=None if state.level == FIRST_LEVEL else max(state.keys.counts(state.at).values(), default=0),
+        webhooks=webhook_gauges(state, internal=internal),
     )
 
 

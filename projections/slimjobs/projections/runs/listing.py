@@ -197,15 +197,15 @@ def queued_row(state: State, run: RunId, estimates: StartEstimates | None = None
 def admitted_row(run: Run) -> RunRow:
     """The row of a run that has left its queue."""
     return RunRow(
-        run_id_text(run.run),
-        job_object_name(run.job, run.run),
-        run.status,
-        -1,
-        run.enqueued_at,
-        run.admitted_at,
-        run.ended_at,
-        run.reason,
-        run.attempt,
+        id=run_id_text(run.run),
+        name=job_object_name(run.job, run.run),
+        status=run.status,
+        position_in_queue=-1,
+        in_queue_timestamp=run.enqueued_at,
+        start_timestamp=run.admitted_at,
+        finish_timestamp=run.ended_at,
+        reason=run.reason,
+        attempts=run.attempt,
         priority=or_unset(run.overrides.priority),
         not_before_timestamp=or_unset(run.overrides.not_before),
         retry_of=msgspec.UNSET if run.retry_of is None else run_id_text(run.retry_of),
@@ -340,14 +340,16 @@ def _status_of_definition(
     finished = (unpack_finished(state.finished[run]) for run in reversed(queue.finished))
     ended = next((run for run in finished if _is_shown(state, run, internal)), None)
     return DefinitionStatus(
-        version.name,
-        version.source,
-        version.definition,
-        queue.order.length - count_runs(queue, hidden),
-        len(holders),
-        tuple(queued_row(state, run, estimates) for run in waiting if is_visible(unpack_queued(state.queued[run]).job)),
-        tuple(admitted_row(run) for run in islice(active, rows) if is_visible(run.job)),
-        tuple(map(schedule_row, islice(schedules, MAX_STATUS_ROWS))),
+        name=version.name,
+        source=version.source,
+        definition=version.definition,
+        queued=queue.order.length - count_runs(queue, hidden),
+        occupied=len(holders),
+        queue=tuple(
+            queued_row(state, run, estimates) for run in waiting if is_visible(unpack_queued(state.queued[run]).job)
+        ),
+        active=tuple(admitted_row(run) for run in islice(active, rows) if is_visible(run.job)),
+        schedules=tuple(map(schedule_row, islice(schedules, MAX_STATUS_ROWS))),
         is_removed=version.name not in state.current,
         pause=state.restrictions.pauses.get(version.name),
         limit=state.restrictions.limits.get(version.name),

@@ -167,7 +167,17 @@ class PartManifest(msgspec.Struct, frozen=True):
                 index, last_leaf, gap = own.last, b"", own if self.index else None
         fingerprints = b"".join([leaf[:FINGERPRINT_BYTES] for leaf in leaves])
         subtrees = tuple(tree.subtrees)
-        return PartManifest(origin, self.part + 1, "", tree.size, subtrees, index, last_leaf, gap, fingerprints)
+        return PartManifest(
+            origin=origin,
+            part=self.part + 1,
+            sha256="",
+            size=tree.size,
+            subtrees=subtrees,
+            index=index,
+            last_leaf=last_leaf,
+            gap=gap,
+            fingerprints=fingerprints,
+        )
 
     def of_file(self, content: bytes) -> PartManifest:
         return msgspec.structs.replace(self, sha256=hashlib.sha256(content).hexdigest())

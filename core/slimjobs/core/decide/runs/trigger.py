@@ -270,14 +270,14 @@ def _enqueue(state: State, resolved: ResolvedRequest, observed: Collection[str],
     for requested, version in resolved:
         events.append(
             RunEnqueued(
-                requested.run,
-                requested.job,
-                version.number,
-                requested.overrides,
-                requested.path,
-                requested.retry_of,
-                requested.scheduled_at,
-                requested.declared,
+                run=requested.run,
+                job=requested.job,
+                definition=version.number,
+                overrides=requested.overrides,
+                path=requested.path,
+                retry_of=requested.retry_of,
+                scheduled_at=requested.scheduled_at,
+                declared=requested.declared,
             )
         )
         if (not_before := requested.overrides.not_before) is not None:

@@ -80,7 +80,18 @@ def decide_due(
         last = timetable.latest(latest - 1, first)
         reason, detail = _late_reason(last, context), "a later scheduled time fires instead"
         count = timetable.count(first, last)
-        missed = (ScheduleSkipped(schedule.schedule, first, last, count, reason, latest, detail, schedule.job),)
+        missed = (
+            ScheduleSkipped(
+                schedule=schedule.schedule,
+                first=first,
+                last=last,
+                count=count,
+                reason=reason,
+                next_due=latest,
+                detail=detail,
+                job=schedule.job,
+            ),
+        )
     requested = _run_request(schedule, latest, context)
     return missed + _fire(schedule, latest, next_instant(timetable, context.at), requested, decide_run, replaced)
 
@@ -115,7 +126,18 @@ def _fire(
 ) -> tuple[Event, ...]:
     def skipped(reason: SkipReason, detail: str) -> tuple[Event, ...]:
         short = detail[:MAX_DETAIL_LENGTH]
-        return (ScheduleSkipped(schedule.schedule, instant, instant, 1, reason, next_due, short, schedule.job),)
+        return (
+            ScheduleSkipped(
+                schedule=schedule.schedule,
+                first=instant,
+                last=instant,
+                count=1,
+                reason=reason,
+                next_due=next_due,
+                detail=short,
+                job=schedule.job,
+            ),
+        )
 
     if schedule.plan.concurrency is ConcurrencyPolicy.FORBID and schedule.unfinished:
         return skipped(SkipReason.OVERLAP, f"the run {run_id_text(schedule.unfinished[0])} is still active")

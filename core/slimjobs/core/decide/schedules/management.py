@@ -310,7 +310,16 @@ def skip(schedule: Schedule, timetable: Timetable, at: int, reason: SkipReason, 
     last = timetable.latest(at, first)
     count = timetable.count(first, last)
     next_due = next_instant(timetable, at)
-    return ScheduleSkipped(schedule.schedule, first, last, count, reason, next_due, detail, schedule.job)
+    return ScheduleSkipped(
+        schedule=schedule.schedule,
+        first=first,
+        last=last,
+        count=count,
+        reason=reason,
+        next_due=next_due,
+        detail=detail,
+        job=schedule.job,
+    )
 
 
 def run_id_for_instant(cluster: str, schedule: ScheduleId, instant: int, clock_resets: int = 0) -> RunId:

@@ -84,4 +84,13 @@ def skip_until_restore(schedule: ScheduleId, job: str, timetable: Timetable, due
     """The event that skips the instants from `due` up to a restore at the time `at`."""
     last = timetable.latest(at, due)
     count, next_due = timetable.count(due, last), next_instant(timetable, at)
-    return ScheduleSkipped(schedule, due, last, count, SkipReason.NO_LEADER, next_due, SKIP_DETAIL, job)
+    return ScheduleSkipped(
+        schedule=schedule,
+        first=due,
+        last=last,
+        count=count,
+        reason=SkipReason.NO_LEADER,
+        next_due=next_due,
+        detail=SKIP_DETAIL,
+        job=job,
+    )

@@ -96,13 +96,23 @@ class MemberReports:
             return
         self._reported_to = leader
         self._next_report_ns = now.monotonic_ns + self._settings.election_milliseconds * 100_000
-        version = self._settings.version
-        me, to, last_index, commit = raft.id, raft.leader, raft.last_index, raft.commit
         report = MemberReport(
-            me, to, now.wall_ms, last_index, commit, *checkpoint, level, version, raft.term, is_full, free_memory
+            sender=raft.id,
+            to=raft.leader,
+            wall_ms=now.wall_ms,
+            last_index=raft.last_index,
+            commit=raft.commit,
+            checkpoint=checkpoint.at,
+            digest=checkpoint.digest,
+            level=level,
+            version=self._settings.version,
+            term=raft.term,
+            is_full=is_full,
+            free_memory=free_memory,
+            dropped=self.log_start.dropped,
+            drop_reason=self.log_start.reason,
+            history=self.history,
         )
-        dropped, reason = self.log_start.dropped, self.log_start.reason
-        report = msgspec.structs.replace(report, dropped=dropped, drop_reason=reason, history=self.history)
         self._outbox.messages.append(report)
 
     @property

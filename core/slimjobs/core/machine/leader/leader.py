@@ -102,14 +102,14 @@ class Leader:
         self._queries = queries
         follow_ups = FollowUpRecorder(journal, memory, settings)
         self._reconciler = RunReconciler(
-            journal,
-            supervisor,
-            responses,
-            problems,
-            memory,
-            follow_ups,
-            outbox,
-            settings,
+            journal=journal,
+            supervisor=supervisor,
+            responses=responses,
+            problems=problems,
+            memory=memory,
+            follow_ups=follow_ups,
+            outbox=outbox,
+            settings=settings,
         )
         self._scheduler = Scheduler(journal, timetables, memory, settings)
         self.services = ServiceTracker(journal, outbox, settings.owns_services)

@@ -194,7 +194,16 @@ def lookup_in(journal: Journal, service_variables: Variables) -> RunLookup:
         name = job_object_name(active.job, run)
         context = run_context(active.job, active.scheduled_at, service_variables)
         chosen = Overrides() if active.declared else active.overrides
-        return Job(name, state.cluster, run, active.job, active.path, definition, chosen, context)
+        return Job(
+            name=name,
+            cluster=state.cluster,
+            run=run,
+            job=active.job,
+            path=active.path,
+            definition=definition,
+            chosen=chosen,
+            context=context,
+        )
 
     def ttl(run: RunId) -> int | None:
         state = journal.state

@@ -176,7 +176,16 @@ class Forwarder:
         cause = "" if isinstance(request.message, QueryRequest) else request.message.cause
         node, term = self._outbox.node, self._raft.term
         self._outbox.messages.append(
-            ForwardedRequest(node, leader, number, request.payload, cause, term, self._session, request.actor)
+            ForwardedRequest(
+                sender=node,
+                to=leader,
+                token=number,
+                payload=request.payload,
+                cause=cause,
+                term=term,
+                session=self._session,
+                actor=request.actor,
+            )
         )
 
     def requeue_all(self) -> None:

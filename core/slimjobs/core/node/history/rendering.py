@@ -385,14 +385,14 @@ def _caller_json(actor: Actor | None, cause: str) -> CallerJson | None:
         kind = kind_of_cause(cause)
         return None if kind is None else CallerJson(kind, schedule=cause.partition(" ")[2] or None)
     return CallerJson(
-        actor.kind,
-        actor.address or None,
-        actor.request_id or None,
-        actor.pod or None,
-        actor.service_account or None,
-        actor.user or None,
-        actor.name or None,
-        actor.node or None,
-        None if actor.schedule is None else schedule_id_text(actor.schedule),
-        actor.instant,
+        kind=actor.kind,
+        address=actor.address or None,
+        request_id=actor.request_id or None,
+        pod=actor.pod or None,
+        service_account=actor.service_account or None,
+        user=actor.user or None,
+        name=actor.name or None,
+        node=actor.node or None,
+        schedule=None if actor.schedule is None else schedule_id_text(actor.schedule),
+        instant=actor.instant,
     )

@@ -46,7 +46,16 @@ def load_endpoint(webhook: Webhook) -> Endpoint:
     target = (url.path or "/") + (url.query and f"?{url.query}")
     is_tls = url.scheme == "https"
     port = url.port or (443 if is_tls else 80)
-    return Endpoint(is_tls, url.hostname or "", port, authority, target, authorization, keys, webhook.format)
+    return Endpoint(
+        is_tls=is_tls,
+        host=url.hostname or "",
+        port=port,
+        authority=authority,
+        target=target,
+        authorization=authorization,
+        keys=keys,
+        format=webhook.format,
+    )
 
 
 # Not even the name of the file or variable is quoted: it may be the credential itself, under the wrong key.

@@ -11,24 +11,10 @@ from typing import Any, Final
 import pytest
 import trio
 
+from slimjobs.core import ports
 from slimjobs.core.orchestrators.kubernetes.access import find_access
 from slimjobs.core.orchestrators.kubernetes.api import open_api
 from slimjobs.core.orchestrators.kubernetes.discovery import KubernetesDiscovery, open_discovery
-from slimjobs.core.ports import (
-    Accepted,
-    DefinitionsFound,
-    DiscoveryEvent,
-    DiscoveryUnavailable,
-    FoundDefinition,
-    Missing,
-    ObservedService,
-    Scale,
-    Scaling,
-    ServiceChanged,
-    ServicesListed,
-    ServiceVanished,
-    Unavailable,
-)
 from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
 from tests.core.orchestrators.kubernetes.support.cron_jobs import FIBONACCI
@@ -46,7 +32,7 @@ class DiscoveryWorld:
         self.discovery = discovery
         self._events = discovery.watch()
 
-    async def until(self, holds: Callable[[DiscoveryEvent], bool]) -> DiscoveryEvent:
+    async def until(self, holds: Callable[[ports.DiscoveryEvent], bool]) -> ports.DiscoveryEvent:
         """The next observation for which this holds."""
         with trio.fail_after(SECONDS):
             async for event in self._events:
@@ -54,16 +40,18 @@ class DiscoveryWorld:
                     return event
         raise AssertionError("the watch must not end")
 
-    async def definition(self, holds: Callable[[FoundDefinition], bool]) -> FoundDefinition:
+    async def definition(self, holds: Callable[[ports.FoundDefinition], bool]) -> ports.FoundDefinition:
         """The next definition for which this holds."""
-        event = await self.until(lambda event: isinstance(event, DefinitionsFound) and any(map(holds, event.found)))
-        assert isinstance(event, DefinitionsFound)
+        event = await self.until(
+            lambda event: isinstance(event, ports.DefinitionsFound) and any(map(holds, event.found))
+        )
+        assert isinstance(event, ports.DefinitionsFound)
         return next(filter(holds, event.found))
 
-    async def service(self, holds: Callable[[ObservedService], bool]) -> ObservedService:
+    async def service(self, holds: Callable[[ports.ObservedService], bool]) -> ports.ObservedService:
         """The next state of a service for which this holds."""
-        event = await self.until(lambda event: isinstance(event, ServiceChanged) and holds(event.service))
-        assert isinstance(event, ServiceChanged)
+        event = await self.until(lambda event: isinstance(event, ports.ServiceChanged) and holds(event.service))
+        assert isinstance(event, ports.ServiceChanged)
         return event.service
 
     def path(self, kind: str, name: str = "") -> str:
@@ -114,7 +102,7 @@ def workload(name: str, replicas: int, **annotations: str) -> dict[str, Any]:
 
 async def test_cron_job_lifecycle_is_observed(plane: ControlPlane, namespace: str) -> None:
     async with watching(plane, namespace) as world:
-        assert await world.until(lambda event: isinstance(event, DefinitionsFound)) == DefinitionsFound(())
+        assert await world.until(lambda event: isinstance(event, ports.DefinitionsFound)) == ports.DefinitionsFound(())
         world.put("cronjobs", cron_job(namespace))
         found = await world.definition(lambda found: found.name == "fibonacci5")
         assert found.problems == ()
@@ -133,7 +121,7 @@ async def test_cron_job_lifecycle_is_observed(plane: ControlPlane, namespace: st
         [problem] = (await world.definition(lambda found: found.definition is None)).problems
         assert problem.startswith("spec.suspend: ")
         world.remove("cronjobs", "fibonacci5")
-        await world.until(lambda event: event == DefinitionsFound(()))
+        await world.until(lambda event: event == ports.DefinitionsFound(()))
 
 
 async def test_removed_annotation_removes_definition(plane: ControlPlane, namespace: str) -> None:
@@ -141,32 +129,34 @@ async def test_removed_annotation_removes_definition(plane: ControlPlane, namesp
         world.put("cronjobs", cron_job(namespace))
         await world.definition(lambda found: found.definition is not None)
         world.patch("cronjobs", "fibonacci5", {"metadata": {"annotations": {"SlimFaas/Job": None}}})
-        await world.until(lambda event: event == DefinitionsFound(()))
+        await world.until(lambda event: event == ports.DefinitionsFound(()))
 
 
 async def test_deployment_is_scaled_up_and_down(plane: ControlPlane, namespace: str) -> None:
     async with watching(plane, namespace) as world:
-        await world.until(lambda event: isinstance(event, ServicesListed))
+        await world.until(lambda event: isinstance(event, ports.ServicesListed))
         world.put("deployments", workload("db", 0, Function="true", ReplicasAtStart="2"))
         asleep = await world.service(lambda service: service.reason == "it has no replicas")
-        assert asleep.scaling == Scaling(2, 0, 300)
-        assert await world.discovery.scale(Scale("db", asleep.version, 2)) == Accepted()
+        assert asleep.scaling == ports.Scaling(2, 0, 300)
+        assert await world.discovery.scale(ports.Scale("db", asleep.version, 2)) == ports.Accepted()
         ready = await world.service(lambda service: service.ready)
         assert ready.replicas == 2
-        assert await world.discovery.scale(Scale("db", asleep.version, 0)) == Missing(), "it is of another version now"
+        assert await world.discovery.scale(ports.Scale("db", asleep.version, 0)) == ports.Missing(), (
+            "it is of another version now"
+        )
         outcome = None
-        while outcome != Accepted():
-            outcome = await world.discovery.scale(Scale("db", ready.version, 0))
-            assert outcome in (Accepted(), Missing())
-            if outcome == Missing():
+        while outcome != ports.Accepted():
+            outcome = await world.discovery.scale(ports.Scale("db", ready.version, 0))
+            assert outcome in (ports.Accepted(), ports.Missing())
+            if outcome == ports.Missing():
                 ready = await world.service(lambda service: service.ready)
         await world.service(lambda service: service.replicas == 0 and not service.ready)
-        assert await world.discovery.scale(Scale("nobody", "1", 0)) == Missing()
+        assert await world.discovery.scale(ports.Scale("nobody", "1", 0)) == ports.Missing()
 
 
 async def test_deployment_hides_stateful_set_of_same_name(plane: ControlPlane, namespace: str) -> None:
     async with watching(plane, namespace) as world:
-        await world.until(lambda event: isinstance(event, ServicesListed))
+        await world.until(lambda event: isinstance(event, ports.ServicesListed))
         stateful_set = workload("db", 1)
         stateful_set["spec"]["serviceName"] = "db"
         world.put("statefulsets", stateful_set)
@@ -175,32 +165,32 @@ async def test_deployment_hides_stateful_set_of_same_name(plane: ControlPlane, n
         await world.service(lambda service: service.replicas == 0)
         world.remove("deployments", "db")
         await world.service(lambda service: service.ready and service.replicas == 1)
-        scaled = await world.discovery.scale(Scale("db", "", 0))
-        assert scaled == Accepted(), "it is the StatefulSet that is scaled"
+        scaled = await world.discovery.scale(ports.Scale("db", "", 0))
+        assert scaled == ports.Accepted(), "it is the StatefulSet that is scaled"
         await world.service(lambda service: service.replicas == 0)
         world.remove("statefulsets", "db")
-        await world.until(lambda event: event == ServiceVanished("db"))
+        await world.until(lambda event: event == ports.ServiceVanished("db"))
 
 
 async def test_discovery_survives_api_server_restart(plane: ControlPlane, namespace: str) -> None:
     async with watching(plane, namespace) as world:
-        await world.until(lambda event: isinstance(event, ServicesListed))
+        await world.until(lambda event: isinstance(event, ports.ServicesListed))
         world.put("deployments", workload("db", 1))
         await world.service(lambda service: service.ready)
         await trio.to_thread.run_sync(plane.components["kube-apiserver"].kill)
         await trio.sleep(7)  # longer than a watch can be resumed
         await trio.to_thread.run_sync(plane.start, "kube-apiserver")
-        await world.until(lambda event: isinstance(event, DiscoveryUnavailable) and event.what == "services")
-        listed = await world.until(lambda event: isinstance(event, ServicesListed))
-        assert isinstance(listed, ServicesListed)
+        await world.until(lambda event: isinstance(event, ports.DiscoveryUnavailable) and event.what == "services")
+        listed = await world.until(lambda event: isinstance(event, ports.ServicesListed))
+        assert isinstance(listed, ports.ServicesListed)
         assert [service.name for service in listed.services] == ["db"]
 
 
 async def test_missing_permission_is_reported(plane: ControlPlane, namespace: str) -> None:
     async with watching(plane, namespace, "outsider") as world:
-        event = await world.until(lambda event: isinstance(event, DiscoveryUnavailable))
-        assert isinstance(event, DiscoveryUnavailable)
+        event = await world.until(lambda event: isinstance(event, ports.DiscoveryUnavailable))
+        assert isinstance(event, ports.DiscoveryUnavailable)
         assert "forbidden" in event.detail
-        outcome = await world.discovery.scale(Scale("db", "1", 1))
-        assert isinstance(outcome, Unavailable)
+        outcome = await world.discovery.scale(ports.Scale("db", "1", 1))
+        assert isinstance(outcome, ports.Unavailable)
         assert "forbidden" in outcome.detail

@@ -11,24 +11,8 @@ import msgspec
 import pytest
 import trio
 
+from slimjobs.core import ports
 from slimjobs.core.orchestrators.kubernetes.objects import MAX_TTL_SECONDS
-from slimjobs.core.ports import (
-    Accepted,
-    AlreadyExists,
-    Create,
-    Delete,
-    Expire,
-    GiveUp,
-    Listed,
-    Missing,
-    OutputMissing,
-    OutputUnavailable,
-    Phase,
-    Rejected,
-    Release,
-    Unavailable,
-    Unobserved,
-)
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, RestartPolicy
 from slimjobs.eventlog.events.runs import run_id_text
 from tests.cluster.control_plane import ControlPlane
@@ -52,21 +36,21 @@ async def world(plane: ControlPlane, tmp_path: Path) -> AsyncIterator[JobsWorld]
 
 async def test_job_is_created_released_and_expired(world: JobsWorld) -> None:
     job = await world.create(shell("echo done"))
-    assert job.phase is Phase.SUSPENDED
-    await world.phase(job, Phase.SUSPENDED)
+    assert job.phase is ports.Phase.SUSPENDED
+    await world.phase(job, ports.Phase.SUSPENDED)
     assert (await world.object(job))["spec"]["ttlSecondsAfterFinished"] == MAX_TTL_SECONDS
     assert await world.pods(job) == []
     for _ in range(2):
-        assert await world.jobs.carry_out(Release(job.run, job.name, job.uid)) == Accepted()
-    ended = await world.phase(job, Phase.SUCCEEDED)
+        assert await world.jobs.carry_out(ports.Release(job.run, job.name, job.uid)) == ports.Accepted()
+    ended = await world.phase(job, ports.Phase.SUCCEEDED)
     (attempt,) = ended.attempts
     assert (attempt.number, attempt.exit_code, attempt.reason) == (1, 0, "Completed")
     assert await world.output(job) == b"done\n"
     for _ in range(2):
-        assert await world.jobs.carry_out(Expire(job.run, job.name, job.uid, 1)) == Accepted()
+        assert await world.jobs.carry_out(ports.Expire(job.run, job.name, job.uid, 1)) == ports.Accepted()
     gone = await world.vanishes(job)
-    assert (gone.phase, gone.attempts) == (Phase.SUCCEEDED, ended.attempts)
-    with pytest.raises(OutputMissing, match=f"{job.name} is gone, and so is its output"):
+    assert (gone.phase, gone.attempts) == (ports.Phase.SUCCEEDED, ended.attempts)
+    with pytest.raises(ports.OutputMissing, match=f"{job.name} is gone, and so is its output"):
         await world.output(job)
 
 
@@ -74,15 +58,15 @@ async def test_run_takes_three_writes_without_polling(world: JobsWorld) -> None:
     await trio.to_thread.run_sync(until, lambda: world.requests["watch", "events"] > 1, "all watches have begun")
     before = world.requests
     job = await world.start(shell("true"))
-    await world.phase(job, Phase.SUCCEEDED)
-    await world.jobs.carry_out(Expire(job.run, job.name, job.uid, 0))
+    await world.phase(job, ports.Phase.SUCCEEDED)
+    await world.jobs.carry_out(ports.Expire(job.run, job.name, job.uid, 0))
     await world.vanishes(job)
     assert world.requests - before == {("create", "jobs"): 1, ("patch", "jobs"): 2}
 
 
 async def test_success_is_reported_before_job_condition(world: JobsWorld) -> None:
     job = await world.start(shell("true"))
-    await world.phase(job, Phase.SUCCEEDED)
+    await world.phase(job, ports.Phase.SUCCEEDED)
     conditions = (await world.object(job))["status"].get("conditions", ())
     assert "Complete" not in {condition["type"] for condition in conditions}
 
@@ -90,38 +74,38 @@ async def test_success_is_reported_before_job_condition(world: JobsWorld) -> Non
 async def test_released_job_has_no_managed_fields(world: JobsWorld) -> None:
     job = await world.create(shell("true"))
     assert (await world.object(job))["metadata"]["managedFields"]
-    assert await world.jobs.carry_out(Release(job.run, job.name, job.uid)) == Accepted()
-    await world.phase(job, Phase.SUCCEEDED)
+    assert await world.jobs.carry_out(ports.Release(job.run, job.name, job.uid)) == ports.Accepted()
+    await world.phase(job, ports.Phase.SUCCEEDED)
     assert "managedFields" not in (await world.object(job))["metadata"]
 
 
 async def test_name_is_taken_once(world: JobsWorld) -> None:
     requested = world.job(shell("true"))
-    first = await world.jobs.carry_out(Create(requested))
-    again = await world.jobs.carry_out(Create(requested))
-    assert isinstance(again, AlreadyExists)
+    first = await world.jobs.carry_out(ports.Create(requested))
+    again = await world.jobs.carry_out(ports.Create(requested))
+    assert isinstance(again, ports.AlreadyExists)
     assert uid_of(again) == uid_of(first)
 
     foreign = world.job(shell("true"))
     template = {"spec": {"restartPolicy": "Never", "containers": [{"name": "a", "image": "a"}]}}
     spec = {"suspend": True, "template": template}
     await world.admin("POST", world.path, {"metadata": {"name": foreign.name}, "spec": spec})
-    assert await world.jobs.carry_out(Create(foreign)) == Unavailable(
+    assert await world.jobs.carry_out(ports.Create(foreign)) == ports.Unavailable(
         f"{foreign.name} already exists and belongs to somebody else"
     )
 
 
 async def test_name_is_taken_until_job_is_gone(world: JobsWorld) -> None:
     requested = world.job(shell("true"))
-    job = job_of(await world.jobs.carry_out(Create(requested)))
+    job = job_of(await world.jobs.carry_out(ports.Create(requested)))
     await add_finalizer(world, f"{world.path}/{job.name}")
-    assert await world.jobs.carry_out(Delete(job.run, job.name, job.uid)) == Accepted()
-    taken = await world.jobs.carry_out(Create(requested))
-    assert isinstance(taken, AlreadyExists)
+    assert await world.jobs.carry_out(ports.Delete(job.run, job.name, job.uid)) == ports.Accepted()
+    taken = await world.jobs.carry_out(ports.Create(requested))
+    assert isinstance(taken, ports.AlreadyExists)
     assert (taken.job.uid, taken.job.ending) == (job.uid, True)
     await remove_finalizers(world, f"{world.path}/{job.name}")
     await world.vanishes(job)
-    assert uid_of(await world.jobs.carry_out(Create(requested))) != job.uid
+    assert uid_of(await world.jobs.carry_out(ports.Create(requested))) != job.uid
 
 
 async def test_container_gets_definition_and_identity(world: JobsWorld) -> None:
@@ -136,7 +120,7 @@ async def test_container_gets_definition_and_identity(world: JobsWorld) -> None:
         pod_template=msgspec.json.encode(template),
     )
     job = await world.start(definition)
-    await world.phase(job, Phase.SUCCEEDED)
+    await world.phase(job, ports.Phase.SUCCEEDED)
     assert await world.output(job) == f"arg 1 hidden {run_id_text(job.run)} a/path\n".encode()
     (pod,) = await world.pods(job)
     (container,) = pod["spec"]["containers"]
@@ -145,19 +129,19 @@ async def test_container_gets_definition_and_identity(world: JobsWorld) -> None:
 
 
 async def test_invalid_job_is_rejected_with_api_message(world: JobsWorld) -> None:
-    no_image = await world.jobs.carry_out(Create(world.job(Definition())))
-    assert isinstance(no_image, Rejected)
+    no_image = await world.jobs.carry_out(ports.Create(world.job(Definition())))
+    assert isinstance(no_image, ports.Rejected)
     assert "spec.template.spec.containers[0].image: Required value" in no_image.detail
-    no_template = await world.jobs.carry_out(Create(world.job(Definition(pod_template=b'{"spec": 1}'))))
-    assert no_template == Rejected("PodTemplate.spec: Expected `object`, got `int`")
+    no_template = await world.jobs.carry_out(ports.Create(world.job(Definition(pod_template=b'{"spec": 1}'))))
+    assert no_template == ports.Rejected("PodTemplate.spec: Expected `object`, got `int`")
     unreadable = Definition(image="a", pod_template=b'{"spec": {"hostNetwork": "no"}}')
-    assert isinstance(await world.jobs.carry_out(Create(world.job(unreadable))), Rejected)
+    assert isinstance(await world.jobs.carry_out(ports.Create(world.job(unreadable))), ports.Rejected)
 
 
 async def test_oversized_job_is_rejected(world: JobsWorld) -> None:
     variables = tuple(EnvironmentVariable(f"V{number}", "x" * 100_000) for number in range(16))
-    too_large = await world.jobs.carry_out(Create(world.job(shell("true", environments=variables))))
-    assert isinstance(too_large, Rejected)
+    too_large = await world.jobs.carry_out(ports.Create(world.job(shell("true", environments=variables))))
+    assert isinstance(too_large, ports.Rejected)
     assert too_large.detail.startswith("its Job is too large: it has 1564 KiB, and Kubernetes allows 1536 KiB")
 
 
@@ -168,12 +152,12 @@ async def test_effects_require_matching_uid(world: JobsWorld) -> None:
     job = await world.create(shell("true"))
     for name, uid in ((job.name, NO_UID), ("nothing-of-this-name", job.uid)):
         for effect in (
-            Release(job.run, name, uid),
-            Expire(job.run, name, uid, 1),
-            GiveUp(job.run, name, uid),
-            Delete(job.run, name, uid),
+            ports.Release(job.run, name, uid),
+            ports.Expire(job.run, name, uid, 1),
+            ports.GiveUp(job.run, name, uid),
+            ports.Delete(job.run, name, uid),
         ):
-            assert await world.jobs.carry_out(effect) == Missing(), effect
+            assert await world.jobs.carry_out(effect) == ports.Missing(), effect
     spec = (await world.object(job))["spec"]
     assert spec["suspend"] is True
     assert spec["ttlSecondsAfterFinished"] == MAX_TTL_SECONDS
@@ -183,13 +167,13 @@ async def test_effects_require_matching_uid(world: JobsWorld) -> None:
 async def test_release_after_delete_starts_nothing(world: JobsWorld) -> None:
     job = await world.create(shell("true"))
     await add_finalizer(world, f"{world.path}/{job.name}")
-    assert await world.jobs.carry_out(Delete(job.run, job.name, job.uid)) == Accepted()
-    assert await world.jobs.carry_out(Release(job.run, job.name, job.uid)) == Accepted()
-    await world.phase(job, Phase.FAILED)
+    assert await world.jobs.carry_out(ports.Delete(job.run, job.name, job.uid)) == ports.Accepted()
+    assert await world.jobs.carry_out(ports.Release(job.run, job.name, job.uid)) == ports.Accepted()
+    await world.phase(job, ports.Phase.FAILED)
     await remove_finalizers(world, f"{world.path}/{job.name}")
     gone = await world.vanishes(job)
     assert (gone.reason, gone.attempts) == ("DeadlineExceeded", ())
-    assert await world.jobs.carry_out(Release(job.run, job.name, job.uid)) == Missing()
+    assert await world.jobs.carry_out(ports.Release(job.run, job.name, job.uid)) == ports.Missing()
     assert await world.pods(job) == []
 
 
@@ -198,7 +182,7 @@ async def test_release_after_delete_starts_nothing(world: JobsWorld) -> None:
 
 async def test_job_fails_after_numbered_attempts(world: JobsWorld) -> None:
     job = await world.start(shell("echo $HOSTNAME; exit 3", backoff_limit=1))
-    failed = await world.phase(job, Phase.FAILED)
+    failed = await world.phase(job, ports.Phase.FAILED)
     assert failed.reason == "BackoffLimitExceeded"
     assert failed.detail == "2 attempts failed, the last: Error with exit code 3"
     ends = [(attempt.number, attempt.exit_code, attempt.reason) for attempt in failed.attempts]
@@ -206,7 +190,7 @@ async def test_job_fails_after_numbered_attempts(world: JobsWorld) -> None:
     first, second = sorted(await world.pods(job), key=lambda pod: str(pod["metadata"]["creationTimestamp"]))
     assert await world.output(job, 1) == f"{first['metadata']['name']}\n".encode()
     assert await world.output(job, 2) == await world.output(job) == f"{second['metadata']['name']}\n".encode()
-    with pytest.raises(OutputMissing, match=r"the output of attempt 3 .*: 1, 2"):
+    with pytest.raises(ports.OutputMissing, match=r"the output of attempt 3 .*: 1, 2"):
         await world.output(job, 3)
 
 
@@ -217,18 +201,18 @@ async def test_attempt_number_survives_lost_pod(world: JobsWorld) -> None:
     )
     (pod,) = await world.pods(job)
     assert (await world.admin("DELETE", f"pods/{pod['metadata']['name']}")).status == 200
-    failed = await world.phase(job, Phase.FAILED)
+    failed = await world.phase(job, ports.Phase.FAILED)
     assert [attempt.number for attempt in failed.attempts] == [1, 2]
     (later,) = (each for each in (await fresh_list(world)).jobs if each.uid == job.uid)
     assert later.attempts == failed.attempts[1:]
     assert await world.output(job, 2) == b""
-    with pytest.raises(OutputMissing, match=r"the output of attempt 1 .*: 2"):
+    with pytest.raises(ports.OutputMissing, match=r"the output of attempt 1 .*: 2"):
         await world.output(job, 1)
 
 
 async def test_eviction_ends_attempt_with_reason(world: JobsWorld) -> None:
     job = await world.start(shell("sleep 60", backoff_limit=1))
-    await world.phase(job, Phase.RUNNING)
+    await world.phase(job, ports.Phase.RUNNING)
     (pod,) = await world.pods(job)
     name = pod["metadata"]["name"]
     eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
@@ -241,21 +225,21 @@ async def test_eviction_ends_attempt_with_reason(world: JobsWorld) -> None:
 
 async def test_deadline_ends_run(world: JobsWorld) -> None:
     job = await world.start(shell("trap 'exit 0' TERM; sleep 60 & wait", active_deadline_seconds=1))
-    failed = await world.phase(job, Phase.FAILED)
+    failed = await world.phase(job, ports.Phase.FAILED)
     assert failed.reason == "DeadlineExceeded"
     assert all(
-        Phase.SUCCEEDED is not each.phase for seen in world.seen for each in jobs_in(seen) if each.uid == job.uid
+        ports.Phase.SUCCEEDED is not each.phase for seen in world.seen for each in jobs_in(seen) if each.uid == job.uid
     )
 
 
 async def test_missing_image_is_given_up(world: JobsWorld) -> None:
     job = await world.start(Definition(image="nobody/has:this"))
-    waiting = await world.phase(job, Phase.WAITING_FOR_IMAGE)
+    waiting = await world.phase(job, ports.Phase.WAITING_FOR_IMAGE)
     assert (waiting.reason, waiting.detail) == ("ImagePullBackOff", "no such image: nobody/has:this")
-    with pytest.raises(OutputMissing, match=f"no attempt of {job.name} has started yet"):
+    with pytest.raises(ports.OutputMissing, match=f"no attempt of {job.name} has started yet"):
         await world.output(job)
-    assert await world.jobs.carry_out(GiveUp(job.run, job.name, job.uid)) == Accepted()
-    failed = await world.phase(job, Phase.FAILED)
+    assert await world.jobs.carry_out(ports.GiveUp(job.run, job.name, job.uid)) == ports.Accepted()
+    failed = await world.phase(job, ports.Phase.FAILED)
     assert (failed.reason, failed.attempts) == ("DeadlineExceeded", ())
     assert await world.pods(job) == []
 
@@ -273,7 +257,7 @@ async def test_container_restart_is_new_attempt(world: JobsWorld) -> None:
 
 async def test_repeated_crashes_fail_job(world: JobsWorld) -> None:
     job = await world.start(shell("exit 3", backoff_limit=2, restart_policy=RestartPolicy.ON_FAILURE))
-    failed = await world.phase(job, Phase.FAILED)
+    failed = await world.phase(job, ports.Phase.FAILED)
     assert failed.reason == "BackoffLimitExceeded"
     # The Job controller ends the last attempt as soon as it sees it.
     assert [attempt.number for attempt in failed.attempts][-1] == 3
@@ -291,7 +275,7 @@ async def test_mount_failure_is_reported(world: JobsWorld) -> None:
     event = {"metadata": {"generateName": "e-"}, "involvedObject": about, "reason": "FailedMount", "message": message}
     assert (await world.admin("POST", "events", event)).status == 201
     await world.wait_for(
-        lambda seen: any((each.phase, each.detail) == (Phase.PENDING, message) for each in jobs_in(seen))
+        lambda seen: any((each.phase, each.detail) == (ports.Phase.PENDING, message) for each in jobs_in(seen))
     )
 
 
@@ -327,42 +311,42 @@ async def test_blocking_containers_are_named(world: JobsWorld) -> None:
 
 async def test_deleted_job_vanishes_after_its_pods(world: JobsWorld) -> None:
     job = await world.start(shell("trap '' TERM; sleep 3600.5 & wait; wait"))
-    await world.phase(job, Phase.RUNNING)
+    await world.phase(job, ports.Phase.RUNNING)
     for _ in range(2):
-        assert await world.jobs.carry_out(Delete(job.run, job.name, job.uid)) == Accepted()
-    await world.wait_for(lambda seen: any(each.ending and each.phase is Phase.RUNNING for each in jobs_in(seen)))
+        assert await world.jobs.carry_out(ports.Delete(job.run, job.name, job.uid)) == ports.Accepted()
+    await world.wait_for(lambda seen: any(each.ending and each.phase is ports.Phase.RUNNING for each in jobs_in(seen)))
     gone = await world.vanishes(job)
     assert await world.pods(job) == []
-    assert (gone.phase, gone.reason) in ((Phase.PENDING, "Deleted"), (Phase.FAILED, "DeadlineExceeded"))
+    assert (gone.phase, gone.reason) in ((ports.Phase.PENDING, "Deleted"), (ports.Phase.FAILED, "DeadlineExceeded"))
     assert gone.attempts[0].ended_at_ms is not None
 
 
 async def test_externally_deleted_job_vanishes_after_pods(world: JobsWorld) -> None:
     job = await world.start(shell("trap '' TERM; sleep 2 & wait; sleep 2"))
-    await world.phase(job, Phase.RUNNING)
+    await world.phase(job, ports.Phase.RUNNING)
     await world.admin("DELETE", f"{world.path}/{job.name}", BACKGROUND)
     running = await world.wait_for(lambda seen: any(each.uid == job.uid and each.ending for each in jobs_in(seen)))
-    assert [each.phase for each in jobs_in(running)] == [Phase.RUNNING]
+    assert [each.phase for each in jobs_in(running)] == [ports.Phase.RUNNING]
     assert (await world.admin("GET", f"{world.path}/{job.name}")).status == 404
-    again = await world.jobs.carry_out(Release(job.run, job.name, job.uid))
-    assert again == Unavailable(f"{job.name} is gone, but its pods still run")
-    assert await world.jobs.carry_out(Delete(job.run, job.name, job.uid)) == Accepted()
+    again = await world.jobs.carry_out(ports.Release(job.run, job.name, job.uid))
+    assert again == ports.Unavailable(f"{job.name} is gone, but its pods still run")
+    assert await world.jobs.carry_out(ports.Delete(job.run, job.name, job.uid)) == ports.Accepted()
     (later,) = (each for each in (await fresh_list(world)).jobs if each.uid == job.uid)
-    assert (later.phase, later.ending) == (Phase.RUNNING, True)
+    assert (later.phase, later.ending) == (ports.Phase.RUNNING, True)
     await world.vanishes(job)
     assert all(pod["status"]["phase"] != "Running" for pod in await world.pods(job))
 
 
 async def test_orphaned_pods_are_named(world: JobsWorld) -> None:
     job = await world.start(shell("sleep 3600.75"))
-    await world.phase(job, Phase.RUNNING)
+    await world.phase(job, ports.Phase.RUNNING)
     (pod,) = await world.pods(job)
     await world.admin("DELETE", f"{world.path}/{job.name}", {**BACKGROUND, "propagationPolicy": "Orphan"})
     api, path = world.plane.api("admin"), f"{world.path}/{job.name}"
     await trio.to_thread.run_sync(until, lambda: api.get(path).status == 404, "it is gone")
-    left = await world.jobs.carry_out(Delete(job.run, job.name, job.uid))
+    left = await world.jobs.carry_out(ports.Delete(job.run, job.name, job.uid))
     name = pod["metadata"]["name"]
-    assert left == Unavailable(f"{job.name} was deleted without its pods; delete them by hand: {name}")
+    assert left == ports.Unavailable(f"{job.name} was deleted without its pods; delete them by hand: {name}")
     await world.admin("DELETE", f"pods/{name}")
     await world.vanishes(job)
 
@@ -370,7 +354,7 @@ async def test_orphaned_pods_are_named(world: JobsWorld) -> None:
 async def test_deleted_suspended_job_vanishes_at_once(world: JobsWorld) -> None:
     job = await world.create(shell("true"))
     await world.admin("DELETE", f"{world.path}/{job.name}", FOREGROUND)
-    assert (await world.vanishes(job)).phase is Phase.SUSPENDED
+    assert (await world.vanishes(job)).phase is ports.Phase.SUSPENDED
 
 
 # Refusals and outages -------------------------------------------------------------------------------------------------
@@ -382,8 +366,8 @@ async def test_quota_error_has_api_message(world: JobsWorld) -> None:
     status = f"/api/v1/namespaces/{world.namespace}/resourcequotas/few"
     admin = world.plane.api("admin")
     await trio.to_thread.run_sync(until, lambda: "hard" in admin.get(status).body["status"], "the quota is in force")
-    outcome = await world.jobs.carry_out(Create(world.job(shell("true"))))
-    assert isinstance(outcome, Unavailable)
+    outcome = await world.jobs.carry_out(ports.Create(world.job(shell("true"))))
+    assert isinstance(outcome, ports.Unavailable)
     assert "exceeded quota: few, requested: count/jobs.batch=1" in outcome.detail
 
 
@@ -396,8 +380,8 @@ async def test_terminating_namespace_rejects_create(world: JobsWorld) -> None:
     held = {"metadata": {"name": "held", "finalizers": ["example.com/held"]}}
     await world.admin("POST", "configmaps", held)
     await world.admin("DELETE", f"/api/v1/namespaces/{world.namespace}")
-    outcome = await world.jobs.carry_out(Create(world.job(shell("true"))))
-    assert isinstance(outcome, Unavailable)
+    outcome = await world.jobs.carry_out(ports.Create(world.job(shell("true"))))
+    assert isinstance(outcome, ports.Unavailable)
     assert "being terminated" in outcome.detail
     await remove_finalizers(world, f"/api/v1/namespaces/{world.namespace}/configmaps/held")
 
@@ -406,23 +390,23 @@ async def test_watch_survives_api_server_restart(plane: ControlPlane, world: Job
     may_end = world.directory / "may-end"
     ends = await world.start(shell(f"until test -e {may_end}; do sleep 0.05; done"))
     runs = await world.start(shell("sleep 60"))
-    await world.phase(ends, Phase.RUNNING)
-    await world.phase(runs, Phase.RUNNING)
+    await world.phase(ends, ports.Phase.RUNNING)
+    await world.phase(runs, ports.Phase.RUNNING)
     since = len(world.seen)
     plane.components["kube-apiserver"].kill()
     await world.unobserved(since)
-    outcome = await world.jobs.carry_out(Delete(ends.run, ends.name, ends.uid))
-    assert isinstance(outcome, Unavailable)
-    with pytest.raises(OutputUnavailable):
+    outcome = await world.jobs.carry_out(ports.Delete(ends.run, ends.name, ends.uid))
+    assert isinstance(outcome, ports.Unavailable)
+    with pytest.raises(ports.OutputUnavailable):
         await world.output(runs)
     since = len(world.seen)
     await trio.to_thread.run_sync(plane.start, "kube-apiserver")
     may_end.touch()
     await world.listed(since)
-    assert (await world.phase(ends, Phase.SUCCEEDED, since)).attempts[0].exit_code == 0
-    assert (await world.phase(runs, Phase.RUNNING, since)).attempts[0].number == 1
-    befores = (before for before, seen in itertools.pairwise(world.seen) if isinstance(seen, Listed))
-    assert all(isinstance(before, Unobserved) for before in befores)
+    assert (await world.phase(ends, ports.Phase.SUCCEEDED, since)).attempts[0].exit_code == 0
+    assert (await world.phase(runs, ports.Phase.RUNNING, since)).attempts[0].number == 1
+    befores = (before for before, seen in itertools.pairwise(world.seen) if isinstance(seen, ports.Listed))
+    assert all(isinstance(before, ports.Unobserved) for before in befores)
 
 
 # Output ---------------------------------------------------------------------------------------------------------------
@@ -430,7 +414,7 @@ async def test_watch_survives_api_server_restart(plane: ControlPlane, world: Job
 
 async def test_output_is_followed_until_attempt_ends(world: JobsWorld) -> None:
     job = await world.start(shell("echo begun; sleep 1; echo ended"))
-    await world.phase(job, Phase.RUNNING)
+    await world.phase(job, ports.Phase.RUNNING)
     chunks = [chunk async for chunk in world.jobs.output(job.name, job.uid, None, None, follow=True)]
     assert b"".join(chunks) == b"begun\nended\n"
     assert await world.output(job, tail_lines=1) == b"ended\n"
@@ -438,7 +422,7 @@ async def test_output_is_followed_until_attempt_ends(world: JobsWorld) -> None:
 
 async def test_cancelled_follow_leaks_nothing(world: JobsWorld) -> None:
     job = await world.start(shell("echo begun; sleep 60"))
-    await world.phase(job, Phase.RUNNING)
+    await world.phase(job, ports.Phase.RUNNING)
     chunks = world.jobs.output(job.name, job.uid, None, None, follow=True)
     assert await anext(chunks) == b"begun\n"
     with trio.move_on_after(0.1) as scope:
@@ -458,12 +442,12 @@ def uid_of(outcome: Any) -> str:
     return str(outcome.job.uid)
 
 
-async def fresh_list(world: JobsWorld) -> Listed:
+async def fresh_list(world: JobsWorld) -> ports.Listed:
     """The list that a new observer gets."""
     observations = world.jobs.observe()
-    assert await anext(observations) == Unobserved("")
+    assert await anext(observations) == ports.Unobserved("")
     listed = await anext(observations)
-    assert isinstance(listed, Listed)
+    assert isinstance(listed, ports.Listed)
     return listed
 
 

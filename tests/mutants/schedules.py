@@ -51,7 +51,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "forbid-ignores-earlier-runs",
         "core/decide/schedules/firing.py",
-        "if schedule.plan.concurrency is ConcurrencyPolicy.FORBID and schedule.unfinished:",
+        "if schedule.plan.concurrency is schedules.ConcurrencyPolicy.FORBID and schedule.unfinished:",
         "if False:",
         (f"{FIRING}::test_forbid_skips_while_run_is_active",),
     ),

@@ -11,20 +11,7 @@ from random import Random
 
 import msgspec
 
-from slimjobs.core.ports import (
-    Accepted,
-    Changed,
-    Effect,
-    Expire,
-    Job,
-    Missing,
-    Observation,
-    ObservedAttempt,
-    ObservedJob,
-    Outcome,
-    Phase,
-    Vanished,
-)
+from slimjobs.core import ports
 from slimjobs.eventlog.events.runs import RunId
 from tests.core.machine.support.invariants import Invariant
 from tests.core.machine.support.orchestrator import FINAL
@@ -35,8 +22,8 @@ INSTALLATION = "simulated"
 LONG_AGO_MS = 1_600_000_000_000
 
 
-def is_active(job: ObservedJob) -> bool:
-    return job.phase is not Phase.SUSPENDED and job.phase not in FINAL
+def is_active(job: ports.ObservedJob) -> bool:
+    return job.phase is not ports.Phase.SUSPENDED and job.phase not in FINAL
 
 
 class FaultyOrchestrator(SharedOrchestrator):
@@ -60,20 +47,20 @@ class FaultyOrchestrator(SharedOrchestrator):
 
     # Objects from before a lost log -----------------------------------------------------------------------------------
 
-    def perform(self, effect: Effect) -> Outcome:
+    def perform(self, effect: ports.Effect) -> ports.Outcome:
         """Of these objects, only a long-finished one of the predecessor may be changed, and only its TTL."""
-        if not isinstance(effect, Expire) or effect.name not in self.left_behind:
+        if not isinstance(effect, ports.Expire) or effect.name not in self.left_behind:
             return super().perform(effect)
         if (job := self.objects.get(effect.name)) is None:
-            return Missing()
+            return ports.Missing()
         self.checked.count(Invariant.PREDECESSOR)
         assert (job.installation, job.ended_at_ms) == (INSTALLATION, LONG_AGO_MS), f"{job} gets a TTL"
         self._change(msgspec.structs.replace(job, ttl_seconds=effect.ttl_seconds))
-        return Accepted()
+        return ports.Accepted()
 
-    def _release(self, job: ObservedJob) -> None:
+    def _release(self, job: ports.ObservedJob) -> None:
         super()._release(job)
-        if job.ending or job.phase is not Phase.SUSPENDED:
+        if job.ending or job.phase is not ports.Phase.SUSPENDED:
             return
         queue, active = self._jobs[job.name], list(filter(is_active, self.objects.values()))
         old = sum(each.installation == INSTALLATION and self.left_behind[each.name] == queue for each in active)
@@ -84,7 +71,7 @@ class FaultyOrchestrator(SharedOrchestrator):
 
     def finish_foreign(self, name: str, at_ms: int) -> None:
         """Let an object of another cluster succeed."""
-        self._change(msgspec.structs.replace(self.objects[name], phase=Phase.SUCCEEDED, ended_at_ms=at_ms))
+        self._change(msgspec.structs.replace(self.objects[name], phase=ports.Phase.SUCCEEDED, ended_at_ms=at_ms))
 
     # Progress of objects ----------------------------------------------------------------------------------------------
 
@@ -93,7 +80,7 @@ class FaultyOrchestrator(SharedOrchestrator):
         names = (name for name in super().moving() if name not in self.hanging and not self._is_foreign(name))
         return [name for name in names if self.objects[name].ending or self.objects[name].run not in self._unstartable]
 
-    def _create(self, requested: Job) -> Outcome:
+    def _create(self, requested: ports.Job) -> ports.Outcome:
         """Of the runs with a start deadline, one in eight never starts, even after the faults."""
         if requested.definition.start_deadline_seconds is not None and sum(requested.run) % 8 == 0:
             self._unstartable.add(requested.run)
@@ -104,16 +91,16 @@ class FaultyOrchestrator(SharedOrchestrator):
         job = self.objects[name]
         if job.ending or job.phase in FINAL:
             super().move(name, succeeds=succeeds)
-        elif job.phase is Phase.PENDING and self._random.random() < self.image_failures:
-            self._change(msgspec.structs.replace(job, phase=Phase.WAITING_FOR_IMAGE, detail="ImagePullBackOff"))
-        elif job.phase in (Phase.PENDING, Phase.WAITING_FOR_IMAGE):
-            self._change(msgspec.structs.replace(job, phase=Phase.RUNNING, attempts=_another(job.attempts, 1)))
+        elif job.phase is ports.Phase.PENDING and self._random.random() < self.image_failures:
+            self._change(msgspec.structs.replace(job, phase=ports.Phase.WAITING_FOR_IMAGE, detail="ImagePullBackOff"))
+        elif job.phase in (ports.Phase.PENDING, ports.Phase.WAITING_FOR_IMAGE):
+            self._change(msgspec.structs.replace(job, phase=ports.Phase.RUNNING, attempts=_another(job.attempts, 1)))
         elif self._random.random() < self.retries:
             self._change(msgspec.structs.replace(job, attempts=_another(_ended(job.attempts, 1, "Error"), 1)))
         elif self._random.random() < self.lost_pods:
             self._change(msgspec.structs.replace(job, attempts=_another(job.attempts[:-1], 2)))
         else:
-            phase, reason = (Phase.SUCCEEDED, "") if succeeds else (Phase.FAILED, "BackoffLimitExceeded")
+            phase, reason = (ports.Phase.SUCCEEDED, "") if succeeds else (ports.Phase.FAILED, "BackoffLimitExceeded")
             attempts = _ended(job.attempts, 0 if succeeds else 1, "")
             self._change(msgspec.structs.replace(job, phase=phase, attempts=attempts, reason=reason))
 
@@ -130,7 +117,7 @@ class FaultyOrchestrator(SharedOrchestrator):
                 self.checked.count(Invariant.CAP)
                 assert self.holds_slot(job.run), f"{job.name} is active, but the log gives it no slot"
 
-    def _queue_of(self, requested: Job) -> str:
+    def _queue_of(self, requested: ports.Job) -> str:
         return self.queue_of(requested.run)
 
     # Interventions ----------------------------------------------------------------------------------------------------
@@ -143,7 +130,7 @@ class FaultyOrchestrator(SharedOrchestrator):
         """Another cluster, with a run of the same id, creates an object of this name. False if the name is taken."""
         if name in self.objects:
             return False
-        foreign = ObservedJob(name, self._new_uid(), ANOTHER_CLUSTER, run, Phase.SUSPENDED)
+        foreign = ports.ObservedJob(name, self._new_uid(), ANOTHER_CLUSTER, run, ports.Phase.SUSPENDED)
         self._jobs[name] = ANOTHER_CLUSTER
         self.foreign.add(foreign.uid)
         self._change(foreign)
@@ -177,15 +164,15 @@ class FaultyOrchestrator(SharedOrchestrator):
 
 
 # Observations that are not about a single object are never skipped, so each gets a key of its own.
-def _uid(observation: Observation) -> str | int:
-    return observation.job.uid if isinstance(observation, Changed | Vanished) else id(observation)
+def _uid(observation: ports.Observation) -> str | int:
+    return observation.job.uid if isinstance(observation, ports.Changed | ports.Vanished) else id(observation)
 
 
-def _another(attempts: tuple[ObservedAttempt, ...], step: int) -> tuple[ObservedAttempt, ...]:
+def _another(attempts: tuple[ports.ObservedAttempt, ...], step: int) -> tuple[ports.ObservedAttempt, ...]:
     number = attempts[-1].number + step if attempts else step
-    return (*attempts[-2:], ObservedAttempt(number, 1))
+    return (*attempts[-2:], ports.ObservedAttempt(number, 1))
 
 
-def _ended(attempts: tuple[ObservedAttempt, ...], code: int, reason: str) -> tuple[ObservedAttempt, ...]:
+def _ended(attempts: tuple[ports.ObservedAttempt, ...], code: int, reason: str) -> tuple[ports.ObservedAttempt, ...]:
     last = msgspec.structs.replace(attempts[-1], ended_at_ms=2, exit_code=code, reason=reason)
     return (*attempts[:-1], last)

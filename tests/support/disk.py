@@ -13,51 +13,20 @@ from typing import NamedTuple
 import msgspec
 
 from slimjobs.core.machine.outputs import SaveSnapshot
-from slimjobs.eventlog.raft import (
-    Entry,
-    EntryKind,
-    HardState,
-    Index,
-    Membership,
-    NodeId,
-    Start,
-    Term,
-    decode_membership,
-)
+from slimjobs.eventlog import raft
 from slimjobs.eventlog.raft.core import FOUNDING_TERM
+from slimjobs.eventlog.storage import requests
 from slimjobs.eventlog.storage.batch import footprint
-from slimjobs.eventlog.storage.requests import (
-    ChunkLoaded,
-    ChunkSaved,
-    DiscardSnapshot,
-    DiskRequest,
-    DiskResponse,
-    FreeSpace,
-    InstallSnapshot,
-    Load,
-    LoadChunk,
-    Loaded,
-    LoadState,
-    Persist,
-    Persisted,
-    PublishSnapshot,
-    SaveChunk,
-    SnapshotHeader,
-    SnapshotInstalled,
-    SnapshotPublished,
-    SnapshotRefused,
-    StateLoaded,
-)
 from slimjobs.projections.snapshot import restore
 from slimjobs.projections.state import State
 
-ONLY_NODE = NodeId(1)
+ONLY_NODE = raft.NodeId(1)
 
 
 class SnapshotFile(msgspec.Struct, frozen=True):
     """A snapshot file."""
 
-    header: SnapshotHeader
+    header: requests.SnapshotHeader
     frames: tuple[bytes, ...]
 
 
@@ -68,7 +37,7 @@ _decode = msgspec.msgpack.Decoder(SnapshotFile).decode
 class StartupState(NamedTuple):
     """What a node finds when it starts. `blank`: the disk is empty."""
 
-    start: Start
+    start: raft.Start
     state: State
     blank: bool
 
@@ -80,57 +49,59 @@ class SimulatedDisk:
     `history`: every entry that ever became durable.
     """
 
-    def __init__(self, node: NodeId = ONLY_NODE, free_bytes: int = 1 << 30, kept: int = 2) -> None:
+    def __init__(self, node: raft.NodeId = ONLY_NODE, free_bytes: int = 1 << 30, kept: int = 2) -> None:
         self.node = node
         self.writable_bytes = free_bytes
         self.kept = kept
         self.refuses_snapshots = False
-        self.pending: deque[DiskRequest] = deque()
-        self.view: dict[Index, Entry] = {}
-        self.log: dict[Index, Entry] = {}
-        self.history: dict[Index, Entry] = {}
-        self.hard_state = HardState()
-        self.published: dict[Index, SnapshotFile] = {}
-        self._written: dict[Index, SnapshotFile] = {}
-        self.refused: set[Index] = set()
-        self._fetched: tuple[Index, bytearray] | None = None
+        self.pending: deque[requests.DiskRequest] = deque()
+        self.view: dict[raft.Index, raft.Entry] = {}
+        self.log: dict[raft.Index, raft.Entry] = {}
+        self.history: dict[raft.Index, raft.Entry] = {}
+        self.hard_state = raft.HardState()
+        self.published: dict[raft.Index, SnapshotFile] = {}
+        self._written: dict[raft.Index, SnapshotFile] = {}
+        self.refused: set[raft.Index] = set()
+        self._fetched: tuple[raft.Index, bytearray] | None = None
 
     # Requests ---------------------------------------------------------------------------------------------------------
 
-    def take(self, request: DiskRequest) -> None:
+    def take(self, request: requests.DiskRequest) -> None:
         self.pending.append(request)
-        if isinstance(request, Persist):
+        if isinstance(request, requests.Persist):
             change(self.view, request)
 
-    def write(self, saved: SaveSnapshot) -> SnapshotFile | SnapshotRefused:
+    def write(self, saved: SaveSnapshot) -> SnapshotFile | requests.SnapshotRefused:
         """Write a snapshot beside the log at once. It does not count before it is published."""
         snapshot = SnapshotFile(saved.header, tuple(saved.frames))
         if self.refuses_snapshots:
             self.refused.add(saved.header.index)
-            return SnapshotRefused(saved.header.index, "no room")
+            return requests.SnapshotRefused(saved.header.index, "no room")
         self._written[saved.header.index] = snapshot
         return snapshot
 
     @property
     def is_blank(self) -> bool:
         """Whether there is nothing on the disk, or only the founder's term, as in `Storage.blank`."""
-        return not self.log and not self.published and self.hard_state in (HardState(), HardState(FOUNDING_TERM))
+        return (
+            not self.log and not self.published and self.hard_state in (raft.HardState(), raft.HardState(FOUNDING_TERM))
+        )
 
     @property
     def is_full(self) -> bool:
         """Whether the next write does not fit, and has to wait for free space."""
         first = self.pending[0] if self.pending else None
-        return isinstance(first, Persist) and size_of(first.entries) > self.writable_bytes
+        return isinstance(first, requests.Persist) and size_of(first.entries) > self.writable_bytes
 
-    def carry_out(self, limit: int = 1) -> list[DiskResponse]:
+    def carry_out(self, limit: int = 1) -> list[requests.DiskResponse]:
         """Carry out up to `limit` pending requests. Consecutive writes share one `Persisted`."""
-        responses: list[DiskResponse] = []
+        responses: list[requests.DiskResponse] = []
         for _ in range(min(limit, len(self.pending))):
             if self.is_full:
                 self._write_hard_states()
                 break
             response = self._carry_out(self.pending.popleft())
-            if isinstance(response, Persisted) and responses and isinstance(responses[-1], Persisted):
+            if isinstance(response, requests.Persisted) and responses and isinstance(responses[-1], requests.Persisted):
                 responses.pop()
             responses += [] if response is None else [response]
         return responses
@@ -138,33 +109,37 @@ class SimulatedDisk:
     def _write_hard_states(self) -> None:
         """Write the hard states of pending writes. They have their own place, so a full disk never prevents a vote."""
         for request in self.pending:
-            if isinstance(request, Persist):
+            if isinstance(request, requests.Persist):
                 self.hard_state = request.hard_state or self.hard_state
 
-    def _carry_out(self, request: DiskRequest) -> DiskResponse | None:
+    def _carry_out(self, request: requests.DiskRequest) -> requests.DiskResponse | None:
         match request:
-            case Persist() as persist:
+            case requests.Persist() as persist:
                 self._persist(persist)
-                return Persisted(persist.ticket, self.writable_bytes)
-            case Load(low, high, max_bytes):
-                return Loaded(self._load(low, high, max_bytes))
-            case PublishSnapshot(index):
+                return requests.Persisted(persist.ticket, self.writable_bytes)
+            case requests.Load(low, high, max_bytes):
+                return requests.Loaded(self._load(low, high, max_bytes))
+            case requests.PublishSnapshot(index):
                 return self._publish(index)
-            case DiscardSnapshot(index):
+            case requests.DiscardSnapshot(index):
                 self._written.pop(index, None)
                 return None
-            case LoadState():
+            case requests.LoadState():
                 newest = self.newest
-                return StateLoaded(newest.header, iter(newest.frames)) if newest else StateLoaded(None, iter(()))
-            case LoadChunk(index, offset, max_bytes):
+                return (
+                    requests.StateLoaded(newest.header, iter(newest.frames))
+                    if newest
+                    else requests.StateLoaded(None, iter(()))
+                )
+            case requests.LoadChunk(index, offset, max_bytes):
                 content = _encode(self.published[index]) if index in self.published else b""
-                return ChunkLoaded(index, offset, len(content), content[offset : offset + max_bytes])
-            case SaveChunk(index, offset, content):
+                return requests.ChunkLoaded(index, offset, len(content), content[offset : offset + max_bytes])
+            case requests.SaveChunk(index, offset, content):
                 return self._save_chunk(index, offset, content)
-            case InstallSnapshot(index):
+            case requests.InstallSnapshot(index):
                 return self._install(index)
 
-    def _persist(self, persist: Persist) -> None:
+    def _persist(self, persist: requests.Persist) -> None:
         self.hard_state = persist.hard_state or self.hard_state
         if persist.restart_after is not None:
             assert persist.restart_after in self.published, "the log restarts behind a snapshot that is not there"
@@ -172,15 +147,15 @@ class SimulatedDisk:
         self.history.update((entry.index, entry) for entry in persist.entries)
         self.writable_bytes -= size_of(persist.entries)
 
-    def read_settled(self, low: Index, high: Index) -> list[Entry]:
+    def read_settled(self, low: raft.Index, high: raft.Index) -> list[raft.Entry]:
         """What a reader of events finds from `low` to `high`; nothing if the log does not reach back that far."""
-        return [self.log[Index(index)] for index in range(low, high + 1)] if low in self.log else []
+        return [self.log[raft.Index(index)] for index in range(low, high + 1)] if low in self.log else []
 
-    def _load(self, low: Index, high: Index, max_bytes: int) -> list[Entry]:
-        entries: list[Entry] = []
+    def _load(self, low: raft.Index, high: raft.Index, max_bytes: int) -> list[raft.Entry]:
+        entries: list[raft.Entry] = []
         size = 0
         for index in range(low, high + 1):
-            entry = self.log.get(Index(index))
+            entry = self.log.get(raft.Index(index))
             if entry is None or (entries and size + len(entry.payload) > max_bytes):
                 break
             entries.append(entry)
@@ -194,15 +169,15 @@ class SimulatedDisk:
         """The snapshot from which a node starts."""
         return self.published[max(self.published)] if self.published else None
 
-    def _publish(self, index: Index) -> SnapshotPublished | SnapshotRefused:
+    def _publish(self, index: raft.Index) -> requests.SnapshotPublished | requests.SnapshotRefused:
         snapshot = self._written.pop(index, None)
         if snapshot is None:
             assert index in self.refused, "an unwritten snapshot is published"
-            return SnapshotRefused(index, "no snapshot was written for this index")
+            return requests.SnapshotRefused(index, "no snapshot was written for this index")
         assert max(self.log, default=0) >= index, "a snapshot is published of what is not in the log"
-        return SnapshotPublished(index, self._enter(snapshot))
+        return requests.SnapshotPublished(index, self._enter(snapshot))
 
-    def _enter(self, snapshot: SnapshotFile) -> Index:
+    def _enter(self, snapshot: SnapshotFile) -> raft.Index:
         """Publish a snapshot, and drop what no kept snapshot needs. Returns the first index kept for replication."""
         self.published[snapshot.header.index] = snapshot
         for old in sorted(self.published)[: -self.kept]:
@@ -211,34 +186,34 @@ class SimulatedDisk:
             for index in [index for index in self.log if index <= min(self.published)]:
                 del self.log[index]
                 self.view.pop(index, None)
-            return Index(min(self.published) + 1)
-        return min(self.log, default=Index(snapshot.header.index + 1))
+            return raft.Index(min(self.published) + 1)
+        return min(self.log, default=raft.Index(snapshot.header.index + 1))
 
-    def _save_chunk(self, index: Index, offset: int, content: bytes) -> ChunkSaved:
+    def _save_chunk(self, index: raft.Index, offset: int, content: bytes) -> requests.ChunkSaved:
         if offset == 0:
             self._fetched = index, bytearray()
         if self._fetched is None or self._fetched[0] != index:
-            return ChunkSaved(index, 0)
+            return requests.ChunkSaved(index, 0)
         held = self._fetched[1]
         if offset == len(held):
             held += content
-        return ChunkSaved(index, len(held))
+        return requests.ChunkSaved(index, len(held))
 
-    def _install(self, index: Index) -> SnapshotInstalled:
+    def _install(self, index: raft.Index) -> requests.SnapshotInstalled:
         assert self._fetched is not None, "a snapshot is installed that was not fetched"
         assert self._fetched[0] == index, "another snapshot is installed than was fetched"
         snapshot = _decode(bytes(self._fetched[1]))
         assert snapshot.header.index == index
         self._fetched = None
         self.published[index] = snapshot
-        return SnapshotInstalled(snapshot.header)
+        return requests.SnapshotInstalled(snapshot.header)
 
     # Faults and startup -----------------------------------------------------------------------------------------------
 
-    def grow(self, free_bytes: int) -> FreeSpace:
+    def grow(self, free_bytes: int) -> requests.FreeSpace:
         """Add free space, or remove it if negative."""
         self.writable_bytes += free_bytes
-        return FreeSpace(self.writable_bytes)
+        return requests.FreeSpace(self.writable_bytes)
 
     def lose_power(self, done: int = 0, parts: int = 0) -> None:
         """Lose the pending requests, except the first `done` and so many parts of the next write.
@@ -246,13 +221,13 @@ class SimulatedDisk:
         The parts of a write are its hard state, its restart, its truncation, and then each entry.
         """
         self.carry_out(done)
-        if self.pending and isinstance(self.pending[0], Persist):
+        if self.pending and isinstance(self.pending[0], requests.Persist):
             self._tear(self.pending[0], parts)
         self.pending.clear()
         self._written, self.refused, self._fetched = {}, set(), None
         self.view = dict(self.log)
 
-    def _tear(self, persist: Persist, parts: int) -> None:
+    def _tear(self, persist: requests.Persist, parts: int) -> None:
         entries = list(persist.entries[: max(0, parts - 3)])
         while size_of(entries) > self.writable_bytes:
             entries.pop()
@@ -278,42 +253,42 @@ class SimulatedDisk:
     def start(self, seed: int) -> StartupState:
         """What a node finds here when it starts."""
         snapshot = self.newest
-        at = snapshot.header.index if snapshot is not None else Index(0)
+        at = snapshot.header.index if snapshot is not None else raft.Index(0)
         entries = [self.log[index] for index in sorted(self.log)]
-        start = Start(
+        start = raft.Start(
             id=self.node,
             seed=seed,
-            membership=snapshot.header.membership if snapshot is not None else Membership(),
+            membership=snapshot.header.membership if snapshot is not None else raft.Membership(),
             hard_state=self.hard_state,
             snapshot_index=at,
-            snapshot_term=snapshot.header.term if snapshot is not None else Term(0),
-            first_index=entries[0].index if entries else Index(at + 1),
+            snapshot_term=snapshot.header.term if snapshot is not None else raft.Term(0),
+            first_index=entries[0].index if entries else raft.Index(at + 1),
             last_index=entries[-1].index if entries else at,
             terms=_terms(entries),
             configurations=[
-                (entry.index, decode_membership(entry.payload))
+                (entry.index, raft.decode_membership(entry.payload))
                 for entry in entries
-                if entry.kind is EntryKind.CONFIGURATION
+                if entry.kind is raft.EntryKind.CONFIGURATION
             ],
             commit=at,
         )
         return StartupState(start, restore(snapshot.frames) if snapshot is not None else State(), self.is_blank)
 
 
-def size_of(entries: Sequence[Entry]) -> int:
+def size_of(entries: Sequence[raft.Entry]) -> int:
     """The disk space that these entries take."""
     return sum(footprint(len(entry.payload), 1) for entry in entries)
 
 
-def _terms(entries: Sequence[Entry]) -> list[tuple[Index, Term]]:
-    terms: list[tuple[Index, Term]] = []
+def _terms(entries: Sequence[raft.Entry]) -> list[tuple[raft.Index, raft.Term]]:
+    terms: list[tuple[raft.Index, raft.Term]] = []
     for entry in entries:
         if not terms or terms[-1][1] != entry.term:
             terms.append((entry.index, entry.term))
     return terms
 
 
-def change(log: dict[Index, Entry], persist: Persist) -> None:
+def change(log: dict[raft.Index, raft.Entry], persist: requests.Persist) -> None:
     """Apply a write to a log."""
     if persist.restart_after is not None:
         log.clear()

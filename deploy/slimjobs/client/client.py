@@ -11,22 +11,13 @@ from datetime import datetime
 from email.message import Message
 from typing import Final, Unpack
 
-from slimjobs.client import arguments, values
+from slimjobs.client import arguments, transport, values
 from slimjobs.client.arguments import Instant, RunFilters, RunLike, TriggerOptions
 from slimjobs.client.connector import Connector
 from slimjobs.client.errors import ClientError, InvalidArgument, LimitReached, NotFound, RequestRefused, ServerTooOld
 from slimjobs.client.events import read_events
 from slimjobs.client.gaps import describe_gap, gaps_in_period
 from slimjobs.client.results import DryRunResult, JobRun, LogEvent, QueueState, RetryCount, RunRef
-from slimjobs.client.transport import (
-    KEY_HEADER,
-    ClientResponse,
-    HttpTransport,
-    OnHeaders,
-    checked_path,
-    quote_segment,
-    with_query,
-)
 from slimjobs.client.values import Seconds, Text
 from slimjobs.client.watch import RunWatch, read_run, run_path
 
@@ -85,7 +76,7 @@ class Client:
         if retry_seconds < 0:
             raise InvalidArgument("retry_seconds", f"must be 0 or more, not {retry_seconds}")
         token = os.environ.get(TOKEN_VARIABLE) if token is None else token
-        self.transport = HttpTransport(
+        self.transport = transport.HttpTransport(
             (os.environ.get(URL_VARIABLE) or DEFAULT_URL) if url is None else url,
             connector or Connector(token, ca_file or os.environ.get(CA_FILE_VARIABLE)),
             timeout=_timeout("timeout", timeout),
@@ -158,7 +149,7 @@ class Client:
         ref, query = self._ref(run), {"tail": tail, "attempt": attempt}
 
         def read(path: str) -> str:
-            return b"".join(self.stream(with_query(path, query), timeout=self.transport.timeout)).decode(
+            return b"".join(self.stream(transport.with_query(path, query), timeout=self.transport.timeout)).decode(
                 "utf-8", "replace"
             )
 
@@ -166,7 +157,7 @@ class Client:
             return read(f"{run_path(ref)}/logs")
         except NotFound as missing:
             try:
-                return read(f"/runs/{quote_segment(ref.id)}/logs")
+                return read(f"/runs/{transport.quote_segment(ref.id)}/logs")
             except NotFound:
                 if "History" in missing.problem:
                     raise
@@ -226,7 +217,7 @@ class Client:
         a warning.
         """
         limit, query = arguments.checked_limit(limit), arguments.run_query(filters)
-        path = with_query("/runs", {**query, "limit": min(limit or PAGE_ROWS, PAGE_ROWS)})
+        path = transport.with_query("/runs", {**query, "limit": min(limit or PAGE_ROWS, PAGE_ROWS)})
         reported: set[tuple[datetime, datetime]] = set()
 
         def on_headers(headers: Message) -> None:
@@ -243,7 +234,7 @@ class Client:
     def current_runs(self, job: str, *, status: str | None = None) -> Iterator[JobRun]:
         """The queue of a job in order, then its other runs that have not expired, newest first."""
         job = values.to_text("job", job)
-        rows = self.transport.pages(with_query(f"/job/{quote_segment(job)}", {"status": status}))
+        rows = self.transport.pages(transport.with_query(f"/job/{transport.quote_segment(job)}", {"status": status}))
         return (JobRun({**row, "Job": job.lower()}) for row in rows)
 
     def retry_runs(
@@ -325,32 +316,34 @@ class Client:
         }
         after = None if after is None else values.to_text("after", after)
         on_gap = on_gap or (lambda index: _log_warning(f"events before index {index} are missing"))
-        return read_events(self.transport, with_query("/events", query), after, follow=follow, on_gap=on_gap)
+        return read_events(self.transport, transport.with_query("/events", query), after, follow=follow, on_gap=on_gap)
 
     # Any other route --------------------------------------------------------------------------------------------------
 
     def request(
         self, method: str, path: str, body: object = None, headers: Mapping[str, Text] | None = None
-    ) -> ClientResponse:
+    ) -> transport.ClientResponse:
         """Send any request that has a JSON response, with failover and safe retries. `path` must be escaped."""
         content = body if isinstance(body, bytes) else values.to_json("body", body)
-        return self.transport.request(method, checked_path(path), content, headers)
+        return self.transport.request(method, transport.checked_path(path), content, headers)
 
     def stream(
         self,
         path: str,
         headers: Mapping[str, Text] | None = None,
         timeout: Seconds | None = None,
-        on_headers: OnHeaders | None = None,
+        on_headers: transport.OnHeaders | None = None,
     ) -> Generator[bytes, None, None]:
         """The body of any GET response, as it arrives. `timeout` is the idle timeout in seconds; None for no limit."""
         seconds = None if timeout is None else _timeout("timeout", timeout)
-        return self.transport.stream(checked_path(path), headers, seconds, on_headers)
+        return self.transport.stream(transport.checked_path(path), headers, seconds, on_headers)
 
-    def _create(self, path: str, body: object, key: Text | None, timeout: float | None = None) -> ClientResponse:
+    def _create(
+        self, path: str, body: object, key: Text | None, timeout: float | None = None
+    ) -> transport.ClientResponse:
         """A POST that creates runs, with the caller's key or a generated one."""
         if key is None and self._generates_keys:
-            headers = {KEY_HEADER: SHORT_LIVED_KEY_PREFIX + os.urandom(16).hex()}
+            headers = {transport.KEY_HEADER: SHORT_LIVED_KEY_PREFIX + os.urandom(16).hex()}
             try:
                 return self.transport.request(
                     "POST", path, body, headers, timeout=timeout, key_seconds=MAX_KEYED_RETRY_SECONDS
@@ -363,8 +356,10 @@ class Client:
                     raise
         return self.transport.request("POST", path, body, _key_header(key), timeout=timeout)
 
-    def _bulk(self, action: str, query: Mapping[str, object], dry_run: bool, key: Text | None = None) -> ClientResponse:
-        path = with_query(f"/runs/{action}", {**query, "dryRun": "true" if dry_run else None})
+    def _bulk(
+        self, action: str, query: Mapping[str, object], dry_run: bool, key: Text | None = None
+    ) -> transport.ClientResponse:
+        path = transport.with_query(f"/runs/{action}", {**query, "dryRun": "true" if dry_run else None})
         timeout = max(self.transport.timeout, BULK_TIMEOUT_SECONDS)
         with self._route(f"{action} runs by filters"):
             if action == "retry" and not dry_run:
@@ -384,13 +379,13 @@ class Client:
         if job is not None:
             return RunRef(job, run_id)
         with self._route("find a run by its id alone"):
-            return JobRun(self.request("GET", f"/runs/{quote_segment(run_id)}").body).ref
+            return JobRun(self.request("GET", f"/runs/{transport.quote_segment(run_id)}").body).ref
 
     def _checked_id(self, run: RunLike) -> str:
         """The id for a route that does not take the job. Raises `NotFound` if `NAME/ID` names another job's run."""
         if isinstance(run, str) and "/" in run:
             self.get(run)
-        return quote_segment(arguments.split_run(run)[1])
+        return transport.quote_segment(arguments.split_run(run)[1])
 
     @contextmanager
     def _route(self, feature: str) -> Iterator[None]:
@@ -411,11 +406,11 @@ def _timeout(name: str, value: Seconds) -> float:
 
 
 def _key_header(key: Text | None) -> Mapping[str, str]:
-    return {} if key is None else {KEY_HEADER: values.to_text("key", key)}
+    return {} if key is None else {transport.KEY_HEADER: values.to_text("key", key)}
 
 
 def _job_segment(job: str) -> str:
-    return quote_segment(values.to_text("job", job))
+    return transport.quote_segment(values.to_text("job", job))
 
 
 def _job_path(job: str, options: TriggerOptions) -> str:

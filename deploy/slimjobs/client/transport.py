@@ -23,16 +23,8 @@ from contextlib import ExitStack, closing, contextmanager
 from email.message import Message
 from typing import Any, Final, NamedTuple, TypeVar
 
+from slimjobs.client import errors
 from slimjobs.client.connector import Connector
-from slimjobs.client.errors import (
-    ClientError,
-    InvalidArgument,
-    RequestRefused,
-    ResponseLost,
-    ServiceUnreachable,
-    UnexpectedServer,
-    refusal,
-)
 from slimjobs.client.json_reader import JsonReader, MalformedJson
 from slimjobs.client.values import Text, to_list, to_text
 
@@ -67,11 +59,11 @@ class Backoff:
     """The pauses between the tries of one operation, for at most `seconds`. They double, with jitter."""
 
     def __init__(
-        self, seconds: float, on_retry: Callable[[ClientError], None], delay: float = FIRST_DELAY_SECONDS
+        self, seconds: float, on_retry: Callable[[errors.ClientError], None], delay: float = FIRST_DELAY_SECONDS
     ) -> None:
         self._deadline, self._on_retry, self._delay = time.monotonic() + seconds, on_retry, delay
 
-    def pause(self, error: ClientError) -> bool:
+    def pause(self, error: errors.ClientError) -> bool:
         """Report the error and sleep. Returns False at once if it is permanent or the time is up."""
         remaining = self._deadline - time.monotonic()
         if not error.is_temporary or remaining <= 0:
@@ -123,7 +115,7 @@ class HttpTransport:
         timeout: float,
         connect_timeout: float,
         retry_seconds: float,
-        on_retry: Callable[[ClientError], None],
+        on_retry: Callable[[errors.ClientError], None],
     ) -> None:
         urls = url.split(",") if isinstance(url, str) else to_list("url", url, "a string or a list of strings")
         self._nodes = tuple(_parse_url(to_text("url", each).strip()) for each in urls or [""])
@@ -159,7 +151,7 @@ class HttpTransport:
             if status == http.HTTPStatus.NO_CONTENT:
                 return ClientResponse(status, headers, None)
             if head.response.headers.get_content_type() != "application/json":
-                raise UnexpectedServer(head.url, status, is_write)
+                raise errors.UnexpectedServer(head.url, status, is_write)
             return ClientResponse(status, headers, _parse_json(head.url, status, data, is_write))
 
         return self._send_with_retries(request, read, retry_seconds)
@@ -201,11 +193,11 @@ class HttpTransport:
         head = self._send_with_retries(_Request("GET", path, None, {}, self.timeout, False), lambda head: head)
         with closing(head.connection):
             if head.response.headers.get_content_type() != "application/json":
-                raise UnexpectedServer(head.url, head.response.status)
+                raise errors.UnexpectedServer(head.url, head.response.status)
             try:
                 yield JsonReader(_read_blocks(head))
             except MalformedJson as error:
-                raise ResponseLost(head.url, str(error), False) from error
+                raise errors.ResponseLost(head.url, str(error), False) from error
 
     def _send_with_retries(
         self, request: _Request, read: Callable[[_ResponseHead], _T], retry_seconds: float | None = None
@@ -215,20 +207,20 @@ class HttpTransport:
         key = request.headers.get(KEY_HEADER)
         # The error of a try that may have been applied. It is raised in place of later errors, which would wrongly tell
         # the caller that nothing was done.
-        uncertain: ClientError | None = None
+        uncertain: errors.ClientError | None = None
         key_expires_at = math.inf
         while True:
-            failures: list[ClientError] = []
+            failures: list[errors.ClientError] = []
             for node in self._nodes:
                 began = time.monotonic()
                 if uncertain and began >= key_expires_at:
                     raise uncertain
                 try:
                     result = read(self._send(node, request))
-                except ClientError as error:
+                except errors.ClientError as error:
                     error.idempotency_key = key
                     if not error.is_temporary:
-                        if uncertain and not (isinstance(error, RequestRefused) and error.status in _CONCLUSIVE):
+                        if uncertain and not (isinstance(error, errors.RequestRefused) and error.status in _CONCLUSIVE):
                             raise uncertain from error
                         raise
                     if request.is_write and error.outcome_unknown:
@@ -266,30 +258,30 @@ class HttpTransport:
                 response = stack.enter_context(connection.getresponse())
                 if response.status >= 400 and response.headers.get_content_type() == "application/problem+json":
                     problem = _parse_json(node.url, response.status, response.read(), request.is_write)
-                    raise refusal(response.status, problem, response.headers)
+                    raise errors.refusal(response.status, problem, response.headers)
             except (OSError, http.client.HTTPException) as error:
                 if request.is_write:
-                    raise ResponseLost(node.url, str(error), True) from error
+                    raise errors.ResponseLost(node.url, str(error), True) from error
                 raise _unreachable(node, error) from error
             if response.status >= 400 or INDEX_HEADER not in response.headers:
-                raise UnexpectedServer(node.url, response.status, request.is_write)
+                raise errors.UnexpectedServer(node.url, response.status, request.is_write)
             stack.pop_all()
             return _ResponseHead(node.url, connection, response)
 
 
-def _unreachable(node: _Node, error: Exception) -> ServiceUnreachable:
+def _unreachable(node: _Node, error: Exception) -> errors.ServiceUnreachable:
     if isinstance(error, ssl.SSLCertVerificationError):
-        return ServiceUnreachable({node.url: error.verify_message}, is_untrusted=True)
-    return ServiceUnreachable({node.url: (isinstance(error, OSError) and error.strerror) or str(error)})
+        return errors.ServiceUnreachable({node.url: error.verify_message}, is_untrusted=True)
+    return errors.ServiceUnreachable({node.url: (isinstance(error, OSError) and error.strerror) or str(error)})
 
 
-def _most_informative(failures: Sequence[ClientError]) -> ClientError:
+def _most_informative(failures: Sequence[errors.ClientError]) -> errors.ClientError:
     """The error of a round in which every node failed: the last response, or else why none could be reached."""
-    unreachable = [each for each in failures if isinstance(each, ServiceUnreachable)]
+    unreachable = [each for each in failures if isinstance(each, errors.ServiceUnreachable)]
     if responses := [each for each in failures if each not in unreachable]:
         return responses[-1]
     reasons = {url: reason for each in unreachable for url, reason in each.reasons.items()}
-    return ServiceUnreachable(reasons, any(each.is_untrusted for each in unreachable))
+    return errors.ServiceUnreachable(reasons, any(each.is_untrusted for each in unreachable))
 
 
 # Only errors of reading mean that the node is lost. Those of the consumer, such as a closed stdout, pass unchanged.
@@ -299,23 +291,23 @@ def _read_blocks(head: _ResponseHead, is_write: bool = False) -> Iterator[bytes]
             while block := head.response.read1(_BLOCK_BYTES):
                 yield block
     except (OSError, http.client.HTTPException) as error:
-        raise ResponseLost(head.url, str(error), is_write) from error
+        raise errors.ResponseLost(head.url, str(error), is_write) from error
     if head.response.length:  # `read1` does not notice this
-        raise ResponseLost(head.url, f"{head.response.length} more bytes expected", is_write)
+        raise errors.ResponseLost(head.url, f"{head.response.length} more bytes expected", is_write)
 
 
 def _parse_json(url: str, status: int, data: bytes, is_write: bool) -> Any:
     try:
         return json.loads(data)
     except ValueError:
-        raise UnexpectedServer(url, status, is_write) from None
+        raise errors.UnexpectedServer(url, status, is_write) from None
 
 
 def _checked(headers: Mapping[str, Text] | None) -> Mapping[str, str]:
     texts = {name: to_text(f"the header {name}", value) for name, value in (headers or {}).items()}
     for name, value in texts.items():
         if not (value.isascii() and value.isprintable()):
-            raise InvalidArgument(f"an {name}", f"must be one line of ASCII, not '{value}'")
+            raise errors.InvalidArgument(f"an {name}", f"must be one line of ASCII, not '{value}'")
     return texts
 
 
@@ -328,14 +320,14 @@ def _parse_url(url: str) -> _Node:
             return _Node(url.rstrip("/"), split.scheme == "https", split.hostname, split.port, path)
     except (ValueError, http.client.InvalidURL):
         pass
-    raise InvalidArgument("url", f"must be http://HOST:PORT, not '{url}'")
+    raise errors.InvalidArgument("url", f"must be http://HOST:PORT, not '{url}'")
 
 
 # Escaping would not help: the service unescapes the path, and 'greet/ID' would be another route.
 def quote_segment(part: str) -> str:
     """A name or an id as one part of a path, with all special characters escaped. It must have no slash."""
     if not part or "/" in part:
-        raise InvalidArgument("", f"expected a name alone, not '{part}'")
+        raise errors.InvalidArgument("", f"expected a name alone, not '{part}'")
     return urllib.parse.quote(part, safe="", errors="surrogateescape")
 
 
@@ -343,7 +335,7 @@ def checked_path(path: str) -> str:
     """A path with its query that a caller has written."""
     text = to_text("path", path)
     if not (text.isascii() and text.isprintable()) or " " in text:
-        raise InvalidArgument("path", f"must be escaped, as by urllib.parse.quote: {text!r}")
+        raise errors.InvalidArgument("path", f"must be escaped, as by urllib.parse.quote: {text!r}")
     return text
 
 

@@ -8,25 +8,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.decide.errors import (
-    DeclaredElsewhere,
-    DiskFull,
-    EventsGone,
-    FieldError,
-    Forbidden,
-    Invalid,
-    KeyReused,
-    NoLeader,
-    NotPossible,
-    OutcomeUnknown,
-    QueueFull,
-    Refusal,
-    TooManyKeys,
-    UnknownQueue,
-    UnknownRun,
-    UnknownSchedule,
-    WrongState,
-)
+from slimjobs.core.decide import errors
 from slimjobs.core.node.history.api import HistoryError, HistoryRefused, HistoryTooLarge
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunId, run_id_text
@@ -45,57 +27,70 @@ class ProblemType(msgspec.Struct, frozen=True):
     status: int
     slug: str
     title: str
-    example: Refusal | None = None
+    example: errors.Refusal | None = None
 
 
-PROBLEM_TYPES: Final[Mapping[type[Refusal], ProblemType]] = {
-    Invalid: ProblemType(
+PROBLEM_TYPES: Final[Mapping[type[errors.Refusal], ProblemType]] = {
+    errors.Invalid: ProblemType(
         400,
         "invalid",
         "The request is invalid",
-        Invalid((FieldError("/Argz", "unknown key 'Argz'; did you mean 'Args'?"),)),
+        errors.Invalid((errors.FieldError("/Argz", "unknown key 'Argz'; did you mean 'Args'?"),)),
     ),
-    Forbidden: ProblemType(403, "forbidden", "The caller may not do this", Forbidden("Job 'secret' is private.")),
-    UnknownRun: ProblemType(404, "unknown-run", "The run does not exist", UnknownRun("fibonacci", EXAMPLE_ID)),
-    WrongState: ProblemType(
+    errors.Forbidden: ProblemType(
+        403, "forbidden", "The caller may not do this", errors.Forbidden("Job 'secret' is private.")
+    ),
+    errors.UnknownRun: ProblemType(
+        404, "unknown-run", "The run does not exist", errors.UnknownRun("fibonacci", EXAMPLE_ID)
+    ),
+    errors.WrongState: ProblemType(
         409,
         "wrong-state",
         "The state of the run does not allow this",
-        WrongState(EXAMPLE_ID, "Running", "", "only a run that has ended can be retried"),
+        errors.WrongState(EXAMPLE_ID, "Running", "", "only a run that has ended can be retried"),
     ),
-    UnknownSchedule: ProblemType(
-        404, "unknown-schedule", "The schedule does not exist", UnknownSchedule("fibonacci", ScheduleId(EXAMPLE_ID))
+    errors.UnknownSchedule: ProblemType(
+        404,
+        "unknown-schedule",
+        "The schedule does not exist",
+        errors.UnknownSchedule("fibonacci", ScheduleId(EXAMPLE_ID)),
     ),
-    UnknownQueue: ProblemType(404, "unknown-queue", "The job has no queue of its own", UnknownQueue("fibonacci")),
-    DeclaredElsewhere: ProblemType(
+    errors.UnknownQueue: ProblemType(
+        404, "unknown-queue", "The job has no queue of its own", errors.UnknownQueue("fibonacci")
+    ),
+    errors.DeclaredElsewhere: ProblemType(
         409,
         "declared-elsewhere",
         "The schedule is declared by the configuration or a CronJob",
-        DeclaredElsewhere("fibonacci", ScheduleId(EXAMPLE_ID), Source.CONFIGURATION),
+        errors.DeclaredElsewhere("fibonacci", ScheduleId(EXAMPLE_ID), Source.CONFIGURATION),
     ),
-    EventsGone: ProblemType(
+    errors.EventsGone: ProblemType(
         410,
         "events-gone",
         "The requested events are no longer available",
-        EventsGone(501, "older ones are no longer kept"),
+        errors.EventsGone(501, "older ones are no longer kept"),
     ),
-    NotPossible: ProblemType(
+    errors.NotPossible: ProblemType(
         409,
         "not-possible",
         "The current state of the cluster does not allow this",
-        NotPossible("Node 'b' is not a member."),
+        errors.NotPossible("Node 'b' is not a member."),
     ),
-    KeyReused: ProblemType(422, "key-reused", "The Idempotency-Key was used with another body", KeyReused()),
-    QueueFull: ProblemType(
+    errors.KeyReused: ProblemType(
+        422, "key-reused", "The Idempotency-Key was used with another body", errors.KeyReused()
+    ),
+    errors.QueueFull: ProblemType(
         429,
         "queue-full",
         "A limit on queued runs or schedules is reached",
-        QueueFull("1000 runs are queued for 'fibonacci'; the limit is 1000 (MaxQueuedJobs of its definition)."),
+        errors.QueueFull("1000 runs are queued for 'fibonacci'; the limit is 1000 (MaxQueuedJobs of its definition)."),
     ),
-    TooManyKeys: ProblemType(429, "too-many-keys", "The limit on idempotency keys is reached", TooManyKeys(100_000)),
-    NoLeader: ProblemType(503, "no-leader", "The service is temporarily unavailable", NoLeader()),
-    OutcomeUnknown: ProblemType(504, "outcome-unknown", "The outcome is unknown", OutcomeUnknown()),
-    DiskFull: ProblemType(507, "no-room", "The log's disk is full", DiskFull()),
+    errors.TooManyKeys: ProblemType(
+        429, "too-many-keys", "The limit on idempotency keys is reached", errors.TooManyKeys(100_000)
+    ),
+    errors.NoLeader: ProblemType(503, "no-leader", "The service is temporarily unavailable", errors.NoLeader()),
+    errors.OutcomeUnknown: ProblemType(504, "outcome-unknown", "The outcome is unknown", errors.OutcomeUnknown()),
+    errors.DiskFull: ProblemType(507, "no-room", "The log's disk is full", errors.DiskFull()),
 }
 
 DETAILS: Final[Mapping[int, str]] = {
@@ -110,18 +105,18 @@ DETAILS: Final[Mapping[int, str]] = {
 """The `detail` of errors that arise before or outside a handler, by status."""
 
 
-def refusal_response(refusal: Refusal, instance: str, lines: Sequence[int] | None = None) -> HttpResponse:
+def refusal_response(refusal: errors.Refusal, instance: str, lines: Sequence[int] | None = None) -> HttpResponse:
     """The response to a refused request. For an NDJSON body, `lines` are the line numbers to show with its errors."""
     kind = PROBLEM_TYPES[type(refusal)]
     members: dict[str, Member] = {}
     headers: list[Header] = []
-    if isinstance(refusal, Invalid | Forbidden) and refusal.problems:
+    if isinstance(refusal, errors.Invalid | errors.Forbidden) and refusal.problems:
         members["errors"] = [_error(problem, lines) for problem in refusal.problems]
-    if isinstance(refusal, WrongState):
+    if isinstance(refusal, errors.WrongState):
         members |= {"Status": refusal.status, "Reason": refusal.reason}
-    if isinstance(refusal, EventsGone):
+    if isinstance(refusal, errors.EventsGone):
         members["Oldest"] = refusal.oldest
-    if isinstance(refusal, QueueFull | TooManyKeys | DiskFull | NoLeader):
+    if isinstance(refusal, errors.QueueFull | errors.TooManyKeys | errors.DiskFull | errors.NoLeader):
         headers.append((b"retry-after", str(refusal.retry_after_seconds).encode()))
     return problem(kind, refusal.detail, instance, members, headers)
 
@@ -131,7 +126,7 @@ def history_problem(error: HistoryError, instance: str) -> HttpResponse:
     if isinstance(error, HistoryRefused):
         return refusal_response(error.refusal, instance)
     if isinstance(error, HistoryTooLarge):
-        return refusal_response(Invalid((FieldError("", str(error)),)), instance)
+        return refusal_response(errors.Invalid((errors.FieldError("", str(error)),)), instance)
     return plain_problem(503, str(error), instance, ((b"retry-after", b"5"),))
 
 
@@ -153,7 +148,7 @@ def unknown_outcome(detail: str, parent_path: str, resource: RunId, instance: st
     """The 504 if one run or schedule may have been created or deleted, with the path where it can be looked up."""
     location = f"{parent_path}/{run_id_text(resource)}"
     members: dict[str, Member] = {"Id": run_id_text(resource), "Location": location}
-    return problem(PROBLEM_TYPES[OutcomeUnknown], detail, instance, members, [(b"location", location.encode())])
+    return problem(PROBLEM_TYPES[errors.OutcomeUnknown], detail, instance, members, [(b"location", location.encode())])
 
 
 def unknown_outcomes(detail: str, runs: Sequence[tuple[str, RunId]], instance: str) -> HttpResponse:
@@ -162,7 +157,7 @@ def unknown_outcomes(detail: str, runs: Sequence[tuple[str, RunId]], instance: s
         "Ids": [run_id_text(run) for _, run in runs],
         "Locations": [run_location(job, run) for job, run in runs],
     }
-    return problem(PROBLEM_TYPES[OutcomeUnknown], detail, instance, members)
+    return problem(PROBLEM_TYPES[errors.OutcomeUnknown], detail, instance, members)
 
 
 def run_location(job: str, run: RunId) -> str:
@@ -210,7 +205,7 @@ def _encode(kind: ProblemType, detail: str, instance: str, members: Mapping[str,
     return msgspec.json.encode({**document, **members})
 
 
-def _error(problem: FieldError, lines: Sequence[int] | None) -> Mapping[str, str | int]:
+def _error(problem: errors.FieldError, lines: Sequence[int] | None) -> Mapping[str, str | int]:
     error: dict[str, str | int] = {"pointer": problem.pointer, "detail": problem.detail}
     if lines is not None and problem.pointer:
         error["line"] = lines[int(problem.pointer.split("/", 2)[1])]

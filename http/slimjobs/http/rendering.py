@@ -23,18 +23,7 @@ from slimjobs.eventlog.events.record import TYPE_NAMES
 from slimjobs.eventlog.events.runs import FollowUpDropped, FollowUpEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.http.responses import schema_name
-from slimjobs.projections.views import (
-    DefinitionStatus,
-    FollowUp,
-    Restriction,
-    RunDetail,
-    RunEvent,
-    RunRow,
-    RunStatus,
-    ScheduleRow,
-    Status,
-    Why,
-)
+from slimjobs.projections import views
 
 _Struct = TypeVar("_Struct", bound=type[msgspec.Struct])
 
@@ -71,7 +60,7 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
 
     id: str
     name: str
-    status: RunStatus
+    status: views.RunStatus
     position_in_queue: int
     in_queue_timestamp: int
     start_timestamp: int
@@ -81,15 +70,15 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
     job: str
     path: str
     definition: DefinitionJson
-    events: Sequence[RunEvent]
-    why: Sequence[Why]
+    events: Sequence[views.RunEvent]
+    why: Sequence[views.Why]
     priority: int | msgspec.UnsetType = msgspec.UNSET
     not_before_timestamp: int | msgspec.UnsetType = msgspec.UNSET
     estimated_start_timestamp: int | msgspec.UnsetType = msgspec.UNSET
     retry_of: str | msgspec.UnsetType = msgspec.UNSET
     retried: bool | msgspec.UnsetType = msgspec.UNSET
     parent: str = ""
-    follow_ups: Sequence[FollowUp] = ()
+    follow_ups: Sequence[views.FollowUp] = ()
 
 
 @schema_name("Schedule")
@@ -136,12 +125,12 @@ class DefinitionStatusJson(msgspec.Struct, frozen=True, rename="pascal"):
     number_parallel_job: int
     queued: int
     occupied: int
-    queue: Sequence[RunRow]
-    active: Sequence[RunRow]
+    queue: Sequence[views.RunRow]
+    active: Sequence[views.RunRow]
     schedules: Sequence[ScheduleJson]
     definition: DefinitionJson
     removed: bool
-    last_ended: RunRow | None
+    last_ended: views.RunRow | None
     oldest_queued_timestamp: int = -1
     pause: QueuePauseJson | None = None
     limit: QueueLimitJson | None = None
@@ -171,7 +160,7 @@ def cluster_json(view: ClusterView) -> ClusterJson:
     return ClusterJson(**msgspec.structs.asdict(view))
 
 
-def run_json(detail: RunDetail, internal: bool) -> RunJson:
+def run_json(detail: views.RunDetail, internal: bool) -> RunJson:
     """One run, as this caller may see it."""
     return RunJson(
         **msgspec.structs.asdict(detail.row),
@@ -189,7 +178,7 @@ def run_json(detail: RunDetail, internal: bool) -> RunJson:
     )
 
 
-def status_json(status: Status, internal: bool) -> StatusJson:
+def status_json(status: views.Status, internal: bool) -> StatusJson:
     """All definitions, as this caller may see them. Problems may name private ones, so external callers get none."""
     return StatusJson(
         [_definition_status(each, internal) for each in status.definitions], status.problems if internal else ()
@@ -201,7 +190,7 @@ def definition_json(definition: Definition, internal: bool) -> DefinitionJson:
     return DefinitionJson(*render_definition(definition, internal).values())
 
 
-def schedule_json(row: ScheduleRow, internal: bool) -> ScheduleJson:
+def schedule_json(row: views.ScheduleRow, internal: bool) -> ScheduleJson:
     """A schedule, as this caller may see it."""
     plan = row.plan
     overrides = {_ATTRIBUTES[key]: value for key, value in render_overrides(plan.overrides, internal).items()}
@@ -221,21 +210,21 @@ def schedule_json(row: ScheduleRow, internal: bool) -> ScheduleJson:
     )
 
 
-def pause_json(pause: Restriction | None, internal: bool) -> QueuePauseJson | None:
+def pause_json(pause: views.Restriction | None, internal: bool) -> QueuePauseJson | None:
     """The pause of a queue, as this caller may see it."""
     return None if pause is None else QueuePauseJson(*_restriction_fields(pause, internal))
 
 
-def limit_json(limit: Restriction | None, internal: bool) -> QueueLimitJson | None:
+def limit_json(limit: views.Restriction | None, internal: bool) -> QueueLimitJson | None:
     """The limit of a queue, as this caller may see it."""
     return None if limit is None else QueueLimitJson(*_restriction_fields(limit, internal), limit.slots)
 
 
-def _restriction_fields(each: Restriction, internal: bool) -> tuple[int, int, str]:
+def _restriction_fields(each: views.Restriction, internal: bool) -> tuple[int, int, str]:
     return each.since, -1 if each.until is None else each.until, each.note if internal else ""
 
 
-def _definition_status(status: DefinitionStatus, internal: bool) -> DefinitionStatusJson:
+def _definition_status(status: views.DefinitionStatus, internal: bool) -> DefinitionStatusJson:
     return DefinitionStatusJson(
         name=status.name,
         source=status.source,

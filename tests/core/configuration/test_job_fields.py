@@ -5,14 +5,8 @@ import json
 import msgspec
 import pytest
 
+from slimjobs.core.configuration import job_fields
 from slimjobs.core.configuration.definitions import read_definition
-from slimjobs.core.configuration.job_fields import (
-    DEFINITION_FIELDS,
-    JOB_FIELDS,
-    OVERRIDE_KEYS,
-    RECURRING_FIELDS,
-    read_overrides,
-)
 from slimjobs.core.configuration.readers import JsonObject
 from slimjobs.core.configuration.rendering import render_definition, render_overrides
 from slimjobs.core.json.relaxed import RelaxedDocument
@@ -73,7 +67,7 @@ def as_json(rendered):
 
 
 def full_definition():
-    parsed = RelaxedDocument(json.dumps(samples(DEFINITION_FIELDS)))
+    parsed = RelaxedDocument(json.dumps(samples(job_fields.DEFINITION_FIELDS)))
     definition = read_definition(parsed.root)
     assert parsed.problems == []
     return definition
@@ -82,30 +76,34 @@ def full_definition():
 def from_body(text):
     """The overrides in this request body; None if it is invalid."""
     body = BodyDocument()
-    overrides = read_overrides(JsonObject(JsonLocation(body, parse_body(text.encode())), OVERRIDE_KEYS))
+    overrides = job_fields.read_overrides(
+        JsonObject(JsonLocation(body, parse_body(text.encode())), job_fields.OVERRIDE_KEYS)
+    )
     return None if body.errors else overrides
 
 
 def from_configuration(text):
     """The overrides in this part of a configuration; None if it is invalid."""
     parsed = RelaxedDocument(text)
-    overrides = read_overrides(JsonObject(parsed.root, OVERRIDE_KEYS))
+    overrides = job_fields.read_overrides(JsonObject(parsed.root, job_fields.OVERRIDE_KEYS))
     return None if parsed.problems else overrides
 
 
 def test_table_has_every_struct_field_once():
-    assert sorted(field.name for field in JOB_FIELDS) == sorted(
+    assert sorted(field.name for field in job_fields.JOB_FIELDS) == sorted(
         {*Definition.__struct_fields__, *Overrides.__struct_fields__}
     )
 
 
 def test_keys_match_the_names_in_events_and_responses():
-    assert [field.key for field in JOB_FIELDS] == [field.name.title().replace("_", "") for field in JOB_FIELDS]
+    assert [field.key for field in job_fields.JOB_FIELDS] == [
+        field.name.title().replace("_", "") for field in job_fields.JOB_FIELDS
+    ]
 
 
 def test_definition_round_trips():
     definition = full_definition()
-    assert as_json(render_definition(definition, internal=True)) == samples(DEFINITION_FIELDS)
+    assert as_json(render_definition(definition, internal=True)) == samples(job_fields.DEFINITION_FIELDS)
     assert all(getattr(definition, name) != getattr(Definition(), name) for name in Definition.__struct_fields__)
 
 
@@ -113,18 +111,18 @@ def test_definition_is_redacted_for_external_callers():
     hidden = {"Args": [], "PodTemplate": None, "Environments": [{"name": "A"}, {"name": "B"}]}
     hidden |= {"OnSuccess": [], "OnFailure": [], "JobMetadata": None, "PodFailurePolicy": None}
     rendered = as_json(render_definition(full_definition(), internal=False))
-    assert rendered == samples(DEFINITION_FIELDS) | hidden
+    assert rendered == samples(job_fields.DEFINITION_FIELDS) | hidden
     assert "confidential" not in json.dumps(rendered)
 
 
-@pytest.mark.parametrize("field", RECURRING_FIELDS, ids=lambda field: field.key)
+@pytest.mark.parametrize("field", job_fields.RECURRING_FIELDS, ids=lambda field: field.key)
 def test_override_is_read_merged_and_backed_up(field):
     text = json.dumps(samples([field]))
     overrides = from_body(text)
     assert overrides == from_configuration(text)
     assert as_json(render_overrides(overrides, internal=True)) == samples([field])
 
-    changes = {field.name: getattr(overrides, field.name)} if field in DEFINITION_FIELDS else {}
+    changes = {field.name: getattr(overrides, field.name)} if field in job_fields.DEFINITION_FIELDS else {}
     assert effective(Definition(), overrides) == Definition(**changes)
 
     backup = Backup(

@@ -13,15 +13,7 @@ from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
 from slimjobs.core.configuration.job_fields import DEFINITION_KEYS
 from slimjobs.core.configuration.jobs import EMPTY, Configuration, read_configuration
 from slimjobs.core.configuration.services import Service
-from slimjobs.eventlog.events.definitions import (
-    Definition,
-    EnvironmentVariable,
-    Overrides,
-    Resources,
-    RestartPolicy,
-    Source,
-    Visibility,
-)
+from slimjobs.eventlog.events import definitions
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 
 EXAMPLES = Path(__file__).parent / "examples"
@@ -35,7 +27,7 @@ def read(text: str | bytes) -> Configuration:
     return result.configuration
 
 
-def definition(text: str, name: str = "job") -> Definition:
+def definition(text: str, name: str = "job") -> definitions.Definition:
     return read(f'{{"Configurations": {{"{name}": {text}}}}}').definitions[name.lower()]
 
 
@@ -53,18 +45,18 @@ def definition_error(body: str, name: str = "job") -> tuple[str, str]:
 
 def test_slimfaas_configmap_example_loads() -> None:
     configuration = read((EXAMPLES / "configmap.txt").read_text())
-    assert configuration.definitions["fibonacci"] == Definition(
+    assert configuration.definitions["fibonacci"] == definitions.Definition(
         image="axaguildev/fibonacci-batch:latest",
-        resources=Resources(requests=FOUR_HUNDRED, limits=FOUR_HUNDRED),
+        resources=definitions.Resources(requests=FOUR_HUNDRED, limits=FOUR_HUNDRED),
         depends_on=("fibonacci1",),
-        visibility=Visibility.PUBLIC,
+        visibility=definitions.Visibility.PUBLIC,
         number_parallel_job=2,
         ttl_seconds_after_finished=36000,
     )
     daily, weekly = configuration.schedules["fibonacci"]
     assert (daily.expression.text, weekly.expression.text) == ("0 0 * * *", "0 0 * * 0")
-    assert daily.overrides == Overrides(args=("42",))
-    assert weekly.overrides == Overrides(args=("42",), depends_on=("fibonacci2",))
+    assert daily.overrides == definitions.Overrides(args=("42",))
+    assert weekly.overrides == definitions.Overrides(args=("42",), depends_on=("fibonacci2",))
 
 
 def test_slimfaas_explained_example_loads() -> None:
@@ -83,7 +75,7 @@ def test_schedules_example_needs_no_definition() -> None:
 def test_empty_configuration_has_built_in_default(text: str | bytes) -> None:
     assert read(text) == EMPTY
     assert EMPTY.definitions == {"default": BUILT_IN_DEFAULT}
-    assert EMPTY.source_of("default") is Source.BUILT_IN
+    assert EMPTY.source_of("default") is definitions.Source.BUILT_IN
     assert BUILT_IN_DEFAULT.resources.limits == {"cpu": "100m", "memory": "100Mi"}
 
 
@@ -93,14 +85,14 @@ def test_custom_default_inherits_built_in_values(name: str) -> None:
     default = configuration.definitions["default"]
     assert (default.image, default.number_parallel_job) == ("busybox", 5)
     assert default.resources == BUILT_IN_DEFAULT.resources
-    assert configuration.source_of("default") is Source.CONFIGURATION
+    assert configuration.source_of("default") is definitions.Source.CONFIGURATION
 
 
 def test_absent_keys_have_defaults() -> None:
     made = definition("{}")
-    assert made == Definition()
+    assert made == definitions.Definition()
     assert (made.backoff_limit, made.number_parallel_job, made.ttl_seconds_after_finished) == (1, 1, 60)
-    assert (made.restart_policy, made.visibility) == (RestartPolicy.NEVER, Visibility.PRIVATE)
+    assert (made.restart_policy, made.visibility) == (definitions.RestartPolicy.NEVER, definitions.Visibility.PRIVATE)
     assert made.image_pull_deadline_seconds == 300
 
 
@@ -117,17 +109,17 @@ def test_definition_keys_are_case_insensitive() -> None:
       "podfailurepolicy": null, "maxpriority": 0, "maxdelayseconds": 0
     }"""
     assert {key.casefold() for key in json.loads(body)} == set(DEFINITION_KEYS)
-    assert definition(body) == Definition(
+    assert definition(body) == definitions.Definition(
         image="a/b:1",
         images_whitelist=("a/*",),
-        resources=Resources(requests={"cpu": "1", "memory": "1Gi"}),
+        resources=definitions.Resources(requests={"cpu": "1", "memory": "1Gi"}),
         depends_on=("db", "web.internal"),
-        environments=(EnvironmentVariable("A", "1"),),
+        environments=(definitions.EnvironmentVariable("A", "1"),),
         backoff_limit=0,
-        visibility=Visibility.PUBLIC,
+        visibility=definitions.Visibility.PUBLIC,
         number_parallel_job=3,
         ttl_seconds_after_finished=0,
-        restart_policy=RestartPolicy.ON_FAILURE,
+        restart_policy=definitions.RestartPolicy.ON_FAILURE,
         args=("x", ""),
         command=("/bin/run", "-v"),
         pod_template=b'{"spec":{"a":[true,null,0.5],"b":1}}',
@@ -155,13 +147,15 @@ def test_environments_accept_values_and_references() -> None:
       {"name": "G", "valueFrom": {"resourceFieldRef": {"resource": "limits.cpu", "divisor": "1000m"}}}
     ]}""")
     assert made.environments == (
-        EnvironmentVariable("A", "1"),
-        EnvironmentVariable("B", ""),
-        EnvironmentVariable("C", ""),
-        EnvironmentVariable("D", value_from=b'{"secretKeyRef":{"key":"k","name":"s","optional":true}}'),
-        EnvironmentVariable("E", value_from=b'{"configMapKeyRef":{"key":"k","name":"c"}}'),
-        EnvironmentVariable("F", value_from=b'{"fieldRef":{"fieldPath":"status.podIP"}}'),
-        EnvironmentVariable("G", value_from=b'{"resourceFieldRef":{"divisor":"1","resource":"limits.cpu"}}'),
+        definitions.EnvironmentVariable("A", "1"),
+        definitions.EnvironmentVariable("B", ""),
+        definitions.EnvironmentVariable("C", ""),
+        definitions.EnvironmentVariable("D", value_from=b'{"secretKeyRef":{"key":"k","name":"s","optional":true}}'),
+        definitions.EnvironmentVariable("E", value_from=b'{"configMapKeyRef":{"key":"k","name":"c"}}'),
+        definitions.EnvironmentVariable("F", value_from=b'{"fieldRef":{"fieldPath":"status.podIP"}}'),
+        definitions.EnvironmentVariable(
+            "G", value_from=b'{"resourceFieldRef":{"divisor":"1","resource":"limits.cpu"}}'
+        ),
     )
 
 
@@ -175,15 +169,15 @@ def test_schedule_accepts_all_overrides() -> None:
     assert schedule.time_zone == "Europe/Paris"
     assert schedule.concurrency_policy is ConcurrencyPolicy.FORBID
     assert schedule.starting_deadline_seconds == 10
-    assert schedule.overrides == Overrides(
+    assert schedule.overrides == definitions.Overrides(
         args=(),
         image="i",
-        resources=Resources(limits={"cpu": "100m"}),
-        environments=(EnvironmentVariable("A", "1"),),
+        resources=definitions.Resources(limits={"cpu": "100m"}),
+        environments=(definitions.EnvironmentVariable("A", "1"),),
         depends_on=(),
         backoff_limit=2,
         ttl_seconds_after_finished=5,
-        restart_policy=RestartPolicy.NEVER,
+        restart_policy=definitions.RestartPolicy.NEVER,
     )
 
 

@@ -5,27 +5,19 @@ import pytest
 from slimjobs.core.decide.recovery import PAUSE_NOTE, hold_back
 from slimjobs.core.decide.schedules.firing import blocked_instant
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.cluster import ClockReset, ClusterFounded, DefinitionDeclared, LevelRaised
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.queues import QueuePaused
 from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.events.runs import RunEnqueued
-from slimjobs.eventlog.events.schedules import (
-    BackupRestored,
-    ConcurrencyPolicy,
-    Plan,
-    ScheduleAdded,
-    SchedulePaused,
-    ScheduleSkipped,
-    SkipReason,
-)
 from slimjobs.projections.fold import apply
 from slimjobs.projections.state import State
 
 HOUR = 3_600_000
 NOON = 500_000 * HOUR
 ID = b"schedule-1"
-HOURLY = Plan("0 * * * *", "UTC")
+HOURLY = schedules.Plan("0 * * * *", "UTC")
 JOBS = ("idle", "queued", "delayed", "held", "held-briefly")
 
 
@@ -53,7 +45,7 @@ def recover_at(state, at):
 def test_queues_with_runs_are_paused_until_further_notice():
     runs = enqueued("queued"), enqueued("delayed", not_before=NOON + HOUR), enqueued("held"), enqueued("held-briefly")
     state = cluster(*runs, QueuePaused("held", None, "why"), QueuePaused("held-briefly", NOON + HOUR))
-    assert recover_at(state, NOON + 1)[-1] == BackupRestored("old", 1, 0)
+    assert recover_at(state, NOON + 1)[-1] == schedules.BackupRestored("old", 1, 0)
     assert {job: (each.until, each.note) for job, each in state.restrictions.pauses.items()} == {
         **dict.fromkeys(("queued", "delayed", "held-briefly"), (None, PAUSE_NOTE)),
         "held": (None, "why"),
@@ -69,29 +61,29 @@ def test_first_event_level_rises_only_for_a_pause():
 
 @pytest.mark.parametrize("source", [Source.API, Source.CONFIGURATION])
 def test_instants_up_to_the_recovery_are_skipped(source):
-    state = cluster(ScheduleAdded(ID, "idle", source, HOURLY, NOON + HOUR))
+    state = cluster(schedules.ScheduleAdded(ID, "idle", source, HOURLY, NOON + HOUR))
     skipped, _ = recover_at(state, NOON + 3 * HOUR)
     assert (skipped.first, skipped.last, skipped.count) == (NOON + HOUR, NOON + 3 * HOUR, 3)
     assert state.schedules.next_due() == (NOON + 4 * HOUR, ID)
 
 
-@pytest.mark.parametrize(("events", "at"), [((), NOON + HOUR - 1), ((SchedulePaused(ID),), NOON + 3 * HOUR)])
+@pytest.mark.parametrize(("events", "at"), [((), NOON + HOUR - 1), ((schedules.SchedulePaused(ID),), NOON + 3 * HOUR)])
 def test_schedule_that_is_not_due_is_unchanged(events, at):
-    state = cluster(ScheduleAdded(ID, "idle", Source.API, HOURLY, NOON + HOUR), *events)
-    assert recover_at(state, at) == (BackupRestored("old", 1, 1),)
+    state = cluster(schedules.ScheduleAdded(ID, "idle", Source.API, HOURLY, NOON + HOUR), *events)
+    assert recover_at(state, at) == (schedules.BackupRestored("old", 1, 1),)
 
 
 def test_only_real_instants_are_skipped_after_a_clock_reset():
-    state = cluster(ScheduleAdded(ID, "idle", Source.API, HOURLY, NOON + HOUR))
+    state = cluster(schedules.ScheduleAdded(ID, "idle", Source.API, HOURLY, NOON + HOUR))
     write(state, NOON - 5 * HOUR + 7, ClockReset(NOON, NOON - 5 * HOUR + 7))
     _, skipped, _ = recover_at(state, NOON - 4 * HOUR)
     assert (skipped.first, skipped.count, skipped.next_due) == (NOON - 4 * HOUR, 1, NOON - 3 * HOUR)
 
 
 def test_blocked_instant_is_not_made_up_for():
-    plan = Plan("0 * * * *", "UTC", concurrency=ConcurrencyPolicy.FORBID, catches_up=True)
-    added = ScheduleAdded(ID, "idle", Source.ANNOTATION, plan, NOON, NOON - HOUR)
-    state = cluster(added, ScheduleSkipped(ID, NOON, NOON, 1, SkipReason.OVERLAP, NOON + HOUR))
+    plan = schedules.Plan("0 * * * *", "UTC", concurrency=schedules.ConcurrencyPolicy.FORBID, catches_up=True)
+    added = schedules.ScheduleAdded(ID, "idle", Source.ANNOTATION, plan, NOON, NOON - HOUR)
+    state = cluster(added, schedules.ScheduleSkipped(ID, NOON, NOON, 1, schedules.SkipReason.OVERLAP, NOON + HOUR))
     assert blocked_instant(state.schedules.by_id[ID]) == NOON
     recover_at(state, NOON + 1)
     schedule = state.schedules.by_id[ID]

@@ -4,19 +4,7 @@ import msgspec
 import pytest
 
 from slimjobs.core.audit.schedules import InstantOutcome, ScheduleAudit
-from slimjobs.core.decide.commands import (
-    AddSchedule,
-    ClockResetResult,
-    IdempotencyKey,
-    PauseSchedule,
-    RemoveSchedule,
-    ResetClock,
-    RestoreBackup,
-    RunRequest,
-    RunsAccepted,
-    ScheduleUpdated,
-    Trigger,
-)
+from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import NotPossible
 from slimjobs.core.decide.schedules.management import decide_declared
 from slimjobs.core.machine.inputs import CommandRequest, Now, Tick, Token
@@ -79,7 +67,7 @@ def world():
     world = World({"fib": definition(cap=9, ttl_seconds=10 * 3600)})
     world.settle()
     set_clock(world, MINUTE)
-    world.request(AddSchedule(ID, "fib", HOURLY, internal=True))
+    world.request(commands.AddSchedule(ID, "fib", HOURLY, internal=True))
     for hour in (1, 4, 5):
         set_clock(world, hour * HOUR)
     set_clock(world, 150 * MINUTE)
@@ -90,13 +78,15 @@ def test_problem_names_reset_command(world):
     [problem] = world.request(ShowStatus(True)).problems
     assert "slimjobs cluster reset-clock" in problem
     assert any("slimjobs cluster reset-clock" in message for message in world.messages)
-    assert world.request(ResetClock()) == ClockResetResult(True, MIDNIGHT + 5 * HOUR, world.now.wall_ms)
+    assert world.request(commands.ResetClock()) == commands.ClockResetResult(
+        True, MIDNIGHT + 5 * HOUR, world.now.wall_ms
+    )
     assert world.request(ShowStatus(True)).problems == ()
 
 
 @pytest.mark.parametrize("restarts", [False, True])
 def test_only_future_instants_fire_with_new_ids(world, restarts):
-    world.request(ResetClock())
+    world.request(commands.ResetClock())
     if restarts:
         world.crash()
     for minutes in (1, 29, 60, 60):
@@ -112,31 +102,33 @@ def test_only_future_instants_fire_with_new_ids(world, restarts):
 
 
 def test_second_reset_gives_new_ids_again(world):
-    world.request(ResetClock())
+    world.request(commands.ResetClock())
     set_clock(world, 4 * HOUR)
     set_clock(world, 170 * MINUTE)
-    world.request(ResetClock())
+    world.request(commands.ResetClock())
     set_clock(world, 4 * HOUR)
     assert fired_hours(world) == [1, 4, 5, 4, 4]
     assert len(world.machine.state.finished) == 5
 
 
 def test_reset_is_noop_unless_log_is_ahead(world):
-    world.request(ResetClock())
+    world.request(commands.ResetClock())
     wait(world, 1000)
     state, index = world.machine.state, world.machine.state.index
     world.now = Now(world.now.wall_ms - 30_000, world.now.monotonic_ns)
-    assert world.request(ResetClock()) == ClockResetResult(False, state.at, state.at)
+    assert world.request(commands.ResetClock()) == commands.ClockResetResult(False, state.at, state.at)
     assert state.index == index
 
 
-@pytest.mark.parametrize("command", [PauseSchedule("fib", ID, True, True), RemoveSchedule("fib", ID, True)])
+@pytest.mark.parametrize(
+    "command", [commands.PauseSchedule("fib", ID, True, True), commands.RemoveSchedule("fib", ID, True)]
+)
 def test_command_batched_with_reset_skips_nothing(world, command):
-    calls = [CommandRequest(Token(900), ResetClock(), "test"), CommandRequest(Token(901), command, "test")]
+    calls = [CommandRequest(Token(900), commands.ResetClock(), "test"), CommandRequest(Token(901), command, "test")]
     world.pending_requests |= {call.token: call.command for call in calls}
     world.turn(*calls)
     wait(world, 1000)
-    assert world.value_of(Token(901)) == ScheduleUpdated()
+    assert world.value_of(Token(901)) == commands.ScheduleUpdated()
     assert audit(world) == [(1, 1, InstantOutcome.FIRED), (2, 1, InstantOutcome.SKIPPED)]
 
 
@@ -154,10 +146,10 @@ def test_schedule_replaced_before_retiming():
 
 
 def test_paused_schedule_resumes_by_present_clock(world):
-    world.request(PauseSchedule("fib", ID, True, True))
-    world.request(ResetClock())
+    world.request(commands.PauseSchedule("fib", ID, True, True))
+    world.request(commands.ResetClock())
     wait(world, HOUR)
-    assert world.request(PauseSchedule("fib", ID, False, True, repeated=True)) == ScheduleUpdated()
+    assert world.request(commands.PauseSchedule("fib", ID, False, True, repeated=True)) == commands.ScheduleUpdated()
     wait(world, 30 * MINUTE)
     assert audit(world)[2:] == [(3, 1, InstantOutcome.SKIPPED), (4, 1, InstantOutcome.FIRED)]
 
@@ -167,22 +159,24 @@ def test_missed_instant_not_blamed_on_leader(world):
     world.crash()
     world.settle()
     set_clock(world, 150 * MINUTE)
-    world.request(ResetClock())
+    world.request(commands.ResetClock())
     wait(world, 1000)
     wait(world, HOUR)
     assert events(world.disk.history.values(), ScheduleSkipped)[-1].reason == "Deadline"
 
 
 def test_ended_run_ttl_counts_from_reset(world):
-    world.request(RemoveSchedule("fib", ID, True))
-    world.request(ResetClock())
+    world.request(commands.RemoveSchedule("fib", ID, True))
+    world.request(commands.ResetClock())
     for milliseconds, kept in ((510 * MINUTE - 1, 3), (1, 2), (90 * MINUTE - 1, 2), (1, 0)):
         wait(world, milliseconds)
         assert len(world.machine.state.finished) == kept
 
 
 def keyed(number, name):
-    return Trigger((RunRequest(RunId(number.to_bytes(10)), "fib"),), True, IdempotencyKey(name * 16, bytes(16)))
+    return commands.Trigger(
+        (commands.RunRequest(RunId(number.to_bytes(10)), "fib"),), True, commands.IdempotencyKey(name * 16, bytes(16))
+    )
 
 
 def test_keys_keep_lifetime_across_reset():
@@ -192,12 +186,12 @@ def test_keys_keep_lifetime_across_reset():
         set_clock(world, hour * HOUR)
         world.request(keyed(number, name))
     set_clock(world, HOUR)
-    world.request(ResetClock())
+    world.request(commands.ResetClock())
     steps = [(DAY - 1, b"a", True), (DAY, b"a", False), (DAY + HOUR - 1, b"b", True), (DAY + HOUR, b"b", False)]
     for number, (time, name, replayed) in enumerate(steps, 2):
         set_clock(world, time)
         response = world.request(keyed(number, name))
-        assert (type(response), response.replayed) == (RunsAccepted, replayed)
+        assert (type(response), response.replayed) == (commands.RunsAccepted, replayed)
 
 
 # Clusters -----------------------------------------------------------------------------------------------------------
@@ -212,7 +206,7 @@ def move_clocks(world, milliseconds):
 
 def put_log_ahead(world):
     move_clocks(world, DAY)
-    world.request(NAMES[0], AddSchedule(ID, "fib", Plan("* * * * *", "UTC"), internal=True))
+    world.request(NAMES[0], commands.AddSchedule(ID, "fib", Plan("* * * * *", "UTC"), internal=True))
     move_clocks(world, -DAY)
 
 
@@ -220,12 +214,12 @@ def test_duplicate_requests_reset_once():
     world = three_nodes()
     put_log_ahead(world)
     world.network.conditions = msgspec.structs.replace(world.network.conditions, duplicated=1.0)
-    tokens = [world.call(name, ResetClock()) for name in NAMES]
+    tokens = [world.call(name, commands.ResetClock()) for name in NAMES]
     world.run_for(1)
-    assert all(isinstance(world.value_of(token), ClockResetResult) for token in tokens)
+    assert all(isinstance(world.value_of(token), commands.ClockResetResult) for token in tokens)
     world.crash(leader_of(world).name)
     world.run_until(lambda: bool(world.consistency.schedule_checker.fired), 70)
-    assert not world.request(world.live[0].name, ResetClock()).changed
+    assert not world.request(world.live[0].name, commands.ResetClock()).changed
     assert len(events(world.consistency.entries, ClockReset)) == 1
 
 
@@ -233,14 +227,14 @@ def test_leader_with_slow_clock_does_not_reset():
     world = three_nodes()
     leader = leader_of(world)
     leader.clock.skew_ms -= DAY
-    assert not world.request(leader.name, ResetClock()).changed
+    assert not world.request(leader.name, commands.ResetClock()).changed
 
 
 def test_reset_is_refused_at_level_1():
     world = upgraded(hold_event_level=True)
     put_log_ahead(world)
     for host in (leader_of(world), followers(world)[0]):
-        refused = world.request(host.name, ResetClock())
+        refused = world.request(host.name, commands.ResetClock())
         assert isinstance(refused, NotPossible)
         assert refused.detail.startswith("Event level 2 is required for resetting the clock")
     assert not events(world.consistency.entries, ClockReset)
@@ -251,10 +245,10 @@ def test_reset_frees_schedules_of_future_backup():
     backup = Backup("old", 7, future, (BackupSchedule(ID, "fib", Plan("* * * * *", "UTC"), future + MINUTE, future),))
     world = new_world(1, node_0=backup)
     world.run_until(lambda: is_ready(world))
-    world.request("node-0", RestoreBackup(backup, BackupExpected("node-0", future, 7)))
+    world.request("node-0", commands.RestoreBackup(backup, BackupExpected("node-0", future, 7)))
     [problem] = problems(world)
     assert "slimjobs cluster reset-clock" in problem
-    assert world.request("node-0", ResetClock()).changed
+    assert world.request("node-0", commands.ResetClock()).changed
     world.run_until(lambda: bool(world.consistency.schedule_checker.fired), 70)
     assert problems(world) == ()
 

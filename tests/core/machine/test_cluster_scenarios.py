@@ -7,25 +7,9 @@ from itertools import pairwise
 import msgspec
 import pytest
 
-from slimjobs.core.decide.commands import (
-    AddSchedule,
-    Command,
-    Deleted,
-    PauseSchedule,
-    Removed,
-    RemoveMember,
-    RunsAccepted,
-    TransferLeadership,
-    Transferred,
-)
+from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import DiskFull, NoLeader, NotPossible, OutcomeUnknown
-from slimjobs.core.machine.cluster.messages import (
-    ChunkRequest,
-    ForwardedRequest,
-    ForwardedResponse,
-    PeerMessage,
-    SnapshotChunk,
-)
+from slimjobs.core.machine.cluster import messages
 from slimjobs.core.machine.disk_gauge import HEADROOM_BYTES
 from slimjobs.core.machine.inputs import HandOver
 from slimjobs.core.machine.machine import MAX_READY_LAG
@@ -114,7 +98,7 @@ def test_single_node_grows_to_three() -> None:
     alone, peers = world.hosts["node-0"], world.hosts["node-0"].settings.peers
     alone.settings = msgspec.structs.replace(alone.settings, peers={})
     world.boot("node-0")
-    assert world.request("node-0", trigger(1)) == RunsAccepted((run_of(1),))
+    assert world.request("node-0", trigger(1)) == commands.RunsAccepted((run_of(1),))
     world.crash("node-0")
     alone.settings = msgspec.structs.replace(alone.settings, peers=peers)
     world.boot_all()
@@ -189,16 +173,16 @@ def test_cluster_grows_while_serving() -> None:
     write_token = world.call("node-1", trigger(1))
     assert_converged(world)
     assert len(world.consistency.membership.voters) == 5
-    assert world.value_of(write_token) == RunsAccepted((run_of(1),))
+    assert world.value_of(write_token) == commands.RunsAccepted((run_of(1),))
 
 
 def test_single_node_serves_while_growing() -> None:
     world = new_world()
     scale(world, 1)
     world.boot("node-0")
-    assert world.request("node-0", trigger(1)) == RunsAccepted((run_of(1),))
+    assert world.request("node-0", trigger(1)) == commands.RunsAccepted((run_of(1),))
     scale(world, 3)
-    assert world.request("node-0", trigger(2)) == RunsAccepted((run_of(2),))
+    assert world.request("node-0", trigger(2)) == commands.RunsAccepted((run_of(2),))
     world.boot_all()
     assert_converged(world)
     assert len(world.consistency.membership.voters) == 3
@@ -210,7 +194,7 @@ def test_unexpected_node_leaves_and_rejoins(leader: str) -> None:
     before = set(world.consistency.membership.voters)
     scale(led_by(world, leader), 1)
     end_all_but_the_first(world)
-    assert world.request("node-0", trigger(1)) == RunsAccepted((run_of(1),))
+    assert world.request("node-0", trigger(1)) == commands.RunsAccepted((run_of(1),))
     assert len(world.consistency.membership.voters) == 1
     scale(world, 3)
     world.boot_all()
@@ -227,14 +211,14 @@ def test_leadership_ends_on_remaining_node() -> None:
     scale(led_by(world, "node-2"), 1)
     world.run_for(5)
     end_all_but_the_first(world)
-    assert world.request("node-0", trigger(1)) == RunsAccepted((run_of(1),))
+    assert world.request("node-0", trigger(1)) == commands.RunsAccepted((run_of(1),))
 
 
 def test_unexpected_node_serves_until_it_stops() -> None:
     world = led_by(three_nodes(), "node-0")
     scale(world, 1)
     world.run_for(3)
-    assert world.request("node-1", trigger(1)) == RunsAccepted((run_of(1),))
+    assert world.request("node-1", trigger(1)) == commands.RunsAccepted((run_of(1),))
     assert isinstance(world.request("node-2", ListRuns("fib", True)), RunPage)
 
 
@@ -302,7 +286,7 @@ def test_wiped_node_rejoins_with_new_id() -> None:
 def test_removed_member_rejoins_only_when_wiped() -> None:
     world = three_nodes()
     name = followers(world)[0].name
-    assert world.request(leader_of(world).name, RemoveMember(name)) == Removed(name)
+    assert world.request(leader_of(world).name, commands.RemoveMember(name)) == commands.Removed(name)
     world.run_for(5)
     assert len(world.consistency.membership.voters) == 2
     assert "removed from the cluster" in world.hosts[name].machine.not_ready
@@ -320,9 +304,9 @@ def test_removed_member_rejoins_only_when_wiped() -> None:
 def test_uncommitted_removal_does_not_block_leader() -> None:
     world = led_by(three_nodes(), "node-0")
     world.network.split({"node-0"}, {"node-1", "node-2"})
-    world.call("node-0", RemoveMember("node-1"))
+    world.call("node-0", commands.RemoveMember("node-1"))
     world.run_until(has_new_leader(world, "node-0"))
-    world.request("node-2", TransferLeadership("node-1"))
+    world.request("node-2", commands.TransferLeadership("node-1"))
     world.run_until(lambda: leader_of(world).name == "node-1")
     world.run_for(5)
     world.network.heal()
@@ -335,7 +319,7 @@ def test_lost_removal_blocks_no_membership_change() -> None:
     for run in range(10):
         world.call("node-0", trigger(run))
         world.run_for(0.001)
-    world.call("node-0", RemoveMember("node-1"))
+    world.call("node-0", commands.RemoveMember("node-1"))
     world.run_for(10)
     world.network.heal()
     assert_converged(world)
@@ -346,9 +330,9 @@ def test_lost_removal_blocks_no_membership_change() -> None:
 def test_removal_needing_too_many_voters_is_refused() -> None:
     world = three_nodes()
     last, first = (each.name for each in followers(world))
-    assert world.request(leader_of(world).name, RemoveMember(first)) == Removed(first)
+    assert world.request(leader_of(world).name, commands.RemoveMember(first)) == commands.Removed(first)
     world.run_for(5)
-    refused = world.request(leader_of(world).name, RemoveMember(last))
+    refused = world.request(leader_of(world).name, commands.RemoveMember(last))
     assert isinstance(refused, NotPossible)
     assert f"Without '{last}' too few nodes" in refused.detail
     world.request(leader_of(world).name, trigger(1))
@@ -373,7 +357,7 @@ def test_empty_learner_survives_failover() -> None:
 def test_trigger_at_any_node_is_visible_at_all() -> None:
     world = three_nodes()
     for number, name in enumerate(NAMES, 1):
-        assert world.request(name, trigger(number)) == RunsAccepted((run_of(number),))
+        assert world.request(name, trigger(number)) == commands.RunsAccepted((run_of(number),))
         for other in NAMES:
             page = world.request(other, ListRuns("fib", True))
             assert isinstance(page, RunPage)
@@ -403,7 +387,7 @@ def test_failover_accepts_triggers_soon() -> None:
     world.crash(leader_of(world).name)
     token = world.call(name, trigger(1))
     assert seconds_until(world, lambda: token in world.clients.responses) < 2.5
-    assert world.value_of(token) == RunsAccepted((run_of(1),))
+    assert world.value_of(token) == commands.RunsAccepted((run_of(1),))
 
 
 def forward_to_dying_leader(*, done: bool) -> ClusterWorld:
@@ -421,7 +405,7 @@ def forward_to_dying_leader(*, done: bool) -> ClusterWorld:
     world.crash(leader.name, done=1000)
     world.network.heal()
     world.run_until(lambda: token in world.clients.responses)
-    assert world.value_of(token) == RunsAccepted((run_of(1),))
+    assert world.value_of(token) == commands.RunsAccepted((run_of(1),))
     world.boot_all()
     assert_converged(world)
     return world
@@ -444,7 +428,7 @@ def test_deposed_leader_drops_uncommitted_state() -> None:
     lost = world.call(deposed.name, trigger(1))
     world.run_until(lambda: run_of(1) in deposed.machine.state.active)
     world.run_until(has_new_leader(world, deposed.name))
-    assert world.request(others[0].name, trigger(2)) == RunsAccepted((run_of(2),))
+    assert world.request(others[0].name, trigger(2)) == commands.RunsAccepted((run_of(2),))
     assert run_of(1) in deposed.machine.state.active
     world.network.heal()
     world.run_until(lambda: run_of(2) in {*deposed.machine.state.active, *deposed.machine.state.finished})
@@ -466,7 +450,7 @@ def test_leader_without_quorum_serves_no_read() -> None:
 def test_isolated_leader_serves_committed_stale_reads() -> None:
     world = three_nodes()
     alone, others = leader_of(world), followers(world)
-    assert isinstance(world.request(alone.name, trigger(1)), RunsAccepted)
+    assert isinstance(world.request(alone.name, trigger(1)), commands.RunsAccepted)
     world.network.split({alone.name}, {host.name for host in others})
     world.call(alone.name, trigger(2))
     world.run_until(lambda: world.clients.waiting == {})
@@ -498,14 +482,14 @@ def test_deletion_with_lost_response_succeeds() -> None:
     world = three_nodes()
     name = followers(world)[0].name
     world.request(name, trigger(1, 2, 3))
-    responses: list[PeerMessage] = []
+    responses: list[messages.PeerMessage] = []
 
-    def loses_the_first(message: PeerMessage) -> bool:
-        responses.extend([message] if isinstance(message, ForwardedResponse) else [])
+    def loses_the_first(message: messages.PeerMessage) -> bool:
+        responses.extend([message] if isinstance(message, messages.ForwardedResponse) else [])
         return responses == [message]
 
     world.network.loses = loses_the_first
-    assert world.request(name, delete(3)) == Deleted(promised=True)
+    assert world.request(name, delete(3)) == commands.Deleted(promised=True)
     assert len(responses) == 2
 
 
@@ -513,17 +497,17 @@ def test_late_copy_of_refused_trigger_is_ignored() -> None:
     world = three_nodes()
     leader, follower = leader_of(world), followers(world)[0]
     with full_disks(world):
-        held = intercept_first(world, ForwardedResponse)
+        held = intercept_first(world, messages.ForwardedResponse)
         token = world.call(follower.name, trigger(1))
         world.run_until(lambda: bool(held))
-    assert isinstance(held[0], ForwardedResponse)
+    assert isinstance(held[0], messages.ForwardedResponse)
     assert held[0].value == DiskFull()
-    repeated = intercept_first(world, ForwardedRequest)
+    repeated = intercept_first(world, messages.ForwardedRequest)
     world.run_until(lambda: bool(repeated))
     world.deliver(follower.name, *held)  # too late to count
     world.deliver(leader.name, *repeated)
     world.run_until(lambda: token in world.clients.responses)
-    assert world.value_of(token) == RunsAccepted((run_of(1),))
+    assert world.value_of(token) == commands.RunsAccepted((run_of(1),))
 
 
 def test_refused_trigger_not_run_by_reelected_leader() -> None:
@@ -543,7 +527,7 @@ def test_refused_trigger_not_run_by_reelected_leader() -> None:
     second = leader_of(world)
     world.network.heal()
     world.run_until(lambda: first.raft.log.term_at(first.raft.commit) == second.raft.term)
-    world.request(second.name, TransferLeadership(first.name))
+    world.request(second.name, commands.TransferLeadership(first.name))
     world.run_until(lambda: first.machine.is_leader)
     assert first.raft.commit < doubtful
     for number in range(20, 30):
@@ -556,11 +540,13 @@ def test_refused_trigger_not_run_by_reelected_leader() -> None:
 def test_retried_pause_does_not_undo_later_one(paused: bool) -> None:
     world = three_nodes()
     leader, follower, schedule = leader_of(world), followers(world)[0], ScheduleId(bytes(10))
-    world.request(leader.name, AddSchedule(schedule, "fib", Plan("0 0 1 1 *", "UTC"), internal=True, paused=not paused))
-    lost = intercept_first(world, ForwardedResponse)
-    token = world.call(follower.name, PauseSchedule("fib", schedule, paused, internal=True))
+    world.request(
+        leader.name, commands.AddSchedule(schedule, "fib", Plan("0 0 1 1 *", "UTC"), internal=True, paused=not paused)
+    )
+    lost = intercept_first(world, messages.ForwardedResponse)
+    token = world.call(follower.name, commands.PauseSchedule("fib", schedule, paused, internal=True))
     world.run_until(lambda: bool(lost))
-    world.request(leader.name, PauseSchedule("fib", schedule, not paused, internal=True))
+    world.request(leader.name, commands.PauseSchedule("fib", schedule, not paused, internal=True))
     world.run_until(lambda: token in world.clients.responses)
     assert leader.machine.state.schedules.by_id[schedule].is_paused is not paused
     assert world.value_of(token) == OutcomeUnknown()
@@ -571,10 +557,10 @@ def test_retried_pause_ignores_other_schedules() -> None:
     leader, follower = leader_of(world), followers(world)[0]
     one, other = ScheduleId(b"1" * 10), ScheduleId(b"2" * 10)
     for schedule in (one, other):
-        world.request(leader.name, AddSchedule(schedule, "fib", Plan("0 0 1 1 *", "UTC"), internal=True))
-    world.request(leader.name, PauseSchedule("fib", other, paused=True, internal=True))
-    lost = intercept_first(world, ForwardedRequest)
-    world.request(follower.name, PauseSchedule("fib", one, paused=True, internal=True))
+        world.request(leader.name, commands.AddSchedule(schedule, "fib", Plan("0 0 1 1 *", "UTC"), internal=True))
+    world.request(leader.name, commands.PauseSchedule("fib", other, paused=True, internal=True))
+    lost = intercept_first(world, messages.ForwardedRequest)
+    world.request(follower.name, commands.PauseSchedule("fib", one, paused=True, internal=True))
     assert lost
     assert leader.machine.state.schedules.by_id[one].is_paused
 
@@ -601,8 +587,8 @@ def test_restarted_node_ignores_old_responses() -> None:
     world.boot(name)
     world.run_until(lambda: world.hosts[name].machine.ready)
     assert [world.request(name, trigger(number)) for number in (2, 3)] == [
-        RunsAccepted((run_of(2),)),
-        RunsAccepted((run_of(3),)),
+        commands.RunsAccepted((run_of(2),)),
+        commands.RunsAccepted((run_of(3),)),
     ]
 
 
@@ -628,8 +614,8 @@ def test_leadership_does_not_cycle_when_all_stop() -> None:
 def test_transfer_goes_to_requested_node() -> None:
     world = three_nodes()
     to = followers(world)[0].name
-    command: Command = TransferLeadership(to)
-    assert world.request(followers(world)[1].name, command) == Transferred(to)
+    command: commands.Command = commands.TransferLeadership(to)
+    assert world.request(followers(world)[1].name, command) == commands.Transferred(to)
     world.run_until(lambda: world.leader is world.hosts[to])
 
 
@@ -638,7 +624,7 @@ def test_failed_transfer_delays_no_run() -> None:
     leader, (gone, _) = leader_of(world), followers(world)
     world.request(leader.name, trigger(1, 2, 3, 4))
     world.crash(gone.name)
-    world.call(leader.name, TransferLeadership(gone.name))
+    world.call(leader.name, commands.TransferLeadership(gone.name))
     world.run_until(lambda: leader.raft.transferee != 0)
     world.run_until(lambda: not world.consistency.state.queued and not world.consistency.state.active)
     assert world.leader is leader
@@ -658,10 +644,10 @@ def test_skewed_leader_transfers_without_writing() -> None:
 def test_clock_jump_stops_writes_before_next_report(hours: int) -> None:
     world = three_nodes()
     leader = leader_of(world)
-    assert isinstance(world.request(leader.name, trigger(1)), RunsAccepted)
+    assert isinstance(world.request(leader.name, trigger(1)), commands.RunsAccepted)
     before = world.consistency.state.at
     leader.clock.skew_ms = hours * 3_600_000
-    assert isinstance(world.request(leader.name, trigger(2)), RunsAccepted)
+    assert isinstance(world.request(leader.name, trigger(2)), commands.RunsAccepted)
     assert world.leader is not leader
     assert before < world.consistency.state.at < before + 60_000
 
@@ -701,7 +687,7 @@ def test_copy_does_not_replace_absent_member() -> None:
     world.boot(other.name)
     world.boot(original.name)
     assert_converged(world)
-    assert isinstance(world.request(original.name, trigger(1)), RunsAccepted)
+    assert isinstance(world.request(original.name, trigger(1)), commands.RunsAccepted)
 
 
 def test_skewed_leader_avoids_lagging_successor() -> None:
@@ -710,10 +696,10 @@ def test_skewed_leader_avoids_lagging_successor() -> None:
     behind.clock.skew_ms, healthy.clock.skew_ms = 0, 300
     behind.disk.writable_bytes = 0
     for run in range(1, 4):
-        assert isinstance(world.request(leader.name, trigger(run)), RunsAccepted)
+        assert isinstance(world.request(leader.name, trigger(run)), commands.RunsAccepted)
     leader.clock.skew_ms = -60_000
     world.run_until(lambda: world.leader is healthy)
-    assert isinstance(world.request(healthy.name, trigger(4)), RunsAccepted)
+    assert isinstance(world.request(healthy.name, trigger(4)), commands.RunsAccepted)
 
 
 def test_full_leader_transfers_to_node_with_space() -> None:
@@ -722,19 +708,19 @@ def test_full_leader_transfers_to_node_with_space() -> None:
     world.deliver(full.name, full.disk.grow(HEADROOM_BYTES - full.disk.writable_bytes))
     world.run_until(has_new_leader(world, full.name))
     for run in range(1, 4):
-        assert isinstance(world.request(full.name, trigger(run)), RunsAccepted)
+        assert isinstance(world.request(full.name, trigger(run)), commands.RunsAccepted)
 
 
 def test_full_quorum_refuses_only_new_work() -> None:
     for with_space in NAMES:
         world = three_nodes()
-        assert isinstance(world.request("node-0", trigger(1, 2, 3)), RunsAccepted)
+        assert isinstance(world.request("node-0", trigger(1, 2, 3)), commands.RunsAccepted)
         for host in world.hosts.values():
             if host.name != with_space:
                 world.deliver(host.name, host.disk.grow(HEADROOM_BYTES - host.disk.writable_bytes))
         world.run_for(10)
         assert world.request("node-0", trigger(4)) == DiskFull()
-        assert isinstance(world.request("node-0", delete(3)), Deleted)
+        assert isinstance(world.request("node-0", delete(3)), commands.Deleted)
 
 
 def test_very_late_job_is_deleted_as_orphan() -> None:
@@ -745,7 +731,7 @@ def test_very_late_job_is_deleted_as_orphan() -> None:
     world.orchestrator.perform(Create(Job(name, cluster, run_of(1), "fib", "", DEFINITIONS["fib"])))
     world.orchestrator_changed()
     world.run_for(1)
-    assert world.request("node-0", delete(1)) == Deleted(promised=True)
+    assert world.request("node-0", delete(1)) == commands.Deleted(promised=True)
     world.run_until(lambda: not world.orchestrator.objects)
 
 
@@ -774,13 +760,13 @@ def test_snapshot_download_resumes_after_partition() -> None:
     for number in range(1, 60):
         world.request(here.name, trigger(number, overrides=BIG))
     world.boot(away.name)
-    world.run_until(lambda: sum(isinstance(message, SnapshotChunk) for message in world.messages) >= 2)
+    world.run_until(lambda: sum(isinstance(message, messages.SnapshotChunk) for message in world.messages) >= 2)
     world.network.split({away.name}, set(NAMES) - {away.name})
     world.run_for(5)
     before = len(world.messages)
     world.network.heal()
     world.run_until(lambda: all_ready(world) and is_caught_up(world))
-    requests = [message for message in world.messages[before:] if isinstance(message, ChunkRequest)]
+    requests = [message for message in world.messages[before:] if isinstance(message, messages.ChunkRequest)]
     assert requests[0].offset > 0
     assert_converged(world)
 
@@ -895,7 +881,7 @@ def test_transferring_leader_does_not_spin() -> None:
     query = world.query(leader.name, show(1, wait_seconds=1.0))
     world.run_for(0.9)
     world.network.loses = lambda message: isinstance(message, TimeoutNow)
-    world.call(leader.name, TransferLeadership())
+    world.call(leader.name, commands.TransferLeadership())
     world.transcript.clear()
     world.run_for(0.3)
     assert world.leader is leader
@@ -917,8 +903,8 @@ def complete_runs(world: ClusterWorld, runs: range) -> None:
 
 
 # A rolling update takes the next node away as soon as this one is ready.
-@pytest.mark.parametrize(("missed_runs", "lost"), [(50, SnapshotChunk), (1, Append)], ids=["snapshot", "log"])
-def test_returning_voter_not_ready_until_caught_up(missed_runs: int, lost: type[PeerMessage]) -> None:
+@pytest.mark.parametrize(("missed_runs", "lost"), [(50, messages.SnapshotChunk), (1, Append)], ids=["snapshot", "log"])
+def test_returning_voter_not_ready_until_caught_up(missed_runs: int, lost: type[messages.PeerMessage]) -> None:
     world = three_nodes(FREQUENT_SNAPSHOTS)
     away = followers(world)[0]
     complete_runs(world, range(1, 12))

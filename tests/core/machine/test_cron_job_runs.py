@@ -4,18 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from slimjobs.core.decide.commands import (
-    AddSchedule,
-    Configure,
-    DeclaredDefinition,
-    DeleteRun,
-    PauseSchedule,
-    RestoreBackup,
-    RunRequest,
-    RunsAccepted,
-    RunSchedule,
-    Trigger,
-)
+from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import Forbidden, Invalid, NotPossible
 from slimjobs.core.machine.inputs import DiscoveryObserved
 from slimjobs.core.machine.leader.reconciler import lookup_in
@@ -44,12 +33,16 @@ def new_world(*plans, names=("fib",), **settings):
     world = World({"default": PUBLIC} | dict.fromkeys(names, definition(cap=2)), MachineSettings(**settings))
     world.settle()
     if plans:
-        world.request(Configure({"fib": DeclaredDefinition(definition(cap=2), Source.CONFIGURATION)}, {"fib": plans}))
+        world.request(
+            commands.Configure(
+                {"fib": commands.DeclaredDefinition(definition(cap=2), Source.CONFIGURATION)}, {"fib": plans}
+            )
+        )
     return world
 
 
 def trigger(world, job, internal=True, number=1):
-    return world.request(Trigger((RunRequest(run_of(number), job),), internal))
+    return world.request(commands.Trigger((commands.RunRequest(run_of(number), job),), internal))
 
 
 def go_to(world, wall_ms):
@@ -60,16 +53,16 @@ def go_to(world, wall_ms):
 
 def test_only_basic_names_fall_back():
     world = new_world(names=("a_b",))
-    assert isinstance(trigger(world, "a_b"), RunsAccepted)
+    assert isinstance(trigger(world, "a_b"), commands.RunsAccepted)
     for name in ("a.b", "ab", "x" * 31):
         assert "3 to 30" in trigger(world, name, number=2).detail
         assert isinstance(world.request(ListRuns(name, internal=True)), Invalid)
-        assert isinstance(world.request(AddSchedule(ID, name, Plan("@daily", "UTC"), internal=True)), Invalid)
+        assert isinstance(world.request(commands.AddSchedule(ID, name, Plan("@daily", "UTC"), internal=True)), Invalid)
 
 
 def test_new_names_need_level_2():
     world = new_world(event_level=1)
-    refusal = world.request(Configure({"a_b": DeclaredDefinition(PUBLIC, Source.CONFIGURATION)}))
+    refusal = world.request(commands.Configure({"a_b": commands.DeclaredDefinition(PUBLIC, Source.CONFIGURATION)}))
     assert isinstance(refusal, NotPossible)
     assert "Event level 2 is required for the job name 'a_b'" in refusal.detail
     assert isinstance(trigger(world, "a_b"), Invalid)
@@ -78,10 +71,10 @@ def test_new_names_need_level_2():
 def test_backup_with_a_new_name_needs_level_2():
     head = head_of(Backup("old", 1, 1, (BackupSchedule(ID, "a_b", Plan("@daily", "UTC", VARIABLE), FIRST),)))
     assert head.format == 2
-    assert isinstance(new_world(event_level=1).request(RestoreBackup(read(head))), NotPossible)
+    assert isinstance(new_world(event_level=1).request(commands.RestoreBackup(read(head))), NotPossible)
     world = new_world(names=("a_b",))
-    world.request(RestoreBackup(read(head)))
-    world.request(RunSchedule("a_b", ID, run_of(1), internal=True))
+    world.request(commands.RestoreBackup(read(head)))
+    world.request(commands.RunSchedule("a_b", ID, run_of(1), internal=True))
     assert not world.machine.state.active[run_of(1)].declared
 
 
@@ -95,7 +88,7 @@ def test_refused_cron_job_does_not_run_default():
     hidden = trigger(world, "broken", internal=False)
     assert isinstance(hidden, Forbidden)
     assert hidden.detail == trigger(world, "fib", internal=False).detail.replace("fib", "broken")
-    assert isinstance(trigger(world, "warned", internal=False), RunsAccepted)
+    assert isinstance(trigger(world, "warned", internal=False), commands.RunsAccepted)
 
 
 @pytest.mark.parametrize(
@@ -121,7 +114,7 @@ def test_harmless_fields_raise_no_alert(parts, listed, counted):
 
 def test_only_declared_overrides_expand():
     world = new_world(Plan("0 * * * *", "UTC", VARIABLE))
-    world.request(AddSchedule(ID, "fib", Plan("0 * * * *", "UTC", VARIABLE), internal=True))
+    world.request(commands.AddSchedule(ID, "fib", Plan("0 * * * *", "UTC", VARIABLE), internal=True))
     go_to(world, FIRST)
     jobs = map(lookup_in(SimpleNamespace(state=world.machine.state), ()).job, world.machine.state.active)
     assert {(job.definition.args, job.chosen) for job in jobs} == {
@@ -134,7 +127,7 @@ def blocked_world(deadline_seconds=3600, catches_up=True):
     """The run of `FIRST` is active, and the next two instants were skipped for that, ten minutes ago."""
     world = new_world()
     plan = Plan("0 * * * *", "UTC", Overrides(), ConcurrencyPolicy.FORBID, deadline_seconds, catches_up=catches_up)
-    world.request(AddSchedule(ID, "fib", plan, internal=True))
+    world.request(commands.AddSchedule(ID, "fib", plan, internal=True))
     for at in (FIRST, FIRST + HOUR, FIRST + 2 * HOUR, FIRST + 2 * HOUR + 600_000):
         go_to(world, at)
     assert instants(world) == [FIRST]
@@ -149,7 +142,7 @@ def instants(world):
 
 def end_run(world):
     [run] = world.machine.state.active
-    world.call(DeleteRun("fib", run, internal=True))
+    world.call(commands.DeleteRun("fib", run, internal=True))
     world.settle_node()
     world.pass_time(SECOND)
     world.settle_node()
@@ -176,6 +169,6 @@ def test_latest_blocked_instant_is_caught_up(restarts):
 def test_blocked_instant_stays_skipped(case):
     world = blocked_world(599 if case == "late" else 3600, catches_up=case != "not adopted")
     if case == "paused":
-        world.call(PauseSchedule("fib", ID, paused=True, internal=True))
+        world.call(commands.PauseSchedule("fib", ID, paused=True, internal=True))
     end_run(world)
     assert instants(world) == [FIRST]

@@ -8,13 +8,7 @@ import pytest
 from slimjobs.core.decide.commands import CancelRun, DeleteRun, RunRequest, Trigger
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Phase
-from slimjobs.core.supervisor.output_reads import (
-    MAX_CONCURRENT_READS,
-    MAX_READ_ATTEMPTS,
-    QUEUE_SECONDS,
-    RETRY_SECONDS,
-    OutputRead,
-)
+from slimjobs.core.supervisor import output_reads
 from slimjobs.core.supervisor.supervisor import OUTPUT_WAIT_SECONDS
 from slimjobs.eventlog.events.runs import OutputKept, RunFailed
 from slimjobs.eventlog.storage.requests import FreeSpace
@@ -76,7 +70,7 @@ def test_stop_waits_for_output_but_not_for_ever(is_read):
 def test_slow_reads_hold_no_slot_and_are_bounded():
     world = failed(runs=10)
     assert len(logged(world, RunFailed)) == 10
-    assert len(world.output_reads) == MAX_CONCURRENT_READS
+    assert len(world.output_reads) == output_reads.MAX_CONCURRENT_READS
     finish_reads(world)
     assert [event.run for event in logged(world, OutputKept)] == list(map(run_id, range(10)))
 
@@ -114,20 +108,20 @@ def test_committed_output_is_not_read_after_crash():
 
 def test_unreachable_output_is_retried_then_recorded():
     world = failed()
-    for _ in range(MAX_READ_ATTEMPTS):
+    for _ in range(output_reads.MAX_READ_ATTEMPTS):
         assert not logged(world, OutputKept)
         request = world.output_reads.pop()
-        world.turn(OutputRead(request, error="no answer", may_retry=True))
+        world.turn(output_reads.OutputRead(request, error="no answer", may_retry=True))
         assert not world.output_reads
-        wait(world, RETRY_SECONDS)
+        wait(world, output_reads.RETRY_SECONDS)
     wait(world, 8)
     assert logged(world, OutputKept) == [OutputKept(run_id(0), "job", 1, b"", error="no answer")]
     assert not world.orchestrator.objects
 
 
 def test_read_without_turn_is_given_up():
-    world = failed(runs=MAX_CONCURRENT_READS + 2)
-    wait(world, QUEUE_SECONDS)
+    world = failed(runs=output_reads.MAX_CONCURRENT_READS + 2)
+    wait(world, output_reads.QUEUE_SECONDS)
     assert ["too many attempts" in event.error for event in logged(world, OutputKept)] == [True, True]
 
 

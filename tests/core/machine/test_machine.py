@@ -7,6 +7,7 @@ import re
 import msgspec
 import pytest
 
+from slimjobs.core import ports
 from slimjobs.core.decide.commands import Configure, Configured, Deleted, RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.errors import DiskFull, Invalid, NoLeader, OutcomeUnknown, UnknownRun
@@ -16,17 +17,6 @@ from slimjobs.core.machine.outputs import Response
 from slimjobs.core.machine.requests.dispatcher import MAX_WAITING
 from slimjobs.core.machine.requests.queries import ListRuns, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.ports import (
-    Changed,
-    Create,
-    Delete,
-    ObservedJob,
-    ObservedService,
-    Phase,
-    Rejected,
-    Release,
-    Unavailable,
-)
 from slimjobs.core.supervisor.supervisor import FAILURES_TO_REPORT
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import job_object_name, run_id_text
@@ -324,7 +314,7 @@ def test_deferred_readiness_and_admissions_are_written(world: World) -> None:
     world.request(trigger(1, overrides=Overrides(depends_on=("db",))))
     writable_bytes = world.disk.writable_bytes
     world.turn(world.disk.grow(-writable_bytes))
-    world.list_services(ObservedService("db", ready=True))
+    world.list_services(ports.ObservedService("db", ready=True))
     assert status_of(world, 1) is RunStatus.QUEUED
     world.turn(world.disk.grow(writable_bytes))
     world.settle()
@@ -416,7 +406,7 @@ def test_bound_run_deletion_waits_for_orchestrator(world: World) -> None:
     while world.disk.pending:
         world.write()
     assert token not in world.responses
-    (sent,) = [each for each in world.in_flight if isinstance(each.effect, Delete)]
+    (sent,) = [each for each in world.in_flight if isinstance(each.effect, ports.Delete)]
     world.arrive(sent)
     assert token not in world.responses
     world.reply(sent)
@@ -460,17 +450,17 @@ def test_late_job_of_deleted_run_never_starts(world: World) -> None:
 
 
 def test_late_event_of_lost_creation_is_ignored(world: World) -> None:
-    def sent(kind: type[Create | Release]) -> InFlight:
+    def sent(kind: type[ports.Create | ports.Release]) -> InFlight:
         [found] = [each for each in world.in_flight if isinstance(each.effect, kind)]
         return found
 
     world.request(trigger(1, 2, job="web"))
-    lost = sent(Create)
+    lost = sent(ports.Create)
     world.arrive(lost)
-    world.reply(lost, Unavailable("no answer"))
+    world.reply(lost, ports.Unavailable("no answer"))
     world.orchestrator.vanish(job_object_name("web", run_of(1)))
     world.wake()
-    for kind in (Create, Release):
+    for kind in (ports.Create, ports.Release):
         world.arrive(sent(kind))
         world.reply(sent(kind))
         world.settle_node()
@@ -506,20 +496,20 @@ def test_job_gone_before_list_frees_its_slot(world: World, by_its_caller: bool) 
 
 def test_idle_node_deletes_orphan(world: World) -> None:
     name = job_object_name("fib", run_of(9))
-    orphan = ObservedJob(name, "uid-9", "c1", run_of(9), Phase.SUSPENDED)
+    orphan = ports.ObservedJob(name, "uid-9", "c1", run_of(9), ports.Phase.SUSPENDED)
     world.orchestrator._jobs[name] = "fib"
     world.orchestrator._change(orphan)
     world.watch()
     assert not world.in_flight, "a quorum read must confirm the orphan first"
     assert world.wake_at == world.now.monotonic_ns
     world.wake()
-    assert [sent.effect for sent in world.in_flight] == [Delete(run_of(9), name, "uid-9")]
+    assert [sent.effect for sent in world.in_flight] == [ports.Delete(run_of(9), name, "uid-9")]
 
 
 def test_foreign_job_is_left_alone(world: World) -> None:
     name = job_object_name("fib", run_of(9))
     world.orchestrator._jobs[name] = "fib"
-    world.orchestrator._change(ObservedJob(name, "uid-9", "another", run_of(9), Phase.SUSPENDED))
+    world.orchestrator._change(ports.ObservedJob(name, "uid-9", "another", run_of(9), ports.Phase.SUSPENDED))
     world.request(trigger(9))
     for _ in range(200):
         next(iter(world.possible()))()
@@ -537,7 +527,7 @@ def test_foreign_job_is_left_alone(world: World) -> None:
 def test_rejected_creation_fails_run_and_frees_slot(world: World) -> None:
     world.request(trigger(1, 2, 3))
     (sent, _) = world.in_flight
-    world.reply(sent, Rejected("no such field"))
+    world.reply(sent, ports.Rejected("no such field"))
     world.settle_node()
     detail = world.request(show(1))
     assert isinstance(detail, RunDetail)
@@ -548,7 +538,7 @@ def test_rejected_creation_fails_run_and_frees_slot(world: World) -> None:
 def test_failed_run_is_logged_once(world: World) -> None:
     world.request(trigger(1))
     (sent,) = world.in_flight
-    world.reply(sent, Rejected("no such field"))
+    world.reply(sent, ports.Rejected("no such field"))
     world.settle_node()
     world.crash()
     world.boot()
@@ -560,7 +550,7 @@ def test_failed_run_is_logged_once(world: World) -> None:
 def test_transient_error_keeps_slot_and_shows_reason(world: World) -> None:
     world.request(trigger(1))
     (sent,) = world.in_flight
-    world.reply(sent, Unavailable("quota exceeded"))
+    world.reply(sent, ports.Unavailable("quota exceeded"))
     detail = world.request(show(1))
     assert isinstance(detail, RunDetail)
     assert [(why.kind, why.detail) for why in detail.why] == [(WhyKind.RETRY, "quota exceeded")]
@@ -568,9 +558,11 @@ def test_transient_error_keeps_slot_and_shows_reason(world: World) -> None:
     assert len(world.in_flight) == 1
 
 
-@pytest.mark.parametrize("kind", [Create, Release])
+@pytest.mark.parametrize("kind", [ports.Create, ports.Release])
 @pytest.mark.parametrize("ending", ["allowed", "done unanswered", "deleted"])
-def test_failing_effect_is_listed_as_problem(world: World, kind: type[Create | Release], ending: str) -> None:
+def test_failing_effect_is_listed_as_problem(
+    world: World, kind: type[ports.Create | ports.Release], ending: str
+) -> None:
     def problems() -> tuple[str, ...]:
         status = world.request(ShowStatus(internal=True))
         assert isinstance(status, Status)
@@ -585,7 +577,7 @@ def test_failing_effect_is_listed_as_problem(world: World, kind: type[Create | R
         while not world.in_flight:
             world.wake()
         tries += world.in_flight
-        world.reply(tries[-1], Unavailable("forbidden"))
+        world.reply(tries[-1], ports.Unavailable("forbidden"))
     (problem,) = problems()
     assert re.fullmatch(r"A write to the orchestrator has been failing since 2023-\S+: forbidden", problem)
     if ending == "done unanswered":
@@ -604,7 +596,7 @@ def test_queued_run_shows_error_of_deleted_slot_holder(world: World) -> None:
     world.call(delete(1))
     world.write()
     (sent,) = world.in_flight
-    world.reply(sent, Unavailable("nothing is deleted on Fridays"))
+    world.reply(sent, ports.Unavailable("nothing is deleted on Fridays"))
     detail = world.request(show(3))
     assert isinstance(detail, RunDetail)
     assert [(why.kind, why.ids) for why in detail.why][1:] == [(WhyKind.RETRY, (run_id_text(run_of(1)),))]
@@ -619,13 +611,13 @@ def test_effects_wait_for_commit(world: World) -> None:
     world.reply(world.in_flight[0])
     assert not world.in_flight, "not released before it is bound in the log"
     world.write()
-    assert isinstance(world.in_flight[0].effect, Release)
+    assert isinstance(world.in_flight[0].effect, ports.Release)
 
 
 def test_events_of_earlier_watch_are_ignored(world: World) -> None:
     world.request(trigger(1))
     name = job_object_name("fib", run_of(1))
-    world.turn(JobObserved(0, Changed(ObservedJob(name, "uid", "c1", run_of(1), Phase.SUSPENDED))))
+    world.turn(JobObserved(0, ports.Changed(ports.ObservedJob(name, "uid", "c1", run_of(1), ports.Phase.SUSPENDED))))
     assert not world.disk.pending
 
 
@@ -641,13 +633,13 @@ def test_unchanged_configuration_writes_nothing(world: World) -> None:
 
 
 def test_dependency_must_be_observed_after_restart(world: World) -> None:
-    world.list_services(ObservedService("db", ready=True))
+    world.list_services(ports.ObservedService("db", ready=True))
     world.request(trigger(1, 2, 3, overrides=Overrides(depends_on=("db",))))
     assert len(world.machine.state.active) == 2
     world.crash()
     world.settle()
     assert status_of(world, 3) is RunStatus.QUEUED
-    world.list_services(ObservedService("db", ready=True))
+    world.list_services(ports.ObservedService("db", ready=True))
     world.settle()
     assert status_of(world, 3) is RunStatus.SUCCEEDED
 

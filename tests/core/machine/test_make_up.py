@@ -6,16 +6,7 @@ import pytest
 from slimjobs.core.audit.schedules import ScheduleAudit
 from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.configuration.schedules import DeclaredSchedule
-from slimjobs.core.decide.commands import (
-    AddSchedule,
-    Configure,
-    PauseSchedule,
-    RestoreBackup,
-    RunRequest,
-    RunsAccepted,
-    RunSchedule,
-    Trigger,
-)
+from slimjobs.core.decide import commands
 from slimjobs.core.decide.definitions import decide_discovery
 from slimjobs.core.decide.errors import Forbidden, Invalid, NotPossible
 from slimjobs.core.machine.cluster.messages import validate_request
@@ -40,7 +31,7 @@ from tests.core.machine.support.world_steps import FIRST
 def new_world(**settings):
     world = World({"fib": definition(cap=1)}, MachineSettings(**settings))
     world.settle()
-    world.request(AddSchedule(ID, "fib", Plan("0 * * * *", "UTC", Overrides(args=("42",))), internal=True))
+    world.request(commands.AddSchedule(ID, "fib", Plan("0 * * * *", "UTC", Overrides(args=("42",))), internal=True))
     return world
 
 
@@ -54,7 +45,7 @@ def world():
 
 
 def make_up(world, instant, number=1, internal=True):
-    return world.request(RunSchedule("fib", ID, run_of(number), internal, instant=instant))
+    return world.request(commands.RunSchedule("fib", ID, run_of(number), internal, instant=instant))
 
 
 def audit(world):
@@ -65,13 +56,13 @@ def audit(world):
 
 
 def test_skipped_instant_gets_one_run(world):
-    assert make_up(world, FIRST + HOUR) == RunsAccepted((run_of(1),))
+    assert make_up(world, FIRST + HOUR) == commands.RunsAccepted((run_of(1),))
     run = world.machine.state.active_or_finished(run_of(1))
     assert (run.scheduled_at, run.overrides.args) == (FIRST + HOUR, ("42",))
     world.crash()
     world.pass_time(SECOND)
     world.settle()
-    assert make_up(world, FIRST + HOUR, 2) == RunsAccepted((run_of(1),), replayed=True)
+    assert make_up(world, FIRST + HOUR, 2) == commands.RunsAccepted((run_of(1),), replayed=True)
     fires = world.request(ListFires("fib", ID, True, 0, 2 * FIRST, 10)).fires
     expected = [(FIRST + HOUR, "MadeUp"), (FIRST + 2 * HOUR, "Fired"), (FIRST, "Skipped")]
     assert [(fire.instant, fire.outcome) for fire in fires] == expected
@@ -97,18 +88,18 @@ def test_other_times_are_refused(world, instant, kind, text):
 
 
 def test_external_caller_is_refused(world):
-    world.request(AddSchedule(b"schedule-2", "open", Plan("0 * * * *", "UTC"), internal=False))
-    command = RunSchedule("open", b"schedule-2", run_of(1), internal=False)
+    world.request(commands.AddSchedule(b"schedule-2", "open", Plan("0 * * * *", "UTC"), internal=False))
+    command = commands.RunSchedule("open", b"schedule-2", run_of(1), internal=False)
     assert isinstance(world.request(msgspec.structs.replace(command, instant=FIRST)), Forbidden)
-    assert world.request(command) == RunsAccepted((run_of(1),))
+    assert world.request(command) == commands.RunsAccepted((run_of(1),))
 
 
 def test_series_longer_than_the_ledger_can_be_repeated(world):
     instants = dict(enumerate(range(FIRST, FIRST - 2 * ROWS_KEPT * HOUR, -HOUR), 1))
     for number, instant in instants.items():
-        assert make_up(world, instant, number) == RunsAccepted((run_of(number),))
+        assert make_up(world, instant, number) == commands.RunsAccepted((run_of(number),))
     for number, instant in instants.items():
-        assert make_up(world, instant, 100 + number) == RunsAccepted((run_of(number),), replayed=True)
+        assert make_up(world, instant, 100 + number) == commands.RunsAccepted((run_of(number),), replayed=True)
     assert isinstance(make_up(world, FIRST + 2 * HOUR, 200), NotPossible)
     assert world.request(ListFires("fib", ID, True, 0, 2 * FIRST, 10)).kept_from == FIRST + 3 * HOUR
 
@@ -118,16 +109,16 @@ def test_forgotten_instant_is_audited_as_twice(world):
         make_up(world, FIRST - number * HOUR, number + 1)
     world.pass_time(25 * 3600 * SECOND)
     world.settle()
-    assert make_up(world, FIRST, 100) == RunsAccepted((run_of(100),))
+    assert make_up(world, FIRST, 100) == commands.RunsAccepted((run_of(100),))
     assert audit(world)[-2:] == [(FIRST, "MadeUp"), (FIRST, "Twice")]
 
 
 def test_instant_of_a_pause_does_not_fire_later():
     world = new_world()
-    world.request(PauseSchedule("fib", ID, paused=True, internal=True))
+    world.request(commands.PauseSchedule("fib", ID, paused=True, internal=True))
     world.pass_time((FIRST + 1000 - world.now.wall_ms) * 1_000_000)
-    assert make_up(world, FIRST) == RunsAccepted((run_of(1),))
-    world.request(PauseSchedule("fib", ID, paused=False, internal=True))
+    assert make_up(world, FIRST) == commands.RunsAccepted((run_of(1),))
+    world.request(commands.PauseSchedule("fib", ID, paused=False, internal=True))
     world.settle()
     assert audit(world) == [(FIRST, "Skipped"), (FIRST, "MadeUp")]
 
@@ -139,9 +130,9 @@ def test_level_1_refuses_make_ups_and_calendar_days():
     assert head.format == 2
     assert "level 2 is required for making up" in make_up(world, FIRST - HOUR).detail
     for command in (
-        AddSchedule(b"schedule-2", "fib", plan, internal=True),
-        Configure({}, {"fib": (plan,)}),
-        RestoreBackup(read(head)),
+        commands.AddSchedule(b"schedule-2", "fib", plan, internal=True),
+        commands.Configure({}, {"fib": (plan,)}),
+        commands.RestoreBackup(read(head)),
     ):
         assert "level 2 is required for L and # in a schedule" in world.request(command).detail
     found = FoundDefinition("monthly", Definition(image="a"), (declared,))
@@ -150,6 +141,8 @@ def test_level_1_refuses_make_ups_and_calendar_days():
 
 
 def test_forwarded_request_with_an_impossible_instant_is_invalid():
-    assert "invalid instant" in validate_request(RunSchedule("fib", ID, run_of(1), True, instant=-1))
-    assert "invalid instant" in validate_request(Trigger((RunRequest(run_of(1), "fib", scheduled_at=10**18),), True))
-    assert not validate_request(RunSchedule("fib", ID, run_of(1), True, instant=FIRST))
+    assert "invalid instant" in validate_request(commands.RunSchedule("fib", ID, run_of(1), True, instant=-1))
+    assert "invalid instant" in validate_request(
+        commands.Trigger((commands.RunRequest(run_of(1), "fib", scheduled_at=10**18),), True)
+    )
+    assert not validate_request(commands.RunSchedule("fib", ID, run_of(1), True, instant=FIRST))

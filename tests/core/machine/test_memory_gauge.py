@@ -2,15 +2,7 @@
 
 import pytest
 
-from slimjobs.core.decide.commands import (
-    AddSchedule,
-    Deleted,
-    IdempotencyKey,
-    RunRequest,
-    RunsAccepted,
-    ScheduleCreated,
-    Trigger,
-)
+from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import NoLeader, QueueFull
 from slimjobs.core.machine import memory_gauge
 from slimjobs.core.machine.inputs import MemoryMeasured, Tick
@@ -40,7 +32,11 @@ def blocked(*runs):
 
 
 def keyed(run):
-    return Trigger((RunRequest(run_of(run), "fib", BLOCKED),), True, key=IdempotencyKey(bytes([run]) * 16, bytes(16)))
+    return commands.Trigger(
+        (commands.RunRequest(run_of(run), "fib", BLOCKED),),
+        True,
+        key=commands.IdempotencyKey(bytes([run]) * 16, bytes(16)),
+    )
 
 
 def one_node():
@@ -56,12 +52,12 @@ def is_refused(value):
 def test_short_memory_refuses_work_above_minimum():
     world = one_node()
     world.turn(SHORT)
-    assert isinstance(world.request(blocked(1, 2, 3)), RunsAccepted)
+    assert isinstance(world.request(blocked(1, 2, 3)), commands.RunsAccepted)
     assert is_refused(world.request(blocked(4)))
-    assert is_refused(world.request(AddSchedule(SCHEDULE, "fib", Plan("@yearly", "UTC"), internal=True)))
+    assert is_refused(world.request(commands.AddSchedule(SCHEDULE, "fib", Plan("@yearly", "UTC"), internal=True)))
     assert [each for each in world.request(ShowStatus(True)).problems if "Memory is short" in each]
     world.turn(PLENTY)
-    assert isinstance(world.request(blocked(4)), RunsAccepted)
+    assert isinstance(world.request(blocked(4)), commands.RunsAccepted)
     assert not [each for each in world.request(ShowStatus(True)).problems if "Memory" in each]
 
 
@@ -69,8 +65,8 @@ def test_deletes_allow_new_work_while_short():
     world = one_node()
     world.request(blocked(1, 2, 3))
     world.turn(SHORT)
-    assert isinstance(world.request(delete(1)), Deleted)
-    assert isinstance(world.request(blocked(4)), RunsAccepted)
+    assert isinstance(world.request(delete(1)), commands.Deleted)
+    assert isinstance(world.request(blocked(4)), commands.RunsAccepted)
 
 
 def test_known_key_is_replayed_and_new_key_is_refused():
@@ -84,8 +80,8 @@ def test_known_key_is_replayed_and_new_key_is_refused():
 def test_ledger_growth_counts_as_used():
     world = one_node()
     world.request(blocked(1, 2, 3))
-    made = world.request(AddSchedule(SCHEDULE, "fib", Plan("* * * * *", "UTC"), internal=True))
-    assert isinstance(made, ScheduleCreated)
+    made = world.request(commands.AddSchedule(SCHEDULE, "fib", Plan("* * * * *", "UTC"), internal=True))
+    assert isinstance(made, commands.ScheduleCreated)
     world.turn(MemoryMeasured(100))
     world.pass_time(60 * 10**9)
     world.settle_node()
@@ -131,7 +127,7 @@ def test_short_follower_stops_new_work(end):
     assert follower in refusal.detail
     world.deliver(follower, PLENTY) if end == "recovers" else world.crash(follower)
     world.run_for(4)
-    assert isinstance(world.request(leader, blocked(5)), RunsAccepted)
+    assert isinstance(world.request(leader, blocked(5)), commands.RunsAccepted)
 
 
 def test_refusal_reaches_a_node_of_level_1():
@@ -150,4 +146,4 @@ def test_batch_refused_if_follower_lacks_memory():
     world.deliver(followers(world)[0].name, MemoryMeasured(50_000), Tick())
     world.run_for(1)
     assert is_refused(world.request(leader, trigger(*range(20), overrides=long)))
-    assert isinstance(world.request(leader, trigger(*range(20, 25), overrides=long)), RunsAccepted)
+    assert isinstance(world.request(leader, trigger(*range(20, 25), overrides=long)), commands.RunsAccepted)

@@ -5,42 +5,26 @@ import json
 import msgspec
 import pytest
 
-from slimjobs.core.decide.commands import (
-    AddSchedule,
-    Configure,
-    DeclaredDefinition,
-    PauseSchedule,
-    RemoveSchedule,
-    RestoreBackup,
-    RunsAccepted,
-    RunSchedule,
-    ScheduleCreated,
-)
+from slimjobs.core.decide import commands
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.errors import Forbidden
 from slimjobs.core.machine.requests.queries import ListFires, ShowBackup, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.backups.document import document, head_of, read, read_head
+from slimjobs.eventlog.events import schedules as schedule_events
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Source, Visibility
 from slimjobs.eventlog.events.runs import RunId, run_id_text
-from slimjobs.eventlog.events.schedules import (
-    Author,
-    Plan,
-    ScheduleFired,
-    ScheduleId,
-    ScheduleSkipped,
-    SkipReason,
-    schedule_id_text,
-)
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from tests.core.machine.support.requests import records_of
 from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import World
 
-ID = ScheduleId(b"schedule-1")
+ID = schedule_events.ScheduleId(b"schedule-1")
 PUBLIC = Definition(command=("run",), visibility=Visibility.PUBLIC)
-PLAN = Plan("* * * * *", "UTC", Overrides(args=("1",), environments=(EnvironmentVariable("TOKEN", "mine"),)))
-UNSAFE = Plan("* * * * *", "UTC", Overrides(environments=(EnvironmentVariable("BASH_ENV", "/tmp/x"),)))
+PLAN = schedule_events.Plan(
+    "* * * * *", "UTC", Overrides(args=("1",), environments=(EnvironmentVariable("TOKEN", "mine"),))
+)
+UNSAFE = schedule_events.Plan("* * * * *", "UTC", Overrides(environments=(EnvironmentVariable("BASH_ENV", "/tmp/x"),)))
 TOKEN = EnvironmentVariable("TOKEN", value_from=b'{"secretKeyRef":{"key":"k","name":"s"}}')
 
 
@@ -53,7 +37,9 @@ def new_world(settings=None, **changes):
 def redefine(world, **changes):
     world.definitions["fib"] = msgspec.structs.replace(PUBLIC, **changes)
     world.request(
-        Configure({name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in world.definitions.items()})
+        commands.Configure(
+            {name: commands.DeclaredDefinition(each, Source.CONFIGURATION) for name, each in world.definitions.items()}
+        )
     )
 
 
@@ -62,7 +48,9 @@ def next_instant(world):
     world.pass_time(60 * SECOND)
     world.settle_node()
     events = [event for record in records_of(world.disk.history.values()) for event in record.events]
-    return [event for event in events if isinstance(event, ScheduleFired | ScheduleSkipped)][-1]
+    return [
+        event for event in events if isinstance(event, schedule_events.ScheduleFired | schedule_events.ScheduleSkipped)
+    ][-1]
 
 
 def problems(world):
@@ -72,7 +60,7 @@ def problems(world):
 def restore_without_author(world, *schedules):
     """Add schedules as release 0.1.0 stored them."""
     backed = tuple(BackupSchedule(schedule, job, plan, world.now.wall_ms) for schedule, job, plan in schedules)
-    world.request(RestoreBackup(Backup("old", 1, world.now.wall_ms, backed)))
+    world.request(commands.RestoreBackup(Backup("old", 1, world.now.wall_ms, backed)))
 
 
 @pytest.mark.parametrize("internal", [False, True])
@@ -86,40 +74,42 @@ def restore_without_author(world, *schedules):
 )
 def test_firing_uses_rights_of_author(internal, changes, reason):
     world = new_world()
-    assert world.request(AddSchedule(ID, "fib", PLAN, internal)) == ScheduleCreated(ID)
-    assert isinstance(next_instant(world), ScheduleFired)
+    assert world.request(commands.AddSchedule(ID, "fib", PLAN, internal)) == commands.ScheduleCreated(ID)
+    assert isinstance(next_instant(world), schedule_events.ScheduleFired)
     redefine(world, **changes)
     assert [reason in problem for problem in problems(world)] == ([] if internal else [True])
     event = next_instant(world)
     if internal:
-        assert isinstance(event, ScheduleFired)
+        assert isinstance(event, schedule_events.ScheduleFired)
     else:
-        assert (event.reason, reason in event.detail) == (SkipReason.REFUSED, True)
+        assert (event.reason, reason in event.detail) == (schedule_events.SkipReason.REFUSED, True)
     redefine(world)
-    assert isinstance(next_instant(world), ScheduleFired)
+    assert isinstance(next_instant(world), schedule_events.ScheduleFired)
 
 
 def test_external_schedule_has_external_queue_limit():
     world = new_world(MachineSettings(limits=Limits(queued_jobs=20)))
-    world.request(AddSchedule(ID, "fib", PLAN, internal=False))
-    assert [type(next_instant(world)) for _ in range(20)] == [ScheduleFired] * (1 + 18) + [ScheduleSkipped]
+    world.request(commands.AddSchedule(ID, "fib", PLAN, internal=False))
+    assert [type(next_instant(world)) for _ in range(20)] == [schedule_events.ScheduleFired] * (1 + 18) + [
+        schedule_events.ScheduleSkipped
+    ]
 
 
 def test_external_author_survives_backup_and_restore():
     old = new_world()
-    old.request(AddSchedule(ID, "fib", PLAN, internal=False))
+    old.request(commands.AddSchedule(ID, "fib", PLAN, internal=False))
     content = document(head_of(old.request(ShowBackup()).backup))
     written = json.loads(content)
     assert (written["Format"], written["Schedules"][0]["Author"]) == (2, "External")
     new = new_world(allowed_overrides=())
-    new.request(RestoreBackup(read(read_head(content))))
-    assert new.machine.state.schedules.by_id[ID].author is Author.EXTERNAL
-    assert next_instant(new).reason is SkipReason.REFUSED
+    new.request(commands.RestoreBackup(read(read_head(content))))
+    assert new.machine.state.schedules.by_id[ID].author is schedule_events.Author.EXTERNAL
+    assert next_instant(new).reason is schedule_events.SkipReason.REFUSED
 
 
 def test_backup_without_external_authors_has_format_1():
     world = new_world()
-    world.request(AddSchedule(ID, "fib", UNSAFE, internal=True))
+    world.request(commands.AddSchedule(ID, "fib", UNSAFE, internal=True))
     content = document(head_of(world.request(ShowBackup()).backup))
     assert (json.loads(content)["Format"], b"Author" in content) == (1, False)
 
@@ -127,13 +117,13 @@ def test_backup_without_external_authors_has_format_1():
 @pytest.mark.parametrize("visibility", Visibility)
 def test_unsafe_authorless_schedule_fires_and_is_listed(visibility):
     world = new_world(visibility=visibility)
-    restore_without_author(world, (ID, "fib", UNSAFE), (ScheduleId(b"schedule-2"), "fib", PLAN))
+    restore_without_author(world, (ID, "fib", UNSAFE), (schedule_events.ScheduleId(b"schedule-2"), "fib", PLAN))
     [problem] = problems(world)
-    assert f"fib/{schedule_id_text(ID)}" in problem
+    assert f"fib/{schedule_events.schedule_id_text(ID)}" in problem
     assert "BASH_ENV" in problem
-    assert isinstance(next_instant(world), ScheduleFired)
-    world.request(RemoveSchedule("fib", ID, internal=True))
-    world.request(AddSchedule(ScheduleId(b"schedule-3"), "fib", UNSAFE, internal=True))
+    assert isinstance(next_instant(world), schedule_events.ScheduleFired)
+    world.request(commands.RemoveSchedule("fib", ID, internal=True))
+    world.request(commands.AddSchedule(schedule_events.ScheduleId(b"schedule-3"), "fib", UNSAFE, internal=True))
     assert problems(world) == ()
 
 
@@ -147,7 +137,7 @@ def test_authorless_schedule_listed_once_forbidden():
 
 def test_list_of_schedules_without_author_is_bounded():
     world = new_world()
-    restore_without_author(world, *((ScheduleId(b"%010d" % n), f"job-{n}", UNSAFE) for n in range(50)))
+    restore_without_author(world, *((schedule_events.ScheduleId(b"%010d" % n), f"job-{n}", UNSAFE) for n in range(50)))
     *listed, rest = problems(world)
     assert (len(listed), rest.startswith("30 more")) == (20, True)
 
@@ -155,20 +145,25 @@ def test_list_of_schedules_without_author_is_bounded():
 def test_unsafe_authorless_run_now_is_internal_only():
     world = new_world()
     restore_without_author(world, (ID, "fib", UNSAFE))
-    assert isinstance(world.request(RunSchedule("fib", ID, RunId(b"external-1"), internal=False)), Forbidden)
-    assert isinstance(world.request(RunSchedule("fib", ID, RunId(b"internal-1"), internal=True)), RunsAccepted)
+    assert isinstance(world.request(commands.RunSchedule("fib", ID, RunId(b"external-1"), internal=False)), Forbidden)
+    assert isinstance(
+        world.request(commands.RunSchedule("fib", ID, RunId(b"internal-1"), internal=True)), commands.RunsAccepted
+    )
 
 
 def test_allowed_overrides_protect_schedule_without_author():
     world = new_world(allowed_overrides=("Args",))
-    restore_without_author(world, (ID, "fib", Plan("* * * * *", "UTC")))
-    for command in (PauseSchedule("fib", ID, True, internal=False), RemoveSchedule("fib", ID, internal=False)):
+    restore_without_author(world, (ID, "fib", schedule_events.Plan("* * * * *", "UTC")))
+    for command in (
+        commands.PauseSchedule("fib", ID, True, internal=False),
+        commands.RemoveSchedule("fib", ID, internal=False),
+    ):
         assert isinstance(world.request(command), Forbidden)
 
 
 def test_fires_name_no_private_run():
     world = new_world(visibility=Visibility.PRIVATE)
-    world.request(AddSchedule(ID, "fib", PLAN, internal=True))
+    world.request(commands.AddSchedule(ID, "fib", PLAN, internal=True))
     private = run_id_text(next_instant(world).run)
     redefine(world)
     public = run_id_text(next_instant(world).run)

@@ -14,31 +14,13 @@ from zoneinfo import ZoneInfo, reset_tzpath
 import pytest
 
 from slimjobs.core.configuration.cron import parse_cron
-from slimjobs.core.decide.commands import (
-    AddSchedule,
-    RemoveSchedule,
-    RunRequest,
-    RunsAccepted,
-    ScheduleCreated,
-    ScheduleUpdated,
-    TransferLeadership,
-    Trigger,
-)
+from slimjobs.core.decide import commands
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.requests.queries import ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
-from slimjobs.eventlog.events.schedules import (
-    ConcurrencyPolicy,
-    Plan,
-    ScheduleAdded,
-    ScheduleFired,
-    ScheduleId,
-    ScheduleRetimed,
-    ScheduleSkipped,
-    SkipReason,
-)
 from slimjobs.projections.views import Status
 from tests.core.configuration.support.wall_clock import brute_force_instants, ms
 from tests.core.decide.support.schedule_clock import ID
@@ -66,11 +48,11 @@ YEARS = (
 @pytest.mark.slow
 @pytest.mark.parametrize(("zone", "expression"), YEARS, ids=[zone for zone, _ in YEARS])
 def test_fires_match_wall_clock_over_two_years(zone: str, expression: str) -> None:
-    world, plan = World({"fib": definition(cap=1, ttl_seconds=60)}), Plan(expression, zone)
+    world, plan = World({"fib": definition(cap=1, ttl_seconds=60)}), schedules.Plan(expression, zone)
     world.settle()
     world.now = Now(ms(BEGIN) - 1, world.now.monotonic_ns + 1)
-    made = world.request(AddSchedule(ID, "fib", plan, internal=True))
-    assert isinstance(made, ScheduleCreated)
+    made = world.request(commands.AddSchedule(ID, "fib", plan, internal=True))
+    assert isinstance(made, commands.ScheduleCreated)
     expected = list(brute_force_instants(parse_cron(expression), zone, BEGIN, END, every=QUARTER))
     for at in (*expected, ms(END)):
         world.pass_time((at - 1 - world.now.wall_ms) * MILLISECOND)
@@ -79,7 +61,7 @@ def test_fires_match_wall_clock_over_two_years(zone: str, expression: str) -> No
         world.settle()
     records = records_of(world.disk.history.values())
     assert [
-        event.instant for record in records for event in record.events if isinstance(event, ScheduleFired)
+        event.instant for record in records for event in record.events if isinstance(event, schedules.ScheduleFired)
     ] == expected
     schedule_checker = ScheduleChecker(CheckCounter())
     for record in records:
@@ -92,19 +74,28 @@ def test_api_schedules_leave_internal_queue_reserve() -> None:
     world.settings = MachineSettings(limits=Limits(queued_jobs=10))
     world.crash()
     world.settle()
-    assert isinstance(world.request(AddSchedule(ID, "fib", Plan("* * * * *", "UTC"), internal=True)), ScheduleCreated)
+    assert isinstance(
+        world.request(commands.AddSchedule(ID, "fib", schedules.Plan("* * * * *", "UTC"), internal=True)),
+        commands.ScheduleCreated,
+    )
     for _ in range(20):
         world.pass_time(60 * SECOND)
         world.settle_node()
     assert len(world.machine.state.queued) == 9
-    assert isinstance(world.request(Trigger((RunRequest(RunId(b"0123456789"), "fib"),), internal=True)), RunsAccepted)
+    assert isinstance(
+        world.request(commands.Trigger((commands.RunRequest(RunId(b"0123456789"), "fib"),), internal=True)),
+        commands.RunsAccepted,
+    )
 
 
 @pytest.mark.parametrize(("policy", "fires"), [("Allow", 3), ("Forbid", 1), ("Replace", 3)])
 def test_schedule_follows_overlap_policy(policy: str, fires: int) -> None:
-    world, plan = World({"fib": definition(cap=3)}), Plan("* * * * *", "UTC", concurrency=ConcurrencyPolicy(policy))
+    world, plan = (
+        World({"fib": definition(cap=3)}),
+        schedules.Plan("* * * * *", "UTC", concurrency=schedules.ConcurrencyPolicy(policy)),
+    )
     world.settle()
-    assert isinstance(world.request(AddSchedule(ID, "fib", plan, internal=True)), ScheduleCreated)
+    assert isinstance(world.request(commands.AddSchedule(ID, "fib", plan, internal=True)), commands.ScheduleCreated)
     for _ in range(3):
         world.pass_time(60 * SECOND)
         world.settle_node()  # no run comes to its end
@@ -118,19 +109,20 @@ def test_unknown_time_zone_blocks_only_its_schedule() -> None:
     world = World({"fib": definition(cap=1, ttl_seconds=60)})
     world.settle()
     world.now = Now(ms(BEGIN), world.now.monotonic_ns + 1)
-    for schedule, zone in ((ID, "Mars/Phobos"), (ScheduleId(b"schedule-2"), "UTC")):
+    for schedule, zone in ((ID, "Mars/Phobos"), (schedules.ScheduleId(b"schedule-2"), "UTC")):
         assert isinstance(
-            world.request(AddSchedule(schedule, "fib", Plan("* * * * *", zone), internal=True)), ScheduleCreated
+            world.request(commands.AddSchedule(schedule, "fib", schedules.Plan("* * * * *", zone), internal=True)),
+            commands.ScheduleCreated,
         )
     for _ in range(2):
         world.pass_time(60 * SECOND)
         world.settle()
     fired = [event for record in records_of(world.disk.history.values()) for event in record.events]
-    assert {event.schedule for event in fired if isinstance(event, ScheduleFired)} == {b"schedule-2"}
+    assert {event.schedule for event in fired if isinstance(event, schedules.ScheduleFired)} == {b"schedule-2"}
     status = world.request(ShowStatus(internal=True))
     assert isinstance(status, Status)
     assert [problem for problem in status.problems if "Mars/Phobos" in problem]
-    assert world.request(RemoveSchedule("fib", ID, internal=True)) == ScheduleUpdated()
+    assert world.request(commands.RemoveSchedule("fib", ID, internal=True)) == commands.ScheduleUpdated()
 
 
 @pytest.mark.parametrize(("before", "after"), [("Etc/GMT-2", "Etc/GMT-1"), ("Etc/GMT-1", "Etc/GMT-2")])
@@ -139,7 +131,7 @@ def test_schedule_follows_changed_time_zone_rules(before: str, after: str, tmp_p
     world.settle()
     world.now = Now(ms(BEGIN), world.now.monotonic_ns + 1)
     with time_zone(tmp_path, "Europe/Paris", before):
-        world.request(AddSchedule(ID, "fib", Plan("0 6 * * *", "Europe/Paris"), internal=True))
+        world.request(commands.AddSchedule(ID, "fib", schedules.Plan("0 6 * * *", "Europe/Paris"), internal=True))
         world.crash()
     with time_zone(tmp_path, "Europe/Paris", after):
         world.settle()
@@ -148,11 +140,11 @@ def test_schedule_follows_changed_time_zone_rules(before: str, after: str, tmp_p
             world.settle()
     events = [event for record in records_of(world.disk.history.values()) for event in record.events]
     six = BEGIN + timedelta(hours=6) - (BEGIN.astimezone(ZoneInfo(after)).utcoffset() or timedelta())
-    assert [event.instant for event in events if isinstance(event, ScheduleFired)] == [ms(six)]
+    assert [event.instant for event in events if isinstance(event, schedules.ScheduleFired)] == [ms(six)]
     assert [type(event) for event in events if hasattr(event, "schedule")] == [
-        ScheduleAdded,
-        ScheduleRetimed,
-        ScheduleFired,
+        schedules.ScheduleAdded,
+        schedules.ScheduleRetimed,
+        schedules.ScheduleFired,
     ]
 
 
@@ -198,9 +190,9 @@ class Failover:
         world.run_for(30)
         world.boot_all()
         world.run_until(lambda: world.leader is not None)
-        plan = Plan("* * * * *", "UTC", starting_deadline_seconds=self.deadline_seconds)
-        made = world.request("node-1", AddSchedule(ID, "fib", plan, internal=True))
-        assert isinstance(made, ScheduleCreated)
+        plan = schedules.Plan("* * * * *", "UTC", starting_deadline_seconds=self.deadline_seconds)
+        made = world.request("node-1", commands.AddSchedule(ID, "fib", plan, internal=True))
+        assert isinstance(made, commands.ScheduleCreated)
         leader = world.leader
         assert leader is not None
         self.instant = world.consistency.schedule_checker.schedules[ID].due
@@ -225,15 +217,15 @@ class Failover:
                 world.network.split({leader}, {*NAMES} - {leader})
                 world.timeline.after(until, world.network.heal)
             case "transfer":
-                world.call(leader, TransferLeadership())
+                world.call(leader, commands.TransferLeadership())
 
     def check(self) -> None:
         """The instant must have fired or been skipped, once. The world has checked every record already."""
         events = [event for record in records_of(self.world.consistency.entries) for event in record.events]
-        fires = [event for event in events if isinstance(event, ScheduleFired)]
-        skips = [event for event in events if isinstance(event, ScheduleSkipped)]
+        fires = [event for event in events if isinstance(event, schedules.ScheduleFired)]
+        skips = [event for event in events if isinstance(event, schedules.ScheduleSkipped)]
         assert [event.instant for event in fires] + [event.first for event in skips] == [self.instant]
         assert [event.run for event in events if isinstance(event, RunEnqueued)] == [event.run for event in fires]
-        assert {event.reason for event in skips} <= {SkipReason.DEADLINE, SkipReason.NO_LEADER}
+        assert {event.reason for event in skips} <= {schedules.SkipReason.DEADLINE, schedules.SkipReason.NO_LEADER}
         self.fired = bool(fires)
         assert self.fired or self.deadline_seconds < 200, "no outage lasted that long"

@@ -7,47 +7,34 @@ from collections.abc import Collection
 import msgspec
 import pytest
 
-from slimjobs.core.ports import (
-    Accepted,
-    DiscoveryUnavailable,
-    Missing,
-    ObservedService,
-    Outcome,
-    Rejected,
-    Scale,
-    Scaling,
-    ServiceChanged,
-    ServicesListed,
-    ServiceVanished,
-    Unavailable,
-)
+from slimjobs.core import ports
 from slimjobs.core.supervisor.autoscaler import Autoscaler
 from slimjobs.core.supervisor.service_cache import NOT_FOUND, ServiceCache
 
 SECOND = 10**9
-ASLEEP = ObservedService("db", False, "it sleeps", 0, "v1", Scaling(2, 0, 300))
+ASLEEP = ports.ObservedService("db", False, "it sleeps", 0, "v1", ports.Scaling(2, 0, 300))
 AWAKE = msgspec.structs.replace(ASLEEP, ready=True, reason="", replicas=1, version="v2")
 
 
 class Harness:
     """The services as seen, the leader's decisions on them, and a clock. `named`: those that definitions name."""
 
-    def __init__(self, *services: ObservedService) -> None:
+    def __init__(self, *services: ports.ObservedService) -> None:
         self.cache, self.autoscaler, self.now = ServiceCache(), Autoscaler(owns_services=True), 0
-        self.cache.observe(ServicesListed(services))
+        self.cache.observe(ports.ServicesListed(services))
         self.number = 0
         self.named = {"db"}
 
-    def due(self, *needed: str) -> list[Scale]:
+    def due(self, *needed: str) -> list[ports.Scale]:
         found = list(self.autoscaler.due(self.cache, needed, self.named, self.now))
         if found:
             self.number = found[-1][0]
         return [scale for _, scale in found]
 
-    def observe(self, service: ObservedService) -> None:
-        self.cache.observe(ServiceChanged(service))
+    def observe(self, service: ports.ObservedService) -> None:
+        self.cache.observe(ports.ServiceChanged(service))
 
-    def end(self, outcome: Outcome) -> None:
+    def end(self, outcome: ports.Outcome) -> None:
         self.autoscaler.ended(self.number, outcome, self.now)
 
     def next_wake(self, *needed: str) -> int | None:
@@ -57,9 +44,9 @@ class Harness:
 def test_needed_service_is_scaled_up_once() -> None:
     harness = Harness(ASLEEP)
     assert harness.due() == []
-    assert harness.due("db") == [Scale("db", "v1", 2)]
+    assert harness.due("db") == [ports.Scale("db", "v1", 2)]
     assert harness.due("db") == []
-    harness.end(Accepted())
+    harness.end(ports.Accepted())
     assert harness.due("db") == [], "it was accepted, and is not seen yet"
     harness.observe(msgspec.structs.replace(ASLEEP, replicas=2, version="v2"))
     assert harness.due("db") == []
@@ -75,13 +62,13 @@ def test_needed_service_is_scaled_up_once() -> None:
         (ASLEEP, []),
     ],
 )
-def test_other_services_are_not_scaled_up(service: ObservedService, needed: Collection[str]) -> None:
+def test_other_services_are_not_scaled_up(service: ports.ObservedService, needed: Collection[str]) -> None:
     assert Harness(service).due(*needed) == []
 
 
-@pytest.mark.parametrize(("scaling", "replicas"), [(Scaling(0), 1), (Scaling(1, 3), 3)])
-def test_wake_scales_to_ready_minimum(scaling: Scaling, replicas: int) -> None:
-    assert Harness(msgspec.structs.replace(ASLEEP, scaling=scaling)).due("db") == [Scale("db", "v1", replicas)]
+@pytest.mark.parametrize(("scaling", "replicas"), [(ports.Scaling(0), 1), (ports.Scaling(1, 3), 3)])
+def test_wake_scales_to_ready_minimum(scaling: ports.Scaling, replicas: int) -> None:
+    assert Harness(msgspec.structs.replace(ASLEEP, scaling=scaling)).due("db") == [ports.Scale("db", "v1", replicas)]
 
 
 def test_idle_service_is_scaled_down() -> None:
@@ -94,7 +81,7 @@ def test_idle_service_is_scaled_down() -> None:
     assert harness.due() == []
     assert harness.next_wake() == 400 * SECOND
     harness.now = 400 * SECOND
-    assert harness.due() == [Scale("db", "v2", 0)]
+    assert harness.due() == [ports.Scale("db", "v2", 0)]
 
 
 def test_service_without_dependents_is_left_alone() -> None:
@@ -107,7 +94,7 @@ def test_service_without_dependents_is_left_alone() -> None:
     harness.due("db")  # a trigger named it, but no definition does
     harness.due()
     harness.now = 1300 * SECOND
-    assert harness.due() == [Scale("db", "v2", 0)]
+    assert harness.due() == [ports.Scale("db", "v2", 0)]
 
 
 def test_external_scale_up_restarts_idle_time() -> None:
@@ -120,7 +107,7 @@ def test_external_scale_up_restarts_idle_time() -> None:
     harness.now = 1598 * SECOND
     assert harness.due() == []
     harness.now = 1599 * SECOND
-    assert harness.due() == [Scale("db", "v1299", 0)]
+    assert harness.due() == [ports.Scale("db", "v1299", 0)]
 
 
 def test_idle_time_starts_when_last_need_ends() -> None:
@@ -131,7 +118,7 @@ def test_idle_time_starts_when_last_need_ends() -> None:
     harness.now += 299 * SECOND
     assert harness.due() == []
     harness.now += SECOND
-    assert harness.due() == [Scale("db", "v2", 0)]
+    assert harness.due() == [ports.Scale("db", "v2", 0)]
 
 
 def test_repeated_scale_ups_back_off() -> None:
@@ -141,11 +128,11 @@ def test_repeated_scale_ups_back_off() -> None:
         harness.observe(msgspec.structs.replace(ASLEEP, version=f"v{each}"))
         for _ in harness.due("db"):
             requests += 1
-            harness.end(Accepted())
+            harness.end(ports.Accepted())
     assert 20 < requests < 30
     harness.due()
     harness.observe(msgspec.structs.replace(ASLEEP, version="later"))
-    assert harness.due("db") == [Scale("db", "later", 2)]
+    assert harness.due("db") == [ports.Scale("db", "later", 2)]
 
 
 def test_scale_down_counts_until_failure_or_change() -> None:
@@ -153,17 +140,17 @@ def test_scale_down_counts_until_failure_or_change() -> None:
     harness.due()
     harness.now = 300 * SECOND
     assert not harness.autoscaler.is_scaled_down("db", "v2")
-    assert harness.due() == [Scale("db", "v2", 0)]
+    assert harness.due() == [ports.Scale("db", "v2", 0)]
     assert harness.autoscaler.is_scaled_down("db", "v2")
-    harness.end(Unavailable("no route"))
+    harness.end(ports.Unavailable("no route"))
     assert not harness.autoscaler.is_scaled_down("db", "v2")
     harness.now += SECOND
     harness.due()
-    harness.end(Accepted())
+    harness.end(ports.Accepted())
     assert harness.autoscaler.is_scaled_down("db", "v2")
     assert not harness.autoscaler.is_scaled_down("db", "v3")
     harness.observe(msgspec.structs.replace(ASLEEP, version="v3"))
-    assert harness.due("db") == [Scale("db", "v3", 2)], "somebody needs it by now, and is not kept waiting"
+    assert harness.due("db") == [ports.Scale("db", "v3", 2)], "somebody needs it by now, and is not kept waiting"
 
 
 def test_new_leader_restarts_idle_time() -> None:
@@ -173,16 +160,16 @@ def test_new_leader_restarts_idle_time() -> None:
     harness.now = 300 * SECOND
     assert harness.due() == []
     harness.now = 600 * SECOND
-    assert harness.due() == [Scale("db", "v2", 0)]
+    assert harness.due() == [ports.Scale("db", "v2", 0)]
 
 
 def test_scale_down_stops_at_minimum() -> None:
-    harness = Harness(msgspec.structs.replace(AWAKE, replicas=3, scaling=Scaling(3, 1, 10)))
+    harness = Harness(msgspec.structs.replace(AWAKE, replicas=3, scaling=ports.Scaling(3, 1, 10)))
     harness.due()
     harness.now = 10 * SECOND
-    assert harness.due() == [Scale("db", "v2", 1)]
-    harness.end(Accepted())
-    harness.observe(msgspec.structs.replace(AWAKE, replicas=1, version="v3", scaling=Scaling(3, 1, 10)))
+    assert harness.due() == [ports.Scale("db", "v2", 1)]
+    harness.end(ports.Accepted())
+    harness.observe(msgspec.structs.replace(AWAKE, replicas=1, version="v3", scaling=ports.Scaling(3, 1, 10)))
     assert harness.due() == []
     assert harness.next_wake() is None
 
@@ -190,17 +177,17 @@ def test_scale_down_stops_at_minimum() -> None:
 def test_concurrent_change_wins() -> None:
     harness = Harness(ASLEEP)
     harness.due("db")
-    harness.end(Missing())
+    harness.end(ports.Missing())
     assert harness.due("db") == [], "no further request names this version"
     harness.observe(msgspec.structs.replace(ASLEEP, version="v2"))
-    assert harness.due("db") == [Scale("db", "v2", 2)], "somebody else changed it, and it still sleeps"
+    assert harness.due("db") == [ports.Scale("db", "v2", 2)], "somebody else changed it, and it still sleeps"
 
 
-@pytest.mark.parametrize("outcome", [Unavailable("forbidden"), Rejected("forbidden")])
-def test_retries_back_off_from_1_to_30_seconds(outcome: Outcome) -> None:
+@pytest.mark.parametrize("outcome", [ports.Unavailable("forbidden"), ports.Rejected("forbidden")])
+def test_retries_back_off_from_1_to_30_seconds(outcome: ports.Outcome) -> None:
     harness = Harness(ASLEEP)
     for wait in (1, 2, 4, 8, 16, 30, 30):
-        assert harness.due("db") == [Scale("db", "v1", 2)]
+        assert harness.due("db") == [ports.Scale("db", "v1", 2)]
         harness.end(outcome)
         assert harness.autoscaler.error("db") == "forbidden"
         assert harness.due("db") == []
@@ -216,17 +203,17 @@ def test_outcome_of_earlier_term_is_ignored() -> None:
     harness.due("db")
     before = harness.number
     harness.autoscaler.on_elected()
-    assert harness.due("db") == [Scale("db", "v1", 2)]
+    assert harness.due("db") == [ports.Scale("db", "v1", 2)]
     assert harness.number != before
-    harness.autoscaler.ended(before, Unavailable("late"), 0)
+    harness.autoscaler.ended(before, ports.Unavailable("late"), 0)
     assert harness.autoscaler.error("db") == ""
 
 
 def test_deleted_service_is_forgotten() -> None:
     harness = Harness(ASLEEP)
     harness.due("db")
-    harness.end(Unavailable("forbidden"))
-    harness.cache.observe(ServiceVanished("db"))
+    harness.end(ports.Unavailable("forbidden"))
+    harness.cache.observe(ports.ServiceVanished("db"))
     assert harness.due("db") == []
     assert harness.autoscaler.error("db") == ""
     assert harness.cache.readiness("db") == (False, NOT_FOUND)
@@ -234,9 +221,9 @@ def test_deleted_service_is_forgotten() -> None:
 
 def test_cache_is_kept_while_watch_is_down() -> None:
     harness = Harness(AWAKE)
-    harness.cache.observe(DiscoveryUnavailable("services", "no route"))
+    harness.cache.observe(ports.DiscoveryUnavailable("services", "no route"))
     assert harness.cache.readiness("db") == (True, "")
     assert harness.cache.watch_error == "no route"
-    harness.cache.observe(ServicesListed(()))
+    harness.cache.observe(ports.ServicesListed(()))
     assert harness.cache.watch_error == ""
     assert harness.cache.readiness("db") == (False, NOT_FOUND)

@@ -8,18 +8,11 @@ import sys
 import pytest
 
 from slimjobs.deploy.cli import audit
+from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.cluster import ClusterFounded, DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.events.runs import RunDeleted, RunEnqueued
-from slimjobs.eventlog.events.schedules import (
-    Plan,
-    ScheduleAdded,
-    ScheduleFired,
-    ScheduleRemoved,
-    ScheduleSkipped,
-    SkipReason,
-)
 from slimjobs.eventlog.raft.types import Entry, EntryKind, HardState
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage
@@ -35,7 +28,8 @@ SCHEDULES = [bytes([number] * 10) for number in range(1, 21)]
 def records(minutes):
     """Every schedule is due each minute. One instant in 50 is skipped, and four of five runs are deleted."""
     added = (
-        ScheduleAdded(each, "fib", Source.API, Plan("* * * * *", "UTC"), START_MS + MINUTE_MS) for each in SCHEDULES
+        schedules.ScheduleAdded(each, "fib", Source.API, schedules.Plan("* * * * *", "UTC"), START_MS + MINUTE_MS)
+        for each in SCHEDULES
     )
     defined = DefinitionDeclared(1, "fib", Source.BUILT_IN, Definition(command=("true",)))
     yield Record(START_MS, "internal", (ClusterFounded("c1"), defined, *added))
@@ -44,12 +38,14 @@ def records(minutes):
         for number, schedule in enumerate(SCHEDULES):
             run = secrets.token_bytes(10)
             if (minute + number) % 50 == 0:
-                events.append(ScheduleSkipped(schedule, at, at, 1, SkipReason.OVERLAP, at + MINUTE_MS))
+                events.append(
+                    schedules.ScheduleSkipped(schedule, at, at, 1, schedules.SkipReason.OVERLAP, at + MINUTE_MS)
+                )
                 continue
-            events += [RunEnqueued(run, "fib", 1), ScheduleFired(schedule, at, run, at + MINUTE_MS)]
+            events += [RunEnqueued(run, "fib", 1), schedules.ScheduleFired(schedule, at, run, at + MINUTE_MS)]
             events += [RunDeleted(run)] if number % 5 else []
         yield Record(at, "internal", tuple(events))
-    yield Record(at + 2000, "internal", (ScheduleRemoved(SCHEDULES[7]),))
+    yield Record(at + 2000, "internal", (schedules.ScheduleRemoved(SCHEDULES[7]),))
 
 
 def write_log(directory, minutes):

@@ -11,23 +11,10 @@ from typing import Any, Final
 
 import trio
 
+from slimjobs.core import ports
 from slimjobs.core.orchestrators.kubernetes import api as kubernetes
 from slimjobs.core.orchestrators.kubernetes.access import find_access
 from slimjobs.core.orchestrators.kubernetes.jobs import KubernetesJobs, open_jobs
-from slimjobs.core.ports import (
-    Accepted,
-    Changed,
-    Create,
-    Created,
-    Job,
-    Listed,
-    Observation,
-    ObservedJob,
-    Phase,
-    Release,
-    Unobserved,
-    Vanished,
-)
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import RunId, job_object_name
 from tests.cluster.api import AdminResponse
@@ -36,7 +23,7 @@ from tests.e2e.support.namespaces import temporary_namespace
 
 CLUSTER: Final = "c1"
 SECONDS: Final = 60.0
-FINAL: Final = frozenset({Phase.SUCCEEDED, Phase.FAILED})
+FINAL: Final = frozenset({ports.Phase.SUCCEEDED, ports.Phase.FAILED})
 
 
 def shell(script: str, **fields: Any) -> Definition:
@@ -54,30 +41,30 @@ class JobsWorld:
         self.namespace = namespace
         self.jobs = jobs
         self._api = api
-        self.seen: list[Observation] = []
+        self.seen: list[ports.Observation] = []
         self._runs = (RunId(number.to_bytes(10, "big")) for number in itertools.count())
         self._changed = trio.Event()
 
     # The port -------------------------------------------------------------------------------------------------------
 
-    def job(self, definition: Definition) -> Job:
+    def job(self, definition: Definition) -> ports.Job:
         """A new run of this definition."""
         run = next(self._runs)
-        return Job(job_object_name("test", run), CLUSTER, run, "test", "a/path", definition)
+        return ports.Job(job_object_name("test", run), CLUSTER, run, "test", "a/path", definition)
 
-    async def create(self, definition: Definition) -> ObservedJob:
+    async def create(self, definition: Definition) -> ports.ObservedJob:
         """Create an object, which is suspended."""
-        outcome = await self.jobs.carry_out(Create(self.job(definition)))
-        assert isinstance(outcome, Created), outcome
+        outcome = await self.jobs.carry_out(ports.Create(self.job(definition)))
+        assert isinstance(outcome, ports.Created), outcome
         return outcome.job
 
-    async def start(self, definition: Definition) -> ObservedJob:
+    async def start(self, definition: Definition) -> ports.ObservedJob:
         """Create an object and release it."""
         job = await self.create(definition)
-        assert await self.jobs.carry_out(Release(job.run, job.name, job.uid)) == Accepted()
+        assert await self.jobs.carry_out(ports.Release(job.run, job.name, job.uid)) == ports.Accepted()
         return job
 
-    async def output(self, job: ObservedJob, attempt: int | None = None, tail_lines: int | None = None) -> bytes:
+    async def output(self, job: ports.ObservedJob, attempt: int | None = None, tail_lines: int | None = None) -> bytes:
         """The present output of an attempt."""
         chunks = self.jobs.output(job.name, job.uid, attempt, tail_lines, follow=False)
         return b"".join([chunk async for chunk in chunks])
@@ -89,7 +76,7 @@ class JobsWorld:
             self._changed.set()
             self._changed = trio.Event()
 
-    async def wait_for(self, holds: Callable[[Observation], bool], since: int = 0) -> Observation:
+    async def wait_for(self, holds: Callable[[ports.Observation], bool], since: int = 0) -> ports.Observation:
         """The first observation for which this holds, from number `since` on. Waits until there is one."""
         with trio.fail_after(SECONDS):
             while True:
@@ -98,29 +85,29 @@ class JobsWorld:
                         return observation
                 await self._changed.wait()
 
-    async def phase(self, job: ObservedJob, phase: Phase, since: int = 0) -> ObservedJob:
+    async def phase(self, job: ports.ObservedJob, phase: ports.Phase, since: int = 0) -> ports.ObservedJob:
         """The object as it was when it was first seen in this phase."""
         observation = await self.wait_for(
             lambda seen: any(each.uid == job.uid and each.phase is phase for each in jobs_in(seen)), since
         )
         return next(each for each in jobs_in(observation) if each.uid == job.uid)
 
-    async def vanishes(self, job: ObservedJob) -> ObservedJob:
+    async def vanishes(self, job: ports.ObservedJob) -> ports.ObservedJob:
         """The last version of the object. Waits until it is gone."""
-        observation = await self.wait_for(lambda seen: isinstance(seen, Vanished) and seen.job.uid == job.uid)
-        assert isinstance(observation, Vanished)
+        observation = await self.wait_for(lambda seen: isinstance(seen, ports.Vanished) and seen.job.uid == job.uid)
+        assert isinstance(observation, ports.Vanished)
         return observation.job
 
-    async def unobserved(self, since: int) -> Unobserved:
+    async def unobserved(self, since: int) -> ports.Unobserved:
         """The next report that nothing can be seen, with its reason."""
-        observation = await self.wait_for(lambda seen: isinstance(seen, Unobserved) and seen.detail != "", since)
-        assert isinstance(observation, Unobserved)
+        observation = await self.wait_for(lambda seen: isinstance(seen, ports.Unobserved) and seen.detail != "", since)
+        assert isinstance(observation, ports.Unobserved)
         return observation
 
-    async def listed(self, since: int = 0) -> Listed:
+    async def listed(self, since: int = 0) -> ports.Listed:
         """The next full list."""
-        observation = await self.wait_for(lambda seen: isinstance(seen, Listed), since)
-        assert isinstance(observation, Listed)
+        observation = await self.wait_for(lambda seen: isinstance(seen, ports.Listed), since)
+        assert isinstance(observation, ports.Listed)
         return observation
 
     # The administrator ----------------------------------------------------------------------------------------------
@@ -139,19 +126,19 @@ class JobsWorld:
         whole = path if path.startswith("/") else f"/api/v1/namespaces/{self.namespace}/{path}"
         return await trio.to_thread.run_sync(self.plane.api("admin").request, method, whole, given)
 
-    async def object(self, job: ObservedJob) -> Any:
+    async def object(self, job: ports.ObservedJob) -> Any:
         return (await self.admin("GET", f"{self.path}/{job.name}")).body
 
-    async def pods(self, job: ObservedJob) -> list[Any]:
+    async def pods(self, job: ports.ObservedJob) -> list[Any]:
         return list((await self.admin("GET", f"pods?labelSelector=job-name={job.name}")).body["items"])
 
 
-def jobs_in(observation: Observation) -> tuple[ObservedJob, ...]:
+def jobs_in(observation: ports.Observation) -> tuple[ports.ObservedJob, ...]:
     """The existing objects in an observation."""
     match observation:
-        case Listed(jobs):
+        case ports.Listed(jobs):
             return jobs
-        case Changed(job):
+        case ports.Changed(job):
             return (job,)
     return ()
 

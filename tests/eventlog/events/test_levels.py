@@ -8,30 +8,22 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from slimjobs.eventlog.events.levels import (
-    EVENT_LEVEL,
-    added,
-    blocking,
-    canonical,
-    encode,
-    needs_level,
-    without_optional,
-)
+from slimjobs.eventlog.events import levels
 
 
-@added(2, "URGENT")
+@levels.added(2, "URGENT")
 class Kind(enum.StrEnum):
     PLAIN = "Plain"
     URGENT = "Urgent"
 
 
-@added(2, name="cancelling")
+@levels.added(2, name="cancelling")
 class Cancel(msgspec.Struct, frozen=True, array_like=True, tag="Cancel"):
     reason: str = ""
 
 
-@added(2, "max_priority")
-@added(2, "actor", "cancelled_by", optional=True)
+@levels.added(2, "max_priority")
+@levels.added(2, "actor", "cancelled_by", optional=True)
 class Item(msgspec.Struct, frozen=True, array_like=True, tag=7):
     name: str
     kind: Kind = Kind.PLAIN
@@ -40,7 +32,7 @@ class Item(msgspec.Struct, frozen=True, array_like=True, tag=7):
     cancelled_by: Cancel | None = None
 
 
-@added(2, "next_page", optional=True)
+@levels.added(2, "next_page", optional=True)
 class Page(msgspec.Struct, frozen=True, tag="Page", rename="pascal"):
     items: Mapping[str, tuple[Item, ...]]
     total: int = 0
@@ -61,7 +53,7 @@ def page(*items, **fields):
     return Page({"a": items}, **fields)
 
 
-@pytest.mark.parametrize("encoder", [encode, lambda value: msgspec.json.encode(canonical(value))])
+@pytest.mark.parametrize("encoder", [levels.encode, lambda value: msgspec.json.encode(levels.canonical(value))])
 def test_value_without_additions_keeps_old_bytes(encoder):
     assert encoder(page(Item("x"), Item("y"))) == encoder(OldPage({"a": (OldItem("x"), OldItem("y"))}))
 
@@ -74,7 +66,7 @@ ITEMS = st.builds(
 @given(st.lists(ITEMS, max_size=3), st.text(max_size=1))
 def test_encoding_loses_nothing(items, next_page):
     value = page(*items, next_page=next_page)
-    assert msgspec.msgpack.decode(encode(value), type=Page) == value
+    assert msgspec.msgpack.decode(levels.encode(value), type=Page) == value
 
 
 @pytest.mark.parametrize(
@@ -89,18 +81,18 @@ def test_encoding_loses_nothing(items, next_page):
     ],
 )
 def test_blocking_finds_nested_additions(value, names):
-    assert [addition.name for addition in blocking(value, 1)] == names
-    assert blocking(value, 2) == []
+    assert [addition.name for addition in levels.blocking(value, 1)] == names
+    assert levels.blocking(value, 2) == []
 
 
 def test_optional_fields_are_omitted_below_level():
     value = page(Item("x", actor="ada", max_priority=3, cancelled_by=Cancel()), next_page="2")
-    assert without_optional(value, 1) == page(Item("x", max_priority=3))
-    assert without_optional(value, 2) == value
+    assert levels.without_optional(value, 1) == page(Item("x", max_priority=3))
+    assert levels.without_optional(value, 2) == value
 
 
 def test_message_names_the_additions_and_both_levels():
-    message = needs_level(blocking(Item("x", Kind.URGENT, max_priority=1), 1), 1)
+    message = levels.needs_level(levels.blocking(Item("x", Kind.URGENT, max_priority=1), 1), 1)
     assert message == "Event level 2 is required for MaxPriority, Urgent, but the cluster is at level 1"
 
 
@@ -109,17 +101,17 @@ def test_message_names_the_additions_and_both_levels():
     [([("new", int, 0), ("old", int, 0)], "new"), ([("new", int)], "new"), ([("new", int, 0)], "misspelt")],
 )
 def test_added_field_must_come_last_with_a_default(fields, member):
-    kind = added(2, member)(msgspec.defstruct("Wrong", fields, array_like=True))
+    kind = levels.added(2, member)(msgspec.defstruct("Wrong", fields, array_like=True))
     with pytest.raises(TypeError, match="must come last and have an immutable default"):
-        encode(kind(new=1))
+        levels.encode(kind(new=1))
 
 
-@pytest.mark.parametrize("level", [1, EVENT_LEVEL + 1])
+@pytest.mark.parametrize("level", [1, levels.EVENT_LEVEL + 1])
 def test_addition_level_must_be_in_range(level):
     with pytest.raises(TypeError, match="at most EVENT_LEVEL"):
-        added(level)(msgspec.defstruct("Wrong", []))
+        levels.added(level)(msgspec.defstruct("Wrong", []))
 
 
 def test_whole_type_cannot_be_optional():
     with pytest.raises(TypeError, match="only fields can be optional"):
-        added(2, optional=True)(msgspec.defstruct("Wrong", []))
+        levels.added(2, optional=True)(msgspec.defstruct("Wrong", []))

@@ -9,30 +9,10 @@ from typing import get_args
 import msgspec
 import pytest
 
+from slimjobs.eventlog.events import record as records
+from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
 from slimjobs.eventlog.events.cluster import Checkpoint, ClusterFounded
-from slimjobs.eventlog.events.record import (
-    CHAIN_START,
-    TYPE_NAMES,
-    Event,
-    Record,
-    UnreadableRecord,
-    decode_record,
-    encode_record,
-    extend_chain,
-    founded_by,
-    runs_of,
-    type_name,
-)
-from slimjobs.eventlog.events.runs import (
-    RunAdmitted,
-    RunDeleted,
-    RunId,
-    RunsExpired,
-    job_object_name,
-    parse_run_id,
-    run_id_text,
-)
 from tests.compatibility.sample_coverage import missing_samples
 from tests.eventlog.events.support.samples import AT, CAUSE, EVENTS, RUN
 
@@ -56,13 +36,13 @@ def golden_lines() -> list[Line]:
     return lines
 
 
-def golden_line(event: Event, version: str) -> str:
+def golden_line(event: records.Event, version: str) -> str:
     """The line for an event, as this version writes it."""
-    record = Record(AT, CAUSE, (event,))
-    return f"{version} {type_name(event)} {encode_record(record).hex()} {_shown(record)}"
+    record = records.Record(AT, CAUSE, (event,))
+    return f"{version} {records.type_name(event)} {records.encode_record(record).hex()} {_shown(record)}"
 
 
-def _shown(record: Record) -> str:
+def _shown(record: records.Record) -> str:
     return json.dumps([_by_name(event) for event in record.events], separators=(",", ":"))
 
 
@@ -88,19 +68,19 @@ def _plain(value: object) -> object:
 
 
 @pytest.mark.parametrize("event", EVENTS, ids=lambda event: str(event.__struct_config__.tag))
-def test_event_round_trips(event: Event) -> None:
-    record = Record(AT, CAUSE, (event, event))
-    assert decode_record(encode_record(record)) == record
+def test_event_round_trips(event: records.Event) -> None:
+    record = records.Record(AT, CAUSE, (event, event))
+    assert records.decode_record(records.encode_record(record)) == record
 
 
 def test_every_event_has_a_sample() -> None:
-    missing = missing_samples(Event, EVENTS)
+    missing = missing_samples(records.Event, EVENTS)
     assert not missing, f"add events to EVENTS that use: {', '.join(missing)}"
 
 
 @pytest.mark.parametrize("line", golden_lines(), ids=lambda line: line.version + line.payload.hex()[:40])
 def test_golden_records_decode(line: Line) -> None:
-    decoded = json.loads(_shown(decode_record(line.payload)))
+    decoded = json.loads(_shown(records.decode_record(line.payload)))
     assert isinstance(line.decoded, list)
     for now, then in zip(decoded, line.decoded, strict=True):
         assert _restricted(now, then) == then, "fields may have been added since; none has changed"
@@ -109,14 +89,16 @@ def test_golden_records_decode(line: Line) -> None:
 def test_every_event_has_its_golden_line() -> None:
     written = {line.payload for line in golden_lines()}
     missing = [
-        golden_line(event, "NEXT") for event in EVENTS if encode_record(Record(AT, CAUSE, (event,))) not in written
+        golden_line(event, "NEXT")
+        for event in EVENTS
+        if records.encode_record(records.Record(AT, CAUSE, (event,))) not in written
     ]
     assert not missing, "add these to golden.txt, with the version that will be released:\n" + "\n".join(missing)
 
 
 def test_tags_are_unique_and_stable() -> None:
-    tags = {kind.__struct_config__.tag: TYPE_NAMES[kind] for kind in get_args(Event)}
-    assert len(tags) == len(get_args(Event))
+    tags = {kind.__struct_config__.tag: records.TYPE_NAMES[kind] for kind in get_args(records.Event)}
+    assert len(tags) == len(get_args(records.Event))
     for line in GOLDEN.read_text().splitlines():
         _, name, payload, _ = line.split(" ", 3)
         tag = msgspec.msgpack.decode(bytes.fromhex(payload))[2][0][0]
@@ -124,27 +106,34 @@ def test_tags_are_unique_and_stable() -> None:
 
 
 def test_unknown_appended_field_is_ignored() -> None:
-    at, cause, (event,) = msgspec.msgpack.decode(encode_record(Record(AT, CAUSE, (RunAdmitted(RUN),))))
+    at, cause, (event,) = msgspec.msgpack.decode(
+        records.encode_record(records.Record(AT, CAUSE, (runs.RunAdmitted(RUN),)))
+    )
     newer = msgspec.msgpack.encode([at, cause, [[*event, "news"]]])
-    assert decode_record(newer) == Record(AT, CAUSE, (RunAdmitted(RUN),))
+    assert records.decode_record(newer) == records.Record(AT, CAUSE, (runs.RunAdmitted(RUN),))
 
 
 @pytest.mark.parametrize("payload", [b"", b"\x93", b"\xff" * 20, msgspec.msgpack.encode([AT, CAUSE, [[9999, RUN]]])])
 def test_garbage_is_unreadable(payload: bytes) -> None:
-    with pytest.raises(UnreadableRecord):
-        decode_record(payload)
+    with pytest.raises(records.UnreadableRecord):
+        records.decode_record(payload)
 
 
 def test_runs_of_lists_named_runs() -> None:
-    other = RunId(b"9876543210")
-    record = Record(AT, CAUSE, (Checkpoint(), RunDeleted(RUN), RunsExpired((other,)), ClusterFounded("c1")))
-    assert list(runs_of(record)) == [RUN, other]
+    other = runs.RunId(b"9876543210")
+    record = records.Record(
+        AT, CAUSE, (Checkpoint(), runs.RunDeleted(RUN), runs.RunsExpired((other,)), ClusterFounded("c1"))
+    )
+    assert list(records.runs_of(record)) == [RUN, other]
 
 
 def test_chain_depends_on_payloads_and_order() -> None:
-    one, other = (extend_chain(CHAIN_START, payload) for payload in (b"one", b"other"))
-    assert len({CHAIN_START, one, other, extend_chain(one, b"other"), extend_chain(other, b"one")}) == 5
-    assert all(len(chain) == 32 for chain in (CHAIN_START, one))
+    one, other = (records.extend_chain(records.CHAIN_START, payload) for payload in (b"one", b"other"))
+    assert (
+        len({records.CHAIN_START, one, other, records.extend_chain(one, b"other"), records.extend_chain(other, b"one")})
+        == 5
+    )
+    assert all(len(chain) == 32 for chain in (records.CHAIN_START, one))
 
 
 # Actors -------------------------------------------------------------------------------------------------------------
@@ -152,21 +141,27 @@ def test_chain_depends_on_payloads_and_order() -> None:
 
 def test_record_with_actors_matches_golden_bytes() -> None:
     first, second = Actor(ActorKind.INTERNAL, "::1", "r"), Actor(ActorKind.EXTERNAL)
-    record = Record(1, "c", (Checkpoint(),) * 3, ((0, first), (2, second)))
+    record = records.Record(1, "c", (Checkpoint(),) * 3, ((0, first), (2, second)))
     payload = bytes.fromhex(
         "9301a16394910291029102925292"
         "92009aa8496e7465726e616ca33a3a31a172a0a0a0a0a0c0c0"
         "92029aa845787465726e616ca0a0a0a0a0a0a0c0c0"
     )
-    assert encode_record(record) == payload
-    assert [decode_record(payload).actor_at(position) for position in range(3)] == [first, first, second]
-    assert Record(1, "c", (Checkpoint(),)).actor_at(0) is None
+    assert records.encode_record(record) == payload
+    assert [records.decode_record(payload).actor_at(position) for position in range(3)] == [first, first, second]
+    assert records.Record(1, "c", (Checkpoint(),)).actor_at(0) is None
 
 
 def test_founded_by_handles_actors() -> None:
     actors = ((0, Actor(ActorKind.OFFLINE, user="root")),)
-    assert founded_by(encode_record(Record(AT, "recover", (ClusterFounded("c2"),), actors))) == "c2"
-    assert founded_by(encode_record(Record(AT, "internal", (RunDeleted(RUN),), actors))) is None
+    assert (
+        records.founded_by(records.encode_record(records.Record(AT, "recover", (ClusterFounded("c2"),), actors)))
+        == "c2"
+    )
+    assert (
+        records.founded_by(records.encode_record(records.Record(AT, "internal", (runs.RunDeleted(RUN),), actors)))
+        is None
+    )
 
 
 def test_actor_text_is_bounded_and_printable() -> None:
@@ -178,10 +173,10 @@ def test_actor_text_is_bounded_and_printable() -> None:
 
 
 def test_run_id_text_round_trips() -> None:
-    assert run_id_text(RUN) == "gaytemzugu3doobz"
-    assert parse_run_id("gaytemzugu3doobz") == RUN
-    assert job_object_name("fib", RUN) == "fib-slimfaas-job-gaytemzugu3doobz"
-    assert len(job_object_name("x" * 30, RUN)) <= 63
+    assert runs.run_id_text(RUN) == "gaytemzugu3doobz"
+    assert runs.parse_run_id("gaytemzugu3doobz") == RUN
+    assert runs.job_object_name("fib", RUN) == "fib-slimfaas-job-gaytemzugu3doobz"
+    assert len(runs.job_object_name("x" * 30, RUN)) <= 63
 
 
 @pytest.mark.parametrize(
@@ -189,4 +184,4 @@ def test_run_id_text_round_trips() -> None:
     ["", "gaytemzugu3doob", "gaytemzugu3doobzz", "GAYTEMZUGU3DOOBZ", "1" * 16, "gaytemzugu3doob=", "é" * 16],
 )
 def test_invalid_run_id_is_rejected(text: str) -> None:
-    assert parse_run_id(text) is None
+    assert runs.parse_run_id(text) is None

@@ -15,33 +15,11 @@ from random import Random
 import pytest
 
 from slimjobs.eventlog.raft.types import Index
+from slimjobs.eventlog.storage import requests
 from slimjobs.eventlog.storage import worker as work_module
 from slimjobs.eventlog.storage.batch import footprint_of
 from slimjobs.eventlog.storage.disk_thread import DiskThread
 from slimjobs.eventlog.storage.errors import DiskFailed
-from slimjobs.eventlog.storage.requests import (
-    ChunkLoaded,
-    ChunkSaved,
-    DiscardSnapshot,
-    DiskResponse,
-    FreeSpace,
-    InstallSnapshot,
-    Load,
-    LoadChunk,
-    Loaded,
-    LoadState,
-    LogStart,
-    Persist,
-    Persisted,
-    PublishSnapshot,
-    SaveChunk,
-    SnapshotInstalled,
-    SnapshotPublished,
-    SnapshotRefused,
-    StateLoaded,
-    Ticket,
-    VolumeUsage,
-)
 from slimjobs.eventlog.storage.slots import MARKER
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from tests.eventlog.storage.support.entries import (
@@ -92,26 +70,28 @@ class Node:
         self.files = SimulatedFiles()
         self.storage = Storage.open(self.files, INCARNATION, OPTIONS)
         self.storage.write_hard_state(state(1))
-        self.responses: queue.SimpleQueue[DiskResponse] = queue.SimpleQueue()
+        self.responses: queue.SimpleQueue[requests.DiskResponse] = queue.SimpleQueue()
         self.wakes = 0
         self.failures: queue.SimpleQueue[DiskFailed] = queue.SimpleQueue()
         self.disk = DiskThread(self.storage, self.deliver, self.failures.put)
 
-    def deliver(self, responses: Sequence[DiskResponse]) -> None:
+    def deliver(self, responses: Sequence[requests.DiskResponse]) -> None:
         self.wakes += 1
         for response in responses:
-            if not isinstance(response, VolumeUsage | LogStart):  # see test_space.py and test_retention.py
+            if not isinstance(
+                response, requests.VolumeUsage | requests.LogStart
+            ):  # see test_space.py and test_retention.py
                 self.responses.put(response)
 
-    def next_response(self) -> DiskResponse:
+    def next_response(self) -> requests.DiskResponse:
         """The next response other than `FreeSpace`."""
-        while isinstance(response := self.responses.get(timeout=TIMEOUT_SECONDS), FreeSpace):
+        while isinstance(response := self.responses.get(timeout=TIMEOUT_SECONDS), requests.FreeSpace):
             pass
         return response
 
     def started(self) -> Node:
         self.disk.start()
-        assert self.responses.get(timeout=TIMEOUT_SECONDS) == FreeSpace(OPTIONS.segment_bytes)
+        assert self.responses.get(timeout=TIMEOUT_SECONDS) == requests.FreeSpace(OPTIONS.segment_bytes)
         return self
 
 
@@ -128,8 +108,8 @@ def fast_retries(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(work_module, "RETRY_SECONDS", 0.01)
 
 
-def persist(ticket: int, first: int, last: int) -> Persist:
-    return Persist(Ticket(ticket), entries(first, last))
+def persist(ticket: int, first: int, last: int) -> requests.Persist:
+    return requests.Persist(requests.Ticket(ticket), entries(first, last))
 
 
 def test_queued_requests_share_one_sync(node: Node) -> None:
@@ -142,8 +122,8 @@ def test_queued_requests_share_one_sync(node: Node) -> None:
         node.disk.submit(persist(ticket, ticket + 1, ticket + 1))
     gate.open()
     first, second = node.next_response(), node.next_response()
-    assert isinstance(first, Persisted)
-    assert isinstance(second, Persisted)
+    assert isinstance(first, requests.Persisted)
+    assert isinstance(second, requests.Persisted)
     assert (first.ticket, second.ticket) == (1, 9)
     assert gate.passed == 2 + 2  # the next segment and its name
 
@@ -156,7 +136,7 @@ def test_response_follows_sync(node: Node) -> None:
     assert gate.reached.wait(TIMEOUT_SECONDS)
     assert node.responses.empty()
     gate.open()
-    assert isinstance(node.next_response(), Persisted)
+    assert isinstance(node.next_response(), requests.Persisted)
 
 
 def test_sync_duration_is_measured(node: Node) -> None:
@@ -167,7 +147,7 @@ def test_sync_duration_is_measured(node: Node) -> None:
     assert gate.reached.wait(TIMEOUT_SECONDS)
     time.sleep(0.02)
     gate.open()
-    assert isinstance(node.next_response(), Persisted)
+    assert isinstance(node.next_response(), requests.Persisted)
     syncs = node.storage.syncs
     assert sum(syncs.counts) == 1
     assert syncs.total >= 20_000  # us
@@ -178,24 +158,24 @@ def test_load_sees_earlier_writes(node: Node) -> None:
     node.files.on_sync = gate
     gate.open()
     node.disk.submit(persist(1, 1, 5))
-    node.disk.submit(Load(Index(2), Index(4), 10_000))
-    node.disk.submit(Persist(Ticket(2), (), None, Index(3)))
-    node.disk.submit(Load(Index(2), Index(9), 10_000))
+    node.disk.submit(requests.Load(Index(2), Index(4), 10_000))
+    node.disk.submit(requests.Persist(requests.Ticket(2), (), None, Index(3)))
+    node.disk.submit(requests.Load(Index(2), Index(9), 10_000))
     node.disk.start()
     responses = [node.next_response() for _ in range(3)]
-    assert responses[:2] == [Loaded(entries(2, 4)), Loaded(entries(2, 3))]
-    assert isinstance(responses[2], Persisted)
+    assert responses[:2] == [requests.Loaded(entries(2, 4)), requests.Loaded(entries(2, 3))]
+    assert isinstance(responses[2], requests.Persisted)
     assert responses[2].ticket == 2
 
 
 def test_load_respects_max_bytes(node: Node) -> None:
     node.disk.submit(persist(1, 1, 5))
     for max_bytes in (0, 40, 80, 119):
-        node.disk.submit(Load(Index(1), Index(5), max_bytes))
-    node.disk.submit(Load(Index(6), Index(9), 100))
+        node.disk.submit(requests.Load(Index(1), Index(5), max_bytes))
+    node.disk.submit(requests.Load(Index(6), Index(9), 100))
     node.disk.start()
     responses = [node.next_response() for _ in range(5)]
-    assert [len(response.entries) for response in responses if isinstance(response, Loaded)] == [1, 1, 2, 2, 0]
+    assert [len(response.entries) for response in responses if isinstance(response, requests.Loaded)] == [1, 1, 2, 2, 0]
 
 
 def test_publish_follows_earlier_requests(node: Node) -> None:
@@ -203,38 +183,38 @@ def test_publish_follows_earlier_requests(node: Node) -> None:
     snapshot(node.storage, 2)
     snapshot(node.storage, 3)
     node.disk.submit(persist(1, 1, 4))
-    node.disk.submit(DiscardSnapshot(Index(3)))
-    node.disk.submit(PublishSnapshot(Index(2)))
-    node.disk.submit(PublishSnapshot(Index(3)))
+    node.disk.submit(requests.DiscardSnapshot(Index(3)))
+    node.disk.submit(requests.PublishSnapshot(Index(2)))
+    node.disk.submit(requests.PublishSnapshot(Index(3)))
     responses = [node.next_response() for _ in range(3)]
-    assert isinstance(responses[0], Persisted)
-    assert responses[1] == SnapshotPublished(Index(2), Index(1))
-    assert responses[2] == SnapshotRefused(Index(3), "no snapshot was written for this index")
+    assert isinstance(responses[0], requests.Persisted)
+    assert responses[1] == requests.SnapshotPublished(Index(2), Index(1))
+    assert responses[2] == requests.SnapshotRefused(Index(3), "no snapshot was written for this index")
 
 
 def test_downloaded_snapshot_restarts_log(node: Node) -> None:
     node.started()
     content = snapshot_file(100)
     node.disk.submit(persist(1, 1, 4))
-    node.disk.submit(SaveChunk(Index(100), 0, content[:70]))
-    node.disk.submit(SaveChunk(Index(100), 70, content[70:]))
-    node.disk.submit(InstallSnapshot(Index(100)))
-    node.disk.submit(Persist(Ticket(2), entries(101, 102), state(2), restart_after=Index(100)))
+    node.disk.submit(requests.SaveChunk(Index(100), 0, content[:70]))
+    node.disk.submit(requests.SaveChunk(Index(100), 70, content[70:]))
+    node.disk.submit(requests.InstallSnapshot(Index(100)))
+    node.disk.submit(requests.Persist(requests.Ticket(2), entries(101, 102), state(2), restart_after=Index(100)))
     responses = [node.next_response() for _ in range(5)]
-    assert [response.ticket for response in responses if isinstance(response, Persisted)] == [1, 2]
-    assert [response for response in responses if not isinstance(response, Persisted)] == [
-        ChunkSaved(Index(100), 70),
-        ChunkSaved(Index(100), len(content)),
-        SnapshotInstalled(header(100)),
+    assert [response.ticket for response in responses if isinstance(response, requests.Persisted)] == [1, 2]
+    assert [response for response in responses if not isinstance(response, requests.Persisted)] == [
+        requests.ChunkSaved(Index(100), 70),
+        requests.ChunkSaved(Index(100), len(content)),
+        requests.SnapshotInstalled(header(100)),
     ]
-    node.disk.submit(LoadState())
+    node.disk.submit(requests.LoadState())
     loaded = node.next_response()
-    assert isinstance(loaded, StateLoaded)
+    assert isinstance(loaded, requests.StateLoaded)
     assert (loaded.header, list(loaded.frames)) == (header(100), frames_of(100))
-    node.disk.submit(LoadChunk(Index(100), 5, 10))
-    assert node.next_response() == ChunkLoaded(Index(100), 5, len(content), content[5:15])
-    node.disk.submit(Load(Index(101), Index(102), 1000))
-    assert node.next_response() == Loaded(entries(101, 102))
+    node.disk.submit(requests.LoadChunk(Index(100), 5, 10))
+    assert node.next_response() == requests.ChunkLoaded(Index(100), 5, len(content), content[5:15])
+    node.disk.submit(requests.Load(Index(101), Index(102), 1000))
+    assert node.next_response() == requests.Loaded(entries(101, 102))
 
 
 @pytest.mark.usefixtures("fast_retries")
@@ -243,11 +223,11 @@ def test_restart_frees_space_and_drops_pending(node: Node) -> None:
     node.storage.append(None, entries(1, 300))
     node.files.capacity = node.files.used
     for ticket in range(2, 5):  # more than one write covers
-        node.disk.submit(Persist(Ticket(ticket), [entry(299 + ticket, size=2_000_000)]))
-    node.disk.submit(Persist(Ticket(5), entries(5001, 5002), state(2), restart_after=Index(5000)))
+        node.disk.submit(requests.Persist(requests.Ticket(ticket), [entry(299 + ticket, size=2_000_000)]))
+    node.disk.submit(requests.Persist(requests.Ticket(5), entries(5001, 5002), state(2), restart_after=Index(5000)))
     node.disk.start()
     response = node.next_response()
-    assert isinstance(response, Persisted)
+    assert isinstance(response, requests.Persisted)
     assert response.ticket == 5
     assert log_of(node.storage, 1) == []
     assert log_of(node.storage, 5001) == entries(5001, 5002)
@@ -271,7 +251,7 @@ def test_stop_syncs_and_unlocks() -> None:
     node.disk.submit(persist(1, 1, 7))
     node.disk.start()
     assert node.disk.stop(TIMEOUT_SECONDS)
-    assert isinstance(node.next_response(), Persisted)
+    assert isinstance(node.next_response(), requests.Persisted)
     with pytest.raises(DiskFailed, match="was stopped"):
         node.disk.submit(persist(2, 8, 8))
     again = opened(node.files)
@@ -295,7 +275,7 @@ def test_marker_is_updated_when_idle(node: Node, monkeypatch: pytest.MonkeyPatch
     node.started()
     before = node.files.contents(MARKER)
     node.disk.submit(persist(1, 1, 1))
-    assert isinstance(node.next_response(), Persisted)
+    assert isinstance(node.next_response(), requests.Persisted)
     assert until(lambda: node.files.contents(MARKER) != before)
 
 
@@ -316,12 +296,12 @@ def test_writable_bytes_recover_after_full_disk(node: Node) -> None:
         node.disk.submit(persist(ticket, last + 1, last + 10))
         last += 10
         response = node.next_response()
-        assert isinstance(response, Persisted)
+        assert isinstance(response, requests.Persisted)
         writable.append(response.writable_bytes)
     assert writable == sorted(writable, reverse=True)
     assert 0 < writable[-1] < OPTIONS.segment_bytes / 2
     node.files.capacity = None
-    assert node.responses.get(timeout=TIMEOUT_SECONDS) == FreeSpace(OPTIONS.segment_bytes)
+    assert node.responses.get(timeout=TIMEOUT_SECONDS) == requests.FreeSpace(OPTIONS.segment_bytes)
 
 
 @pytest.mark.usefixtures("fast_retries")
@@ -329,16 +309,16 @@ def test_full_disk_blocks_only_appends(node: Node) -> None:
     node.storage.append(None, entries(1, 50))
     node.files.capacity = 0
     node.disk.submit(persist(2, 51, 51 + node.storage.writable_bytes // 40))
-    node.disk.submit(Persist(Ticket(3), (), state(9, 4)))
+    node.disk.submit(requests.Persist(requests.Ticket(3), (), state(9, 4)))
     node.disk.start()
-    node.disk.submit(Load(Index(1), Index(2), 1000))
-    assert node.next_response() == Loaded(entries(1, 2))
+    node.disk.submit(requests.Load(Index(1), Index(2), 1000))
+    assert node.next_response() == requests.Loaded(entries(1, 2))
     assert until(lambda: node.storage.hard_state == state(9, 4))
-    node.disk.submit(PublishSnapshot(Index(5)))
-    assert isinstance(node.next_response(), SnapshotRefused)
+    node.disk.submit(requests.PublishSnapshot(Index(5)))
+    assert isinstance(node.next_response(), requests.SnapshotRefused)
     node.files.capacity = None
     response = node.next_response()
-    assert isinstance(response, Persisted)
+    assert isinstance(response, requests.Persisted)
     assert response.ticket == 3
 
 

@@ -10,15 +10,9 @@ from random import Random
 import pytest
 
 from slimjobs.eventlog.raft.types import Index
+from slimjobs.eventlog.storage import requests
 from slimjobs.eventlog.storage.errors import Damage, OutOfSpace
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Files
-from slimjobs.eventlog.storage.requests import (
-    ChunkLoaded,
-    ChunkSaved,
-    SnapshotInstalled,
-    SnapshotPublished,
-    SnapshotRefused,
-)
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from tests.eventlog.storage.support.entries import (
     INCARNATION,
@@ -64,10 +58,10 @@ def test_snapshot_is_copied_in_chunks(tmp_path: Path) -> None:
     received = 0
     while (chunk := donor.load_chunk(Index(20), received, 50)).content:
         response = receiver.save_chunk(chunk.index, chunk.offset, chunk.content)
-        assert isinstance(response, ChunkSaved)
+        assert isinstance(response, requests.ChunkSaved)
         received = response.received
     assert received == chunk.size
-    assert receiver.install(Index(20)) == SnapshotInstalled(header(20))
+    assert receiver.install(Index(20)) == requests.SnapshotInstalled(header(20))
     receiver.close()
     receiver = opened(files)
     assert (receiver.snapshot, receiver.last_index) == (header(20), 20)
@@ -77,19 +71,19 @@ def test_snapshot_is_copied_in_chunks(tmp_path: Path) -> None:
 
 
 def test_chunk_of_missing_snapshot_is_empty() -> None:
-    assert opened(SimulatedFiles()).load_chunk(HUNDRED, 7, 10) == ChunkLoaded(HUNDRED, 7, 0, b"")
+    assert opened(SimulatedFiles()).load_chunk(HUNDRED, 7, 10) == requests.ChunkLoaded(HUNDRED, 7, 0, b"")
 
 
 def test_out_of_order_chunk_is_ignored() -> None:
     storage = opened(SimulatedFiles())
     content = snapshot_file(100)
-    assert storage.save_chunk(HUNDRED, 10, b"too early") == ChunkSaved(HUNDRED, 0)
-    assert storage.save_chunk(HUNDRED, 0, content[:60]) == ChunkSaved(HUNDRED, 60)
-    assert storage.save_chunk(HUNDRED, 60, content[60:90]) == ChunkSaved(HUNDRED, 90)
-    assert storage.save_chunk(HUNDRED, 60, content[60:90]) == ChunkSaved(HUNDRED, 90)
-    assert storage.save_chunk(HUNDRED, 120, content[120:]) == ChunkSaved(HUNDRED, 90)
-    assert storage.save_chunk(HUNDRED, 90, content[90:]) == ChunkSaved(HUNDRED, len(content))
-    assert storage.install(HUNDRED) == SnapshotInstalled(header(100))
+    assert storage.save_chunk(HUNDRED, 10, b"too early") == requests.ChunkSaved(HUNDRED, 0)
+    assert storage.save_chunk(HUNDRED, 0, content[:60]) == requests.ChunkSaved(HUNDRED, 60)
+    assert storage.save_chunk(HUNDRED, 60, content[60:90]) == requests.ChunkSaved(HUNDRED, 90)
+    assert storage.save_chunk(HUNDRED, 60, content[60:90]) == requests.ChunkSaved(HUNDRED, 90)
+    assert storage.save_chunk(HUNDRED, 120, content[120:]) == requests.ChunkSaved(HUNDRED, 90)
+    assert storage.save_chunk(HUNDRED, 90, content[90:]) == requests.ChunkSaved(HUNDRED, len(content))
+    assert storage.install(HUNDRED) == requests.SnapshotInstalled(header(100))
 
 
 def test_first_chunk_restarts_download() -> None:
@@ -97,12 +91,12 @@ def test_first_chunk_restarts_download() -> None:
     storage = opened(files)
     storage.save_chunk(HUNDRED, 0, b"something else, and longer than what follows" * 20)
     storage.save_chunk(HUNDRED, 0, snapshot_file(100))
-    assert storage.save_chunk(Index(200), 50, b"not the first") == ChunkSaved(Index(200), 0)
+    assert storage.save_chunk(Index(200), 50, b"not the first") == requests.ChunkSaved(Index(200), 0)
     assert len(names(files, "snapshot")) == 1
     storage.save_chunk(Index(200), 0, snapshot_file(200))
     assert len(names(files, "snapshot")) == 1
-    assert storage.install(HUNDRED) == SnapshotRefused(HUNDRED, "no snapshot was fetched for this index")
-    assert storage.install(Index(200)) == SnapshotInstalled(header(200))
+    assert storage.install(HUNDRED) == requests.SnapshotRefused(HUNDRED, "no snapshot was fetched for this index")
+    assert storage.install(Index(200)) == requests.SnapshotInstalled(header(200))
 
 
 def test_restart_discards_download() -> None:
@@ -111,7 +105,7 @@ def test_restart_discards_download() -> None:
     files.kill()
     storage = opened(files)
     assert names(files, "snapshot") == []
-    assert isinstance(storage.install(HUNDRED), SnapshotRefused)
+    assert isinstance(storage.install(HUNDRED), requests.SnapshotRefused)
 
 
 def test_full_disk_discards_download() -> None:
@@ -119,10 +113,10 @@ def test_full_disk_discards_download() -> None:
     storage = opened(files)
     storage.save_chunk(HUNDRED, 0, bytes(100))
     files.capacity = files.used + 50
-    refused = SnapshotRefused(HUNDRED, "a chunk of the snapshot could not be written: No space left on device")
+    refused = requests.SnapshotRefused(HUNDRED, "a chunk of the snapshot could not be written: No space left on device")
     assert storage.save_chunk(HUNDRED, 100, bytes(51)) == refused
     assert names(files, "snapshot") == []
-    assert storage.save_chunk(HUNDRED, 100, bytes(10)) == ChunkSaved(HUNDRED, 0)
+    assert storage.save_chunk(HUNDRED, 100, bytes(10)) == requests.ChunkSaved(HUNDRED, 0)
 
 
 # Installing ---------------------------------------------------------------------------------------------------------
@@ -135,7 +129,7 @@ def test_corrupt_download_is_rejected() -> None:
     for damaged in flipped + [content[:length] for length in range(len(content))] + [content + b"\0"]:
         storage.save_chunk(HUNDRED, 0, damaged)
         response = storage.install(HUNDRED)
-        assert isinstance(response, SnapshotRefused)
+        assert isinstance(response, requests.SnapshotRefused)
         assert response.reason.startswith("the fetched snapshot is invalid: simulated/snapshot-")
         assert names(files, "snapshot") == []
 
@@ -144,7 +138,7 @@ def test_snapshot_of_other_index_is_rejected() -> None:
     storage = opened(SimulatedFiles())
     storage.save_chunk(HUNDRED, 0, snapshot_file(101))
     response = storage.install(HUNDRED)
-    assert isinstance(response, SnapshotRefused)
+    assert isinstance(response, requests.SnapshotRefused)
     assert "found a snapshot of index 101, expected one of index 100" in response.reason
 
 
@@ -152,7 +146,7 @@ def test_snapshot_of_other_index_is_rejected() -> None:
 def test_garbage_is_rejected(content: bytes) -> None:
     storage = opened(SimulatedFiles())
     storage.save_chunk(HUNDRED, 0, content)
-    assert isinstance(storage.install(HUNDRED), SnapshotRefused)
+    assert isinstance(storage.install(HUNDRED), requests.SnapshotRefused)
 
 
 def test_install_fails_if_sync_has_no_space() -> None:
@@ -160,7 +154,7 @@ def test_install_fails_if_sync_has_no_space() -> None:
     storage = opened(files)
     storage.save_chunk(HUNDRED, 0, snapshot_file(100))
     files.sync_error = OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-    refused = SnapshotRefused(HUNDRED, "the snapshot could not be made durable: No space left on device")
+    refused = requests.SnapshotRefused(HUNDRED, "the snapshot could not be made durable: No space left on device")
     assert storage.install(HUNDRED) == refused
     assert names(files, "snapshot") == []
 
@@ -170,7 +164,7 @@ def test_install_is_idempotent() -> None:
     storage = written(files)
     install(storage, 100)
     before = files.names()
-    assert storage.install(HUNDRED) == SnapshotInstalled(header(100))
+    assert storage.install(HUNDRED) == requests.SnapshotInstalled(header(100))
     assert files.names() == before
     assert list(storage.entries(Index(1))) == entries(1, 30)
 
@@ -330,7 +324,7 @@ def test_publish_works_after_restart() -> None:
     install(storage, 100)
     storage.append(None, entries(101, 110), HUNDRED)
     snapshot(storage, 105)
-    assert storage.publish(Index(105)) == SnapshotPublished(Index(105), Index(101))
+    assert storage.publish(Index(105)) == requests.SnapshotPublished(Index(105), Index(101))
     assert len(names(files, "snapshot")) == 2
 
 

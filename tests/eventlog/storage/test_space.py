@@ -7,18 +7,9 @@ from random import Random
 import pytest
 
 from slimjobs.eventlog.raft.types import Entry, EntryKind, Index, Term
+from slimjobs.eventlog.storage import requests
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.limited import LimitedDirectory
-from slimjobs.eventlog.storage.requests import (
-    Load,
-    Persist,
-    Persisted,
-    Reserve,
-    SaveChunk,
-    SnapshotPublished,
-    Ticket,
-    VolumeUsage,
-)
 from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.snapshots import snapshot_indices
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
@@ -100,8 +91,8 @@ def test_power_loss_during_reclaim_loses_nothing(steps):
 def test_download_reclaims_history():
     files, storage = with_history()
     files.volume_bytes = files.used
-    responses = serve(storage, SaveChunk(Index(90), 0, bytes(MIB)))
-    assert any(isinstance(response, SnapshotPublished) for response in responses)
+    responses = serve(storage, requests.SaveChunk(Index(90), 0, bytes(MIB)))
+    assert any(isinstance(response, requests.SnapshotPublished) for response in responses)
     assert responses[-1].received == MIB
 
 
@@ -109,8 +100,8 @@ def test_download_reclaims_history():
 def test_reserve_reports_writable_bytes(volume_bytes, is_granted):
     files = SimulatedFiles()
     files.volume_bytes = volume_bytes
-    space = serve(open_storage(files), Reserve(5 * MIB))[-1]
-    assert isinstance(space, VolumeUsage)
+    space = serve(open_storage(files), requests.Reserve(5 * MIB))[-1]
+    assert isinstance(space, requests.VolumeUsage)
     assert space.reserved == 5 * MIB
     assert (space.writable_bytes >= 5 * MIB) is is_granted
 
@@ -139,7 +130,9 @@ def test_oversized_directory_gets_allowance(tmp_path):
 
 
 def persist(index):
-    return Persist(Ticket(1), [Entry(Index(index), Term(1), EntryKind.RECORD, PAYLOAD)], None, None, None)
+    return requests.Persist(
+        requests.Ticket(1), [Entry(Index(index), Term(1), EntryKind.RECORD, PAYLOAD)], None, None, None
+    )
 
 
 @pytest.mark.parametrize("seed", range(12))
@@ -157,7 +150,9 @@ def test_segment_removal_waits_for_durable_successor(seed, monkeypatch):
 
     monkeypatch.setattr(storage, "sync", lose_power)
     with pytest.raises(PowerLost):
-        DiskWorker(storage, lambda _: None).serve([persist(11), Load(Index(10), Index(10), MIB), Reserve(0)])
+        DiskWorker(storage, lambda _: None).serve(
+            [persist(11), requests.Load(Index(10), Index(10), MIB), requests.Reserve(0)]
+        )
     files.crash(Random(seed))
     assert Storage.open(files, INCARNATION).last_index >= 10
 
@@ -184,17 +179,17 @@ def test_append_needs_no_free_file_descriptor(tmp_path):
     limits = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (3, limits[1]))
     try:
-        responses += serve(storage, persist(2)) + serve(storage, Reserve(1))
+        responses += serve(storage, persist(2)) + serve(storage, requests.Reserve(1))
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, limits)
         storage.close()
-    assert [each.reserved for each in responses if type(each) is VolumeUsage] == [None, 1]
-    assert Persisted in map(type, responses)
+    assert [each.reserved for each in responses if type(each) is requests.VolumeUsage] == [None, 1]
+    assert requests.Persisted in map(type, responses)
 
 
 def test_newer_snapshot_removes_stale_download():
     files, storage = with_history()
-    serve(storage, SaveChunk(Index(42), 0, PAYLOAD))
+    serve(storage, requests.SaveChunk(Index(42), 0, PAYLOAD))
     assert any(".fetched" in name for name in files.names())
     take_snapshot(storage)
     assert not any(".fetched" in name for name in files.names())

@@ -16,19 +16,8 @@ import trio.testing
 
 from slimjobs.core.configuration.host import Environment
 from slimjobs.core.configuration.settings import read_settings
+from slimjobs.core.decide import errors
 from slimjobs.core.decide.commands import DeleteRun, Trigger
-from slimjobs.core.decide.errors import (
-    DiskFull,
-    FieldError,
-    Forbidden,
-    Invalid,
-    KeyReused,
-    NoLeader,
-    OutcomeUnknown,
-    QueueFull,
-    Refusal,
-    TooManyKeys,
-)
 from slimjobs.core.machine.requests.queries import ListRuns, Query, ShowRun
 from slimjobs.core.node.service import Reply
 from slimjobs.core.ports import OutputUnavailable
@@ -375,7 +364,7 @@ async def test_batch_with_invalid_lines_is_rejected_whole(service: MemoryService
 
 
 async def test_batch_refusal_has_line_numbers(service: MemoryService, internal_client: Client) -> None:
-    service.refusal = Invalid((FieldError("/1/Image", "not allowed"),))
+    service.refusal = errors.Invalid((errors.FieldError("/1/Image", "not allowed"),))
     response = await internal_client.post("/jobs", b'{"Name": "fibonacci"}\n\n{"Name": "other", "Image": "x"}')
     assert response.json["errors"] == [{"pointer": "/1/Image", "detail": "not allowed", "line": 3}]
 
@@ -431,18 +420,18 @@ async def test_invalid_idempotency_key_is_400(service: MemoryService, internal_c
 @pytest.mark.parametrize(
     ("refusal", "status", "retry_after"),
     [
-        (Invalid((FieldError("/Image", "not allowed"),)), 400, None),
-        (Forbidden("not for you", (FieldError("/Environments/0", "no"),)), 403, None),
-        (KeyReused(), 422, None),
-        (QueueFull("full", 7), 429, "7"),
-        (TooManyKeys(10), 429, "60"),
-        (NoLeader(), 503, "1"),
-        (DiskFull(), 507, "5"),
+        (errors.Invalid((errors.FieldError("/Image", "not allowed"),)), 400, None),
+        (errors.Forbidden("not for you", (errors.FieldError("/Environments/0", "no"),)), 403, None),
+        (errors.KeyReused(), 422, None),
+        (errors.QueueFull("full", 7), 429, "7"),
+        (errors.TooManyKeys(10), 429, "60"),
+        (errors.NoLeader(), 503, "1"),
+        (errors.DiskFull(), 507, "5"),
     ],
-    ids=lambda value: type(value).__name__ if isinstance(value, Refusal) else None,
+    ids=lambda value: type(value).__name__ if isinstance(value, errors.Refusal) else None,
 )
 async def test_refusal_maps_to_status(
-    service: MemoryService, internal_client: Client, refusal: Refusal, status: int, retry_after: str | None
+    service: MemoryService, internal_client: Client, refusal: errors.Refusal, status: int, retry_after: str | None
 ) -> None:
     service.refusal = refusal
     for chunked in (False, True):
@@ -450,12 +439,12 @@ async def test_refusal_maps_to_status(
         assert is_problem(response, status, "/job/fibonacci")
         assert response.headers.get("retry-after") == retry_after
         assert response.json["detail"] == refusal.detail
-        problems = refusal.problems if isinstance(refusal, Invalid | Forbidden) else ()
+        problems = refusal.problems if isinstance(refusal, errors.Invalid | errors.Forbidden) else ()
         assert response.json.get("errors", []) == [{"pointer": p.pointer, "detail": p.detail} for p in problems]
 
 
 async def test_unknown_outcome_has_location(service: MemoryService, internal_client: Client) -> None:
-    service.refusal = OutcomeUnknown()
+    service.refusal = errors.OutcomeUnknown()
     response = await internal_client.post("/job/fibonacci")
     assert is_problem(response, 504, "/job/fibonacci")
     assert parse_run_id(response.json["Id"]) == last_trigger(service).runs[0].run
@@ -471,17 +460,17 @@ async def test_unknown_outcome_has_location(service: MemoryService, internal_cli
 async def test_unknown_outcome_of_replay_has_original_ids(service: MemoryService, internal_client: Client) -> None:
     first = [parse_run_id(message * 16) for message in "ab"]
     one, other = (run for run in first if run is not None)
-    service.refusal = OutcomeUnknown((one,))
+    service.refusal = errors.OutcomeUnknown((one,))
     response = await internal_client.post("/job/fibonacci", headers={"idempotency-key": "k"})
     assert response.headers["location"] == "/job/fibonacci/" + "a" * 16
-    service.refusal = OutcomeUnknown((one, other))
+    service.refusal = errors.OutcomeUnknown((one, other))
     batch = await internal_client.post("/jobs", [{"Name": "fib"}, {"Name": "fob"}], headers={"idempotency-key": "k"})
     assert batch.json["Locations"] == ["/job/fib/" + "a" * 16, "/job/fob/" + "b" * 16]
 
 
 async def test_unknown_outcome_of_delete_has_id(service: MemoryService, internal_client: Client) -> None:
     location = (await internal_client.post("/job/fibonacci")).headers["location"]
-    service.refusal = OutcomeUnknown()
+    service.refusal = errors.OutcomeUnknown()
     response = await internal_client.delete(location)
     assert is_problem(response, 504, location)
     assert response.headers["location"] == response.json["Location"] == location
@@ -489,7 +478,7 @@ async def test_unknown_outcome_of_delete_has_id(service: MemoryService, internal
 
 
 def test_every_refusal_has_a_status() -> None:
-    assert set(PROBLEM_TYPES) == set(get_args(Refusal))
+    assert set(PROBLEM_TYPES) == set(get_args(errors.Refusal))
     assert len({kind.slug for kind in PROBLEM_TYPES.values()}) == len(PROBLEM_TYPES)
 
 
@@ -624,7 +613,7 @@ async def test_reads_are_linearizable_by_default(service: MemoryService, interna
         assert (await internal_client.get(requests)).status == 200
     each = 2 if "wait" in target else 1  # a request that has waited queries a second time
     assert service.stale == [False] * 2 * each + [True] * each
-    service.refusal = NoLeader()
+    service.refusal = errors.NoLeader()
     assert is_problem(await internal_client.get(target), 503, target.partition("?")[0])
     assert (await internal_client.get(text + "stale")).status == 200
 

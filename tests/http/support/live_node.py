@@ -9,6 +9,7 @@ from pathlib import Path
 import msgspec
 import trio
 
+from slimjobs.core import ports
 from slimjobs.core.decide.commands import Configure, Configured, DeclaredDefinition
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.machine.machine import Machine
@@ -17,40 +18,14 @@ from slimjobs.core.node.clock import Clock, SystemClock
 from slimjobs.core.node.history.live import LiveHistory
 from slimjobs.core.node.program import Node
 from slimjobs.core.node.startup import open_machine
-from slimjobs.core.ports import (
-    Accepted,
-    Changed,
-    Create,
-    Created,
-    Delete,
-    Effect,
-    Listed,
-    Missing,
-    Observation,
-    ObservedAttempt,
-    ObservedJob,
-    Outcome,
-    OutputMissing,
-    Phase,
-    Release,
-    Stop,
-    Vanished,
-)
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import Start
 from slimjobs.eventlog.raft.types import Entry, Index, Membership, NodeId
+from slimjobs.eventlog.storage import requests
 from slimjobs.eventlog.storage.errors import StorageError
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, Page
-from slimjobs.eventlog.storage.requests import (
-    DiskRequest,
-    DiskResponse,
-    Persist,
-    Persisted,
-    SnapshotHeader,
-    SnapshotRefused,
-)
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import StorageOptions
 from slimjobs.projections.state import State
@@ -70,38 +45,38 @@ class MemoryDisk:
         self.writable_bytes = FREE_BYTES
         self.entries: list[Entry] = []
         self.reads = 0
-        self._deliver: Callable[[Sequence[DiskResponse]], None] = lambda _: None
+        self._deliver: Callable[[Sequence[requests.DiskResponse]], None] = lambda _: None
 
     def start(
-        self, deliver: Callable[[Sequence[DiskResponse]], None], failed: Callable[[StorageError], None]
+        self, deliver: Callable[[Sequence[requests.DiskResponse]], None], failed: Callable[[StorageError], None]
     ) -> MemoryDisk:
         self._deliver = deliver
         return self
 
-    def submit(self, request: DiskRequest) -> None:
-        if isinstance(request, Persist):
+    def submit(self, request: requests.DiskRequest) -> None:
+        if isinstance(request, requests.Persist):
             self.entries += request.entries
-            self._deliver([Persisted(request.ticket, self.writable_bytes)])
+            self._deliver([requests.Persisted(request.ticket, self.writable_bytes)])
 
     def read_page(self, index: Index, near: BatchPosition | None, through: Index, max_bytes: int) -> Page | Compacted:
         self.reads += 1
         return Page(self.entries[index - 1 : through], BatchPosition("", 0))
 
-    def snapshot_writer(self, header: SnapshotHeader) -> NoSnapshot:
+    def snapshot_writer(self, header: requests.SnapshotHeader) -> NoSnapshot:
         return NoSnapshot(header)
 
 
 class NoSnapshot:
     """A snapshot that is not kept, since tests are short."""
 
-    def __init__(self, header: SnapshotHeader) -> None:
+    def __init__(self, header: requests.SnapshotHeader) -> None:
         self._header = header
 
     def write(self, frame: bytes) -> None:
         assert frame
 
-    def finish(self) -> SnapshotRefused:
-        return SnapshotRefused(self._header.index, "nothing is kept here")
+    def finish(self) -> requests.SnapshotRefused:
+        return requests.SnapshotRefused(self._header.index, "nothing is kept here")
 
 
 class FakeOrchestrator:
@@ -111,43 +86,45 @@ class FakeOrchestrator:
     """
 
     def __init__(self) -> None:
-        self.jobs: dict[str, ObservedJob] = {}
+        self.jobs: dict[str, ports.ObservedJob] = {}
         self.output_chunks: Mapping[str, list[bytes]] = {}
         self.written: bytes | None = None
         self.stops_slowly = False
-        self._send, self._receive = trio.open_memory_channel[Observation](1000)
+        self._send, self._receive = trio.open_memory_channel[ports.Observation](1000)
 
-    async def carry_out(self, effect: Effect) -> Outcome:
+    async def carry_out(self, effect: ports.Effect) -> ports.Outcome:
         await trio.lowlevel.checkpoint()
-        if isinstance(effect, Create):
+        if isinstance(effect, ports.Create):
             job = effect.job
-            created = ObservedJob(job.name, f"uid-{len(self.jobs)}", job.cluster, job.run, Phase.SUSPENDED)
+            created = ports.ObservedJob(job.name, f"uid-{len(self.jobs)}", job.cluster, job.run, ports.Phase.SUSPENDED)
             self.jobs[job.name] = created
-            return Created(created)
+            return ports.Created(created)
         existing = self.jobs.get(effect.name)
         if existing is None or existing.uid != effect.uid:
-            return Missing()
-        if isinstance(effect, Release):
-            self.move(effect.run, Phase.RUNNING, ObservedAttempt(1, 1))
-        elif isinstance(effect, Delete) or (isinstance(effect, Stop) and not self.stops_slowly):
-            self._send.send_nowait(Vanished(self.jobs.pop(effect.name)))
-        return Accepted()
+            return ports.Missing()
+        if isinstance(effect, ports.Release):
+            self.move(effect.run, ports.Phase.RUNNING, ports.ObservedAttempt(1, 1))
+        elif isinstance(effect, ports.Delete) or (isinstance(effect, ports.Stop) and not self.stops_slowly):
+            self._send.send_nowait(ports.Vanished(self.jobs.pop(effect.name)))
+        return ports.Accepted()
 
-    def move(self, run: RunId, phase: Phase, attempt: ObservedAttempt) -> None:
+    def move(self, run: RunId, phase: ports.Phase, attempt: ports.ObservedAttempt) -> None:
         """Set an object's phase and attempt, and report the change."""
         [name] = [name for name, job in self.jobs.items() if job.run == run]
         self.jobs[name] = msgspec.structs.replace(self.jobs[name], phase=phase, attempts=(attempt,))
-        self._send.send_nowait(Changed(self.jobs[name]))
+        self._send.send_nowait(ports.Changed(self.jobs[name]))
 
     def end(self, run: RunId, exit_code: int, detail: str = "") -> None:
         """End an object and its only attempt."""
         [name] = [name for name, job in self.jobs.items() if job.run == run]
         if exit_code:
             self.jobs[name] = msgspec.structs.replace(self.jobs[name], reason="BackoffLimitExceeded", detail=detail)
-        self.move(run, Phase.FAILED if exit_code else Phase.SUCCEEDED, ObservedAttempt(1, 1, 2, exit_code))
+        self.move(
+            run, ports.Phase.FAILED if exit_code else ports.Phase.SUCCEEDED, ports.ObservedAttempt(1, 1, 2, exit_code)
+        )
 
-    async def observe(self) -> AsyncIterator[Observation]:
-        yield Listed(tuple(self.jobs.values()))
+    async def observe(self) -> AsyncIterator[ports.Observation]:
+        yield ports.Listed(tuple(self.jobs.values()))
         async for observation in self._receive:
             yield observation
 
@@ -155,9 +132,9 @@ class FakeOrchestrator:
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
     ) -> AsyncIterator[bytes]:
         if name not in self.jobs:
-            raise OutputMissing("The object is gone.")
+            raise ports.OutputMissing("The object is gone.")
         if attempt not in (None, 1):
-            raise OutputMissing(f"There is no attempt {attempt}.")
+            raise ports.OutputMissing(f"There is no attempt {attempt}.")
         return self._output(self.written or f"{name} {attempt} {tail_lines} {follow}\n".encode())
 
     async def _output(self, written: bytes) -> AsyncIterator[bytes]:

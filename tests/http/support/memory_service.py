@@ -7,37 +7,10 @@ from collections.abc import AsyncIterator
 import msgspec
 import trio
 
-from slimjobs.core.decide.commands import (
-    AddSchedule,
-    ClockResetResult,
-    Command,
-    Configure,
-    Deleted,
-    DeleteRun,
-    PauseSchedule,
-    Removed,
-    RemoveMember,
-    RemoveSchedule,
-    ResetClock,
-    RestoreBackup,
-    RunsAccepted,
-    RunSchedule,
-    TransferLeadership,
-    Transferred,
-    Trigger,
-)
+from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import EventsGone, Forbidden, Invalid, Refusal, UnknownRun
 from slimjobs.core.machine.cluster.status import RaftStatus
-from slimjobs.core.machine.requests.queries import (
-    ClusterView,
-    ListRuns,
-    MemberRole,
-    MemberRow,
-    Query,
-    ShowCluster,
-    ShowGauges,
-    ShowRun,
-)
+from slimjobs.core.machine.requests import queries
 from slimjobs.core.node.event_feed.cursor import Cursor, EventPage, EventQuery, RenderedEvent
 from slimjobs.core.node.event_feed.records import RecordPage
 from slimjobs.core.node.history.api import NoHistory
@@ -47,15 +20,8 @@ from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
 from slimjobs.eventlog.raft.types import Index
+from slimjobs.projections import views
 from slimjobs.projections.metrics.gauges import Gauges
-from slimjobs.projections.views import (
-    DefinitionStatus,
-    RunDetail,
-    RunPage,
-    RunRow,
-    RunStatus,
-    Status,
-)
 
 PRIVATE = "private"
 DEFINITION = Definition(
@@ -69,20 +35,22 @@ DEFINITION = Definition(
 )
 
 
-def member(name: str, role: MemberRole, index: int = 7, last_contact_ms: int = 20, voter: bool = True) -> MemberRow:
+def member(
+    name: str, role: queries.MemberRole, index: int = 7, last_contact_ms: int = 20, voter: bool = True
+) -> queries.MemberRow:
     """A member of a cluster whose leader is at index 7."""
     address = f"{name}.jobs:3262"
-    return MemberRow(name, address, role, voter, index, index, 7 - index, last_contact_ms, "0.1.0", 5, "c0ffee")
+    return queries.MemberRow(name, address, role, voter, index, index, 7 - index, last_contact_ms, "0.1.0", 5, "c0ffee")
 
 
-CLUSTER = ClusterView(
+CLUSTER = queries.ClusterView(
     "c1",
     "a",
     3,
     (
-        member("a", MemberRole.LEADER, last_contact_ms=0),
-        member("b", MemberRole.FOLLOWER),
-        member("c", MemberRole.FOLLOWER, 4),
+        member("a", queries.MemberRole.LEADER, last_contact_ms=0),
+        member("b", queries.MemberRole.FOLLOWER),
+        member("c", queries.MemberRole.FOLLOWER, 4),
     ),
     "a",
     EVENT_LEVEL,
@@ -104,8 +72,8 @@ class MemoryService:
         self.gauges: Gauges | Refusal = Gauges((), 0, 0, (0, 0), 0, 0, 0, 0, 0, 0)
         self.cluster = CLUSTER
         self.refusal: Refusal | None = None
-        self.commands: list[Command] = []
-        self.queries: list[Query] = []
+        self.commands: list[commands.Command] = []
+        self.queries: list[queries.Query] = []
         self.stale: list[bool] = []
         """For each query, whether it accepted the state that this node has."""
         self.replayed = False
@@ -126,23 +94,29 @@ class MemoryService:
         """How many entries are committed, but not on this node's disk yet."""
         self._runs: dict[RunId, tuple[str, str]] = {}
 
-    async def command(self, command: Command, actor=None) -> Reply:
+    async def command(self, command: commands.Command, actor=None) -> Reply:
         self.commands.append(command)
         if self.gate is not None:
             await self.gate.wait()
         await trio.lowlevel.checkpoint()
-        if isinstance(command, Trigger):
+        if isinstance(command, commands.Trigger):
             return self._trigger(command)
-        if isinstance(command, DeleteRun):
+        if isinstance(command, commands.DeleteRun):
             if command.job == PRIVATE and not command.internal:
                 return Reply(Index(self.index), Forbidden("Job 'private' is private."))
             if command.run not in self._runs:
                 return Reply(Index(self.index), self.refusal or UnknownRun(command.job, command.run))
             del self._runs[command.run]
             self.index += 1
-            return Reply(Index(self.index), self.refusal or Deleted(self.promised))
+            return Reply(Index(self.index), self.refusal or commands.Deleted(self.promised))
         assert not isinstance(
-            command, Configure | AddSchedule | RemoveSchedule | PauseSchedule | RunSchedule | RestoreBackup
+            command,
+            commands.Configure
+            | commands.AddSchedule
+            | commands.RemoveSchedule
+            | commands.PauseSchedule
+            | commands.RunSchedule
+            | commands.RestoreBackup,
         )
         return Reply(Index(self.index), self.refusal or self._changed(command))
 
@@ -162,24 +136,24 @@ class MemoryService:
     def definition_for(self, job: str) -> None:
         """There is no configuration."""
 
-    async def query(self, query: Query, stale: bool = False) -> Reply:
+    async def query(self, query: queries.Query, stale: bool = False) -> Reply:
         self.queries.append(query)
         self.stale.append(stale)
         await trio.lowlevel.checkpoint()
-        if isinstance(query, ListRuns | ShowRun) and query.job == PRIVATE and not query.internal:
+        if isinstance(query, queries.ListRuns | queries.ShowRun) and query.job == PRIVATE and not query.internal:
             return Reply(Index(self.index), Forbidden("Job 'private' is private."))
         if self.refusal is not None and not stale:
             return Reply(Index(self.index), self.refusal)
-        if isinstance(query, ShowGauges):
+        if isinstance(query, queries.ShowGauges):
             return Reply(Index(self.index), self.gauges)
-        if isinstance(query, ShowCluster):
+        if isinstance(query, queries.ShowCluster):
             return Reply(Index(self.index), self.cluster)
-        if isinstance(query, ListRuns):
+        if isinstance(query, queries.ListRuns):
             return Reply(Index(self.index), self._page(query))
-        if isinstance(query, ShowRun):
+        if isinstance(query, queries.ShowRun):
             return Reply(Index(self.index), self._detail(query))
-        row = DefinitionStatus("fibonacci", Source.CONFIGURATION, DEFINITION, 1, 0, (), ())
-        return Reply(Index(self.index), Status((row,), ("something of 'private' is wrong",)))
+        row = views.DefinitionStatus("fibonacci", Source.CONFIGURATION, DEFINITION, 1, 0, (), ())
+        return Reply(Index(self.index), views.Status((row,), ("something of 'private' is wrong",)))
 
     async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone:
         """One event at every index, for ever, unless `gone` is set."""
@@ -208,7 +182,7 @@ class MemoryService:
         finally:
             self.output_ended.set()
 
-    def _trigger(self, command: Trigger) -> Reply:
+    def _trigger(self, command: commands.Trigger) -> Reply:
         if not command.internal and any(each.job == PRIVATE for each in command.runs):
             return Reply(Index(self.index), Forbidden("Job 'private' is private."))
         if command.problems:
@@ -217,32 +191,32 @@ class MemoryService:
             return Reply(Index(self.index), self.refusal)
         self.index += 1
         self._runs |= {each.run: (each.job, each.path) for each in command.runs}
-        return Reply(Index(self.index), RunsAccepted(tuple(each.run for each in command.runs), self.replayed))
+        return Reply(Index(self.index), commands.RunsAccepted(tuple(each.run for each in command.runs), self.replayed))
 
     def _changed(
-        self, command: TransferLeadership | RemoveMember | ResetClock
-    ) -> Transferred | Removed | ClockResetResult:
-        if isinstance(command, ResetClock):
-            return ClockResetResult(True, 2000, 1000)
-        if isinstance(command, TransferLeadership):
-            return Transferred(command.to or "b")
+        self, command: commands.TransferLeadership | commands.RemoveMember | commands.ResetClock
+    ) -> commands.Transferred | commands.Removed | commands.ClockResetResult:
+        if isinstance(command, commands.ResetClock):
+            return commands.ClockResetResult(True, 2000, 1000)
+        if isinstance(command, commands.TransferLeadership):
+            return commands.Transferred(command.to or "b")
         members = tuple(row for row in self.cluster.members if row.name != command.name)
         self.cluster = msgspec.structs.replace(self.cluster, members=members)
-        return Removed(command.name)
+        return commands.Removed(command.name)
 
-    def _page(self, query: ListRuns) -> RunPage:
+    def _page(self, query: queries.ListRuns) -> views.RunPage:
         rows = [self._row(run, job) for run, (job, _) in self._runs.items() if job == query.job]
         start = int(query.cursor or 0)
         page = rows[start : start + query.limit]
         more = start + query.limit < len(rows)
-        return RunPage(tuple(page), str(start + query.limit) if more else None)
+        return views.RunPage(tuple(page), str(start + query.limit) if more else None)
 
-    def _detail(self, query: ShowRun) -> RunDetail | UnknownRun:
+    def _detail(self, query: queries.ShowRun) -> views.RunDetail | UnknownRun:
         if query.run not in self._runs:
             return UnknownRun(query.job, query.run, "It was deleted at 1.")
         job, path = self._runs[query.run]
-        return RunDetail(self._row(query.run, job), job, path, self.uid, DEFINITION, (), ())
+        return views.RunDetail(self._row(query.run, job), job, path, self.uid, DEFINITION, (), ())
 
-    def _row(self, run: RunId, job: str) -> RunRow:
+    def _row(self, run: RunId, job: str) -> views.RunRow:
         at = list(self._runs).index(run)
-        return RunRow(run_id_text(run), job_object_name(job, run), RunStatus.QUEUED, at + 1, 1)
+        return views.RunRow(run_id_text(run), job_object_name(job, run), views.RunStatus.QUEUED, at + 1, 1)

@@ -12,16 +12,9 @@ from hypothesis import strategies as st
 
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.ports import ObservedAttempt, Phase
+from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.runs import RunFailed
-from slimjobs.eventlog.events.schedules import (
-    Plan,
-    ScheduleAdded,
-    ScheduleFired,
-    ScheduleId,
-    ScheduleSkipped,
-    SkipReason,
-)
 from slimjobs.projections.metrics.counters import HIDDEN, MAX_NAMED, OTHERS
 from slimjobs.projections.metrics.gauges import DefinitionGauges, gauges_of
 from slimjobs.projections.schedules.tables import LATE_MS
@@ -94,12 +87,12 @@ def test_unknown_reasons_count_as_other() -> None:
 def test_instants_are_counted_by_outcome() -> None:
     builder = LogBuilder()
     builder.configure({"fib": FIB})
-    schedule, at = ScheduleId(b"s" * 10), builder.now
-    builder.append((ScheduleAdded(schedule, "fib", Source.API, Plan("* * * * *", "UTC"), at),))
+    schedule, at = schedules.ScheduleId(b"s" * 10), builder.now
+    builder.append((schedules.ScheduleAdded(schedule, "fib", Source.API, schedules.Plan("* * * * *", "UTC"), at),))
     for late_ms in (LATE_MS, LATE_MS + 1):
-        fired = ScheduleFired(schedule, at - late_ms, builder.enqueue("fib"), at)
+        fired = schedules.ScheduleFired(schedule, at - late_ms, builder.enqueue("fib"), at)
         builder.append((fired,))
-    builder.append((ScheduleSkipped(schedule, at, at, 5, SkipReason.NO_LEADER, at),))
+    builder.append((schedules.ScheduleSkipped(schedule, at, at, 5, schedules.SkipReason.NO_LEADER, at),))
     assert rows(builder.state)["fib"].counters.instants == {"Fired": 1, "Late": 1, "NoLeader": 5}
 
 

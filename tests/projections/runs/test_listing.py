@@ -12,15 +12,7 @@ from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded, ScheduleId
-from slimjobs.projections.runs.listing import (
-    BadCursor,
-    ListCursor,
-    detail_of_run,
-    first_page,
-    page_of_runs,
-    parse_cursor,
-    status_of_definitions,
-)
+from slimjobs.projections.runs import listing
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.state import State
 from slimjobs.projections.views import RunRow, RunStatus
@@ -35,7 +27,7 @@ def builder() -> LogBuilder:
 
 
 def rows(state: State, job: str, status: RunStatus | None = None) -> tuple[RunRow, ...]:
-    return page_of_runs(state, job, status, 1000, first_page(state)).rows
+    return listing.page_of_runs(state, job, status, 1000, listing.first_page(state)).rows
 
 
 def ids(shown: tuple[RunRow, ...]) -> list[str]:
@@ -53,7 +45,7 @@ def test_list_has_queued_then_latest_admitted(builder: LogBuilder) -> None:
 
 
 def test_unused_name_has_empty_list(builder: LogBuilder) -> None:
-    assert page_of_runs(builder.state, "unheard-of", None, 1000, first_page(builder.state)).rows == ()
+    assert listing.page_of_runs(builder.state, "unheard-of", None, 1000, listing.first_page(builder.state)).rows == ()
 
 
 def test_names_in_default_queue_are_listed_apart(builder: LogBuilder) -> None:
@@ -84,11 +76,11 @@ def test_pages_concatenate_to_full_list(steps: list[tuple[int, int, int]], limit
     for job in JOBS:
         for status in (None, RunStatus.QUEUED, RunStatus.PENDING):
             shown: list[RunRow] = []
-            cursor: ListCursor | None = first_page(builder.state)
+            cursor: listing.ListCursor | None = listing.first_page(builder.state)
             while cursor is not None:
-                page = page_of_runs(builder.state, job, status, limit, cursor)
+                page = listing.page_of_runs(builder.state, job, status, limit, cursor)
                 shown += page.rows
-                cursor = None if page.next_cursor is None else parse_cursor(page.next_cursor)
+                cursor = None if page.next_cursor is None else listing.parse_cursor(page.next_cursor)
             assert tuple(shown) == rows(builder.state, job, status)
 
 
@@ -99,7 +91,7 @@ def test_paging_under_change_shows_each_run_once(seed: int) -> None:
     builder.run_steps((0, rng.randrange(2), rng.randrange(20)) for _ in range(30))
     there = set(ids(rows(builder.state, "fib")))
     shown: list[str] = []
-    page = page_of_runs(builder.state, "fib", None, 3, first_page(builder.state))
+    page = listing.page_of_runs(builder.state, "fib", None, 3, listing.first_page(builder.state))
     while True:
         shown += ids(page.rows)
         if page.next_cursor is None:
@@ -107,7 +99,7 @@ def test_paging_under_change_shows_each_run_once(seed: int) -> None:
         builder.run_steps((rng.randrange(14), rng.randrange(21), rng.randrange(21)) for _ in range(4))
         if seed % 2:
             builder.state = restore(snapshot_frames(builder.state))
-        page = page_of_runs(builder.state, "fib", None, 3, parse_cursor(page.next_cursor))
+        page = listing.page_of_runs(builder.state, "fib", None, 3, listing.parse_cursor(page.next_cursor))
     assert len(shown) == len(set(shown))
     assert there & set(ids(rows(builder.state, "fib"))) <= set(shown)
 
@@ -116,14 +108,14 @@ def test_paging_under_change_shows_each_run_once(seed: int) -> None:
     "text", ["", "-", "q-1-2", "1-2-3-4", "-1-0-0-0-fib", "1-2-x-0-fib", "1" * 19 + "-0-0-0-", "٣-0-0-0-"]
 )
 def test_invalid_cursor_is_refused(text: str) -> None:
-    with pytest.raises(BadCursor):
-        parse_cursor(text)
+    with pytest.raises(listing.BadCursor):
+        listing.parse_cursor(text)
 
 
 def test_queued_detail_has_definition_and_reasons(builder: LogBuilder) -> None:
     builder.trigger("fib", "fib")
     run = builder.enqueue("fib", Overrides(args=("42",)))
-    detail = detail_of_run(builder.state, run, ())
+    detail = listing.detail_of_run(builder.state, run, ())
     assert detail is not None
     assert (detail.job, detail.uid, detail.definition.args) == ("fib", "", ("42",))
     assert [event.type for event in detail.events] == ["RunEnqueued"]
@@ -134,7 +126,7 @@ def test_ended_detail_has_history(builder: LogBuilder) -> None:
     run = builder.enqueue("fib")
     builder.observe(run, Phase.RUNNING, ObservedAttempt(1, 10, 20, 3, "Error"), ObservedAttempt(2, 30))
     builder.observe(run, Phase.FAILED, ObservedAttempt(2, 30, 40, None))
-    detail = detail_of_run(builder.state, run, ())
+    detail = listing.detail_of_run(builder.state, run, ())
     assert detail is not None
     assert [(event.type, event.detail) for event in detail.events] == [
         ("RunEnqueued", ""),
@@ -159,7 +151,7 @@ def all_visible(_: str) -> bool:
 
 def test_status_counts_all_and_lists_100(builder: LogBuilder) -> None:
     builder.trigger(*("fib",) * 300)
-    [_, status] = status_of_definitions(builder.state, all_visible)
+    [_, status] = listing.status_of_definitions(builder.state, all_visible)
     assert (status.name, status.queued, status.occupied) == ("fib", 298, 2)
     assert (len(status.queue), len(status.active)) == (100, 2)
     assert [row.position_in_queue for row in status.queue] == list(range(1, 101))
@@ -168,7 +160,7 @@ def test_status_counts_all_and_lists_100(builder: LogBuilder) -> None:
 def test_status_hides_invisible_names_in_shared_queue(builder: LogBuilder) -> None:
     builder.trigger("open", "hidden", "open", "hidden")
     builder.append((ScheduleAdded(ScheduleId(bytes(10)), "hidden", Source.API, Plan("@hourly", "UTC"), 0),))
-    [default, _] = status_of_definitions(builder.state, lambda name: name != "hidden")
+    [default, _] = listing.status_of_definitions(builder.state, lambda name: name != "hidden")
     assert (default.queued, default.occupied, default.schedules) == (3, 1, ())
     assert [row.name.partition("-")[0] for row in (*default.active, *default.queue)] == ["open", "open"]
 
@@ -177,7 +169,7 @@ def test_status_shows_last_ended_run(builder: LogBuilder) -> None:
     first, second = builder.enqueue("fib"), builder.enqueue("fib")
 
     def last_ended() -> RunRow | None:
-        [_, fib] = status_of_definitions(builder.state, all_visible)
+        [_, fib] = listing.status_of_definitions(builder.state, all_visible)
         return fib.last_ended
 
     assert last_ended() is None
@@ -191,14 +183,14 @@ def test_status_shows_last_ended_run(builder: LogBuilder) -> None:
 def test_status_shows_removed_definition_until_drained(builder: LogBuilder) -> None:
     runs = [builder.enqueue("fib") for _ in range(3)]
     builder.configure({})
-    [_, fib] = status_of_definitions(builder.state, all_visible)
+    [_, fib] = listing.status_of_definitions(builder.state, all_visible)
     assert (fib.name, fib.is_removed, fib.queued, fib.occupied) == ("fib", True, 1, 2)
     for run in runs:
         if run in builder.state.active:
             builder.observe(run, Phase.RUNNING, ObservedAttempt(1, 10))
         builder.delete("fib", run)
     assert builder.state.queues["fib"].holders, "what is deleted holds its slot until its object is gone"
-    assert [each.name for each in status_of_definitions(builder.state, all_visible)] == ["default"]
+    assert [each.name for each in listing.status_of_definitions(builder.state, all_visible)] == ["default"]
 
 
 def test_status_lists_schedule_under_its_queue(builder: LogBuilder) -> None:
@@ -206,7 +198,8 @@ def test_status_lists_schedule_under_its_queue(builder: LogBuilder) -> None:
         schedule = ScheduleId(number.to_bytes(10, "big"))
         builder.append((ScheduleAdded(schedule, job, Source.API, Plan("@hourly", "UTC"), 0),))
     shown = {
-        each.name: [row.job for row in each.schedules] for each in status_of_definitions(builder.state, all_visible)
+        each.name: [row.job for row in each.schedules]
+        for each in listing.status_of_definitions(builder.state, all_visible)
     }
     assert shown == {"default": ["undefined"], "fib": ["fib"]}
 
@@ -215,6 +208,6 @@ def test_status_lists_schedule_under_its_queue(builder: LogBuilder) -> None:
 def test_status_counts_each_run_once(steps: list[tuple[int, int, int]]) -> None:
     builder = LogBuilder()
     builder.run_steps(steps)
-    shown = status_of_definitions(builder.state, all_visible)
+    shown = listing.status_of_definitions(builder.state, all_visible)
     assert sum(each.queued for each in shown) == len(builder.state.queued)
     assert sum(len(each.active) for each in shown) == len(builder.state.active)

@@ -8,57 +8,37 @@ from typing import get_args
 import pytest
 
 from slimjobs.core.ports import Phase
+from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.cluster import DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Event, Record, encode_record
-from slimjobs.eventlog.events.runs import (
-    CANCELLED,
-    AttemptEnded,
-    AttemptStarted,
-    FollowUpDropped,
-    FollowUpEnqueued,
-    ImageGivenUp,
-    ImageNotPulled,
-    ImageWaitEnded,
-    RunAdmitted,
-    RunBound,
-    RunDeleted,
-    RunDue,
-    RunEnqueued,
-    RunFailed,
-    RunGone,
-    RunId,
-    RunsExpired,
-    RunStopping,
-    RunSucceeded,
-)
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.fold import BrokenLog, apply
 from slimjobs.projections.runs.states import RUN_STATES, RunState
 from tests.core.decide.support.index_checker import check_indexes
 from tests.core.decide.support.log_builder import FIB, LogBuilder, run_of
 
-EVENTS: dict[type[Event], Callable[[RunId], Event]] = {
-    RunDue: RunDue,
-    RunAdmitted: RunAdmitted,
-    RunBound: lambda run: RunBound(run, "uid"),
-    AttemptStarted: lambda run: AttemptStarted(run, 1, 1),
-    AttemptEnded: lambda run: AttemptEnded(run, 1, 2, 0, ""),
-    ImageNotPulled: lambda run: ImageNotPulled(run, "detail"),
-    ImageWaitEnded: ImageWaitEnded,
-    ImageGivenUp: ImageGivenUp,
-    RunSucceeded: RunSucceeded,
-    RunFailed: lambda run: RunFailed(run, CANCELLED),
-    RunStopping: lambda run: RunStopping(run, CANCELLED),
-    RunDeleted: RunDeleted,
-    RunGone: RunGone,
-    FollowUpEnqueued: lambda run: FollowUpEnqueued(run, "next", run_of(99)),
-    FollowUpDropped: lambda run: FollowUpDropped(run, "next", "full"),
-    RunsExpired: lambda run: RunsExpired((run,)),
+EVENTS: dict[type[Event], Callable[[runs.RunId], Event]] = {
+    runs.RunDue: runs.RunDue,
+    runs.RunAdmitted: runs.RunAdmitted,
+    runs.RunBound: lambda run: runs.RunBound(run, "uid"),
+    runs.AttemptStarted: lambda run: runs.AttemptStarted(run, 1, 1),
+    runs.AttemptEnded: lambda run: runs.AttemptEnded(run, 1, 2, 0, ""),
+    runs.ImageNotPulled: lambda run: runs.ImageNotPulled(run, "detail"),
+    runs.ImageWaitEnded: runs.ImageWaitEnded,
+    runs.ImageGivenUp: runs.ImageGivenUp,
+    runs.RunSucceeded: runs.RunSucceeded,
+    runs.RunFailed: lambda run: runs.RunFailed(run, runs.CANCELLED),
+    runs.RunStopping: lambda run: runs.RunStopping(run, runs.CANCELLED),
+    runs.RunDeleted: runs.RunDeleted,
+    runs.RunGone: runs.RunGone,
+    runs.FollowUpEnqueued: lambda run: runs.FollowUpEnqueued(run, "next", run_of(99)),
+    runs.FollowUpDropped: lambda run: runs.FollowUpDropped(run, "next", "full"),
+    runs.RunsExpired: lambda run: runs.RunsExpired((run,)),
 }
 
 
-def in_state(state: RunState) -> tuple[LogBuilder, RunId]:
+def in_state(state: RunState) -> tuple[LogBuilder, runs.RunId]:
     """A history, and a run of it that is in this state."""
     builder = LogBuilder()
     builder.configure({"fib": FIB})
@@ -90,7 +70,7 @@ def test_table_covers_all_states() -> None:
 @pytest.mark.parametrize("kind", EVENTS)
 def test_fold_accepts_only_events_in_table(state: RunState, kind: type[Event]) -> None:
     builder, run = in_state(state)
-    if (state, kind) == (RunState.QUEUED, RunDue):
+    if (state, kind) == (RunState.QUEUED, runs.RunDue):
         run = builder.enqueue("fib", Overrides(not_before=builder.now + 1))
     if kind in RUN_STATES[state]:
         fold(builder, EVENTS[kind](run))
@@ -104,34 +84,34 @@ def test_fold_accepts_only_events_in_table(state: RunState, kind: type[Event]) -
 def test_event_of_unknown_run_breaks_log(kind: type[Event]) -> None:
     builder, _ = in_state(RunState.ADMITTED)
     with pytest.raises(BrokenLog):
-        fold(builder, EVENTS[kind](RunId(bytes(10))))
+        fold(builder, EVENTS[kind](runs.RunId(bytes(10))))
 
 
 @pytest.mark.parametrize("state", RunState)
 def test_run_cannot_be_enqueued_twice(state: RunState) -> None:
     builder, run = in_state(state)
     with pytest.raises(BrokenLog, match="RunEnqueued"):
-        fold(builder, RunEnqueued(run, "fib", builder.state.current["fib"]))
+        fold(builder, runs.RunEnqueued(run, "fib", builder.state.current["fib"]))
 
 
 def test_queued_run_fails_only_by_cancellation() -> None:
     builder, run = in_state(RunState.QUEUED)
     with pytest.raises(BrokenLog, match="RunFailed"):
-        fold(builder, RunFailed(run, "Reason"))
+        fold(builder, runs.RunFailed(run, "Reason"))
 
 
 def test_run_is_due_once_and_before_its_admission() -> None:
     builder, undelayed = in_state(RunState.QUEUED)
     delayed = builder.enqueue("fib", Overrides(not_before=builder.now + 1))
     with pytest.raises(BrokenLog, match="not delayed"):
-        fold(builder, RunDue(undelayed))
+        fold(builder, runs.RunDue(undelayed))
     with pytest.raises(BrokenLog, match="not due"):
-        fold(builder, RunAdmitted(delayed))
+        fold(builder, runs.RunAdmitted(delayed))
 
 
 def test_unknown_definition_breaks_log() -> None:
     builder, _ = in_state(RunState.ADMITTED)
-    for event in (RunEnqueued(run_of(99), "fib", 99), DefinitionRemoved("unheard-of")):
+    for event in (runs.RunEnqueued(run_of(99), "fib", 99), DefinitionRemoved("unheard-of")):
         with pytest.raises(BrokenLog):
             fold(builder, event)
 
@@ -139,19 +119,19 @@ def test_unknown_definition_breaks_log() -> None:
 @pytest.mark.parametrize(
     ("before", "event", "after"),
     [
-        (RunState.QUEUED, RunAdmitted, RunState.ADMITTED),
-        (RunState.QUEUED, RunDeleted, RunState.LEFT),
-        (RunState.QUEUED, RunFailed, RunState.ENDED),
-        (RunState.BOUND, RunStopping, RunState.BOUND),
-        (RunState.ADMITTED, RunBound, RunState.BOUND),
-        (RunState.ADMITTED, RunFailed, RunState.ENDED),
-        (RunState.ADMITTED, RunDeleted, RunState.LEFT),
-        (RunState.BOUND, RunSucceeded, RunState.ENDED),
-        (RunState.BOUND, RunFailed, RunState.ENDED),
-        (RunState.BOUND, RunDeleted, RunState.DELETED),
-        (RunState.ENDED, RunDeleted, RunState.DELETED),
-        (RunState.ENDED, RunsExpired, RunState.LEFT),
-        (RunState.DELETED, RunGone, RunState.LEFT),
+        (RunState.QUEUED, runs.RunAdmitted, RunState.ADMITTED),
+        (RunState.QUEUED, runs.RunDeleted, RunState.LEFT),
+        (RunState.QUEUED, runs.RunFailed, RunState.ENDED),
+        (RunState.BOUND, runs.RunStopping, RunState.BOUND),
+        (RunState.ADMITTED, runs.RunBound, RunState.BOUND),
+        (RunState.ADMITTED, runs.RunFailed, RunState.ENDED),
+        (RunState.ADMITTED, runs.RunDeleted, RunState.LEFT),
+        (RunState.BOUND, runs.RunSucceeded, RunState.ENDED),
+        (RunState.BOUND, runs.RunFailed, RunState.ENDED),
+        (RunState.BOUND, runs.RunDeleted, RunState.DELETED),
+        (RunState.ENDED, runs.RunDeleted, RunState.DELETED),
+        (RunState.ENDED, runs.RunsExpired, RunState.LEFT),
+        (RunState.DELETED, runs.RunGone, RunState.LEFT),
     ],
 )
 def test_state_transitions(before: RunState, event: type[Event], after: RunState) -> None:

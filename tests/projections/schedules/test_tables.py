@@ -7,32 +7,19 @@ from collections.abc import Iterator
 
 import pytest
 
+from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.record import Event, Record, encode_record
 from slimjobs.eventlog.events.runs import RunAdmitted, RunBound, RunDeleted, RunEnqueued, RunId, RunSucceeded
-from slimjobs.eventlog.events.schedules import (
-    BackupRestored,
-    ConcurrencyPolicy,
-    Plan,
-    ScheduleAdded,
-    ScheduleFired,
-    ScheduleId,
-    SchedulePaused,
-    ScheduleRemoved,
-    ScheduleResumed,
-    ScheduleRetimed,
-    ScheduleSkipped,
-    SkipReason,
-)
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.fold import BrokenLog, apply
 from slimjobs.projections.schedules.tables import ROWS_KEPT, LedgerOutcome, LedgerRow, Schedule
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.state import State
 
-FIRST, SECOND = ScheduleId(b"schedule-1"), ScheduleId(b"schedule-2")
-PLAN = Plan("* * * * *", "UTC")
+FIRST, SECOND = schedules.ScheduleId(b"schedule-1"), schedules.ScheduleId(b"schedule-2")
+PLAN = schedules.Plan("* * * * *", "UTC")
 MINUTE = 60_000
 AT = 1_000 * MINUTE
 
@@ -52,63 +39,69 @@ class Log:
         return self
 
     @property
-    def due(self) -> tuple[int, ScheduleId] | None:
+    def due(self) -> tuple[int, schedules.ScheduleId] | None:
         return self.state.schedules.next_due()
 
-    def schedule(self, schedule: ScheduleId = FIRST) -> Schedule:
+    def schedule(self, schedule: schedules.ScheduleId = FIRST) -> Schedule:
         return self.state.schedules.by_id[schedule]
 
     def rows(self) -> list[LedgerRow]:
         return list(self.schedule().rows())
 
 
-def added(schedule: ScheduleId = FIRST, next_due: int = AT, plan: Plan = PLAN, job: str = "fib") -> ScheduleAdded:
-    return ScheduleAdded(schedule, job, Source.API, plan, next_due)
+def added(
+    schedule: schedules.ScheduleId = FIRST, next_due: int = AT, plan: schedules.Plan = PLAN, job: str = "fib"
+) -> schedules.ScheduleAdded:
+    return schedules.ScheduleAdded(schedule, job, Source.API, plan, next_due)
 
 
 def run(number: int) -> RunId:
     return RunId(number.to_bytes(10, "big"))
 
 
-def fired(number: int, *replaced: RunId, schedule: ScheduleId = FIRST) -> Iterator[Event]:
+def fired(number: int, *replaced: RunId, schedule: schedules.ScheduleId = FIRST) -> Iterator[Event]:
     """The events of an instant that fires. The number is that of the instant and of the run."""
     yield RunEnqueued(run(number), "fib", 1)
-    yield ScheduleFired(schedule, AT + number * MINUTE, run(number), AT + (number + 1) * MINUTE, replaced)
+    yield schedules.ScheduleFired(schedule, AT + number * MINUTE, run(number), AT + (number + 1) * MINUTE, replaced)
 
 
 def test_earliest_schedule_is_due_first() -> None:
     log = Log().write(added(FIRST, AT + 2), added(SECOND, AT + 1))
     assert log.due == (AT + 1, SECOND)
-    log.write(ScheduleFired(SECOND, AT + 1, run(1), AT + 9), RunEnqueued(run(1), "fib", 1))
+    log.write(schedules.ScheduleFired(SECOND, AT + 1, run(1), AT + 9), RunEnqueued(run(1), "fib", 1))
     assert log.due == (AT + 2, FIRST)
-    log.write(ScheduleSkipped(FIRST, AT + 2, AT + 2, 1, SkipReason.REFUSED, -1))
+    log.write(schedules.ScheduleSkipped(FIRST, AT + 2, AT + 2, 1, schedules.SkipReason.REFUSED, -1))
     assert log.due == (AT + 9, SECOND)
-    log.write(ScheduleRemoved(SECOND))
+    log.write(schedules.ScheduleRemoved(SECOND))
     assert log.due is None
 
 
 def test_paused_schedule_is_not_due() -> None:
-    log = Log().write(added()).write(SchedulePaused(FIRST), at=AT + 5)
+    log = Log().write(added()).write(schedules.SchedulePaused(FIRST), at=AT + 5)
     assert log.due is None
     assert log.schedule().paused_since == AT + 5
-    log.write(ScheduleSkipped(FIRST, AT, AT + MINUTE, 2, SkipReason.PAUSED, AT + 2 * MINUTE))
+    log.write(schedules.ScheduleSkipped(FIRST, AT, AT + MINUTE, 2, schedules.SkipReason.PAUSED, AT + 2 * MINUTE))
     assert log.due is None
-    log.write(ScheduleResumed(FIRST, AT + 3 * MINUTE))
+    log.write(schedules.ScheduleResumed(FIRST, AT + 3 * MINUTE))
     assert log.due == (AT + 3 * MINUTE, FIRST)
     assert not log.schedule().is_paused
 
 
 def test_retimed_schedule_is_due_at_new_time() -> None:
-    log = Log().write(added()).write(ScheduleRetimed(FIRST, AT + MINUTE))
+    log = Log().write(added()).write(schedules.ScheduleRetimed(FIRST, AT + MINUTE))
     assert log.due == (AT + MINUTE, FIRST)
-    log.write(ScheduleRetimed(FIRST, AT - MINUTE))
+    log.write(schedules.ScheduleRetimed(FIRST, AT - MINUTE))
     assert log.due == (AT - MINUTE, FIRST)
 
 
 def test_ledger_lists_outcomes_latest_first() -> None:
     log = Log().write(added())
     log.write(*fired(0), at=AT + 30)
-    log.write(ScheduleSkipped(FIRST, AT + MINUTE, AT + 3 * MINUTE, 3, SkipReason.NO_LEADER, AT + 4 * MINUTE))
+    log.write(
+        schedules.ScheduleSkipped(
+            FIRST, AT + MINUTE, AT + 3 * MINUTE, 3, schedules.SkipReason.NO_LEADER, AT + 4 * MINUTE
+        )
+    )
     log.write(*fired(4), at=AT + 4 * MINUTE)
     assert log.rows() == [
         LedgerRow(AT + 4 * MINUTE, AT + 4 * MINUTE, 1, LedgerOutcome.FIRED, 0, run(4)),
@@ -126,7 +119,7 @@ def test_ledger_keeps_latest_rows() -> None:
 
 
 def test_ledger_marks_replaced_run() -> None:
-    log = Log().write(added(plan=Plan("* * * * *", "UTC", concurrency=ConcurrencyPolicy.REPLACE)))
+    log = Log().write(added(plan=schedules.Plan("* * * * *", "UTC", concurrency=schedules.ConcurrencyPolicy.REPLACE)))
     log.write(*fired(1)).write(RunDeleted(run(1))).write(*fired(2, run(1)))
     assert [(row.run, row.outcome) for row in log.rows()] == [
         (run(2), LedgerOutcome.FIRED),
@@ -134,9 +127,9 @@ def test_ledger_marks_replaced_run() -> None:
     ]
 
 
-@pytest.mark.parametrize("policy", [ConcurrencyPolicy.FORBID, ConcurrencyPolicy.REPLACE])
-def test_unfinished_runs_are_tracked(policy: ConcurrencyPolicy) -> None:
-    log = Log().write(added(plan=Plan("* * * * *", "UTC", concurrency=policy)))
+@pytest.mark.parametrize("policy", [schedules.ConcurrencyPolicy.FORBID, schedules.ConcurrencyPolicy.REPLACE])
+def test_unfinished_runs_are_tracked(policy: schedules.ConcurrencyPolicy) -> None:
+    log = Log().write(added(plan=schedules.Plan("* * * * *", "UTC", concurrency=policy)))
     for number in range(3):
         log.write(*fired(number))
     log.write(RunAdmitted(run(0)), RunBound(run(0), "uid"))
@@ -144,7 +137,7 @@ def test_unfinished_runs_are_tracked(policy: ConcurrencyPolicy) -> None:
     log.write(RunSucceeded(run(0)))
     log.write(RunDeleted(run(2)))
     assert log.schedule().unfinished == [run(1)]
-    log.write(ScheduleRemoved(FIRST))
+    log.write(schedules.ScheduleRemoved(FIRST))
     log.write(RunDeleted(run(1)))
     assert log.state.schedules.by_job == {}
 
@@ -154,14 +147,16 @@ def test_allow_policy_tracks_no_runs() -> None:
 
 
 def test_schedules_keep_insertion_order() -> None:
-    log = Log().write(added(SECOND), added(FIRST), added(ScheduleId(b"of another"), job="other"))
+    log = Log().write(added(SECOND), added(FIRST), added(schedules.ScheduleId(b"of another"), job="other"))
     assert [each.schedule for each in log.state.schedules.of("fib")] == [SECOND, FIRST]
     assert list(log.state.schedules.of("nobody")) == []
 
 
 def test_snapshot_restores_schedules() -> None:
-    log = Log().write(added(plan=Plan("* * * * *", "UTC", concurrency=ConcurrencyPolicy.FORBID)), added(SECOND))
-    log.write(*fired(1)).write(SchedulePaused(SECOND)).write(BackupRestored("before", 9, 2))
+    log = Log().write(
+        added(plan=schedules.Plan("* * * * *", "UTC", concurrency=schedules.ConcurrencyPolicy.FORBID)), added(SECOND)
+    )
+    log.write(*fired(1)).write(schedules.SchedulePaused(SECOND)).write(schedules.BackupRestored("before", 9, 2))
     restored = Log()
     restored.state = restore(snapshot_frames(log.state))
     assert list(snapshot_frames(restored.state)) == list(snapshot_frames(log.state))
@@ -174,10 +169,10 @@ def test_snapshot_restores_schedules() -> None:
 
 def test_unknown_schedule_breaks_log() -> None:
     for event in (
-        ScheduleRemoved(FIRST),
-        SchedulePaused(FIRST),
-        ScheduleResumed(FIRST, AT),
-        ScheduleRetimed(FIRST, AT),
+        schedules.ScheduleRemoved(FIRST),
+        schedules.SchedulePaused(FIRST),
+        schedules.ScheduleResumed(FIRST, AT),
+        schedules.ScheduleRetimed(FIRST, AT),
     ):
         with pytest.raises(BrokenLog):
             Log().write(event)
@@ -186,7 +181,7 @@ def test_unknown_schedule_breaks_log() -> None:
 def test_pause_and_resume_keep_heap_small() -> None:
     log = Log().write(added())
     for _ in range(1000):
-        log.write(SchedulePaused(FIRST), ScheduleResumed(FIRST, AT))
+        log.write(schedules.SchedulePaused(FIRST), schedules.ScheduleResumed(FIRST, AT))
     assert log.due == (AT, FIRST)
     assert len(log.state.schedules._due) < 200  # nothing outside shows how many entries there are
 
@@ -194,7 +189,7 @@ def test_pause_and_resume_keep_heap_small() -> None:
 def test_ledger_keeps_its_released_bytes_in_snapshots() -> None:
     first, last = 1 << 41, (1 << 41) + MINUTE
     log = Log().write(added()).write(*fired(0), at=AT + 7)
-    log.write(ScheduleSkipped(FIRST, first, last, 2, SkipReason.DEADLINE, last + MINUTE, "", "fib"))
+    log.write(schedules.ScheduleSkipped(FIRST, first, last, 2, schedules.SkipReason.DEADLINE, last + MINUTE, "", "fib"))
     rows = struct.pack("<QQIB10sQQIB10s", AT, AT, 7, 0, run(0), first, last, 2, 2, bytes(10))
     assert rows in b"".join(snapshot_frames(log.state))
     assert restore(snapshot_frames(log.state)).schedules.by_id == log.state.schedules.by_id
@@ -206,4 +201,4 @@ def test_ledger_growth_ends_when_the_ledger_is_full() -> None:
         assert log.state.schedules.ledger_growth > 0
         log.write(*fired(number))
     assert log.state.schedules.ledger_growth == 0
-    assert log.write(added(SECOND), ScheduleRemoved(SECOND, "fib")).state.schedules.ledger_growth == 0
+    assert log.write(added(SECOND), schedules.ScheduleRemoved(SECOND, "fib")).state.schedules.ledger_growth == 0

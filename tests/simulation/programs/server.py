@@ -13,16 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from slimjobs.core.ports import (
-    Effect,
-    Listed,
-    Observation,
-    Outcome,
-    OutputMissing,
-    OutputUnavailable,
-    Unavailable,
-    Unobserved,
-)
+from slimjobs.core import ports
 from tests.core.machine.support.shared_orchestrator import SharedOrchestrator
 from tests.simulation.programs.trace import ProgramTrace
 
@@ -41,7 +32,7 @@ class Objects(SharedOrchestrator):
         self.feeds: dict[str, Feed] = {}
         self.changed = trio.Event()
 
-    def _publish(self, observation: Observation) -> None:
+    def _publish(self, observation: ports.Observation) -> None:
         for feed in self.feeds.values():
             feed.publish(observation)
         self.changed.set()
@@ -67,7 +58,7 @@ class OrchestratorServer:
 
     # Requests ---------------------------------------------------------------------------------------------------------
 
-    async def request(self, effect: Effect) -> Outcome:
+    async def request(self, effect: ports.Effect) -> ports.Outcome:
         request = Request(effect)
         self.in_flight += 1
         self._nursery.start_soon(self._serve, request)
@@ -79,16 +70,16 @@ class OrchestratorServer:
         """The output of an attempt. It is late and unavailable like any other request."""
         await trio.sleep(self._random.uniform(0.001, 20 if self._random.random() < self.late else self.slowest_seconds))
         if self.down:
-            raise OutputUnavailable("503")
+            raise ports.OutputUnavailable("503")
         if (output := self.objects.output(name, uid, attempt)) is None:
-            raise OutputMissing("it is gone")
+            raise ports.OutputMissing("it is gone")
         return output
 
     async def _serve(self, request: Request) -> None:
         late = self._random.random() < self.late
         await trio.sleep(self._random.uniform(0.001, 20 if late else self.slowest_seconds))
         self.in_flight -= 1
-        outcome = Unavailable("503") if self.down else self.objects.perform(request.effect)
+        outcome = ports.Unavailable("503") if self.down else self.objects.perform(request.effect)
         self._trace.record("the orchestrator receives", type(request.effect).__name__, type(outcome).__name__)
         if self._random.random() >= self.lost:
             await trio.sleep(self._random.uniform(0.001, self.slowest_seconds))
@@ -116,9 +107,9 @@ class OrchestratorServer:
 class Request:
     """A node's request. Its outcome is unknown until the response."""
 
-    def __init__(self, effect: Effect) -> None:
+    def __init__(self, effect: ports.Effect) -> None:
         self.effect = effect
-        self.outcome: Outcome = Unavailable("no response")
+        self.outcome: ports.Outcome = ports.Unavailable("no response")
         self.done = trio.Event()
 
 
@@ -128,12 +119,12 @@ class OrchestratorClient:
     def __init__(self, server: OrchestratorServer, process: NodeProcess) -> None:
         self._server, self._process = server, process
 
-    async def carry_out(self, effect: Effect) -> Outcome:
+    async def carry_out(self, effect: ports.Effect) -> ports.Outcome:
         """Carry out an effect. If no response comes in time, the outcome is unknown."""
         self._process.cluster.trace.record(self._process.name, "requests", type(effect).__name__)
         return await self._server.request(effect)
 
-    def observe(self) -> AsyncIterator[Observation]:
+    def observe(self) -> AsyncIterator[ports.Observation]:
         return Feed(self._server, self._process.name)
 
     async def output(
@@ -142,18 +133,18 @@ class OrchestratorClient:
         yield await self._server.output(name, uid, attempt)
 
 
-class Feed(AsyncIterator[Observation]):
+class Feed(AsyncIterator[ports.Observation]):
     """A watch. Each node has at most one, the newest."""
 
     def __init__(self, server: OrchestratorServer, node: str) -> None:
         self._server, self._node = server, node
-        self._ahead: deque[Observation] = deque()
+        self._ahead: deque[ports.Observation] = deque()
         self._error = ""
         self._announced = self._listed = False
         self._changed = trio.Event()
         server.objects.feeds[node] = self
 
-    def publish(self, observation: Observation) -> None:
+    def publish(self, observation: ports.Observation) -> None:
         if self._listed:
             self._ahead.append(observation)
             self._changed.set()
@@ -165,11 +156,11 @@ class Feed(AsyncIterator[Observation]):
         self._announced = self._listed = False
         self._changed.set()
 
-    async def __anext__(self) -> Observation:
+    async def __anext__(self) -> ports.Observation:
         while True:
             if not self._announced:
                 self._announced = True
-                return Unobserved(self._error)
+                return ports.Unobserved(self._error)
             if not self._listed:
                 await self._list()
             elif self._ahead:
@@ -186,4 +177,4 @@ class Feed(AsyncIterator[Observation]):
             await trio.sleep(0.3)
         elif self._announced:
             self._listed = True
-            self._ahead.append(Listed(tuple(self._server.objects.objects.values())))
+            self._ahead.append(ports.Listed(tuple(self._server.objects.objects.values())))

@@ -20,22 +20,12 @@ import msgspec
 
 from slimjobs.core.configuration.cron import Timetable, parse_cron
 from slimjobs.core.configuration.cron.instants import FULL_HOUR_RANGE_LEVEL
+from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.cluster import ClockReset, LevelRaised
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunEnqueued, RunId
-from slimjobs.eventlog.events.schedules import (
-    Plan,
-    ScheduleAdded,
-    ScheduleFired,
-    ScheduleId,
-    ScheduleMadeUp,
-    SchedulePaused,
-    ScheduleRemoved,
-    ScheduleResumed,
-    ScheduleSkipped,
-)
 from slimjobs.projections.schedules.tables import LATE_MS, NEVER, Schedules
 
 
@@ -96,7 +86,7 @@ class AuditLine(msgspec.Struct, frozen=True):
     `partial`: it is from a record without a state, so it was not compared with the calendar.
     """
 
-    schedule: ScheduleId
+    schedule: schedules.ScheduleId
     job: str
     instant: int
     until: int
@@ -123,9 +113,9 @@ class _Lifetime(msgspec.Struct):
     """
 
     number: int
-    schedule: ScheduleId
+    schedule: schedules.ScheduleId
     job: str
-    plan: Plan
+    plan: schedules.Plan
     begin: int
     end: int = NEVER
     paused_since: int = NEVER
@@ -161,18 +151,20 @@ class ScheduleAudit:
         self._old_rule_until = NEVER if level >= FULL_HOUR_RANGE_LEVEL else _FOREVER
         self.at = max(initial.snapshot_at, 0)
         self._part, self._limit, self._weight = part, limit, 0
-        self._current: dict[ScheduleId, _Lifetime] = {}
+        self._current: dict[schedules.ScheduleId, _Lifetime] = {}
         self._ended: list[_Lifetime] = []
         for each in initial.by_id.values():
             began = each.next_due if each.next_due != NEVER else max(each.added_at, self.at)
             self._begin(each.schedule, each.job, each.plan, began - 1, each.paused_since)
 
-    def _begin(self, schedule: ScheduleId, job: str, plan: Plan, begin: int, paused_since: int) -> None:
+    def _begin(
+        self, schedule: schedules.ScheduleId, job: str, plan: schedules.Plan, begin: int, paused_since: int
+    ) -> None:
         number, plan = len(self._ended) + len(self._current), msgspec.structs.replace(plan, overrides=_NO_OVERRIDES)
         fired = FireTable() if self._part is None or number in self._part else None
         self._current[schedule] = _Lifetime(number, schedule, job, plan, begin, paused_since=paused_since, fired=fired)
 
-    def _count(self, schedule: ScheduleId, weight: int) -> _Lifetime:
+    def _count(self, schedule: schedules.ScheduleId, weight: int) -> _Lifetime:
         """Count a fire or a skip. Above the limit, the first pass drops all details."""
         lifetime = self._current[schedule]
         lifetime.weight += weight
@@ -201,24 +193,24 @@ class ScheduleAudit:
         self.at = record.at
         for event in record.events:
             match event:
-                case ScheduleAdded(schedule, job, _, plan, next_due):
+                case schedules.ScheduleAdded(schedule, job, _, plan, next_due):
                     self._end(schedule, record.at)
                     # A schedule from a backup may have past instants that are still to be accounted for.
                     begin = record.at if next_due == NEVER else min(record.at, next_due - 1)
                     self._begin(schedule, job, plan, begin, event.paused_since)
-                case ScheduleRemoved(schedule):
+                case schedules.ScheduleRemoved(schedule):
                     self._end(schedule, record.at)
-                case SchedulePaused(schedule):
+                case schedules.SchedulePaused(schedule):
                     self._current[schedule].paused_since = record.at
-                case ScheduleResumed(schedule):
+                case schedules.ScheduleResumed(schedule):
                     self._current[schedule].paused_since = NEVER
-                case ScheduleFired(schedule, instant, run):
+                case schedules.ScheduleFired(schedule, instant, run):
                     if (fired := self._count(schedule, 1).fired) is not None:
                         fired.add(instant, record.at, run)
-                case ScheduleSkipped(schedule, first, last, _, reason, _, detail):
+                case schedules.ScheduleSkipped(schedule, first, last, _, reason, _, detail):
                     if (lifetime := self._count(schedule, _SPAN_WEIGHT)).fired is not None:
                         lifetime.skipped.append(_Span(first, last, str(reason), detail))
-                case ScheduleMadeUp(schedule, instant, run):
+                case schedules.ScheduleMadeUp(schedule, instant, run):
                     if (lifetime := self._count(schedule, 1)).fired is not None:
                         lifetime.made_up = lifetime.made_up or FireTable()
                         lifetime.made_up.add(instant, record.at, run)
@@ -230,7 +222,7 @@ class ScheduleAudit:
                     for lifetime in (*self._ended, *self._current.values()):
                         lifetime.rebase(at)
 
-    def _end(self, schedule: ScheduleId, at: int) -> None:
+    def _end(self, schedule: schedules.ScheduleId, at: int) -> None:
         if (lifetime := self._current.pop(schedule, None)) is not None:
             lifetime.end = at
             self._ended.append(lifetime)
@@ -239,7 +231,7 @@ class ScheduleAudit:
         """The time zones that are needed to compute the instants."""
         return {lifetime.plan.time_zone for lifetime in (*self._ended, *self._current.values())}
 
-    def lines(self, from_ms: int, to_ms: int, calendar: Callable[[Plan], Timetable]) -> Iterator[AuditLine]:
+    def lines(self, from_ms: int, to_ms: int, calendar: Callable[[schedules.Plan], Timetable]) -> Iterator[AuditLine]:
         """What happened to every instant of this period, schedule by schedule, up to the end of the log.
 
         Instants that were made up for follow in further lines. They may be older than their schedule.
@@ -252,7 +244,7 @@ class ScheduleAudit:
                     yield from _made_up_lines(lifetime, lifetime.fired, lifetime.made_up, from_ms, to_ms)
 
     def first_due_after_log(
-        self, from_ms: int, to_ms: int, job: str | None, calendar: Callable[[Plan], Timetable]
+        self, from_ms: int, to_ms: int, job: str | None, calendar: Callable[[schedules.Plan], Timetable]
     ) -> int | None:
         """The first instant of this period after the last record, which therefore has no outcome; None if there is
         none.
@@ -266,7 +258,7 @@ class ScheduleAudit:
         return min((first for first in firsts if first is not None), default=None)
 
     def _expected(
-        self, lifetime: _Lifetime, from_ms: int, to_ms: int, calendar: Callable[[Plan], Timetable]
+        self, lifetime: _Lifetime, from_ms: int, to_ms: int, calendar: Callable[[schedules.Plan], Timetable]
     ) -> Iterator[int]:
         """The instants of a schedule in this period that need an outcome, in order."""
         last = to_ms if lifetime.end == NEVER else min(to_ms, lifetime.end)
@@ -285,17 +277,17 @@ def partial_lines(record: Record) -> Iterator[AuditLine]:
     """The fires and skips in a record for which the schedules in force are unknown."""
     jobs = {event.run: event.job for event in record.events if isinstance(event, RunEnqueued)}
     for event in record.events:
-        if isinstance(event, ScheduleFired):
+        if isinstance(event, schedules.ScheduleFired):
             late_ms = max(record.at - event.instant, 0)
             outcome = InstantOutcome.LATE if late_ms > LATE_MS else InstantOutcome.FIRED
             job, span = jobs.get(event.run, ""), (event.instant, event.instant, 1)
             yield AuditLine(event.schedule, job, *span, outcome, late_ms, run=event.run, partial=True)
-        elif isinstance(event, ScheduleMadeUp):
+        elif isinstance(event, schedules.ScheduleMadeUp):
             span, late_ms = (event.instant, event.instant, 1), record.at - event.instant
             yield AuditLine(
                 event.schedule, event.job, *span, InstantOutcome.MADE_UP, late_ms, run=event.run, partial=True
             )
-        elif isinstance(event, ScheduleSkipped):
+        elif isinstance(event, schedules.ScheduleSkipped):
             span = event.first, event.last, event.count
             yield AuditLine(
                 event.schedule,

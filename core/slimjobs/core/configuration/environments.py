@@ -7,21 +7,12 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.readers import (
-    JsonObject,
-    Reader,
-    checked_string,
-    known_keys,
-    read_array,
-    read_boolean,
-    read_string,
-    read_text,
-)
+from slimjobs.core.configuration import readers
 from slimjobs.core.configuration.resources import read_quantity
 from slimjobs.core.json.tree import JsonLocation, printable
 from slimjobs.eventlog.events.definitions import EnvironmentVariable
 
-KEYS: Final = known_keys("name", "value", "valueFrom")
+KEYS: Final = readers.known_keys("name", "value", "valueFrom")
 
 REFERENCES: Final[Mapping[str, tuple[tuple[str, ...], tuple[str, ...]]]] = {
     "secretKeyRef": (("name", "key"), ("optional",)),
@@ -40,10 +31,10 @@ SLIMFAAS_REFERENCES: Final[Mapping[str, str]] = {
 """SlimFaas has references beside the name, under these keys. They become Kubernetes' here, before any rule applies."""
 
 _NO_REFERENCE: Final = ("name", "value")
-_ALL_KEYS: Final = known_keys(*KEYS.values(), *SLIMFAAS_REFERENCES)
-_REFERENCE_KINDS: Final = known_keys(*REFERENCES)
+_ALL_KEYS: Final = readers.known_keys(*KEYS.values(), *SLIMFAAS_REFERENCES)
+_REFERENCE_KINDS: Final = readers.known_keys(*REFERENCES)
 
-_read_name: Final = checked_string(
+_read_name: Final = readers.checked_string(
     lambda name: None if name and "=" not in name else "a variable's name must not be empty or contain '='"
 )
 
@@ -53,9 +44,9 @@ def read_environments(location: JsonLocation) -> tuple[EnvironmentVariable, ...]
     names: set[str] = set()
 
     def read_variable(item: JsonLocation) -> EnvironmentVariable | None:
-        fields = JsonObject(item, _ALL_KEYS)
+        fields = readers.JsonObject(item, _ALL_KEYS)
         name = fields.require("name", _read_name)
-        value, reference = fields.get("value", read_text), fields.get("valueFrom", _read_reference)
+        value, reference = fields.get("value", readers.read_text), fields.get("valueFrom", _read_reference)
         if value is not None and reference is not None:
             item.error("a variable can have a value or a valueFrom, not both")
         given = [key for key, member in fields.members.items() if key not in _NO_REFERENCE and member.value is not None]
@@ -72,12 +63,12 @@ def read_environments(location: JsonLocation) -> tuple[EnvironmentVariable, ...]
         names.add(name)
         return EnvironmentVariable(name, (value or "") if reference is None else None, reference)
 
-    return read_array(location, read_variable, "variables")
+    return readers.read_array(location, read_variable, "variables")
 
 
 def _read_reference(location: JsonLocation) -> bytes | None:
     """Exactly one reference, as canonical JSON."""
-    kinds = JsonObject(location, _REFERENCE_KINDS)
+    kinds = readers.JsonObject(location, _REFERENCE_KINDS)
     references = {}
     for kind in REFERENCES:
         member = kinds.members.get(kind)
@@ -93,17 +84,17 @@ def _read_reference(location: JsonLocation) -> bytes | None:
 def _read_source(location: JsonLocation, kind: str, *, empty_is_absent: bool = False) -> dict[str, object] | None:
     """The fields of a reference of this kind. SlimFaas writes an optional one that is unset as an empty string."""
     required, optional = REFERENCES[kind]
-    fields = JsonObject(location, known_keys(*required, *optional))
-    values: dict[str, object] = {key: fields.require(key, read_string) for key in required}
+    fields = readers.JsonObject(location, readers.known_keys(*required, *optional))
+    values: dict[str, object] = {key: fields.require(key, readers.read_string) for key in required}
     for key in optional:
         if not (empty_is_absent and key in fields.members and fields.members[key].value == ""):
-            values[key] = fields.get(key, _NOT_STRINGS.get(key, read_string))
+            values[key] = fields.get(key, _NOT_STRINGS.get(key, readers.read_string))
     return {key: value for key, value in values.items() if value is not None} if fields.is_object else None
 
 
 def _read_divisor(location: JsonLocation) -> str | None:
     """A quantity, which a body must write as a string."""
-    return None if location.document.is_body and read_string(location) is None else read_quantity(location)
+    return None if location.document.is_body and readers.read_string(location) is None else read_quantity(location)
 
 
-_NOT_STRINGS: Final[Mapping[str, Reader[object]]] = {"optional": read_boolean, "divisor": _read_divisor}
+_NOT_STRINGS: Final[Mapping[str, readers.Reader[object]]] = {"optional": readers.read_boolean, "divisor": _read_divisor}

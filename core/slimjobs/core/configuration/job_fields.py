@@ -14,26 +14,12 @@ from typing import Any, Final, get_args
 
 import msgspec
 
+from slimjobs.core.configuration import readers
 from slimjobs.core.configuration.environments import read_environments
 from slimjobs.core.configuration.follow_ups import read_follow_ups
 from slimjobs.core.configuration.job_template import read_job_metadata, read_pod_failure_policy
 from slimjobs.core.configuration.names import DEPENDENCY_NAME, DEPENDENCY_NAME_RULE
 from slimjobs.core.configuration.nearest import did_you_mean
-from slimjobs.core.configuration.readers import (
-    IntegerReader,
-    JsonObject,
-    Reader,
-    alternatives,
-    array_of,
-    known_keys,
-    matching_string,
-    one_of,
-    read_arguments,
-    read_boolean,
-    read_instant,
-    read_string,
-    report_large_numbers,
-)
 from slimjobs.core.configuration.resources import read_resources
 from slimjobs.core.configuration.webhooks import read_notify
 from slimjobs.core.json.tree import JsonLocation, JsonMembers, printable, to_builtins
@@ -70,7 +56,7 @@ class JobField:
     """
 
     def __init__(
-        self, key: str, read: Reader[object], cron_job: str = "", redact: Callable[[Any], object] | None = None
+        self, key: str, read: readers.Reader[object], cron_job: str = "", redact: Callable[[Any], object] | None = None
     ) -> None:
         self.key = key
         self.name = re.sub("(?<!^)(?=[A-Z])", "_", key).lower()
@@ -83,16 +69,16 @@ class JobField:
 
 
 _IMAGE_CHARACTER: Final = r"[^\s\0-\x1f\x7f]"
-_read_image_name: Final = matching_string(
+_read_image_name: Final = readers.matching_string(
     f"{_IMAGE_CHARACTER}{{0,{MAX_IMAGE_CHARACTERS}}}",
     "an image without spaces",
     f"an image must have no spaces and at most {MAX_IMAGE_CHARACTERS} characters",
 )
-_read_image_pattern: Final = matching_string(
+_read_image_pattern: Final = readers.matching_string(
     f"{_IMAGE_CHARACTER}{{1,{MAX_IMAGE_CHARACTERS}}}", "an image without spaces; '*' matches any characters"
 )
-read_dependencies: Final = array_of(
-    matching_string(DEPENDENCY_NAME, "the name of a Deployment or StatefulSet", "'{}': " + DEPENDENCY_NAME_RULE)
+read_dependencies: Final = readers.array_of(
+    readers.matching_string(DEPENDENCY_NAME, "the name of a Deployment or StatefulSet", "'{}': " + DEPENDENCY_NAME_RULE)
 )
 
 
@@ -103,7 +89,7 @@ def read_image(location: JsonLocation) -> str | None:
 
 def read_command(location: JsonLocation) -> tuple[str, ...] | None:
     """The program and its first arguments."""
-    command = read_arguments(location, is_command=True)
+    command = readers.read_arguments(location, is_command=True)
     if command and not command[0]:
         location.error("the first item of a command is the program and must not be empty")
         return None
@@ -115,19 +101,22 @@ def _read_pod_template(location: JsonLocation) -> bytes | None:
     if not isinstance(location.value, JsonMembers):
         location.expected("an object, a Kubernetes PodTemplateSpec")
         return None
-    report_large_numbers(location)
+    readers.report_large_numbers(location)
     return msgspec.json.encode(to_builtins(location.value), order="sorted")
 
 
 def _read_allowed_override(location: JsonLocation) -> str | None:
     """An entry of `AllowedOverrides` in canonical form. Keys are case-insensitive; the names of variables are not."""
-    entry = read_string(location)
+    entry = readers.read_string(location)
     if entry is None:
         return None
     written, slash, pattern = entry.partition("/")
     key = OVERRIDE_KEYS.get(written.casefold())
     if key is None:
-        hint = did_you_mean(written, OVERRIDE_KEYS.values()) or f"; expected {alternatives(OVERRIDE_KEYS.values())}"
+        hint = (
+            did_you_mean(written, OVERRIDE_KEYS.values())
+            or f"; expected {readers.alternatives(OVERRIDE_KEYS.values())}"
+        )
         location.error(f"'{printable(written)}' is not a key that a trigger can override{hint}")
     elif not slash:
         return key
@@ -147,36 +136,36 @@ def _only_names(variables: tuple[EnvironmentVariable, ...]) -> tuple[Environment
 
 JOB_FIELDS: Final = (
     JobField("Image", read_image, f"{_CONTAINER}.image"),
-    JobField("ImagesWhitelist", array_of(_read_image_pattern), "SlimFaas/JobImagesWhitelist"),
+    JobField("ImagesWhitelist", readers.array_of(_read_image_pattern), "SlimFaas/JobImagesWhitelist"),
     JobField("Command", read_command, f"{_CONTAINER}.command"),
-    JobField("Args", read_arguments, f"{_CONTAINER}.args"),
+    JobField("Args", readers.read_arguments, f"{_CONTAINER}.args"),
     JobField("Resources", read_resources, f"{_CONTAINER}.resources"),
     JobField("DependsOn", read_dependencies, "SlimFaas/DependsOn"),
     JobField("Environments", read_environments, f"{_CONTAINER}.env", redact=_only_names),
-    JobField("BackoffLimit", IntegerReader(0), f"{JOB_SPEC}.backoffLimit"),
-    JobField("Visibility", one_of(Visibility), "SlimFaas/DefaultVisibility"),
-    JobField("NumberParallelJob", IntegerReader(1), "SlimFaas/NumberParallelJob"),
-    JobField("TtlSecondsAfterFinished", IntegerReader(0), f"{JOB_SPEC}.ttlSecondsAfterFinished"),
-    JobField("RestartPolicy", one_of(RestartPolicy), f"{_POD}.spec.restartPolicy"),
-    JobField("MaxQueuedJobs", IntegerReader(1)),
-    JobField("ActiveDeadlineSeconds", IntegerReader(1), f"{JOB_SPEC}.activeDeadlineSeconds"),
-    JobField("ImagePullDeadlineSeconds", IntegerReader(1)),
-    JobField("AllowReferenceOverrides", read_boolean),
+    JobField("BackoffLimit", readers.IntegerReader(0), f"{JOB_SPEC}.backoffLimit"),
+    JobField("Visibility", readers.one_of(Visibility), "SlimFaas/DefaultVisibility"),
+    JobField("NumberParallelJob", readers.IntegerReader(1), "SlimFaas/NumberParallelJob"),
+    JobField("TtlSecondsAfterFinished", readers.IntegerReader(0), f"{JOB_SPEC}.ttlSecondsAfterFinished"),
+    JobField("RestartPolicy", readers.one_of(RestartPolicy), f"{_POD}.spec.restartPolicy"),
+    JobField("MaxQueuedJobs", readers.IntegerReader(1)),
+    JobField("ActiveDeadlineSeconds", readers.IntegerReader(1), f"{JOB_SPEC}.activeDeadlineSeconds"),
+    JobField("ImagePullDeadlineSeconds", readers.IntegerReader(1)),
+    JobField("AllowReferenceOverrides", readers.read_boolean),
     JobField("PodTemplate", _read_pod_template, _POD, redact=lambda _: None),
-    JobField("AllowedOverrides", array_of(_read_allowed_override), "SlimFaas/AllowedOverrides"),
-    JobField("KeepFailedOutputBytes", IntegerReader(0, MAX_KEPT_OUTPUT_BYTES)),
+    JobField("AllowedOverrides", readers.array_of(_read_allowed_override), "SlimFaas/AllowedOverrides"),
+    JobField("KeepFailedOutputBytes", readers.IntegerReader(0, MAX_KEPT_OUTPUT_BYTES)),
     JobField("OnSuccess", read_follow_ups, "SlimFaas/OnSuccess", redact=lambda _: ()),  # they may name private jobs
     JobField("OnFailure", read_follow_ups, "SlimFaas/OnFailure", redact=lambda _: ()),
-    JobField("AllowPublicParents", read_boolean, "SlimFaas/AllowPublicParents"),
+    JobField("AllowPublicParents", readers.read_boolean, "SlimFaas/AllowPublicParents"),
     JobField("Notify", read_notify, "SlimFaas/Notify"),
-    JobField("StartDeadlineSeconds", IntegerReader(1), "SlimFaas/StartDeadlineSeconds"),
-    JobField("StopSidecars", read_boolean, "SlimFaas/StopSidecars"),
-    JobField("MaxPriority", IntegerReader(0, MAX_PRIORITY), "SlimFaas/MaxPriority"),
-    JobField("MaxDelaySeconds", IntegerReader(0, MAX_DELAY_SECONDS), "SlimFaas/MaxDelaySeconds"),
+    JobField("StartDeadlineSeconds", readers.IntegerReader(1), "SlimFaas/StartDeadlineSeconds"),
+    JobField("StopSidecars", readers.read_boolean, "SlimFaas/StopSidecars"),
+    JobField("MaxPriority", readers.IntegerReader(0, MAX_PRIORITY), "SlimFaas/MaxPriority"),
+    JobField("MaxDelaySeconds", readers.IntegerReader(0, MAX_DELAY_SECONDS), "SlimFaas/MaxDelaySeconds"),
     JobField("JobMetadata", read_job_metadata, JOB_METADATA, redact=lambda _: None),
     JobField("PodFailurePolicy", read_pod_failure_policy, f"{JOB_SPEC}.podFailurePolicy", redact=lambda _: None),
-    JobField("Priority", IntegerReader(MIN_PRIORITY, MAX_PRIORITY)),
-    JobField("NotBefore", read_instant),
+    JobField("Priority", readers.IntegerReader(MIN_PRIORITY, MAX_PRIORITY)),
+    JobField("NotBefore", readers.read_instant),
 )
 """In the order in which responses show a definition."""
 
@@ -185,11 +174,11 @@ OVERRIDE_FIELDS: Final = tuple(each for name in Overrides.__struct_fields__ for 
 RECURRING_FIELDS: Final = tuple(field for field in OVERRIDE_FIELDS if field.key != "NotBefore")
 """The overrides that a schedule may have. `NotBefore` is one fixed time, which makes no sense for recurring runs."""
 
-DEFINITION_KEYS: Final = known_keys(*(field.key for field in DEFINITION_FIELDS))
-OVERRIDE_KEYS: Final = known_keys(*(field.key for field in OVERRIDE_FIELDS))
+DEFINITION_KEYS: Final = readers.known_keys(*(field.key for field in DEFINITION_FIELDS))
+OVERRIDE_KEYS: Final = readers.known_keys(*(field.key for field in OVERRIDE_FIELDS))
 
 
-def read_fields(source: JsonObject, fields: Iterable[JobField]) -> dict[str, Any]:
+def read_fields(source: readers.JsonObject, fields: Iterable[JobField]) -> dict[str, Any]:
     """The values of those fields that are present and valid, by attribute name."""
     return {
         field.name: value
@@ -198,6 +187,6 @@ def read_fields(source: JsonObject, fields: Iterable[JobField]) -> dict[str, Any
     }
 
 
-def read_overrides(source: JsonObject) -> Overrides:
+def read_overrides(source: readers.JsonObject) -> Overrides:
     """The overrides of a trigger or schedule. Invalid ones are reported and left out."""
     return Overrides(**read_fields(source, OVERRIDE_FIELDS))

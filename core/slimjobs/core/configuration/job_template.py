@@ -7,20 +7,14 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.readers import (
-    MAX_TEXT_BYTES,
-    JsonObject,
-    known_keys,
-    read_string,
-    report_large_numbers,
-)
+from slimjobs.core.configuration import readers
 from slimjobs.core.json.tree import JsonLocation, JsonMembers, printable, to_builtins
 from slimjobs.eventlog.events.definitions import Definition, RestartPolicy
 
 KUEUE_QUEUE: Final = "kueue.x-k8s.io/queue-name"
 """Kueue starts a Job with this label or annotation by clearing `spec.suspend`, possibly before its run is bound."""
 
-_KINDS: Final = known_keys("labels", "annotations")
+_KINDS: Final = readers.known_keys("labels", "annotations")
 _NAME: Final = "[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?"
 _PREFIX: Final = r"(?=[^/]{1,253}/)[a-z0-9]+((-+|\.)[a-z0-9]+)*"
 _OWN_LABELS: Final = ("slimfaas-job-name", "slimfaas-job-element-id", "slimfaas-cluster", "slimfaas-installation")
@@ -38,17 +32,17 @@ def metadata_error(kind: str, key: str, value: str) -> str:
         return "Kubernetes accepts names of at most 63 letters, digits, '-', '_' and '.', after an optional 'domain/'"
     if kind == "labels" and not re.fullmatch(f"({_NAME})?", value):
         return "Kubernetes accepts values of at most 63 letters, digits, '-', '_' and '.', with none of these at an end"
-    if "\0" in value or len(value.encode()) > MAX_TEXT_BYTES:
-        return f"a value has at most {MAX_TEXT_BYTES} bytes, and no NUL character"
+    if "\0" in value or len(value.encode()) > readers.MAX_TEXT_BYTES:
+        return f"a value has at most {readers.MAX_TEXT_BYTES} bytes, and no NUL character"
     return ""
 
 
 def read_job_metadata(location: JsonLocation) -> bytes | None:
     """Labels and annotations as canonical JSON; None if there are none."""
     metadata: dict[str, dict[str, str]] = {}
-    for kind, entries in JsonObject(location, _KINDS).members.items():
+    for kind, entries in readers.JsonObject(location, _KINDS).members.items():
         for key, member in () if entries.value is None else entries.members():
-            if (value := read_string(member)) is None:
+            if (value := readers.read_string(member)) is None:
                 continue
             if error := metadata_error(kind, key, value):
                 member.error(f"a Job cannot have '{printable(key)}': {error}")
@@ -88,7 +82,7 @@ def read_pod_failure_policy(location: JsonLocation) -> bytes | None:
     if not isinstance(location.value, JsonMembers):
         location.expected("an object, a Kubernetes PodFailurePolicy")
         return None
-    report_large_numbers(location)
+    readers.report_large_numbers(location)
     policy = to_builtins(location.value)
     try:
         msgspec.convert(policy, _Policy)

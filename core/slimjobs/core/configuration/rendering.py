@@ -7,23 +7,10 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from slimjobs.core.configuration.job_fields import (
-    DEFINITION_FIELDS,
-    JOB_FIELDS,
-    OVERRIDE_FIELDS,
-    RECURRING_FIELDS,
-    JobField,
-)
-from slimjobs.eventlog.events.definitions import (
-    Definition,
-    EnvironmentVariable,
-    NotifyOutcome,
-    Overrides,
-    Resources,
-    Subscription,
-)
+from slimjobs.core.configuration import job_fields
+from slimjobs.eventlog.events import definitions
 
-_Job = TypeVar("_Job", bound=Definition | Overrides)
+_Job = TypeVar("_Job", bound=definitions.Definition | definitions.Overrides)
 
 
 class VariableJson(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -43,18 +30,21 @@ class SubscriptionJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The name of a webhook, and the outcomes that it is notified of."""
 
     webhook: str
-    on: Sequence[NotifyOutcome]
+    on: Sequence[definitions.NotifyOutcome]
 
 
-def render_variable(variable: EnvironmentVariable) -> VariableJson:
+def render_variable(variable: definitions.EnvironmentVariable) -> VariableJson:
     reference = None if variable.value_from is None else msgspec.Raw(variable.value_from)
     return VariableJson(variable.name, variable.value, reference)
 
 
 _CONVERSIONS: Final[Mapping[object, tuple[object, Callable[[Any], object]]]] = {
-    Resources: (ResourcesJson, lambda resources: ResourcesJson(resources.requests, resources.limits)),
-    tuple[EnvironmentVariable, ...]: (Sequence[VariableJson], lambda variables: [*map(render_variable, variables)]),
-    tuple[Subscription, ...]: (
+    definitions.Resources: (ResourcesJson, lambda resources: ResourcesJson(resources.requests, resources.limits)),
+    tuple[definitions.EnvironmentVariable, ...]: (
+        Sequence[VariableJson],
+        lambda variables: [*map(render_variable, variables)],
+    ),
+    tuple[definitions.Subscription, ...]: (
         Sequence[SubscriptionJson],
         lambda notify: [SubscriptionJson(each.webhook, each.on) for each in notify],
     ),
@@ -62,21 +52,21 @@ _CONVERSIONS: Final[Mapping[object, tuple[object, Callable[[Any], object]]]] = {
 }
 """For each stored type that is not rendered as it is: the rendered type, and the conversion."""
 
-_REDACTIONS: Final = tuple((field.name, field.redact) for field in JOB_FIELDS if field.redact is not None)
+_REDACTIONS: Final = tuple((field.name, field.redact) for field in job_fields.JOB_FIELDS if field.redact is not None)
 
 _FIRST_KEYS: Final = ("Args", "Image", "DependsOn")
-_ORDERED_OVERRIDES: Final = tuple(sorted(OVERRIDE_FIELDS, key=lambda field: field.key not in _FIRST_KEYS))
-SCHEDULE_OVERRIDE_FIELDS: Final = tuple(field for field in _ORDERED_OVERRIDES if field in RECURRING_FIELDS)
+_ORDERED_OVERRIDES: Final = tuple(sorted(job_fields.OVERRIDE_FIELDS, key=lambda field: field.key not in _FIRST_KEYS))
+SCHEDULE_OVERRIDE_FIELDS: Final = tuple(field for field in _ORDERED_OVERRIDES if field in job_fields.RECURRING_FIELDS)
 """The overrides in the order in which schedules and backups show them. A backup's checksum depends on it."""
 
 
-def render_definition(definition: Definition, internal: bool) -> dict[str, Any]:
+def render_definition(definition: definitions.Definition, internal: bool) -> dict[str, Any]:
     """All fields of a definition by key, as this caller may see them."""
     visible = definition if internal else redact(definition)
-    return {field.key: _render(field, getattr(visible, field.name)) for field in DEFINITION_FIELDS}
+    return {field.key: _render(field, getattr(visible, field.name)) for field in job_fields.DEFINITION_FIELDS}
 
 
-def render_overrides(overrides: Overrides, internal: bool) -> dict[str, Any]:
+def render_overrides(overrides: definitions.Overrides, internal: bool) -> dict[str, Any]:
     """The overridden fields by key, as this caller may see them."""
     visible = overrides if internal else redact(overrides)
     values = ((field, getattr(visible, field.name)) for field in _ORDERED_OVERRIDES)
@@ -91,11 +81,11 @@ def redact(job: _Job) -> _Job:
     return msgspec.structs.replace(job, **changes) if changes else job
 
 
-def rendered_type(field: JobField) -> Any:
+def rendered_type(field: job_fields.JobField) -> Any:
     """The type of a field's rendered values, other than None."""
     return _CONVERSIONS[field.type][0] if field.type in _CONVERSIONS else field.type
 
 
-def _render(field: JobField, value: object) -> object:
+def _render(field: job_fields.JobField, value: object) -> object:
     conversion = None if value is None else _CONVERSIONS.get(field.type)
     return value if conversion is None else conversion[1](value)

@@ -6,23 +6,15 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.configuration import readers
 from slimjobs.core.configuration.cron import CronError, CronExpression, parse_cron, time_zone_complaint
 from slimjobs.core.configuration.job_fields import RECURRING_FIELDS, read_overrides
-from slimjobs.core.configuration.readers import (
-    IntegerReader,
-    JsonObject,
-    array_of,
-    checked_string,
-    known_keys,
-    one_of,
-    read_string,
-)
 from slimjobs.core.json.tree import JsonLocation
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
 
-KEYS: Final = known_keys(
+KEYS: Final = readers.known_keys(
     "Schedule", "TimeZone", "ConcurrencyPolicy", "StartingDeadlineSeconds", *(field.key for field in RECURRING_FIELDS)
 )
 
@@ -62,21 +54,23 @@ def due_times(expression: CronExpression, time_zone: str) -> object:
     return [field.values for field in fields], expression.either_day, ordinal, time_zone.removeprefix("Etc/")
 
 
-def read_schedule(fields: JsonObject) -> DeclaredSchedule | None:
+def read_schedule(fields: readers.JsonObject) -> DeclaredSchedule | None:
     """The schedule in these members; None if its expression is missing or invalid."""
     expression = fields.require("Schedule", _read_expression)
-    deadline = fields.get_or("StartingDeadlineSeconds", IntegerReader(0), STARTING_DEADLINE_SECONDS)
-    time_zone = fields.get("TimeZone", checked_string(time_zone_complaint))
+    deadline = fields.get_or("StartingDeadlineSeconds", readers.IntegerReader(0), STARTING_DEADLINE_SECONDS)
+    time_zone = fields.get("TimeZone", readers.checked_string(time_zone_complaint))
     overrides = read_overrides(fields)
-    policy = fields.get_or("ConcurrencyPolicy", one_of(ConcurrencyPolicy), ConcurrencyPolicy.ALLOW)
+    policy = fields.get_or("ConcurrencyPolicy", readers.one_of(ConcurrencyPolicy), ConcurrencyPolicy.ALLOW)
     return None if expression is None else DeclaredSchedule(expression, overrides, time_zone, policy, deadline)
 
 
-read_schedules: Final = array_of(lambda location: read_schedule(JsonObject(location, KEYS)), "schedules")
+read_schedules: Final = readers.array_of(
+    lambda location: read_schedule(readers.JsonObject(location, KEYS)), "schedules"
+)
 
 
 def _read_expression(location: JsonLocation) -> CronExpression | None:
-    text = read_string(location)
+    text = readers.read_string(location)
     try:
         return None if text is None else parse_cron(text)
     except CronError as error:

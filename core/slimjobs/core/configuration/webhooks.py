@@ -15,15 +15,8 @@ from urllib.parse import SplitResult, urlsplit
 
 import msgspec
 
+from slimjobs.core.configuration import readers
 from slimjobs.core.configuration.nearest import did_you_mean
-from slimjobs.core.configuration.readers import (
-    JsonObject,
-    alternatives,
-    checked_string,
-    known_keys,
-    one_of,
-    read_array,
-)
 from slimjobs.core.json.tree import JsonLocation, JsonMembers
 from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
 
@@ -34,8 +27,8 @@ SECRET_PREFIX: Final = "whsec_"
 
 _NAME: Final = r"[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?"
 _NAME_RULE: Final = "a webhook's name has at most 40 lower-case letters, digits and '-'"
-_KEYS: Final = known_keys("Url", "UrlFile", "UrlVariable", "Secret", "SecretFile", "SecretVariable", "Format")
-_NOTIFY_KEYS: Final = known_keys("Webhook", "On")
+_KEYS: Final = readers.known_keys("Url", "UrlFile", "UrlVariable", "Secret", "SecretFile", "SecretVariable", "Format")
+_NOTIFY_KEYS: Final = readers.known_keys("Webhook", "On")
 _OUTCOMES: Final = [outcome.value for outcome in NotifyOutcome]
 
 
@@ -105,15 +98,15 @@ def read_webhooks(location: JsonLocation) -> dict[str, Webhook | None]:
 
 
 def _read_webhook(location: JsonLocation) -> Webhook | None:
-    fields = JsonObject(location, _KEYS)
-    kind = fields.get_or("Format", one_of(WebhookFormat), WebhookFormat.STANDARD)
+    fields = readers.JsonObject(location, _KEYS)
+    kind = fields.get_or("Format", readers.one_of(WebhookFormat), WebhookFormat.STANDARD)
     url = _read_credential(fields, "Url", parse_url, is_required=True)
     secret = _read_credential(fields, "Secret", parse_secrets, is_required=False)
     return None if url is None else Webhook(url, secret, kind)
 
 
 def _read_credential(
-    fields: JsonObject, noun: str, parse: Callable[[str], object], *, is_required: bool
+    fields: readers.JsonObject, noun: str, parse: Callable[[str], object], *, is_required: bool
 ) -> Credential | None:
     def literal_error(text: str) -> str | None:
         try:
@@ -129,8 +122,10 @@ def _read_credential(
     }
     given = [key for key in checks if key in fields.members and fields.members[key].value is not None]
     if len(given) > 1 or (is_required and not given and fields.is_object):
-        fields.location.error(f"expected {'exactly' if is_required else 'at most'} one of {alternatives(checks)}")
-    elif given and (text := fields.get(given[0], checked_string(checks[given[0]]))) is not None:
+        fields.location.error(
+            f"expected {'exactly' if is_required else 'at most'} one of {readers.alternatives(checks)}"
+        )
+    elif given and (text := fields.get(given[0], readers.checked_string(checks[given[0]]))) is not None:
         return Credential(given[0], text)
     return None
 
@@ -140,7 +135,7 @@ def read_notify(location: JsonLocation) -> tuple[Subscription, ...] | None:
     if not isinstance(location.value, list):
         location.error('expected an array such as [{"Webhook": "ops", "On": ["Failed"]}]')
         return None
-    subscriptions = read_array(location, _read_subscription) or ()
+    subscriptions = readers.read_array(location, _read_subscription) or ()
     if len({each.webhook for each in subscriptions}) < len(subscriptions):
         location.error("a webhook is given twice")
     if len(subscriptions) > MAX_WEBHOOKS:
@@ -152,7 +147,7 @@ def _read_subscription(location: JsonLocation) -> Subscription | None:
     name: object = location.value
     wanted: object = [NotifyOutcome.FAILED]
     if isinstance(location.value, JsonMembers):
-        members = JsonObject(location, _NOTIFY_KEYS).members
+        members = readers.JsonObject(location, _NOTIFY_KEYS).members
         name = members["Webhook"].value if "Webhook" in members else None
         wanted = members["On"].value if "On" in members and members["On"].value is not None else wanted
     elif isinstance(name, str) and ":" in name and "://" not in name:
@@ -161,7 +156,7 @@ def _read_subscription(location: JsonLocation) -> Subscription | None:
     if type(name) is not str or not re.fullmatch(_NAME, name):
         location.error(f"expected the name of one of the configuration's 'Webhooks', never a URL; {_NAME_RULE}")
     elif not isinstance(wanted, list) or not wanted or any(each not in _OUTCOMES for each in wanted):
-        location.error(f"expected a list of outcomes, each of them {alternatives(_OUTCOMES)}")
+        location.error(f"expected a list of outcomes, each of them {readers.alternatives(_OUTCOMES)}")
     else:
         return Subscription(name, tuple(outcome for outcome in NotifyOutcome if outcome in wanted))
     return None

@@ -13,15 +13,8 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.json import tree
 from slimjobs.core.json.characters import TYPOGRAPHIC_QUOTES, EncodingError, syntax_hint, to_utf8, visible
-from slimjobs.core.json.tree import (
-    JsonDocument,
-    JsonLocation,
-    JsonMembers,
-    JsonNumber,
-    JsonValue,
-    UnreadableJson,
-)
 
 MAX_CHARACTERS: Final = 4 * 1024 * 1024  # a ConfigMap holds 1 MiB
 MAX_DEPTH: Final = 64  # a pod template nests about fifteen deep
@@ -40,7 +33,7 @@ _FOUR_HEX: Final = re.compile(r"[0-9a-fA-F]{4}")
 
 _WORDS: Final = {"true": True, "false": False, "null": None}
 _ESCAPES: Final = {'"': '"', "\\": "\\", "/": "/", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
-_UNREADABLE: Final = UnreadableJson()
+_UNREADABLE: Final = tree.UnreadableJson()
 _IDENTIFIER: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _PLAIN_KEY: Final = r"(?:[A-Za-z0-9_-]{1,24}|[a-z0-9._-]{1,40})"  # a known key or a name, but hardly a secret
 _CREDENTIAL: Final = r"""(https?://|whsec_)[^\s"']+"""
@@ -66,7 +59,7 @@ class _Offsets(msgspec.Struct):
     children: Sequence[_Offsets] = ()
 
 
-class RelaxedDocument(JsonDocument):
+class RelaxedDocument(tree.JsonDocument):
     """A parsed text, or parsed bytes in UTF-8 or UTF-16, and its errors. The constructor never raises."""
 
     is_body = False
@@ -86,7 +79,7 @@ class RelaxedDocument(JsonDocument):
         self._reported: set[int] = set()
         self._newlines = [match.start() for match in re.finditer("\n", text)]
         self._offsets = _Offsets()
-        self._value: JsonValue = _UNREADABLE
+        self._value: tree.JsonValue = _UNREADABLE
         if error:
             self.report_at((), 0, error)
         elif len(text) > MAX_CHARACTERS:
@@ -97,26 +90,26 @@ class RelaxedDocument(JsonDocument):
             self._value = _Parser(text, self).parse(self._offsets)
 
     @property
-    def root(self) -> JsonLocation:
+    def root(self) -> tree.JsonLocation:
         """The top-level value. It is `UnreadableJson` if the parser had to stop."""
-        return JsonLocation(self, self._value)
+        return tree.JsonLocation(self, self._value)
 
-    def report(self, location: JsonLocation, message: str, *, at_key: bool = False) -> None:
+    def report(self, location: tree.JsonLocation, message: str, *, at_key: bool = False) -> None:
         offsets = self._offsets_of(location)
         if not (at_key and offsets.key in self._reported):
             self.report_at(location.path, offsets.key if at_key else offsets.value, message)
 
-    def report_mismatch(self, location: JsonLocation, expected: str) -> None:
+    def report_mismatch(self, location: tree.JsonLocation, expected: str) -> None:
         match location.value:
-            case UnreadableJson():
+            case tree.UnreadableJson():
                 return
-            case JsonNumber() as number:
+            case tree.JsonNumber() as number:
                 found = f"the number {shortened(number)}"
             case str() as text:
                 found = f'"{shortened(text)}"'
             case list():
                 found = "an array"
-            case JsonMembers():
+            case tree.JsonMembers():
                 found = "an object"
             case literal:
                 found = msgspec.json.encode(literal).decode()
@@ -138,7 +131,7 @@ class RelaxedDocument(JsonDocument):
         start = self._newlines[line - 1] + 1 if line else 0
         return line + 1, offset - start + 1
 
-    def _offsets_of(self, location: JsonLocation) -> _Offsets:
+    def _offsets_of(self, location: tree.JsonLocation) -> _Offsets:
         return self._offsets if location.parent is None else self._offsets_of(location.parent).children[location.index]
 
 
@@ -175,7 +168,7 @@ class _Parser:
         self.at = 0
         self.path: list[str | int] = []
 
-    def parse(self, offsets: _Offsets) -> JsonValue:
+    def parse(self, offsets: _Offsets) -> tree.JsonValue:
         try:
             self.at = 1 if self.text.startswith("\ufeff") else 0  # skips a byte order mark
             self.skip_space()
@@ -215,11 +208,11 @@ class _Parser:
         if self.text.startswith("/*", self.at):
             raise self.stop(self.at, "unterminated comment: expected '*/'")
 
-    def value(self, offsets: _Offsets) -> JsonValue:
+    def value(self, offsets: _Offsets) -> tree.JsonValue:
         offsets.value = self.at
         match self.peek():
             case "{":
-                return JsonMembers(self.members(self.at, self.enter(offsets)))
+                return tree.JsonMembers(self.members(self.at, self.enter(offsets)))
             case "[":
                 return list(self.items(self.at, self.enter(offsets)))
             case '"':
@@ -240,7 +233,7 @@ class _Parser:
         offsets.children = children
         return children
 
-    def items(self, opened: int, offsets: list[_Offsets]) -> Iterator[JsonValue]:
+    def items(self, opened: int, offsets: list[_Offsets]) -> Iterator[tree.JsonValue]:
         while self.peek() != "]":
             self.path.append(len(offsets))
             offsets.append(_Offsets())
@@ -249,7 +242,7 @@ class _Parser:
             self.comma("]", opened)
         self.at += 1
 
-    def members(self, opened: int, offsets: list[_Offsets]) -> Iterator[tuple[str, JsonValue]]:
+    def members(self, opened: int, offsets: list[_Offsets]) -> Iterator[tuple[str, tree.JsonValue]]:
         seen: dict[str, int] = {}
         while self.peek() != "}":
             at = self.at
@@ -282,7 +275,7 @@ class _Parser:
         """A string in single or typographic quotes at the current position."""
         return (_SINGLE_QUOTED if self.peek().isascii() else re.compile(_TYPOGRAPHIC)).match(self.text, self.at)
 
-    def member_value(self, offsets: _Offsets) -> JsonValue:
+    def member_value(self, offsets: _Offsets) -> tree.JsonValue:
         self.skip_space()
         if self.peek() == ":":
             self.at += 1
@@ -307,7 +300,7 @@ class _Parser:
         elif character != closing:
             self.report(self.at, f"expected ',' or '{closing}', found {self.found()}")
 
-    def word(self) -> JsonValue:
+    def word(self) -> tree.JsonValue:
         at = self.at
         if (quoted := self.wrongly_quoted()) is not None:
             single = "use double quotes for a string, not single ones"
@@ -322,11 +315,11 @@ class _Parser:
         if word in _WORDS:
             return _WORDS[word]
         if _NUMBER.fullmatch(word):
-            return JsonNumber(word)
+            return tree.JsonNumber(word)
         self.report(at, f"expected a value, found '{shortened(word)}'{_word_hint(word)}")
         return _UNREADABLE
 
-    def string(self) -> JsonValue:
+    def string(self) -> tree.JsonValue:
         simple = _PLAIN_STRING.match(self.text, self.at)
         if simple is not None:
             self.at = simple.end()

@@ -10,15 +10,9 @@ import re
 from contextlib import suppress
 from typing import Final, NoReturn
 
+from slimjobs.core.json import tree
 from slimjobs.core.json.characters import EncodingError, syntax_hint, to_utf8, visible
 from slimjobs.core.json.comments import without_comments, without_trailing_commas
-from slimjobs.core.json.tree import (
-    JsonDocument,
-    JsonLocation,
-    JsonMembers,
-    JsonNumber,
-    JsonValue,
-)
 
 # A value takes up to 100 bytes when parsed, and only two as text: a megabyte of zeros would become 50.
 MAX_VALUES: Final = 150_000
@@ -28,10 +22,10 @@ JOINED_LINES: Final = "a comment hides the rest of the line; curl -d joins the l
 _STRING: Final = re.compile(rb'"[^"]*"')
 _TYPE_NAMES: Final[dict[type, str]] = {
     bool: "a boolean",
-    JsonNumber: "a number",
+    tree.JsonNumber: "a number",
     str: "a string",
     list: "an array",
-    JsonMembers: "an object",
+    tree.JsonMembers: "an object",
 }
 
 
@@ -39,7 +33,7 @@ class JsonSyntaxError(ValueError):
     """The text is not JSON. The message says where and why."""
 
 
-class BodyDocument(JsonDocument):
+class BodyDocument(tree.JsonDocument):
     """The errors of a body, as pairs of JSON pointer and message. Those beyond `limit` are only counted."""
 
     is_body = True
@@ -49,17 +43,17 @@ class BodyDocument(JsonDocument):
         self.unlisted = 0
         self._limit = limit
 
-    def report(self, location: JsonLocation, message: str, *, at_key: bool = False) -> None:
+    def report(self, location: tree.JsonLocation, message: str, *, at_key: bool = False) -> None:
         if len(self.errors) < self._limit:
             self.errors.append(("".join(f"/{pointer_token(_encodable(str(step)))}" for step in location.path), message))
         else:
             self.unlisted += 1
 
-    def report_mismatch(self, location: JsonLocation, expected: str) -> None:
+    def report_mismatch(self, location: tree.JsonLocation, expected: str) -> None:
         self.report(location, f"must be {expected}, not {type_name(location.value)}")
 
 
-def parse_body(body: bytes) -> JsonValue:
+def parse_body(body: bytes) -> tree.JsonValue:
     """Parse a body. Raises JsonSyntaxError."""
     body = utf8_body(body)
     with suppress(json.JSONDecodeError):
@@ -79,7 +73,7 @@ def utf8_body(body: bytes) -> bytes:
         raise JsonSyntaxError(str(error)) from None
 
 
-def _parse_strictly(body: bytes) -> JsonValue:
+def _parse_strictly(body: bytes) -> tree.JsonValue:
     try:
         text = body.decode()
     except UnicodeDecodeError as error:
@@ -87,7 +81,7 @@ def _parse_strictly(body: bytes) -> JsonValue:
     if body.count(b",") >= MAX_VALUES and _count_separators(body) >= MAX_VALUES:
         raise JsonSyntaxError(f"it has more than {MAX_VALUES} values")
     try:
-        value: JsonValue = _DECODER.decode(text)
+        value: tree.JsonValue = _DECODER.decode(text)
     except RecursionError:
         raise JsonSyntaxError("nested too deeply") from None
     return value
@@ -121,7 +115,7 @@ def pointer_token(key: str) -> str:
     return key.replace("~", "~0").replace("/", "~1")
 
 
-def type_name(value: JsonValue) -> str:
+def type_name(value: tree.JsonValue) -> str:
     """The type of a value, for messages."""
     return _TYPE_NAMES.get(type(value), "null")
 
@@ -137,5 +131,8 @@ def _reject_constant(text: str) -> NoReturn:
 
 
 _DECODER: Final = json.JSONDecoder(
-    object_pairs_hook=JsonMembers, parse_int=JsonNumber, parse_float=JsonNumber, parse_constant=_reject_constant
+    object_pairs_hook=tree.JsonMembers,
+    parse_int=tree.JsonNumber,
+    parse_float=tree.JsonNumber,
+    parse_constant=_reject_constant,
 )

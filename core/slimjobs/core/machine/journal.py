@@ -17,17 +17,9 @@ from collections.abc import Sequence
 import msgspec
 
 from slimjobs.core.machine.disk_gauge import DiskGauge
+from slimjobs.eventlog.events import cluster
 from slimjobs.eventlog.events.actors import Actor, RecordActors
 from slimjobs.eventlog.events.archives import ArchiveAdvanced
-from slimjobs.eventlog.events.cluster import (
-    Checkpoint,
-    CheckpointAgreed,
-    ClockReset,
-    ClusterFounded,
-    LevelRaised,
-    MemberDropped,
-    MemberNamed,
-)
 from slimjobs.eventlog.events.levels import blocking, needs_level, without_optional
 from slimjobs.eventlog.events.record import Event, Record, decode_record, encode_record
 from slimjobs.eventlog.events.retention import HistoryDropped
@@ -38,7 +30,7 @@ from slimjobs.eventlog.storage.batch import footprint
 from slimjobs.projections.fold import apply, apply_events, begin_record, end_record
 from slimjobs.projections.state import State
 
-MEMBER_EVENTS = frozenset({ClusterFounded, MemberNamed, MemberDropped})
+MEMBER_EVENTS = frozenset({cluster.ClusterFounded, cluster.MemberNamed, cluster.MemberDropped})
 
 MAX_SHARED_RECORD_BYTES = 64 << 10
 """The greatest size of a record that decisions share."""
@@ -181,11 +173,11 @@ class Journal:
         if not events:
             return None
         level = self.state.level
-        if type(events[0]) is ClusterFounded:  # the founding record may use the level that it sets
-            level = max((event.level for event in events if type(event) is LevelRaised), default=level)
+        if type(events[0]) is cluster.ClusterFounded:  # the founding record may use the level that it sets
+            level = max((event.level for event in events if type(event) is cluster.LevelRaised), default=level)
         missing = blocking(events, level)
         assert not missing, needs_level(missing, level)
-        at = events[0].to_ms if type(events[0]) is ClockReset else max(self.state.at, wall_ms)
+        at = events[0].to_ms if type(events[0]) is cluster.ClockReset else max(self.state.at, wall_ms)
         decided = without_optional(Record(at, cause, tuple(events), actors), level)
         events = decided.events
         payload = encode_record(decided)
@@ -260,7 +252,7 @@ class Journal:
             self._count(applied.record, entry.payload)
             self.disk.add_state_growth(len(entry.payload), len(applied.record.events))
         if self.committed_level < self.state.level:
-            raised = (event.level for event in applied.record.events if type(event) is LevelRaised)
+            raised = (event.level for event in applied.record.events if type(event) is cluster.LevelRaised)
             self.committed_level = max(raised, default=self.committed_level)
         return None if _is_enqueue_only(applied.record.events) else applied
 
@@ -276,10 +268,10 @@ class Journal:
             return
         self.entries_since_checkpoint += 1
         self.bytes_since_checkpoint += len(payload)
-        if kind is Checkpoint:
+        if kind is cluster.Checkpoint:
             self.entries_since_checkpoint = self.bytes_since_checkpoint = 0
             self.checkpoints_needed, self.step_start_ms = max(0, self.checkpoints_needed - 1), record.at
-        elif kind is not CheckpointAgreed:
+        elif kind is not cluster.CheckpointAgreed:
             if not self.checkpoints_needed:
                 self.step_start_ms = record.at
             self.checkpoints_needed = TIMED_CHECKPOINTS

@@ -17,13 +17,7 @@ from slimjobs.core.machine.outputs import Stop, StopReason
 from slimjobs.eventlog.events.record import UnreadableRecord, runs_of
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import Entry, EntryKind, Index, NodeId, Ready, Role, Term
-from slimjobs.eventlog.storage.requests import (
-    Load,
-    LoadState,
-    Persist,
-    StateLoaded,
-    Ticket,
-)
+from slimjobs.eventlog.storage import requests
 from slimjobs.projections.runs.desired import desired_of
 from slimjobs.projections.snapshot import restore
 
@@ -80,7 +74,7 @@ class RaftDriver:
         # The disk reads faster than this node applies. Without this backpressure, the whole log might be in memory.
         if self._to_load is not None and not self.backlog:
             max_bytes = TIGHT_LOAD_BYTES if self._parts.memory.is_tight else LOAD_BYTES
-            self._outbox.outputs.append(Load(*self._to_load, max_bytes))
+            self._outbox.outputs.append(requests.Load(*self._to_load, max_bytes))
             self._to_load = None
         self._parts.dispatcher.release_due()
 
@@ -101,8 +95,12 @@ class RaftDriver:
     def _process(self, ready: Ready, now: Now) -> None:
         parts = self._parts
         if ready.needs_disk:
-            persist = Persist(
-                Ticket(ready.ticket), ready.entries, ready.hard_state, ready.truncate_after, ready.restart_after
+            persist = requests.Persist(
+                requests.Ticket(ready.ticket),
+                ready.entries,
+                ready.hard_state,
+                ready.truncate_after,
+                ready.restart_after,
             )
             parts.disk.on_write_requested(persist)
             self._outbox.outputs.append(persist)
@@ -163,9 +161,9 @@ class RaftDriver:
         self.backlog.clear()
         self._parts.checkpoints.reset()
         self._journal.release_state()
-        self._outbox.outputs.append(LoadState())
+        self._outbox.outputs.append(requests.LoadState())
 
-    def on_state_loaded(self, loaded: StateLoaded, _: Now) -> None:
+    def on_state_loaded(self, loaded: requests.StateLoaded, _: Now) -> None:
         """Restore the state. Of several outstanding loads only the last counts, since it has the newest snapshot."""
         self.pending_loads -= 1
         if self.pending_loads:

@@ -20,40 +20,11 @@ import trio
 
 from slimjobs.core.decide.commands import Command
 from slimjobs.core.decide.errors import EventsGone, NoLeader, Refusal
+from slimjobs.core.machine import inputs as machine_inputs
+from slimjobs.core.machine import outputs
 from slimjobs.core.machine.cluster.messages import BackfillMessage, BackfillRequest, BackfillResponse, PeerMessage
 from slimjobs.core.machine.cluster.status import RaftStatus
-from slimjobs.core.machine.inputs import (
-    Abandoned,
-    CommandRequest,
-    DeliveryEnded,
-    HandOver,
-    HistoryReport,
-    Input,
-    MemoryMeasured,
-    PeersExpected,
-    ProblemSource,
-    ProblemsReported,
-    QueryRequest,
-    Started,
-    Tick,
-    Token,
-    WebhooksLoaded,
-)
 from slimjobs.core.machine.machine import Machine
-from slimjobs.core.machine.outputs import (
-    LogMessage,
-    Observe,
-    Output,
-    Response,
-    SaveSnapshot,
-    Send,
-    StartDelivery,
-    StartEffect,
-    StartScaling,
-    Stop,
-    StopReason,
-    WakeAt,
-)
 from slimjobs.core.machine.requests.queries import ListRuns, Query
 from slimjobs.core.node.clock import Clock
 from slimjobs.core.node.event_feed.cursor import Cursor, EventPage, EventQuery
@@ -122,16 +93,16 @@ class VersionTooOld(NodeStopped):
 
 
 _STOPS = {
-    StopReason.STATE_DIVERGED: (
+    outputs.StopReason.STATE_DIVERGED: (
         StateDiverged,
         "rename this node's directory and start it again: the others send their state",
     ),
-    StopReason.TOO_OLD: (VersionTooOld, "start a newer version"),
+    outputs.StopReason.TOO_OLD: (VersionTooOld, "start a newer version"),
 }
 
 
-async def _without_webhooks(started: StartDelivery) -> DeliveryEnded:
-    return DeliveryEnded(started.webhook, started.id, "the leader has no webhooks")
+async def _without_webhooks(started: outputs.StartDelivery) -> machine_inputs.DeliveryEnded:
+    return machine_inputs.DeliveryEnded(started.webhook, started.id, "the leader has no webhooks")
 
 
 class Node:
@@ -155,31 +126,33 @@ class Node:
         self._start_disk = start_disk
         self._orchestrator = orchestrator
         self._clock = clock
-        self._inbox: list[Input] = [Started()]
+        self._inbox: list[machine_inputs.Input] = [machine_inputs.Started()]
         self._parked: trio.lowlevel.Task | None = None
         self._turn_waiters = trio.lowlevel.ParkingLot()
         self._tasks = OrchestratorTasks(orchestrator, discovery, self._post, self._turn_waiters)
         self._wake_at = math.inf
         self._timer_scope = trio.CancelScope()
         self._last_token = 0
-        self._callers: dict[Token, trio.lowlevel.Task] = {}
+        self._callers: dict[machine_inputs.Token, trio.lowlevel.Task] = {}
         self._failure: BaseException | None = None
         self._feed: EventFeed | None = None
         self.post: Callable[[Sequence[PeerMessage]], None] = lambda _: None
         self.on_backfill: Callable[[BackfillMessage], None] = lambda _: None
         self.history: HistoryService = NoHistory()
-        self.send_notification: Callable[[StartDelivery], Awaitable[DeliveryEnded]] = _without_webhooks
+        self.send_notification: Callable[[outputs.StartDelivery], Awaitable[machine_inputs.DeliveryEnded]] = (
+            _without_webhooks
+        )
 
     # Service --------------------------------------------------------------------------------------------------------
 
     async def command(self, command: Command, actor: Actor | None = None) -> Reply:
         """See `NodeService`."""
         cause = causes.INTERNAL if getattr(command, "internal", True) else causes.EXTERNAL
-        return await self._request(lambda token: CommandRequest(token, command, cause, actor))
+        return await self._request(lambda token: machine_inputs.CommandRequest(token, command, cause, actor))
 
     async def query(self, query: Query, stale: bool = False) -> Reply:
         """See `NodeService`."""
-        return await self._request(lambda token: QueryRequest(token, query, stale))
+        return await self._request(lambda token: machine_inputs.QueryRequest(token, query, stale))
 
     def output(
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
@@ -243,30 +216,33 @@ class Node:
         """The current problems, as `/jobs/status` of this node lists them."""
         return self._machine.problems(self._clock.now())
 
-    def report_problems(self, source: ProblemSource, problems: tuple[str, ...]) -> None:
+    def report_problems(self, source: machine_inputs.ProblemSource, problems: tuple[str, ...]) -> None:
         """Replace the problems that the status lists for this part of the node."""
-        self._post(ProblemsReported(source, problems))
+        self._post(machine_inputs.ProblemsReported(source, problems))
 
-    def report_history(self, report: HistoryReport) -> None:
+    def report_history(self, report: machine_inputs.HistoryReport) -> None:
         """Report the condition of this node's history store. Queries and the leader's view of the cluster show it."""
         self._post(report)
 
-    def report_webhooks(self, loaded: WebhooksLoaded) -> None:
+    def report_webhooks(self, loaded: machine_inputs.WebhooksLoaded) -> None:
         """Report which webhooks this node has, and what is wrong with them. Queries show it."""
         self._post(loaded)
 
-    async def _request(self, make_request: Callable[[Token], CommandRequest | QueryRequest]) -> Reply:
+    async def _request(
+        self,
+        make_request: Callable[[machine_inputs.Token], machine_inputs.CommandRequest | machine_inputs.QueryRequest],
+    ) -> Reply:
         self._last_token += 1
-        token = Token(self._last_token)
+        token = machine_inputs.Token(self._last_token)
         self._callers[token] = trio.lowlevel.current_task()
         self._post(make_request(token))
 
         def abandon(_: Callable[[], None]) -> trio.lowlevel.Abort:
             del self._callers[token]
-            self._post(Abandoned(token))
+            self._post(machine_inputs.Abandoned(token))
             return trio.lowlevel.Abort.SUCCEEDED
 
-        response: Response = await trio.lowlevel.wait_task_rescheduled(abandon)
+        response: outputs.Response = await trio.lowlevel.wait_task_rescheduled(abandon)
         return Reply(response.index, response.value)
 
     # Peers ----------------------------------------------------------------------------------------------------------
@@ -287,7 +263,7 @@ class Node:
 
     def expect(self, peers: dict[str, str]) -> None:
         """Set which nodes there should be from now on, including this one: their addresses by name."""
-        self._post(PeersExpected(peers))
+        self._post(machine_inputs.PeersExpected(peers))
 
     def deliver(self, messages: Sequence[PeerMessage | PeerConnected | PeerDisconnected]) -> None:
         """Take input from peers. The machine handles it in its next turn."""
@@ -296,7 +272,7 @@ class Node:
 
     async def hand_over(self, seconds: float) -> None:
         """Transfer leadership, if this node leads and a peer can take over. Gives up after `seconds`."""
-        self._post(HandOver())
+        self._post(machine_inputs.HandOver())
         with trio.move_on_after(seconds):
             while self._machine.can_hand_over:
                 await self._turn_waiters.park()
@@ -319,14 +295,16 @@ class Node:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._run_timer)
             if self._memory is not None:
-                nursery.start_soon(self._memory.watch, lambda: self._post(Tick()))
+                nursery.start_soon(self._memory.watch, lambda: self._post(machine_inputs.Tick()))
             task_status.started()
             while True:
                 await self._wait_for_input()
                 if self._failure is not None:
                     raise self._failure
                 if self._memory is not None:
-                    self._inbox.append(MemoryMeasured(self._memory.free(), self._memory.refuses_requests))
+                    self._inbox.append(
+                        machine_inputs.MemoryMeasured(self._memory.free(), self._memory.refuses_requests)
+                    )
                 inputs, self._inbox = self._inbox, []
                 for each in self._machine.handle(inputs, self._clock.now()):
                     self._dispatch(each, disk, nursery)
@@ -370,7 +348,7 @@ class Node:
             trio.lowlevel.reschedule(self._parked)
             self._parked = None
 
-    def _post(self, item: Input) -> None:
+    def _post(self, item: machine_inputs.Input) -> None:
         self._inbox.append(item)
         self._wake()
 
@@ -379,7 +357,7 @@ class Node:
             with trio.CancelScope(deadline=self._wake_at) as self._timer_scope:
                 await trio.sleep_forever()
             if trio.current_time() >= self._wake_at:
-                self._post(Tick())
+                self._post(machine_inputs.Tick())
                 await self._turn_waiters.park()
 
     def _set_timer(self, monotonic_ns: int | None) -> None:
@@ -388,41 +366,41 @@ class Node:
             self._timer_scope.deadline = self._wake_at
 
     # Ordered by frequency: a case that does not match costs more than most of what is done here.
-    def _dispatch(self, output: Output, disk: NodeDisk, nursery: trio.Nursery) -> None:
+    def _dispatch(self, output: outputs.Output, disk: NodeDisk, nursery: trio.Nursery) -> None:
         match output:
-            case Response():
+            case outputs.Response():
                 task = self._callers.pop(output.token, None)
                 if task is not None:
                     trio.lowlevel.reschedule(task, outcome.Value(output))
-            case WakeAt():
+            case outputs.WakeAt():
                 self._set_timer(output.monotonic_ns)
-            case Send():
+            case outputs.Send():
                 self.post(output.messages)
             case Persist():
                 disk.submit(output)
-            case StartEffect():
+            case outputs.StartEffect():
                 nursery.start_soon(self._tasks.carry_out, output)
             case ReadOutput():
                 nursery.start_soon(self._tasks.read_output, output)
-            case StartScaling():
+            case outputs.StartScaling():
                 nursery.start_soon(self._tasks.scale, output)
-            case StartDelivery():
+            case outputs.StartDelivery():
                 nursery.start_soon(self._notify, output)
-            case Observe(watch):
+            case outputs.Observe(watch):
                 self._tasks.watch(watch, nursery)
-            case SaveSnapshot():
+            case outputs.SaveSnapshot():
                 self._save_snapshot(output, disk)
             case BackfillRequest() | BackfillResponse():
                 self.on_backfill(output)
-            case LogMessage(text, fields, warning):
+            case outputs.LogMessage(text, fields, warning):
                 (_log.warning if warning else _log.info)(text, **fields)
-            case Stop(reason, detail):
+            case outputs.Stop(reason, detail):
                 error, remedy = _STOPS[reason]
                 self._fail(error(f"{reason.value}: {detail}. No data is lost; {remedy}"))
             case _:
                 disk.submit(output)
 
-    async def _notify(self, started: StartDelivery) -> None:
+    async def _notify(self, started: outputs.StartDelivery) -> None:
         self._post(await self.send_notification(started))
 
     # The disk -------------------------------------------------------------------------------------------------------
@@ -434,7 +412,7 @@ class Node:
             self._inbox += result
             self._wake()
 
-    def _save_snapshot(self, saved: SaveSnapshot, disk: NodeDisk) -> None:
+    def _save_snapshot(self, saved: outputs.SaveSnapshot, disk: NodeDisk) -> None:
         file = disk.snapshot_writer(saved.header)
         for frame in saved.frames:
             file.write(frame)

@@ -20,16 +20,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.ports import (
-    Accepted,
-    Missing,
-    ObservedService,
-    Outcome,
-    Rejected,
-    Scale,
-    Scaling,
-    Unavailable,
-)
+from slimjobs.core import ports
 from slimjobs.core.supervisor.service_cache import ServiceCache
 from slimjobs.core.supervisor.supervisor import FAILURES_TO_REPORT, INITIAL_RETRY_SECONDS, MAX_RETRY_SECONDS
 
@@ -108,7 +99,9 @@ class Autoscaler:
                 self._progress.setdefault(name, _Progress(now_ns, 0)).may_have_woken = False
 
     @staticmethod
-    def _is_released(service: ObservedService | None, progress: _Progress | None, needed: bool, now_ns: int) -> bool:
+    def _is_released(
+        service: ports.ObservedService | None, progress: _Progress | None, needed: bool, now_ns: int
+    ) -> bool:
         if service is None or service.scaling is None:
             return service is None or not service.replicas  # a wrong annotation may be corrected
         if progress is None or progress.in_flight is not None or (needed and not service.replicas):
@@ -120,7 +113,7 @@ class Autoscaler:
 
     def due(
         self, cache: ServiceCache, needed: Collection[str], named: Collection[str], now_ns: int, may_wake: bool = True
-    ) -> Iterator[tuple[int, Scale]]:
+    ) -> Iterator[tuple[int, ports.Scale]]:
         """The requests to make now, each with its number.
 
         `needed` are the services that runs need now, and `named` those that any definition depends on.
@@ -153,30 +146,30 @@ class Autoscaler:
                 number, self._next_number = self._next_number, self._next_number + 1
                 self._in_flight[number] = name, service.version, not service.replicas
                 progress.in_flight, progress.scaled_down = number, "" if replicas else service.version
-                yield number, Scale(name, service.version, replicas)
+                yield number, ports.Scale(name, service.version, replicas)
 
     def _is_ours(self, name: str) -> bool:
         return self._owns_services or name in self.woken
 
-    def ended(self, number: int, outcome: Outcome, now_ns: int) -> None:
+    def ended(self, number: int, outcome: ports.Outcome, now_ns: int) -> None:
         """Handle the outcome of a request."""
         name, version, is_wake = self._in_flight.pop(number, ("", "", False))
         progress = self._progress.get(name)
         if progress is None or progress.in_flight != number:
             return
         progress.in_flight = None
-        if isinstance(outcome, Accepted):
+        if isinstance(outcome, ports.Accepted):
             progress.may_have_woken = is_wake
-        elif isinstance(outcome, Unavailable):  # it may have taken effect
+        elif isinstance(outcome, ports.Unavailable):  # it may have taken effect
             progress.may_have_woken |= is_wake
         match outcome:
-            case Unavailable(detail) | Rejected(detail):
+            case ports.Unavailable(detail) | ports.Rejected(detail):
                 progress.retry_ns, progress.error = now_ns + _backoff_ns(progress.failures), detail
                 progress.failures += 1
                 progress.scaled_down = ""
-            case Accepted() | Missing():
+            case ports.Accepted() | ports.Missing():
                 progress.handled_version, progress.failures, progress.error = version, 0, ""
-                if outcome == Accepted() and progress.scaled_down != version:
+                if outcome == ports.Accepted() and progress.scaled_down != version:
                     progress.retry_ns = now_ns + _backoff_ns(progress.scaled_up)
                     progress.scaled_up += 1
 
@@ -199,7 +192,7 @@ class Autoscaler:
                 yield max(progress.retry_ns, progress.needed_ns + service.scaling.sleep_after_seconds * SECOND_NS)
 
 
-def _may_be_scaled(service: ObservedService | None) -> bool:
+def _may_be_scaled(service: ports.ObservedService | None) -> bool:
     return service is not None and service.scaling is not None
 
 
@@ -208,7 +201,7 @@ def _backoff_ns(times: int) -> int:
     return min(INITIAL_RETRY_SECONDS << min(times, 10), MAX_RETRY_SECONDS) * SECOND_NS
 
 
-def _desired_replicas(service: ObservedService, scaling: Scaling, needed: bool, idle_ns: int) -> int | None:
+def _desired_replicas(service: ports.ObservedService, scaling: ports.Scaling, needed: bool, idle_ns: int) -> int | None:
     """The number of replicas to request; None if nothing needs to change."""
     if needed:
         return max(scaling.replicas_at_start, scaling.replicas_min, 1) if service.replicas == 0 else None

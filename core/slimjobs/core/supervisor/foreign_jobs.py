@@ -17,18 +17,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.ports import (
-    Accepted,
-    Changed,
-    Expire,
-    Listed,
-    Missing,
-    Observation,
-    ObservedJob,
-    Outcome,
-    Phase,
-    Vanished,
-)
+from slimjobs.core import ports
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.eventlog.events.runs import job_object_name
 
@@ -44,9 +33,9 @@ MAX_LISTED_CLUSTERS: Final = 5
 SCAN_INTERVAL_NS: Final = 60_000_000_000
 EXPIRIES_PER_SCAN: Final = 100
 
-_FINAL: Final = frozenset({Phase.SUCCEEDED, Phase.FAILED})
+_FINAL: Final = frozenset({ports.Phase.SUCCEEDED, ports.Phase.FAILED})
 
-_HOLD_NO_SLOT: Final = _FINAL | {Phase.SUSPENDED, Phase.WAITING_FOR_IMAGE}
+_HOLD_NO_SLOT: Final = _FINAL | {ports.Phase.SUSPENDED, ports.Phase.WAITING_FOR_IMAGE}
 """A predecessor's Job in these phases holds no slot. Only its own cluster would release it or give up on its image, so
 it could otherwise block a queue for ever.
 """
@@ -62,28 +51,28 @@ class ForeignJobs:
         self.installation = installation
         self.running: Counter[str] = Counter()
         self.next_scan_ns: int | None = None
-        self._by_uid: dict[str, ObservedJob] = {}
+        self._by_uid: dict[str, ports.ObservedJob] = {}
         self._counts: dict[tuple[bool, str], tuple[int, int]] = {}
         self._clusters: tuple[ForeignCluster, ...] | None = ()
         self._to_expire: deque[str] = deque()
         self._has_more = False
 
-    def observe(self, cluster: str, observation: Observation) -> None:
+    def observe(self, cluster: str, observation: ports.Observation) -> None:
         """Apply an observation. `cluster` is this cluster's id. While the watch is down, the last view stays."""
         if self.installation is None:
             return
         match observation:
-            case Listed(jobs):
+            case ports.Listed(jobs):
                 self._by_uid, self._counts, self._clusters = {}, {}, None
                 self.running.clear()
                 for job in jobs:
                     self._put(cluster, job)
-            case Changed(job):
+            case ports.Changed(job):
                 self._put(cluster, job)
-            case Vanished(job):
+            case ports.Vanished(job):
                 self._remove(job.uid)
 
-    def _put(self, cluster: str, job: ObservedJob) -> None:
+    def _put(self, cluster: str, job: ports.ObservedJob) -> None:
         self._remove(job.uid)
         if job.cluster != cluster and job.installation in ("", self.installation):
             self._by_uid[job.uid] = job
@@ -95,7 +84,7 @@ class ForeignJobs:
         if (job := self._by_uid.pop(uid, None)) is not None:
             self._count(job, -1)
 
-    def _count(self, job: ObservedJob, step: int) -> None:
+    def _count(self, job: ports.ObservedJob, step: int) -> None:
         key, runs = (bool(job.installation), job.cluster), job.phase not in _HOLD_NO_SLOT
         jobs, running = self._counts.pop(key, (0, 0))
         if jobs + step:
@@ -126,7 +115,7 @@ class ForeignJobs:
             rows[MAX_LISTED_CLUSTERS:] = [total]
         return rows
 
-    def next_expiry(self, now_ns: int, now_ms: int) -> Expire | None:
+    def next_expiry(self, now_ns: int, now_ms: int) -> ports.Expire | None:
         """The next TTL to set. Report its outcome to `expiry_ended` before the next call."""
         while True:
             is_due = self.next_scan_ns is not None and self.next_scan_ns <= now_ns
@@ -136,7 +125,7 @@ class ForeignJobs:
                 return None
             job = self._by_uid.get(self._to_expire.popleft())
             if job is not None and _end_without_ttl(job) is not None:
-                return Expire(job.run, job.name, job.uid, ABANDONED_TTL_SECONDS)
+                return ports.Expire(job.run, job.name, job.uid, ABANDONED_TTL_SECONDS)
 
     def _scan(self, now_ns: int, now_ms: int) -> None:
         before_ms = now_ms - ABANDONED_AFTER_SECONDS * 1000
@@ -147,10 +136,10 @@ class ForeignJobs:
         any_left = any(_end_without_ttl(job) is not None for job in self._by_uid.values())
         self.next_scan_ns = now_ns + SCAN_INTERVAL_NS if any_left else None
 
-    def expiry_ended(self, effect: Expire, outcome: Outcome) -> None:
+    def expiry_ended(self, effect: ports.Expire, outcome: ports.Outcome) -> None:
         """Handle the outcome of an expiry. One that failed is tried again after the others, in a later scan."""
         job = self._by_uid.pop(effect.uid, None)
-        if not isinstance(outcome, Accepted | Missing):
+        if not isinstance(outcome, ports.Accepted | ports.Missing):
             self._has_more = False
         elif job is not None and job.ttl_seconds is None:
             job = msgspec.structs.replace(job, ttl_seconds=effect.ttl_seconds)
@@ -158,7 +147,7 @@ class ForeignJobs:
             self._by_uid[job.uid] = job
 
 
-def _end_without_ttl(job: ObservedJob) -> int | None:
+def _end_without_ttl(job: ports.ObservedJob) -> int | None:
     """The end time of a predecessor's Job that has finished and has no TTL. None for any other Job."""
     if not job.installation or job.phase not in _FINAL or job.ending or job.ttl_seconds is not None:
         return None

@@ -5,14 +5,7 @@ While the watch is down, the cache keeps its last contents.
 
 from __future__ import annotations
 
-from slimjobs.core.ports import (
-    DiscoveryEvent,
-    DiscoveryUnavailable,
-    ObservedService,
-    ServiceChanged,
-    ServicesListed,
-    ServiceVanished,
-)
+from slimjobs.core import ports
 
 NOT_FOUND = "it does not exist"
 
@@ -23,19 +16,19 @@ class ServiceCache:
     def __init__(self) -> None:
         self.listed = False
         self.watch_error = ""
-        self.services: dict[str, ObservedService] = {}
+        self.services: dict[str, ports.ObservedService] = {}
 
-    def observe(self, event: DiscoveryEvent) -> None:
+    def observe(self, event: ports.DiscoveryEvent) -> None:
         """Apply an event of the watch."""
         match event:
-            case ServicesListed(services):
+            case ports.ServicesListed(services):
                 self.services = {service.name: service for service in services}
                 self.listed, self.watch_error = True, ""
-            case ServiceChanged(service):
+            case ports.ServiceChanged(service):
                 self.services[service.name] = service
-            case ServiceVanished(name):
+            case ports.ServiceVanished(name):
                 self.services.pop(name, None)
-            case DiscoveryUnavailable("services", detail):
+            case ports.DiscoveryUnavailable("services", detail):
                 self.watch_error = detail
 
     def readiness(self, name: str) -> tuple[bool, str]:

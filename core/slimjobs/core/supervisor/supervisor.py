@@ -13,29 +13,8 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core import ports
 from slimjobs.core.decide.runs.observation import ObjectState
-from slimjobs.core.ports import (
-    Accepted,
-    AlreadyExists,
-    Create,
-    Created,
-    Delete,
-    Effect,
-    Expire,
-    GiveUp,
-    Job,
-    Listed,
-    Missing,
-    Observation,
-    ObservedJob,
-    Outcome,
-    Phase,
-    Rejected,
-    Release,
-    Stop,
-    StopSidecars,
-    Unavailable,
-)
 from slimjobs.core.supervisor.expiries import ExpiryQueue
 from slimjobs.core.supervisor.foreign_jobs import ForeignJobs
 from slimjobs.core.supervisor.job_cache import JobCache
@@ -66,12 +45,12 @@ FAILURES_TO_REPORT = 3
 """An effect that has failed so often in a row, which takes three seconds, is a problem of the service."""
 
 _STEPS: Final = {
-    Create: Step.CREATE,
-    Release: Step.RELEASE,
-    GiveUp: Step.GIVE_UP,
-    Stop: Step.STOP,
-    Expire: Step.EXPIRE,
-    Delete: Step.DELETE,
+    ports.Create: Step.CREATE,
+    ports.Release: Step.RELEASE,
+    ports.GiveUp: Step.GIVE_UP,
+    ports.Stop: Step.STOP,
+    ports.Expire: Step.EXPIRE,
+    ports.Delete: Step.DELETE,
 }
 
 
@@ -95,7 +74,7 @@ _NO_PROGRESS = EffectProgress()
 class RunLookup(msgspec.Struct, frozen=True):
     """Lookups in the state. Each returns None if the run is no longer in the phase that needs it."""
 
-    job: Callable[[RunId], Job | None]
+    job: Callable[[RunId], ports.Job | None]
     ttl_seconds: Callable[[RunId], int | None]
     object_name: Callable[[RunId], str | None]
 
@@ -116,11 +95,11 @@ class Supervisor:
         self.foreign = ForeignJobs(installation)
         self.output_reads = OutputReads()
         self.held_back: Mapping[RunId, Why] = {}
-        self._foreign_expiry: tuple[int, Expire] | None = None
+        self._foreign_expiry: tuple[int, ports.Expire] | None = None
         self._progress: dict[RunId, EffectProgress] = {}
         self._expiring: dict[RunId, str] = {}
         self._expiries = ExpiryQueue()
-        self._effects: dict[int, tuple[RunId, Effect]] = {}
+        self._effects: dict[int, tuple[RunId, ports.Effect]] = {}
         self._next_effect = self._first_of_term = 1
         self._dirty: dict[RunId, None] = dict.fromkeys(desired.runs)
         self._awaiting_capacity: dict[RunId, None] = {}
@@ -140,12 +119,12 @@ class Supervisor:
             self.output_reads.finish(kept.run, kept.attempt)
             self._dirty[kept.run] = None
 
-    def observe(self, cluster: str, observation: Observation) -> None:
+    def observe(self, cluster: str, observation: ports.Observation) -> None:
         """Apply an observation to the caches."""
         self.foreign.observe(cluster, observation)
         for run in self.cache.observe(cluster, observation, self._bound):
             self._dirty[run] = None
-        if isinstance(observation, Listed):
+        if isinstance(observation, ports.Listed):
             # An object may have been created and deleted before the list was made, and no event will report that. So
             # repeat its effect: the response shows whether it exists.
             for run in self.cache.unlisted:
@@ -156,7 +135,7 @@ class Supervisor:
     def _bound(self) -> set[RunId]:
         return {run for run, desired in self.desired.runs.items() if desired.uid}
 
-    def ended(self, effect_id: int, outcome: Outcome, now_ns: int, now_ms: int) -> None:
+    def ended(self, effect_id: int, outcome: ports.Outcome, now_ns: int, now_ms: int) -> None:
         """Handle the outcome of an effect. One that this process did not start is ignored."""
         if self._foreign_expiry is not None and self._foreign_expiry[0] == effect_id:
             self.foreign.expiry_ended(self._foreign_expiry[1], outcome)
@@ -174,43 +153,45 @@ class Supervisor:
             self._schedule_retry(run, failure, now_ns, now_ms)
             return
         match outcome:
-            case Rejected(detail):
+            case ports.Rejected(detail):
                 progress.rejected = detail
-            case Created(job) | AlreadyExists(job):
+            case ports.Created(job) | ports.AlreadyExists(job):
                 self.cache.on_response(job)
-            case Missing():
+            case ports.Missing():
                 if self._targets_cached_object(run, effect):
                     self.cache.on_missing(run)
-            case Accepted() if isinstance(effect, Expire):
+            case ports.Accepted() if isinstance(effect, ports.Expire):
                 self._expiring[run] = effect.uid
                 del self._progress[run]
-            case Accepted() if isinstance(effect, StopSidecars):  # each attempt needs it, so only observations count
+            case ports.Accepted() if isinstance(
+                effect, ports.StopSidecars
+            ):  # each attempt needs it, so only observations count
                 self._pause(run, SIDECAR_CHECK_SECONDS, now_ns)
-            case Accepted():
+            case ports.Accepted():
                 progress.accepted = _STEPS[type(effect)]
-                progress.accepted_uid = "" if isinstance(effect, Create) else effect.uid
+                progress.accepted_uid = "" if isinstance(effect, ports.Create) else effect.uid
         progress.failures, progress.error, progress.error_since_ms = 0, "", -1
         self._failing.pop(run, None)
 
-    def _failure(self, effect: Effect, outcome: Outcome) -> Unavailable | None:
+    def _failure(self, effect: ports.Effect, outcome: ports.Outcome) -> ports.Unavailable | None:
         """Why an effect must be tried again; None if its outcome is final."""
         match outcome:
-            case Unavailable():
+            case ports.Unavailable():
                 return outcome
-            case Rejected(detail) if not isinstance(effect, Create):
-                return Unavailable(detail)
-            case AlreadyExists(job) if not _is_ours(job, effect):
-                return Unavailable(f"'{job.name}' already exists and belongs to somebody else")
-            case AlreadyExists(job) if self.cache.has_another(job):
-                return Unavailable(f"it is not clear whose object '{job.name}' is")
+            case ports.Rejected(detail) if not isinstance(effect, ports.Create):
+                return ports.Unavailable(detail)
+            case ports.AlreadyExists(job) if not _is_ours(job, effect):
+                return ports.Unavailable(f"'{job.name}' already exists and belongs to somebody else")
+            case ports.AlreadyExists(job) if self.cache.has_another(job):
+                return ports.Unavailable(f"it is not clear whose object '{job.name}' is")
         return None
 
     # Another object may have the same name, and a `Missing` for the effect's uid does not apply to that one.
-    def _targets_cached_object(self, run: RunId, effect: Effect) -> bool:
+    def _targets_cached_object(self, run: RunId, effect: ports.Effect) -> bool:
         job = self.cache.get(run).job
-        return job is None or isinstance(effect, Create) or job.uid == effect.uid
+        return job is None or isinstance(effect, ports.Create) or job.uid == effect.uid
 
-    def _schedule_retry(self, run: RunId, failure: Unavailable, now_ns: int, now_ms: int) -> None:
+    def _schedule_retry(self, run: RunId, failure: ports.Unavailable, now_ns: int, now_ms: int) -> None:
         progress = self._progress[run]
         self._pause(run, _retry_seconds(run, progress.failures, failure.retry_after_seconds), now_ns)
         progress.failures += 1
@@ -289,7 +270,7 @@ class Supervisor:
                 self._dirty[run] = None
         self.held_back = runs
 
-    def start_foreign_expiry(self, now_ns: int, now_ms: int) -> tuple[int, Effect] | None:
+    def start_foreign_expiry(self, now_ns: int, now_ms: int) -> tuple[int, ports.Effect] | None:
         """Start to set the TTL of a Job that a predecessor has abandoned, if one is due."""
         effect = self.foreign.next_expiry(now_ns, now_ms) if self._may_expire_foreign else None
         if effect is None:
@@ -329,7 +310,7 @@ class Supervisor:
         progress, job = self._progress.get(run, _NO_PROGRESS), self.cache.get(run).job
         if not (progress.error or self.cache.listed) and run in self.desired.runs:
             return self.cache.watch_error, -1
-        if progress.error or job is None or job.phase in (Phase.SUCCEEDED, Phase.FAILED):
+        if progress.error or job is None or job.phase in (ports.Phase.SUCCEEDED, ports.Phase.FAILED):
             return progress.error, progress.error_since_ms
         return job.detail or job.reason, -1
 
@@ -421,10 +402,10 @@ class Supervisor:
 
     @property
     def _has_expiry_capacity(self) -> bool:
-        in_flight = sum(type(effect) is Expire for _, effect in self._effects.values())
+        in_flight = sum(type(effect) is ports.Expire for _, effect in self._effects.values())
         return self.has_capacity and in_flight < MAX_CONCURRENT_EXPIRIES
 
-    def start(self, run: RunId, step: Step, lookup: RunLookup, now_ns: int) -> tuple[int, Effect] | None:
+    def start(self, run: RunId, step: Step, lookup: RunLookup, now_ns: int) -> tuple[int, ports.Effect] | None:
         """Start a step. Returns its effect with a number, or None if it has to wait or is no longer needed."""
         if step is not Step.EXPIRE:
             self._expiries.postpone(now_ns)
@@ -455,30 +436,32 @@ def _target_uid(desired: DesiredRun | None, seen: ObjectState) -> str:
     return seen.job.uid if seen.job is not None else ""
 
 
-def _is_ours(job: ObservedJob, effect: Effect) -> bool:
-    return isinstance(effect, Create) and (job.run, job.cluster) == (effect.job.run, effect.job.cluster)
+def _is_ours(job: ports.ObservedJob, effect: ports.Effect) -> bool:
+    return isinstance(effect, ports.Create) and (job.run, job.cluster) == (effect.job.run, effect.job.cluster)
 
 
-def _effect(run: RunId, step: Step, desired: DesiredRun | None, seen: ObjectState, lookup: RunLookup) -> Effect | None:
+def _effect(
+    run: RunId, step: Step, desired: DesiredRun | None, seen: ObjectState, lookup: RunLookup
+) -> ports.Effect | None:
     if step is Step.CREATE:
         job = lookup.job(run)
-        return None if job is None else Create(job)
+        return None if job is None else ports.Create(job)
     uid = _target_uid(desired, seen)
     name = seen.job.name if seen.job is not None else lookup.object_name(run)
     if name is None or not uid:
         return None
     match step:
         case Step.RELEASE:
-            return Release(run, name, uid)
+            return ports.Release(run, name, uid)
         case Step.GIVE_UP:
-            return GiveUp(run, name, uid)
+            return ports.GiveUp(run, name, uid)
         case Step.STOP:
-            return Stop(run, name, uid)
+            return ports.Stop(run, name, uid)
         case Step.STOP_SIDECARS:
-            return StopSidecars(run, name, uid)
+            return ports.StopSidecars(run, name, uid)
         case Step.EXPIRE:
             ttl = lookup.ttl_seconds(run)
-            return None if ttl is None else Expire(run, name, uid, ttl)
+            return None if ttl is None else ports.Expire(run, name, uid, ttl)
         case Step.DELETE:
-            return Delete(run, name, uid)
+            return ports.Delete(run, name, uid)
     return None

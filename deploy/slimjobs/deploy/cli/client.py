@@ -10,16 +10,7 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-from slimjobs.client import (
-    Client,
-    ClientError,
-    Connector,
-    InvalidArgument,
-    RequestRefused,
-    ServerTooOld,
-    ServiceUnreachable,
-    UnexpectedServer,
-)
+from slimjobs import client
 from slimjobs.client.client import CA_FILE_VARIABLE, TOKEN_VARIABLE
 from slimjobs.client.connector import certificate_error_text
 from slimjobs.client.transport import JsonObject
@@ -34,12 +25,12 @@ Row = JsonObject
 _SETTING_NAMES: Final = {"url": "--url", "token": TOKEN_VARIABLE, "ca_file": f"{CA_FILE_VARIABLE}:"}
 
 
-def connect(url: str) -> Client:
+def connect(url: str) -> client.Client:
     """A client that tries each URL once, and sends only the keys that the user gives.
 
     The token comes from the environment: as an option, other users of the machine could read it.
     """
-    return Client(
+    return client.Client(
         url,
         connect_timeout=30,
         retry_seconds=0,
@@ -60,7 +51,7 @@ def _print_warning(warning: str) -> None:
     print_stderr(printable(f"slimjobs: {warning}"))
 
 
-class _LocalConnector(Connector):
+class _LocalConnector(client.Connector):
     """Beside a node, as in its pod, also sends that node's local token and trusts exactly its certificate."""
 
     def credentials(self, connection: socket.socket) -> Mapping[str, str]:
@@ -79,25 +70,25 @@ class _LocalConnector(Connector):
             context.load_verify_locations(cadata=first + end)
         except (OSError, ValueError) as error:
             reason = f"{certificate}: {certificate_error_text(error)}"
-            raise InvalidArgument(f"{NODE_CERTIFICATE_VARIABLE}:", reason) from error
+            raise client.InvalidArgument(f"{NODE_CERTIFICATE_VARIABLE}:", reason) from error
         return context.wrap_socket(connection, server_hostname=host)
 
 
-def command_error(error: ClientError) -> CommandError:
+def command_error(error: client.ClientError) -> CommandError:
     """The error with advice in the terms of the command line, and its exit code."""
     code, message = ExitCode.FAILED, str(error)
     match error:
-        case InvalidArgument():
+        case client.InvalidArgument():
             code, message = ExitCode.USAGE, f"{_SETTING_NAMES.get(error.subject, error.subject)} {error.reason}".strip()
-        case ServiceUnreachable(is_untrusted=True):
+        case client.ServiceUnreachable(is_untrusted=True):
             message += f"; for a private CA, set {CA_FILE_VARIABLE}"
-        case ServiceUnreachable():
+        case client.ServiceUnreachable():
             message += "; start one with 'slimjobs serve', or give --url"
-        case UnexpectedServer():
+        case client.UnexpectedServer():
             message += "; check --url"
-        case ServerTooOld():
+        case client.ServerTooOld():
             message += "; upgrade it"
-        case RequestRefused():
+        case client.RequestRefused():
             code = ExitCode.USAGE if error.status == 400 else code
             if (location := str(error.problem.get("Location", ""))).startswith("/job/"):
                 message += f"\n  slimjobs show {location.removeprefix('/job/')}"

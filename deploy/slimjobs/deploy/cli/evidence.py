@@ -9,15 +9,8 @@ from pathlib import Path
 import click
 import msgspec
 
+from slimjobs.core.audit.archive import keys as archive_keys
 from slimjobs.core.audit.archive.errors import ArchiveError, ArchiveMismatch
-from slimjobs.core.audit.archive.keys import (
-    DEFAULT_KEY_NAME,
-    VerifierKey,
-    generate_key,
-    open_note,
-    read_keys,
-    read_signing_key,
-)
 from slimjobs.core.audit.archive.parts import open_checkpoint
 from slimjobs.core.audit.archive.proofs import job_of, prove_run, verify_proof
 from slimjobs.core.audit.archive.stores import MAX_FILE_BYTES, open_store
@@ -41,14 +34,16 @@ def audit_group() -> None:
 
 @audit_group.command("keygen")
 @click.argument("file", type=_FILE)
-@click.option("--name", help=f"The key's name in signatures, such as example.com/jobs [{DEFAULT_KEY_NAME}].")
+@click.option(
+    "--name", help=f"The key's name in signatures, such as example.com/jobs [{archive_keys.DEFAULT_KEY_NAME}]."
+)
 @click.option("--replaces", metavar="FILE", type=_FILE, help="Rotate this private key, and keep its digest key.")
 def keygen(file: Path, name: str | None, replaces: Path | None) -> None:
     """Write a private key to FILE, and its public key to FILE.pub."""
     with archive_errors():
-        earlier = None if replaces is None else read_signing_key(replaces)
-        default_name = DEFAULT_KEY_NAME if earlier is None else earlier.public.name
-        key = generate_key(default_name if name is None else name, earlier)
+        earlier = None if replaces is None else archive_keys.read_signing_key(replaces)
+        default_name = archive_keys.DEFAULT_KEY_NAME if earlier is None else earlier.public.name
+        key = archive_keys.generate_key(default_name if name is None else name, earlier)
         key.save(file)
     click.echo(str(key.public))
 
@@ -68,7 +63,7 @@ def verify(
     Exits with 4 and names the first alteration, if there is one.
     """
     with archive_errors():
-        keys, private = read_keys(key_file)
+        keys, private = archive_keys.read_keys(key_file)
         if Path(archive).is_file():
             if since or directory or save:
                 raise click.UsageError("--since, --directory and --save need an archive, not a proof.")
@@ -96,9 +91,11 @@ def verify(
         click.echo(f"the log in {directory} matches: {log.records} records, from index {log.first} to {log.last}")
 
 
-def _verify_proof(path: Path, keys: tuple[VerifierKey, ...], as_json: bool) -> None:
+def _verify_proof(path: Path, keys: tuple[archive_keys.VerifierKey, ...], as_json: bool) -> None:
     proof, head = verify_proof(_read(path), keys, str(path))
-    if (signer := open_note(proof.checkpoint.encode(), keys, str(path)).signer) is not None and signer != keys[0]:
+    if (
+        signer := archive_keys.open_note(proof.checkpoint.encode(), keys, str(path)).signer
+    ) is not None and signer != keys[0]:
         print_stderr(f"slimjobs: signed by the replaced key {signer.label}; if that was stolen, ask for a new proof")
     if as_json:
         events = [json.loads(each.line) for each in proof.lines]

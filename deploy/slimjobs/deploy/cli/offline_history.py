@@ -29,14 +29,8 @@ from slimjobs.deploy.streams import progress
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.storage.errors import NewerFormat, NotALog
+from slimjobs.projections.history import views
 from slimjobs.projections.history.gaps import gaps_of
-from slimjobs.projections.history.views import (
-    ChangeFilter,
-    ChangeTopic,
-    HistoryResult,
-    HistoryStatus,
-    RunFilter,
-)
 
 _T = TypeVar("_T")
 
@@ -85,7 +79,7 @@ class OfflineHistory(HistorySource):
         self.truncated, self.kept_attempt = kept.truncated, kept.attempt
         yield last_lines(kept.output, tail)
 
-    def _find(self, query: Callable[[RunId], HistoryResult[_T | None]], run_id: str) -> _T | None:
+    def _find(self, query: Callable[[RunId], views.HistoryResult[_T | None]], run_id: str) -> _T | None:
         parsed = parse_run_id(run_id)
         return None if parsed is None else self._value(query(parsed))
 
@@ -95,9 +89,9 @@ class OfflineHistory(HistorySource):
             raise CommandError(
                 ExitCode.USAGE, f"'{where.schedule}' is not a schedule id; 'slimjobs schedule list' shows them"
             )
-        run_filter = RunFilter(
+        run_filter = views.RunFilter(
             job=where.job and parse_job_name(where.job),
-            statuses=tuple(map(HistoryStatus, where.statuses)),
+            statuses=tuple(map(views.HistoryStatus, where.statuses)),
             reason=where.reason,
             from_ms=where.since,
             to_ms=where.until,
@@ -109,12 +103,12 @@ class OfflineHistory(HistorySource):
         yield from self._pages(partial(self._queries.runs, run_filter), limit)
 
     def _changes(self, where: HistoryFilter, limit: int | None) -> Iterator[list[ChangeJson]]:
-        job, kind = where.job and parse_job_name(where.job), ChangeTopic(where.kind) if where.kind else None
-        change_filter = ChangeFilter(job, kind, where.since, where.until, where.caller)
+        job, kind = where.job and parse_job_name(where.job), views.ChangeTopic(where.kind) if where.kind else None
+        change_filter = views.ChangeFilter(job, kind, where.since, where.until, where.caller)
         yield from self._pages(partial(self._queries.changes, change_filter), limit)
 
     def _pages(
-        self, read: Callable[[int, int | None], HistoryResult[list[_T]]], limit: int | None
+        self, read: Callable[[int, int | None], views.HistoryResult[list[_T]]], limit: int | None
     ) -> Iterator[list[_T]]:
         before, remaining = None, limit or sys.maxsize
         while remaining > 0:
@@ -124,7 +118,7 @@ class OfflineHistory(HistorySource):
                 return
             remaining -= len(result.value)
 
-    def _value(self, result: HistoryResult[_T]) -> _T:
+    def _value(self, result: views.HistoryResult[_T]) -> _T:
         self.begins_at, self.partial, self.ends_at = result.start.at, result.start.partial, result.at
         self.gaps = [(gap.from_ms, gap.to_ms) for gap in gaps_of(result.start)] if result.start.gaps else []
         return result.value

@@ -8,22 +8,16 @@ from typing import Final
 import click
 
 from slimjobs.client import QueueState
+from slimjobs.deploy.cli import options
 from slimjobs.deploy.cli.client import connect
-from slimjobs.deploy.cli.options import (
-    DurationParameter,
-    InstantParameter,
-    client_options,
-    combine_options,
-    instant_or_delay,
-)
 from slimjobs.deploy.cli.run_text import restriction_text
 from slimjobs.deploy.cli.tables import print_line
 
-_restriction_options: Final = combine_options(
-    click.option("--until", type=InstantParameter(), help="End it at this time; UTC without an offset."),
-    click.option("--for", "duration", type=DurationParameter(), help="End it after this long, such as 1h30m."),
+_restriction_options: Final = options.combine_options(
+    click.option("--until", type=options.InstantParameter(), help="End it at this time; UTC without an offset."),
+    click.option("--for", "duration", type=options.DurationParameter(), help="End it after this long, such as 1h30m."),
     click.option("--reason", help="Why; shown in `list`, in `changes` and by the runs that wait."),
-    client_options,
+    options.client_options,
 )
 
 
@@ -42,13 +36,13 @@ def pause_queue(
 
     Triggers are still accepted, and running jobs go on. Pausing again replaces the end and the reason.
     """
-    end = instant_or_delay(until, duration, "--until and --for")
+    end = options.instant_or_delay(until, duration, "--until and --for")
     _print_state(connect(url).pause_queue(name, until=end, reason=reason), as_json)
 
 
 @queues.command("resume")
 @click.argument("name")
-@client_options
+@options.client_options
 def resume_queue(name: str, url: str, as_json: bool) -> None:
     """End the pause of the job NAME. A limit stays."""
     _print_state(connect(url).resume_queue(name), as_json)
@@ -81,7 +75,7 @@ def limit_queue(
     elif slots is None:
         raise click.UsageError("Give SLOTS, or --remove.")
     else:
-        end = instant_or_delay(until, duration, "--until and --for")
+        end = options.instant_or_delay(until, duration, "--until and --for")
         _print_state(connect(url).limit_queue(name, slots, until=end, reason=reason), as_json)
 
 

@@ -11,39 +11,24 @@ import msgspec
 
 from slimjobs.client.json_reader import JsonReader
 from slimjobs.core.decide.runs.deletion import unknown_run
+from slimjobs.deploy.cli import options
 from slimjobs.deploy.cli.json_stream import print_array
 from slimjobs.deploy.cli.log import state_at
 from slimjobs.deploy.cli.offline import parse_job_name, plain_json
-from slimjobs.deploy.cli.options import (
-    MAX_MS,
-    ArchiveLocation,
-    FileName,
-    LogLocation,
-    TimeParameter,
-    archive_option,
-    directory_options,
-    split_name_and_id,
-)
 from slimjobs.deploy.cli.runs import print_run, print_runs, print_status
 from slimjobs.deploy.cli.tables import utc_time
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.http.rendering import run_json, status_json
-from slimjobs.projections.runs.listing import (
-    detail_of_run,
-    first_page,
-    page_of_runs,
-    parse_cursor,
-    status_of_definitions,
-)
+from slimjobs.projections.runs import listing
 from slimjobs.projections.state import State
 from slimjobs.projections.views import Status
 
 PAGE_ROWS: Final = 1000
 
 
-class _IndexOrTime(TimeParameter):
+class _IndexOrTime(options.TimeParameter):
     """An index of the log, or a time."""
 
     name = "index or time"
@@ -52,22 +37,28 @@ class _IndexOrTime(TimeParameter):
 
 @click.command()
 @click.option(
-    "--at", metavar="INDEX|TIME", type=_IndexOrTime(), default=MAX_MS, help="Log index or time [the end of the log]."
+    "--at",
+    metavar="INDEX|TIME",
+    type=_IndexOrTime(),
+    default=options.MAX_MS,
+    help="Log index or time [the end of the log].",
 )
 @click.option("--job", metavar="NAME[/ID]", help="Show the runs of this job, or one run, instead of all definitions.")
 @click.option(
     "--what-if",
     "configuration",
     metavar="FILE",
-    type=FileName(path_type=Path, dir_okay=False, allow_dash=True),
+    type=options.FileName(path_type=Path, dir_okay=False, allow_dash=True),
     help="Simulate the recorded runs under this jobs configuration ('-' is stdin).",
 )
-@click.option("--from", "from_ms", type=TimeParameter(), help="Start of the period for --what-if [that of the log].")
-@click.option("--to", "to_ms", type=TimeParameter(), help="End of the period for --what-if [that of the log].")
-@archive_option
-@directory_options
+@click.option(
+    "--from", "from_ms", type=options.TimeParameter(), help="Start of the period for --what-if [that of the log]."
+)
+@click.option("--to", "to_ms", type=options.TimeParameter(), help="End of the period for --what-if [that of the log].")
+@options.archive_option
+@options.directory_options
 def replay(
-    directory: LogLocation,
+    directory: options.LogLocation,
     at: int,
     job: str | None,
     as_json: bool,
@@ -84,16 +75,16 @@ def replay(
     configuration would have given.
     """
     if configuration is not None:
-        if at != MAX_MS or job is not None:
+        if at != options.MAX_MS or job is not None:
             raise click.UsageError("--what-if takes --from and --to, not --at or --job.")
         from slimjobs.deploy.cli.what_if import what_if
 
-        what_if(directory, configuration, from_ms or 0, to_ms or MAX_MS, as_json)
+        what_if(directory, configuration, from_ms or 0, to_ms or options.MAX_MS, as_json)
         return
     if from_ms is not None or to_ms is not None:
         raise click.UsageError("--from and --to need --what-if; --at shows the state at one time.")
     selection = None if job is None else _parse_run(job) if "/" in job else (parse_job_name(job), None)
-    if isinstance(directory, ArchiveLocation):
+    if isinstance(directory, options.ArchiveLocation):
         from slimjobs.deploy.cli.archive_source import archived_state_at
 
         state = archived_state_at(directory, at)
@@ -103,7 +94,7 @@ def replay(
     print_stderr(f"slimjobs: state {when}")
     match selection:
         case None:
-            definitions = status_of_definitions(state, lambda _: True)
+            definitions = listing.status_of_definitions(state, lambda _: True)
             print_status(JsonReader([msgspec.json.encode(status_json(Status(definitions, ()), True))]), as_json)
         case (name, None):
             if as_json:
@@ -115,22 +106,22 @@ def replay(
 
 
 def _runs(state: State, job: str) -> Iterator[Any]:
-    page = page_of_runs(state, job, None, PAGE_ROWS, first_page(state))
+    page = listing.page_of_runs(state, job, None, PAGE_ROWS, listing.first_page(state))
     yield from plain_json(page.rows)
     while page.next_cursor is not None:
-        page = page_of_runs(state, job, None, PAGE_ROWS, parse_cursor(page.next_cursor))
+        page = listing.page_of_runs(state, job, None, PAGE_ROWS, listing.parse_cursor(page.next_cursor))
         yield from plain_json(page.rows)
 
 
 def _run_detail(state: State, job: str, run: RunId) -> Any:
-    detail = detail_of_run(state, run, state.dependencies)
+    detail = listing.detail_of_run(state, run, state.dependencies)
     if detail is None or detail.job != job:
         raise CommandError(ExitCode.FAILED, unknown_run(state, job, run).detail)
     return plain_json(run_json(detail, internal=True))
 
 
 def _parse_run(selection: str) -> tuple[str, RunId]:
-    name, text = split_name_and_id(selection)
+    name, text = options.split_name_and_id(selection)
     if (run := parse_run_id(text)) is None:
         raise CommandError(ExitCode.USAGE, f"'{text}' is not a run id; 'slimjobs history {name}' shows them")
     return parse_job_name(name), run

@@ -12,18 +12,11 @@ from slimjobs.client import JobRun
 from slimjobs.client.json_reader import JsonReader
 from slimjobs.client.transport import quote_segment
 from slimjobs.core.configuration.nearest import nearest
+from slimjobs.deploy.cli import run_text
 from slimjobs.deploy.cli.client import Row, connect
 from slimjobs.deploy.cli.history_location import open_source
 from slimjobs.deploy.cli.json_stream import print_array, print_chunks
 from slimjobs.deploy.cli.options import LogLocation, client_options, history_options, json_option, run_argument
-from slimjobs.deploy.cli.run_text import (
-    actor_text,
-    command_text,
-    outcome_text,
-    restriction_text,
-    run_notes,
-    warn_if_partial,
-)
 from slimjobs.deploy.cli.tables import local_time, print_line, print_table, truncate
 from slimjobs.deploy.streams import print_stderr, printable
 
@@ -93,7 +86,7 @@ def _columns(row: Row) -> tuple[str, ...]:
         *map(local_time, times),
         attempts,
         row["Reason"],
-        ", ".join(run_notes(row)),
+        ", ".join(run_text.run_notes(row)),
     )
 
 
@@ -110,7 +103,11 @@ def print_status(reader: JsonReader, as_json: bool) -> None:
             f"{each['Occupied']} of {each['NumberParallelJob']}",
             each["Visibility"],
             f"{ended['Status']} {local_time(ended['FinishTimestamp'])}" if (ended := each.get("LastEnded")) else "",
-            "; ".join(filter(None, (restriction_text(each.get("Pause")), restriction_text(each.get("Limit"))))),
+            "; ".join(
+                filter(
+                    None, (run_text.restriction_text(each.get("Pause")), run_text.restriction_text(each.get("Limit")))
+                )
+            ),
         )
         for each in _definitions(reader, problems)
     )
@@ -156,27 +153,27 @@ def show_run(run: str, url: str, directory: LogLocation | None, as_json: bool) -
 
 def print_run(detail: Row, as_json: bool) -> None:
     """Print a run, as the lists or the history have it."""
-    warn_if_partial(detail)
+    run_text.warn_if_partial(detail)
     if as_json:
         click.echo(json.dumps(detail))
         return
     run = JobRun(detail)
-    print_line(f"{detail['Name']}  {outcome_text(run)}")
-    print_line(f"  {truncate(command_text(run.definition or detail))}")
-    if actor := actor_text(detail):
+    print_line(f"{detail['Name']}  {run_text.outcome_text(run)}")
+    print_line(f"  {truncate(run_text.command_text(run.definition or detail))}")
+    if actor := run_text.actor_text(detail):
         print_line(f"  triggered by {actor}")
     for line in _details(run):
         print_line(f"  {line}")
     for why in run.why:
         print_line(f"  waiting ({why.kind}): {why.detail} {' '.join(why.run_ids)}".rstrip())
     for event in detail["Events"]:
-        by = f"by {actor}" if event["Type"] != "RunEnqueued" and (actor := actor_text(event)) else ""
+        by = f"by {actor}" if event["Type"] != "RunEnqueued" and (actor := run_text.actor_text(event)) else ""
         print_line("  " + "  ".join(filter(None, (local_time(event["At"]), event["Type"], event["Detail"], by))))
 
 
 def _details(run: JobRun) -> Iterator[str]:
     """The lines that only some runs have."""
-    yield from run_notes(run.raw)
+    yield from run_text.run_notes(run.raw)
     if retries := run.raw.get("Retries"):
         yield f"retried as {' '.join(retries)}"
     for each in run.follow_ups:

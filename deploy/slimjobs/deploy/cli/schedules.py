@@ -10,19 +10,9 @@ import click
 
 from slimjobs.client.json_reader import JsonReader
 from slimjobs.client.transport import quote_segment, with_query
+from slimjobs.deploy.cli import options
 from slimjobs.deploy.cli.client import Row, connect, print_warnings
 from slimjobs.deploy.cli.json_stream import print_array
-from slimjobs.deploy.cli.options import (
-    MAX_MS,
-    PRIORITY,
-    InstantParameter,
-    LogLocation,
-    TimeParameter,
-    archive_option,
-    client_options,
-    directory_options,
-    split_name_and_id,
-)
 from slimjobs.deploy.cli.tables import local_time, print_table
 
 COLUMNS: Final = ("SCHEDULE", "WHEN", "NEXT", "LAST", "FROM", "ARGS", "PRIORITY")
@@ -35,7 +25,7 @@ def schedules() -> None:
 
 @schedules.command("list")
 @click.argument("name", required=False)
-@client_options
+@options.client_options
 def list_schedules(url: str, name: str | None, as_json: bool) -> None:
     """List the schedules of the job NAME, or of all jobs.
 
@@ -72,9 +62,9 @@ def _columns(row: Row) -> tuple[str, ...]:
 @click.argument("expression")
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED, metavar="[ARGS]...")
 @click.option("--time-zone", help="Time zone of EXPRESSION, such as Europe/Paris [UTC].")
-@click.option("--priority", type=PRIORITY, help="Runs with a higher priority start first [0].")
+@click.option("--priority", type=options.PRIORITY, help="Runs with a higher priority start first [0].")
 @click.option("--key", help="An Idempotency-Key: repeating the command with the same key adds no second schedule.")
-@client_options
+@options.client_options
 def add_schedule(
     url: str,
     name: str,
@@ -105,7 +95,7 @@ def add_schedule(
 
 
 def _name_and_id(schedule: str) -> tuple[str, str]:
-    return split_name_and_id(schedule, "schedule", "schedule list")
+    return options.split_name_and_id(schedule, "schedule", "schedule list")
 
 
 def _change(url: str, schedule: str, method: str, suffix: str, outcome: str, as_json: bool) -> None:
@@ -117,9 +107,9 @@ def _change(url: str, schedule: str, method: str, suffix: str, outcome: str, as_
 @schedules.command("run")
 @click.argument("schedule", metavar="NAME/ID")
 @click.option(
-    "--for", "instant", type=InstantParameter(), help="Make up for this missed instant; UTC without an offset."
+    "--for", "instant", type=options.InstantParameter(), help="Make up for this missed instant; UTC without an offset."
 )
-@client_options
+@options.client_options
 def run_schedule(url: str, schedule: str, instant: int | None, as_json: bool) -> None:
     """Trigger a schedule's run now, in addition to its regular times.
 
@@ -133,7 +123,7 @@ def run_schedule(url: str, schedule: str, instant: int | None, as_json: bool) ->
 
 @schedules.command("pause")
 @click.argument("schedule", metavar="NAME/ID")
-@client_options
+@options.client_options
 def schedule_pause(schedule: str, url: str, as_json: bool) -> None:
     """Pause a schedule: it skips its runs until resumed."""
     _change(url, schedule, "POST", "/pause", "paused", as_json)
@@ -141,7 +131,7 @@ def schedule_pause(schedule: str, url: str, as_json: bool) -> None:
 
 @schedules.command("resume")
 @click.argument("schedule", metavar="NAME/ID")
-@client_options
+@options.client_options
 def schedule_resume(schedule: str, url: str, as_json: bool) -> None:
     """Resume a paused schedule from now on."""
     _change(url, schedule, "POST", "/resume", "resumed", as_json)
@@ -149,7 +139,7 @@ def schedule_resume(schedule: str, url: str, as_json: bool) -> None:
 
 @schedules.command("remove")
 @click.argument("schedule", metavar="NAME/ID")
-@client_options
+@options.client_options
 def schedule_remove(schedule: str, url: str, as_json: bool) -> None:
     """Remove a schedule that was added with `add` or over HTTP."""
     _change(url, schedule, "DELETE", "", "removed", as_json)
@@ -157,13 +147,15 @@ def schedule_remove(schedule: str, url: str, as_json: bool) -> None:
 
 @schedules.command("audit")
 @click.option(
-    "--from", "first", type=TimeParameter(), default=0, help="Start of the period [the beginning of the log]."
+    "--from", "first", type=options.TimeParameter(), default=0, help="Start of the period [the beginning of the log]."
 )
-@click.option("--to", "last", type=TimeParameter(), default=MAX_MS, help="End of the period [the end of the log].")
+@click.option(
+    "--to", "last", type=options.TimeParameter(), default=options.MAX_MS, help="End of the period [the end of the log]."
+)
 @click.option("--job", help="Only the schedules of this job.")
-@archive_option
-@directory_options
-def schedule_audit(first: int, last: int, job: str | None, directory: LogLocation, as_json: bool) -> None:
+@options.archive_option
+@options.directory_options
+def schedule_audit(first: int, last: int, job: str | None, directory: options.LogLocation, as_json: bool) -> None:
     """List every time at which a schedule was due, and the outcome.
 
     Exits with 1 if one is unaccounted for, or if the log does not cover the period. Reads only the event log of a data

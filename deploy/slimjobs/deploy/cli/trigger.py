@@ -11,14 +11,8 @@ from typing import Final
 import click
 
 from slimjobs.client import Client, ClientError, DryRunResult, JobRun, RunRef
+from slimjobs.deploy.cli import options as cli_options
 from slimjobs.deploy.cli.client import connect, print_warnings
-from slimjobs.deploy.cli.options import (
-    PRIORITY,
-    DurationParameter,
-    InstantParameter,
-    client_options,
-    instant_or_delay,
-)
 from slimjobs.deploy.cli.output import write_output
 from slimjobs.deploy.cli.run_text import command_text, outcome_text, report_status
 from slimjobs.deploy.cli.tables import local_time, print_line, truncate
@@ -66,11 +60,13 @@ class _RunCommand(click.Command):
 )
 @click.option("--logs", is_flag=True, help="Follow the run's output until it ends.")
 @click.option("--key", help="An Idempotency-Key: repeating the command with the same key starts no second run.")
-@click.option("--priority", type=PRIORITY, help="Runs with a higher priority start first [0].")
-@click.option("--at", type=InstantParameter(), help="Start no earlier than this; UTC without an offset.")
-@click.option("--in", "delay", type=DurationParameter(), help="Start no earlier than after this, such as 1h30m.")
+@click.option("--priority", type=cli_options.PRIORITY, help="Runs with a higher priority start first [0].")
+@click.option("--at", type=cli_options.InstantParameter(), help="Start no earlier than this; UTC without an offset.")
+@click.option(
+    "--in", "delay", type=cli_options.DurationParameter(), help="Start no earlier than after this, such as 1h30m."
+)
 @click.option("--dry-run", is_flag=True, help="Only show whether it would be accepted, and what would run.")
-@client_options
+@cli_options.client_options
 def run_job(
     url: str,
     name: str,
@@ -95,7 +91,7 @@ def run_job(
         raise click.UsageError("--logs and --json both write to stdout: use --wait --json, then `slimjobs logs`.")
     if key is not None and delay is not None:
         raise click.UsageError("With --key, use --at: --in gives each repetition another time, which the key refuses.")
-    due = instant_or_delay(at, delay, "--at and --in")
+    due = cli_options.instant_or_delay(at, delay, "--at and --in")
     client = connect(url)
     if dry_run:
         _print_dry_run(client.dry_run(name, arguments or None, key=key, priority=priority, not_before=due), as_json)

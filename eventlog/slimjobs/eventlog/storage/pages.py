@@ -13,18 +13,11 @@ from typing import Final, NamedTuple
 
 from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.raft.types import Entry, Index
+from slimjobs.eventlog.storage import segments
 from slimjobs.eventlog.storage.batch import HEADER_BYTES
 from slimjobs.eventlog.storage.errors import Damage
 from slimjobs.eventlog.storage.files import Files, open_file
 from slimjobs.eventlog.storage.log_start import read_log_start
-from slimjobs.eventlog.storage.segments import (
-    Segment,
-    Segments,
-    SegmentScan,
-    entries_in,
-    segment_names,
-    sequence_of,
-)
 
 READ_ATTEMPTS: Final = 3
 """The most attempts to read a page if retention removes the file that should have it."""
@@ -63,7 +56,7 @@ class PageReader:
 
     def __init__(self, files: Files, key: bytes, first: Index) -> None:
         self._files, self._key, self._first = files, key, first
-        self._segments = Segments()
+        self._segments = segments.Segments()
 
     def read(self, index: Index, near: BatchPosition | None, through: Index, max_bytes: int) -> Page | Compacted:
         """Returns entries from `index` on, up to `through`, which must be committed and durable here.
@@ -101,7 +94,7 @@ class PageReader:
 
     def _refresh_segments(self) -> None:
         """Updates the list of segments with those that were created or removed."""
-        names = segment_names(self._files)
+        names = segments.segment_names(self._files)
         known = {segment.name: segment for segment in self._segments}
         for name in known.keys() - names:
             self._segments.forget(known[name])
@@ -109,24 +102,28 @@ class PageReader:
             if name not in known and (new_segment := self._read_segment_start(name)) is not None:
                 self._segments.append(new_segment)
 
-    def _read_segment_start(self, name: str) -> Segment | None:
+    def _read_segment_start(self, name: str) -> segments.Segment | None:
         """The segment in this file; None if it is only preallocated, or its first batch is still being written."""
         with open_file(self._files, name) as file:
             if not any(self._files.read(file, HEADER_BYTES, 0)):
                 return None
-        first = next(iter(SegmentScan(self._files, name, self._key)), None)
-        return None if first is None else Segment(sequence_of(name), first.header.first, 0, first.header.restarts)
+        first = next(iter(segments.SegmentScan(self._files, name, self._key)), None)
+        return (
+            None
+            if first is None
+            else segments.Segment(segments.sequence_of(name), first.header.first, 0, first.header.restarts)
+        )
 
-    def _read_page(self, segment: Segment, offset: int, index: Index, last: Index, max_bytes: int) -> Page:
+    def _read_page(self, segment: segments.Segment, offset: int, index: Index, last: Index, max_bytes: int) -> Page:
         entries: list[Entry] = []
         size = 0
-        scan = SegmentScan(self._files, segment.name, self._key, offset)
+        scan = segments.SegmentScan(self._files, segment.name, self._key, offset)
         for found in scan:
             if found.offset == segment.size:
                 segment.grow(found.header.first, found.offset, scan.offset)
             if found.header.first + found.header.entries <= index:
                 continue
-            for entry in entries_in(self._files, segment.name, found):
+            for entry in segments.entries_in(self._files, segment.name, found):
                 if entry.index > last or (entries and size + len(entry.payload) > max_bytes):
                     return Page(entries, BatchPosition(segment.name, found.offset))
                 if entry.index >= index:

@@ -15,6 +15,7 @@ import msgspec
 from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.histogram import histogram
 from slimjobs.eventlog.raft.types import Entry, HardState, Index
+from slimjobs.eventlog.storage import requests
 from slimjobs.eventlog.storage.batch import footprint_of
 from slimjobs.eventlog.storage.directory import (
     clean_up,
@@ -30,17 +31,6 @@ from slimjobs.eventlog.storage.identity import read_identity
 from slimjobs.eventlog.storage.pages import PageReader
 from slimjobs.eventlog.storage.recovery import TornTail, remove_superseded, scan_log
 from slimjobs.eventlog.storage.recovery_point import RecoveryPoint, check_terms, find_recovery_point
-from slimjobs.eventlog.storage.requests import (
-    ChunkLoaded,
-    ChunkSaved,
-    LogStart,
-    SnapshotHeader,
-    SnapshotInstalled,
-    SnapshotPublished,
-    SnapshotRefused,
-    StateLoaded,
-    VolumeUsage,
-)
 from slimjobs.eventlog.storage.retention import (
     RetainedLog,
     Retention,
@@ -185,7 +175,7 @@ class Storage:
         return self._hard_state.state
 
     @property
-    def snapshot(self) -> SnapshotHeader | None:
+    def snapshot(self) -> requests.SnapshotHeader | None:
         """The snapshot to start from, if there is one."""
         return self._snapshot.header if self._snapshot else None
 
@@ -204,7 +194,7 @@ class Storage:
         return self._retained.budget
 
     @property
-    def log_start(self) -> LogStart:
+    def log_start(self) -> requests.LogStart:
         """How much of the log was dropped, and why."""
         return self._retained.start
 
@@ -286,14 +276,14 @@ class Storage:
         """Preallocates until `writable_bytes` is at least `size`. Raises `OutOfSpace`."""
         self._writer.reserve(size, new_segment=False)
 
-    def reclaim(self, extra_bytes: int = 0) -> SnapshotPublished | None:
+    def reclaim(self, extra_bytes: int = 0) -> requests.SnapshotPublished | None:
         """Adapts the segments to the volume, and removes old ones if space is low or would be after `extra_bytes`.
 
         Returns where the log begins now, if that may have changed. This may reduce `writable_bytes`.
         """
         return self._compacted() if self._space.reclaim(extra_bytes) else None
 
-    def apply_retention(self, archived: int | None = None) -> SnapshotPublished | None:
+    def apply_retention(self, archived: int | None = None) -> requests.SnapshotPublished | None:
         """Applies the retention settings. Returns where the log begins now, if that has changed."""
         self._retained.archived = archived
         before = self.log_start
@@ -302,16 +292,16 @@ class Storage:
             return self._compacted() if self.log_start != before else None
         return None
 
-    def _compacted(self) -> SnapshotPublished | None:
+    def _compacted(self) -> requests.SnapshotPublished | None:
         base = self._retained.base
         first = Index(first_index_for_replication(self._files, self._writer.segments))
-        return SnapshotPublished(base, min(first, Index(base + 1))) if base else None
+        return requests.SnapshotPublished(base, min(first, Index(base + 1))) if base else None
 
     def volume(self) -> Volume:
         """The size of the volume and its free space. Like `pages`, another thread may use this."""
         return self._files.volume()
 
-    def space(self, reserved: int | None = None) -> VolumeUsage:
+    def space(self, reserved: int | None = None) -> requests.VolumeUsage:
         """Measures the volume. `reserved` is the size of the `Reserve` that the result responds to."""
         return self._space.measure(reserved)
 
@@ -320,7 +310,7 @@ class Storage:
         if self.marker_behind:
             self._marker.write(self._writer.synced, self.last_index)
 
-    def snapshot_writer(self, header: SnapshotHeader) -> SnapshotWriter:
+    def snapshot_writer(self, header: requests.SnapshotHeader) -> SnapshotWriter:
         """A writer for a new snapshot. Like `pages`, another thread may use it while this one uses the storage."""
         return SnapshotWriter(self._files, header)
 
@@ -328,11 +318,11 @@ class Storage:
         """A reader of the log, for use in another thread."""
         return PageReader(self._files, self._key, self._superseded_before)
 
-    def publish(self, index: Index) -> SnapshotPublished | SnapshotRefused:
+    def publish(self, index: Index) -> requests.SnapshotPublished | requests.SnapshotRefused:
         """Makes the finished snapshot the one to start from, then removes what retention no longer keeps."""
         if index > self.last_index:
             self.discard(index)
-            return SnapshotRefused(index, "the log is not yet written up to there")
+            return requests.SnapshotRefused(index, "the log is not yet written up to there")
         self.sync()
         self.update_marker()
         refused = publish_snapshot(self._files, index)
@@ -342,29 +332,29 @@ class Storage:
         self._retained.published(index)
         self._space.reclaim(0)
         first = first_index_for_replication(self._files, self._writer.segments)
-        return SnapshotPublished(index, Index(first))
+        return requests.SnapshotPublished(index, Index(first))
 
     def discard(self, index: Index) -> None:
         """Discards the snapshot that was written for `index` and not published."""
         discard_snapshot(self._files, index)
 
-    def load_state(self) -> StateLoaded:
+    def load_state(self) -> requests.StateLoaded:
         """The newest snapshot at this time. Another thread may read its frames, even after the file is removed."""
         indices = snapshot_indices(self._files)
         if not indices:
-            return StateLoaded(None, iter(()))
+            return requests.StateLoaded(None, iter(()))
         newest = SnapshotReader(self._files, indices[0])
-        return StateLoaded(newest.header, newest.frames())
+        return requests.StateLoaded(newest.header, newest.frames())
 
-    def load_chunk(self, index: Index, offset: int, max_bytes: int) -> ChunkLoaded:
+    def load_chunk(self, index: Index, offset: int, max_bytes: int) -> requests.ChunkLoaded:
         """Reads a chunk of a published snapshot's file, for another node."""
         return load_chunk(self._files, index, offset, max_bytes)
 
-    def save_chunk(self, index: Index, offset: int, content: bytes) -> ChunkSaved | SnapshotRefused:
+    def save_chunk(self, index: Index, offset: int, content: bytes) -> requests.ChunkSaved | requests.SnapshotRefused:
         """Saves a chunk of another node's snapshot. A restart loses it."""
         return self._download.save(index, offset, content)
 
-    def install(self, index: Index) -> SnapshotInstalled | SnapshotRefused:
+    def install(self, index: Index) -> requests.SnapshotInstalled | requests.SnapshotRefused:
         """Publishes the fetched snapshot if it is complete. The log stays as it was until `append` restarts it."""
         return self._download.install(index)
 

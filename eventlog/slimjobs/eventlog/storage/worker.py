@@ -20,27 +20,9 @@ from typing import Final
 import msgspec
 
 from slimjobs.eventlog.raft.types import Entry, Index
+from slimjobs.eventlog.storage import requests as storage_requests
 from slimjobs.eventlog.storage.batch import footprint_of
 from slimjobs.eventlog.storage.errors import OutOfSpace
-from slimjobs.eventlog.storage.requests import (
-    ApplyRetention,
-    DiscardSnapshot,
-    DiskRequest,
-    DiskResponse,
-    FreeSpace,
-    InstallSnapshot,
-    Load,
-    LoadChunk,
-    Loaded,
-    LoadState,
-    LogStart,
-    Persist,
-    Persisted,
-    PublishSnapshot,
-    Reserve,
-    SaveChunk,
-    Ticket,
-)
 from slimjobs.eventlog.storage.store import Storage
 
 
@@ -52,7 +34,7 @@ class Write(msgspec.Struct, frozen=True):
     entries: list[Entry]
 
 
-def coalesce(requests: Iterable[Persist]) -> Write:
+def coalesce(requests: Iterable[storage_requests.Persist]) -> Write:
     """Returns one write that leaves the disk as these requests would, one after the other."""
     restart_after: Index | None = None
     truncate_after: Index | None = None
@@ -91,19 +73,19 @@ class DiskWorker:
     def __init__(
         self,
         storage: Storage,
-        deliver: Callable[[Sequence[DiskResponse]], None],
+        deliver: Callable[[Sequence[storage_requests.DiskResponse]], None],
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._storage, self._deliver, self._clock = storage, deliver, clock
-        self._responses: list[DiskResponse] = []
-        self._pending: list[Persist] = []
+        self._responses: list[storage_requests.DiskResponse] = []
+        self._pending: list[storage_requests.Persist] = []
         self._written = 0
         self._persisted = 0
         self._retry_at = self._marked_at = self._due_at = self._measure_at = clock()
         self._bytes_to_measure = 0
-        self._reported_start = LogStart()
+        self._reported_start = storage_requests.LogStart()
 
-    def serve(self, requests: Sequence[DiskRequest]) -> None:
+    def serve(self, requests: Sequence[storage_requests.DiskRequest]) -> None:
         """Runs the background work that is due, then executes these requests as one batch."""
         self.run_background()
         for request in requests:
@@ -139,34 +121,34 @@ class DiskWorker:
         if self._storage.marker_behind:
             self._due_at = min(self._due_at, self._marked_at + MARK_SECONDS)
 
-    def _handle(self, request: DiskRequest) -> None:
+    def _handle(self, request: storage_requests.DiskRequest) -> None:
         match request:
-            case Persist():
+            case storage_requests.Persist():
                 self._pending.append(request)
-            case Load(low, high, max_bytes):
+            case storage_requests.Load(low, high, max_bytes):
                 self._write_pending()
-                self._responses.append(Loaded(self._storage.load(low, high, max_bytes)))
-            case PublishSnapshot(index):
+                self._responses.append(storage_requests.Loaded(self._storage.load(low, high, max_bytes)))
+            case storage_requests.PublishSnapshot(index):
                 self._persist()
                 self._publish(index)
-            case DiscardSnapshot(index):
+            case storage_requests.DiscardSnapshot(index):
                 self._storage.discard(index)
-            case LoadState():
+            case storage_requests.LoadState():
                 self._responses.append(self._storage.load_state())
-            case LoadChunk(index, offset, max_bytes):
+            case storage_requests.LoadChunk(index, offset, max_bytes):
                 self._responses.append(self._storage.load_chunk(index, offset, max_bytes))
-            case SaveChunk(index, offset, content):
+            case storage_requests.SaveChunk(index, offset, content):
                 self._reclaim(len(content))
                 self._responses.append(self._storage.save_chunk(index, offset, content))
-            case Reserve(size):
+            case storage_requests.Reserve(size):
                 self._reclaim(size)
                 with contextlib.suppress(OutOfSpace):  # the response shows how much space there is
                     self._storage.reserve(size)
                 self._report_space(size)
-            case ApplyRetention(archived):
+            case storage_requests.ApplyRetention(archived):
                 if (compacted := self._storage.apply_retention(archived)) is not None:
                     self._responses.append(compacted)
-            case InstallSnapshot(index):
+            case storage_requests.InstallSnapshot(index):
                 self._persist()
                 self._responses.append(self._storage.install(index))
 
@@ -181,7 +163,9 @@ class DiskWorker:
             if self._bytes_to_measure <= 0 or started >= self._measure_at:
                 self._reclaim()
                 self._report_space()
-            self._responses.append(Persisted(Ticket(self._persisted), self._storage.writable_bytes))
+            self._responses.append(
+                storage_requests.Persisted(storage_requests.Ticket(self._persisted), self._storage.writable_bytes)
+            )
         self._schedule_background()
         self._flush_responses()
 
@@ -196,7 +180,7 @@ class DiskWorker:
         if (compacted := self._storage.reclaim(extra_bytes)) is not None:
             self._responses.append(compacted)
         if self._storage.writable_bytes != writable:
-            self._responses.append(FreeSpace(self._storage.writable_bytes))
+            self._responses.append(storage_requests.FreeSpace(self._storage.writable_bytes))
 
     def _report_space(self, reserved: int | None = None) -> None:
         space = self._storage.space(reserved)
@@ -223,7 +207,7 @@ class DiskWorker:
             if now >= self._retry_at:
                 self._retry_at = now + RETRY_SECONDS
 
-    def _write_group(self, group: Sequence[Persist]) -> None:
+    def _write_group(self, group: Sequence[storage_requests.Persist]) -> None:
         write = coalesce(group)
         try:
             self._storage.append(write.truncate_after, write.entries, write.restart_after)
@@ -246,7 +230,7 @@ class DiskWorker:
         except OutOfSpace:
             self._retry_at = now + RETRY_SECONDS
         else:
-            self._responses.append(FreeSpace(self._storage.writable_bytes))
+            self._responses.append(storage_requests.FreeSpace(self._storage.writable_bytes))
         self._report_space()
         self._flush_responses()
 
@@ -259,7 +243,7 @@ class DiskWorker:
             self._deliver(responses)
 
 
-def _group(requests: Sequence[Persist]) -> Sequence[Persist]:
+def _group(requests: Sequence[storage_requests.Persist]) -> Sequence[storage_requests.Persist]:
     """The first requests that share a write, at least one. What a restart drops does not count."""
     size, dropped = 0, _dropped(requests)
     for position, request in enumerate(requests[dropped:], dropped):
@@ -269,6 +253,6 @@ def _group(requests: Sequence[Persist]) -> Sequence[Persist]:
     return list(requests)
 
 
-def _dropped(requests: Sequence[Persist]) -> int:
+def _dropped(requests: Sequence[storage_requests.Persist]) -> int:
     """The number of requests before the last one that restarts the log."""
     return max((position for position, request in enumerate(requests) if request.restart_after is not None), default=0)

@@ -8,21 +8,12 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.decide.errors import OutcomeUnknown
-from slimjobs.http.problems import (
-    DETAILS,
-    EXAMPLE_ID,
-    PROBLEM_JSON,
-    PROBLEM_TYPES,
-    plain_problem,
-    refusal_response,
-    unknown_outcome,
-    unknown_outcomes,
-)
+from slimjobs.http import problems
 from slimjobs.http.routes.declaration import RefusalKind
 from slimjobs.http.routes.parameters import Schema
 
 EXAMPLE_DETAILS: Final[Mapping[int, str]] = {
-    **DETAILS,
+    **problems.DETAILS,
     406: "Accept excludes the available media types: application/json.",
     413: "The body is larger than the limit of 262144 bytes.",
 }
@@ -65,12 +56,12 @@ SCHEMAS: Final[Mapping[str, Schema]] = {
 
 def status_of(kind: RefusalKind) -> int:
     """The HTTP status of a refusal."""
-    return kind if isinstance(kind, int) else PROBLEM_TYPES[kind].status
+    return kind if isinstance(kind, int) else problems.PROBLEM_TYPES[kind].status
 
 
 def name_of(kinds: Sequence[RefusalKind]) -> str:
     """The name of the component for these refusals, which share a status."""
-    return ".".join(f"http-{kind}" if isinstance(kind, int) else PROBLEM_TYPES[kind].slug for kind in kinds)
+    return ".".join(f"http-{kind}" if isinstance(kind, int) else problems.PROBLEM_TYPES[kind].slug for kind in kinds)
 
 
 def response_of(kinds: Sequence[RefusalKind]) -> Schema:
@@ -83,23 +74,25 @@ def response_of(kinds: Sequence[RefusalKind]) -> Schema:
         "properties": {"type": {"enum": types}, "status": {"const": status}},
     }
     if OutcomeUnknown in kinds:
-        batch = unknown_outcomes(OutcomeUnknown().detail, [("fibonacci", EXAMPLE_ID)], "/jobs")
+        batch = problems.unknown_outcomes(OutcomeUnknown().detail, [("fibonacci", problems.EXAMPLE_ID)], "/jobs")
         examples["outcome-unknown-of-batch"] = {"value": msgspec.json.decode(batch.body)}
     return {
         "description": "; ".join(dict.fromkeys(each["value"]["title"] for each in examples.values())) + ".",
-        "content": {PROBLEM_JSON.decode(): {"schema": schema, "examples": examples}},
+        "content": {problems.PROBLEM_JSON.decode(): {"schema": schema, "examples": examples}},
     }
 
 
 def _example(kind: RefusalKind) -> Schema:
     """A problem document, made by the same code as real responses."""
     if isinstance(kind, int):
-        response = plain_problem(kind, EXAMPLE_DETAILS[kind], "/job/fibonacci")
+        response = problems.plain_problem(kind, EXAMPLE_DETAILS[kind], "/job/fibonacci")
     elif kind is OutcomeUnknown:
-        response = unknown_outcome(OutcomeUnknown().detail, "/job/fibonacci", EXAMPLE_ID, "/job/fibonacci")
+        response = problems.unknown_outcome(
+            OutcomeUnknown().detail, "/job/fibonacci", problems.EXAMPLE_ID, "/job/fibonacci"
+        )
     else:
-        example = PROBLEM_TYPES[kind].example
+        example = problems.PROBLEM_TYPES[kind].example
         assert example is not None, f"{kind.__name__} needs an example in PROBLEM_TYPES"
-        response = refusal_response(example, "/job/fibonacci")
+        response = problems.refusal_response(example, "/job/fibonacci")
     document: Schema = msgspec.json.decode(response.body)
     return document

@@ -11,31 +11,21 @@ from typing import Annotated, Any, Final, get_origin
 import msgspec
 from msgspec import Meta
 
+from slimjobs.core.configuration import readers
 from slimjobs.core.configuration.environments import REFERENCES, read_environments
 from slimjobs.core.configuration.job_fields import MAX_IMAGE_CHARACTERS, read_dependencies, read_image
 from slimjobs.core.configuration.names import DEPENDENCY_NAME
-from slimjobs.core.configuration.readers import (
-    MAX_BODY_ITEMS,
-    MAX_INSTANT_MS,
-    MAX_TEXT_BYTES,
-    MIN_INSTANT_MS,
-    IntegerReader,
-    read_arguments,
-    read_boolean,
-    read_instant,
-    read_string,
-)
 from slimjobs.core.configuration.resources import read_resources
 from slimjobs.http.responses import schema_name
 from slimjobs.http.routes.bodies import Body, Field
 
 WITHOUT_NUL: Final = "^[^\\u0000]*$"
 
-Text = Annotated[str, Meta(pattern=WITHOUT_NUL, max_length=MAX_TEXT_BYTES)]
+Text = Annotated[str, Meta(pattern=WITHOUT_NUL, max_length=readers.MAX_TEXT_BYTES)]
 Image = Annotated[str, Meta(pattern="^[^\\s\\u0000-\\u001f\\u007f]*$", max_length=MAX_IMAGE_CHARACTERS)]
 Dependency = Annotated[str, Meta(pattern=f"^{DEPENDENCY_NAME}$")]
-VariableName = Annotated[str, Meta(pattern="^[^=\\u0000]+$", max_length=MAX_TEXT_BYTES)]
-Texts = Annotated[Sequence[Text], Meta(max_length=MAX_BODY_ITEMS)]
+VariableName = Annotated[str, Meta(pattern="^[^=\\u0000]+$", max_length=readers.MAX_TEXT_BYTES)]
+Texts = Annotated[Sequence[Text], Meta(max_length=readers.MAX_BODY_ITEMS)]
 
 # These have more rules than a pattern can express. The name of the format says which.
 Quantity = Annotated[
@@ -43,7 +33,7 @@ Quantity = Annotated[
 ]
 ResourceName = Annotated[str, Meta(extra_json_schema={"format": "resource-name"})]
 Instant = (
-    Annotated[int, Meta(description="Unix milliseconds.", ge=MIN_INSTANT_MS, le=MAX_INSTANT_MS)]
+    Annotated[int, Meta(description="Unix milliseconds.", ge=readers.MIN_INSTANT_MS, le=readers.MAX_INSTANT_MS)]
     | Annotated[str, Meta(description="ISO 8601 with an offset.", extra_json_schema={"format": "date-time"})]
 )
 
@@ -97,7 +87,7 @@ Variables = Annotated[
     Sequence[Variable],
     Meta(
         description="Each name may be set only once.",
-        max_length=MAX_BODY_ITEMS,
+        max_length=readers.MAX_BODY_ITEMS,
         extra_json_schema={"uniqueItems": True},
     ),
 ]
@@ -112,14 +102,14 @@ class ResourcesRequest(msgspec.Struct, frozen=True, rename="pascal", forbid_unkn
 
 
 _READER_TYPES: Final[Mapping[object, object]] = {
-    read_boolean: bool,
-    read_string: Text,
-    read_arguments: Texts,
+    readers.read_boolean: bool,
+    readers.read_string: Text,
+    readers.read_arguments: Texts,
     read_image: Image,
-    read_instant: Instant,
+    readers.read_instant: Instant,
     read_resources: ResourcesRequest,
     read_environments: Variables,
-    read_dependencies: Annotated[Sequence[Dependency], Meta(max_length=MAX_BODY_ITEMS)],
+    read_dependencies: Annotated[Sequence[Dependency], Meta(max_length=readers.MAX_BODY_ITEMS)],
 }
 
 
@@ -138,7 +128,7 @@ def struct_of(body: Body) -> type[msgspec.Struct]:
 def _type_of(field: Field[object]) -> Any:
     if get_origin(field.type) is Annotated:
         return field.type
-    if isinstance(field.read, IntegerReader):
+    if isinstance(field.read, readers.IntegerReader):
         return Annotated[int, Meta(ge=field.read.minimum, le=field.read.maximum)]
     if (accepted := _READER_TYPES.get(field.read, field.type)) is None:
         raise LookupError(f"the field '{field.key}' needs a type, since the schema of its reader is unknown")

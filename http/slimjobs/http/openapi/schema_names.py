@@ -13,19 +13,7 @@ from slimjobs.core.configuration.rendering import ResourcesJson, SubscriptionJso
 from slimjobs.core.machine.requests.queries import MemberRole, MemberRow
 from slimjobs.core.node.backups.document import BackupHead
 from slimjobs.core.node.event_feed.records import RecordPage, StoredRecord
-from slimjobs.core.node.history.rendering import (
-    AttemptJson,
-    CallerJson,
-    ChangeJson,
-    FieldChangeJson,
-    HistoryEventJson,
-    HistoryRunDetailJson,
-    HistoryRunJson,
-    OutcomeJson,
-    PercentilesJson,
-    RecentJson,
-    StatsJson,
-)
+from slimjobs.core.node.history import rendering
 from slimjobs.eventlog.events.actors import ActorKind
 from slimjobs.eventlog.events.definitions import NotifyOutcome, RestartPolicy, Source, Visibility
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
@@ -33,29 +21,29 @@ from slimjobs.projections.history.views import ChangeTopic, HistoryCondition, Hi
 from slimjobs.projections.views import Fire, FireOutcome, FollowUp, RunEvent, RunRow, RunStatus, Why, WhyKind
 
 SCHEMA_NAMES: Final[Mapping[type, str]] = {
-    AttemptJson: "Attempt",
-    CallerJson: "Caller",
+    rendering.AttemptJson: "Attempt",
+    rendering.CallerJson: "Caller",
     ActorKind: "CallerKind",
-    ChangeJson: "Change",
+    rendering.ChangeJson: "Change",
     ChangeTopic: "ChangeKind",
     ConcurrencyPolicy: "ConcurrencyPolicy",
-    FieldChangeJson: "FieldChange",
+    rendering.FieldChangeJson: "FieldChange",
     Fire: "Fire",
     FireOutcome: "FireOutcome",
     FollowUp: "FollowUp",
     BackupHead: "Head",
-    HistoryEventJson: "HistoryEvent",
-    HistoryRunJson: "HistoryRun",
-    HistoryRunDetailJson: "HistoryRunDetail",
+    rendering.HistoryEventJson: "HistoryEvent",
+    rendering.HistoryRunJson: "HistoryRun",
+    rendering.HistoryRunDetailJson: "HistoryRunDetail",
     HistoryStatus: "HistoryStatus",
     JobLoad: "JobLoad",
     MemberRole: "MemberRole",
     MemberRow: "MemberRow",
     HistoryCondition: "HistoryCondition",
     NotifyOutcome: "NotifyOutcome",
-    OutcomeJson: "Outcome",
-    PercentilesJson: "Percentiles",
-    RecentJson: "RecentOutcomes",
+    rendering.OutcomeJson: "Outcome",
+    rendering.PercentilesJson: "Percentiles",
+    rendering.RecentJson: "RecentOutcomes",
     RecordPage: "RecordPage",
     StoredRecord: "StoredRecord",
     ResourcesJson: "Resources",
@@ -64,7 +52,7 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     RunRow: "RunRow",
     RunStatus: "RunStatus",
     Source: "Source",
-    StatsJson: "Stats",
+    rendering.StatsJson: "Stats",
     SubscriptionJson: "Subscription",
     VariableJson: "Variable",
     Visibility: "Visibility",

@@ -15,16 +15,7 @@ import trio
 
 from slimjobs.core.configuration.readers import checked_string
 from slimjobs.core.configuration.setting_types import NAME, NODE_NAME
-from slimjobs.core.decide.commands import (
-    ClockResetResult,
-    Removed,
-    RemoveMember,
-    ResetClock,
-    RestoreBackup,
-    Restored,
-    TransferLeadership,
-    Transferred,
-)
+from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import NotPossible, QueueFull
 from slimjobs.core.json.tree import printable
 from slimjobs.core.machine.requests.queries import ClusterView, ShowCluster
@@ -122,8 +113,8 @@ async def show_cluster(api: ApiContext, context: RequestContext, arguments: Rout
 )
 async def transfer(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     to = TRANSFER_BODY.read(arguments.request.body)[TO] or ""
-    reply = await api.command(TransferLeadership(to), context)
-    if isinstance(reply.value, Transferred):
+    reply = await api.command(commands.TransferLeadership(to), context)
+    if isinstance(reply.value, commands.Transferred):
         return json_response(202, TransferJson(reply.value.to), reply.index)
     return api.failure(reply, context, _SEE_CLUSTER)
 
@@ -140,8 +131,8 @@ async def remove(api: ApiContext, context: RequestContext, arguments: RouteArgum
     name = arguments[NODE]
     if (error := _node_name_error(name)) is not None:
         raise bad_request(error)
-    reply = await api.command(RemoveMember(name), context)
-    if isinstance(reply.value, Removed):
+    reply = await api.command(commands.RemoveMember(name), context)
+    if isinstance(reply.value, commands.Removed):
         return json_response(200, MemberRemovedJson(reply.value.name), reply.index)
     return api.failure(reply, context, _SEE_CLUSTER)
 
@@ -162,8 +153,8 @@ async def restore(api: ApiContext, context: RequestContext, arguments: RouteArgu
         backup = await trio.to_thread.run_sync(read, head)
     except UnusableBackup as error:
         raise bad_request(f"the body is not a valid backup: {error}") from None
-    reply = await api.command(RestoreBackup(backup), context)
-    if isinstance(reply.value, Restored):
+    reply = await api.command(commands.RestoreBackup(backup), context)
+    if isinstance(reply.value, commands.Restored):
         warnings = await trio.to_thread.run_sync(warnings_of, head)
         restored = RestoredJson(reply.value.schedules, reply.value.known, errors_of(head) or None, warnings or None)
         return json_response(200, restored, reply.index)
@@ -181,7 +172,7 @@ async def restore(api: ApiContext, context: RequestContext, arguments: RouteArgu
 async def reset_clock(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     if problems_of_unexpected_body(arguments.request.body):
         raise bad_request("the body must be empty or {}: the log's time is always set to the leader's clock")
-    reply = await api.command(ResetClock(), context)
-    if isinstance(result := reply.value, ClockResetResult):
+    reply = await api.command(commands.ResetClock(), context)
+    if isinstance(result := reply.value, commands.ClockResetResult):
         return json_response(200, ClockResetJson(result.changed, result.from_ms, result.to_ms), reply.index)
     return api.failure(reply, context, f"{_UNKNOWN} It is safe to repeat it.")

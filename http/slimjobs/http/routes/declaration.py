@@ -7,18 +7,7 @@ from typing import Any, Final
 
 import msgspec
 
-from slimjobs.core.decide.errors import (
-    DiskFull,
-    Forbidden,
-    Invalid,
-    KeyReused,
-    NoLeader,
-    NotPossible,
-    OutcomeUnknown,
-    QueueFull,
-    Refusal,
-    TooManyKeys,
-)
+from slimjobs.core.decide import errors
 from slimjobs.core.node.history.api import HistoryError
 from slimjobs.eventlog.events.names import job_name
 from slimjobs.http.context import ApiContext, ApiSettings, BadRequest, RequestContext
@@ -39,12 +28,18 @@ WITH_BODY: Final = frozenset({"POST", "PUT"})
 Media = Mapping[str, tuple[Any, object]]
 """Content by media type: its type, `Body` or JSON Schema, and an example. A schema may contain a `Body`."""
 
-RefusalKind = type[Refusal] | int
+RefusalKind = type[errors.Refusal] | int
 """A refusal by the service as its type, or one of plain HTTP as its status."""
 
-READ: Final[tuple[RefusalKind, ...]] = (Invalid, Forbidden, 429, NoLeader)
-WRITE: Final[tuple[RefusalKind, ...]] = (*READ, OutcomeUnknown, DiskFull)
-ENQUEUE: Final[tuple[RefusalKind, ...]] = (*WRITE, KeyReused, QueueFull, TooManyKeys, NotPossible)
+READ: Final[tuple[RefusalKind, ...]] = (errors.Invalid, errors.Forbidden, 429, errors.NoLeader)
+WRITE: Final[tuple[RefusalKind, ...]] = (*READ, errors.OutcomeUnknown, errors.DiskFull)
+ENQUEUE: Final[tuple[RefusalKind, ...]] = (
+    *WRITE,
+    errors.KeyReused,
+    errors.QueueFull,
+    errors.TooManyKeys,
+    errors.NotPossible,
+)
 
 Handler = Callable[[ApiContext, RequestContext, RouteArguments], Awaitable[HttpResponse | StreamingResponse]]
 """May raise BadRequest and HistoryError."""
@@ -114,20 +109,22 @@ class Route(msgspec.Struct, frozen=True):
         if (rejection := not_acceptable(request.headers.get(b"accept"), self.media, context.path)) is not None:
             return rejection
         if self.external_error and not context.caller.internal:
-            return refusal_response(Forbidden(self.external_error), context.path)
+            return refusal_response(errors.Forbidden(self.external_error), context.path)
         if (
             context.caller.cross_origin
             and self.method != "GET"
             and (self.method, self.path) not in OPEN_TO_OTHER_ORIGINS
         ):
-            refusal = Forbidden(f"Only the service's own pages may do this from a browser. {context.caller.reason}")
+            refusal = errors.Forbidden(
+                f"Only the service's own pages may do this from a browser. {context.caller.reason}"
+            )
             return refusal_response(refusal, context.path)
         try:
             return await self.handler(api, context, RouteArguments(self.parameters, request, self.ignores_query))
         except BadRequest as error:
             # An external caller gets the same 403 for every request about a private job, valid or not.
             job = job_name(request.path_values["name"]) if JOB in self.parameters else None
-            hidden = await api.forbidden(job, context) if job and isinstance(error.refusal, Invalid) else None
+            hidden = await api.forbidden(job, context) if job and isinstance(error.refusal, errors.Invalid) else None
             return hidden or refusal_response(error.refusal, context.path)
         except HistoryError as error:
             return history_problem(error, context.path)

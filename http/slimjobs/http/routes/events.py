@@ -16,17 +16,7 @@ import trio
 from slimjobs.core.decide.errors import EventsGone
 from slimjobs.core.json.tree import printable
 from slimjobs.core.machine.requests.queries import ListRuns
-from slimjobs.core.node.event_feed.cursor import (
-    COMPLETE_FROM,
-    OLDEST,
-    Cursor,
-    EventPage,
-    EventQuery,
-    RenderedEvent,
-    cursor_after,
-    id_before,
-    parse_cursor,
-)
+from slimjobs.core.node.event_feed import cursor as event_feed_cursor
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.record import TYPE_NAMES
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
@@ -35,18 +25,8 @@ from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.middleware.negotiation import accepts_explicitly
 from slimjobs.http.problems import plain_problem, refusal_response
 from slimjobs.http.responses import EVENT_STREAM, NDJSON, Header, HttpResponse, StreamingResponse
-from slimjobs.http.routes import examples
+from slimjobs.http.routes import examples, parameters
 from slimjobs.http.routes.declaration import NDJSON_TYPE, READ, ResponseSpec, RouteGroup
-from slimjobs.http.routes.parameters import (
-    ID,
-    STALE,
-    Parameter,
-    RouteArguments,
-    bad_request,
-    instant,
-    integer,
-    job_filter,
-)
 from slimjobs.projections.state import DEFAULT_DEFINITION
 from slimjobs.projections.views import RunPage
 
@@ -71,19 +51,19 @@ def _parse_types(text: str) -> frozenset[str] | None:
     return frozenset(_TYPES[name] for name in names) if names <= _TYPES.keys() else None
 
 
-FROM: Final[Parameter[Cursor | None]] = Parameter(
+FROM: Final[parameters.Parameter[event_feed_cursor.Cursor | None]] = parameters.Parameter(
     name="from",
     location="query",
     schema={"type": "string", "pattern": CURSOR},
     example="7",
-    description="`Index` of the first event, or only its part before the dot. By default the oldest event; for a live stream the "
-    "next new one.",
-    parse=parse_cursor,
+    description="`Index` of the first event, or only its part before the dot. By default the oldest event; "
+    "for a live stream the next new one.",
+    parse=event_feed_cursor.parse_cursor,
     default=None,
     expected="an index such as 7, or that of an event such as 7.0",
 )
-JOB_FILTER: Final = job_filter("Only events of this job.")
-TYPE_FILTER: Final[Parameter[frozenset[str] | None]] = Parameter(
+JOB_FILTER: Final = parameters.job_filter("Only events of this job.")
+TYPE_FILTER: Final[parameters.Parameter[frozenset[str] | None]] = parameters.Parameter(
     name="type",
     location="query",
     schema={"type": "string", "pattern": f"^{_TYPE_PATTERN}(,{_TYPE_PATTERN})*$"},
@@ -93,20 +73,20 @@ TYPE_FILTER: Final[Parameter[frozenset[str] | None]] = Parameter(
     default=None,
     expected=f"one or more of {', '.join(_TYPES.values())}, separated by commas",
 )
-RUN_FILTER: Final[Parameter[RunId | None]] = Parameter(
+RUN_FILTER: Final[parameters.Parameter[RunId | None]] = parameters.Parameter(
     name="run",
     location="query",
-    schema={"type": "string", "pattern": ID},
+    schema={"type": "string", "pattern": parameters.ID},
     example=examples.ID,
     description="Only events of the run with this id.",
     parse=parse_run_id,
     default=None,
     expected="the id of a run: 16 characters of a-z and 2-7",
 )
-SINCE: Final = instant("since", "Only events from this time on. A live stream begins there.")
-UNTIL: Final = instant("until", "Only events before this time. Not for a live stream.")
-LIMIT: Final = integer("limit", 1, MAX_EVENTS, None, 100, "Maximum number of events.")
-LAST_EVENT: Final[Parameter[str | None]] = Parameter(
+SINCE: Final = parameters.instant("since", "Only events from this time on. A live stream begins there.")
+UNTIL: Final = parameters.instant("until", "Only events before this time. Not for a live stream.")
+LIMIT: Final = parameters.integer("limit", 1, MAX_EVENTS, None, 100, "Maximum number of events.")
+LAST_EVENT: Final[parameters.Parameter[str | None]] = parameters.Parameter(
     "Last-Event-ID",
     "header",
     {"type": "string", "pattern": CURSOR},
@@ -129,11 +109,11 @@ class EventStreamer:
         self,
         api: ApiContext,
         context: RequestContext,
-        query: EventQuery,
-        cursor: Cursor,
+        query: event_feed_cursor.EventQuery,
+        cursor: event_feed_cursor.Cursor,
         index: Index,
         limit: int,
-        first: EventPage | None,
+        first: event_feed_cursor.EventPage | None,
         *,
         live: bool,
     ) -> None:
@@ -152,7 +132,10 @@ class EventStreamer:
         streams[internal] += 1
         try:
             if self._live and self._remaining:
-                yield b"retry: %d\nid: %b\n\n" % (RETRY_MILLISECONDS, id_before(self._cursor).encode())
+                yield b"retry: %d\nid: %b\n\n" % (
+                    RETRY_MILLISECONDS,
+                    event_feed_cursor.id_before(self._cursor).encode(),
+                )
             while chunk := await (self._next_frames() if self._live else self._next_lines()):
                 yield chunk
         finally:
@@ -184,14 +167,14 @@ class EventStreamer:
                 return b"".join([b"id: %b\ndata: %b\n\n" % (str(each.cursor).encode(), each.json) for each in events])
             if trio.current_time() >= heartbeat_at:
                 # An id without data is no event, but the client resumes from it (HTML, "server-sent events").
-                return b"id: %b\n\n" % id_before(self._cursor).encode()
+                return b"id: %b\n\n" % event_feed_cursor.id_before(self._cursor).encode()
         return b""
 
-    async def _next_page(self) -> EventPage | EventsGone:
+    async def _next_page(self) -> event_feed_cursor.EventPage | EventsGone:
         first, self._first = self._first, None
         return first or await self._api.service.events(self._cursor, self._query)
 
-    def _consume(self, page: EventPage) -> tuple[RenderedEvent, ...]:
+    def _consume(self, page: event_feed_cursor.EventPage) -> tuple[event_feed_cursor.RenderedEvent, ...]:
         """Advance past this page, and return its events up to the limit."""
         self._cursor = page.next
         events = page.events[: self._remaining]
@@ -216,26 +199,28 @@ class EventStreamer:
             NDJSON_TYPE: ({"type": "string"}, f"{examples.EVENT}\n"),
             EVENT_STREAM.decode(): ({"type": "string"}, f"id: 7.0\ndata: {examples.EVENT}\n\n"),
         },
-        (COMPLETE_FROM,),
+        (event_feed_cursor.COMPLETE_FROM,),
     ),
     refusals=(*READ, EventsGone, 503),
-    parameters=(FROM, JOB_FILTER, TYPE_FILTER, RUN_FILTER, SINCE, UNTIL, LIMIT, LAST_EVENT, STALE),
+    parameters=(FROM, JOB_FILTER, TYPE_FILTER, RUN_FILTER, SINCE, UNTIL, LIMIT, LAST_EVENT, parameters.STALE),
     description="External callers see only events of public jobs, without values of variables and without actors.",
 )
 async def read_events(
-    api: ApiContext, context: RequestContext, arguments: RouteArguments
+    api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments
 ) -> HttpResponse | StreamingResponse:
-    begin, job, stale = arguments[FROM], arguments[JOB_FILTER], arguments[STALE]
+    begin, job, stale = arguments[FROM], arguments[JOB_FILTER], arguments[parameters.STALE]
     limit = 0 if arguments.request.method == "HEAD" else arguments[LIMIT] or MAX_EVENTS
     live = accepts_explicitly(arguments.request.headers.get(b"accept"), EVENT_STREAM)
     if (last_id := arguments[LAST_EVENT]) is not None:
         begin = _after(last_id)
     since, until = arguments[SINCE], arguments[UNTIL]
     if since is not None and until is not None and since > until:
-        raise bad_request("the parameter 'since' must not be after 'until'")
+        raise parameters.bad_request("the parameter 'since' must not be after 'until'")
     if live and until is not None:
-        raise bad_request("the parameter 'until' cannot be used with a live stream, which has no end")
-    query = EventQuery(job, context.caller.internal, arguments[TYPE_FILTER], arguments[RUN_FILTER], since, until)
+        raise parameters.bad_request("the parameter 'until' cannot be used with a live stream, which has no end")
+    query = event_feed_cursor.EventQuery(
+        job, context.caller.internal, arguments[TYPE_FILTER], arguments[RUN_FILTER], since, until
+    )
     reply = await _read_index(api, query, stale or live)
     if not isinstance(reply.value, RunPage):
         return api.refusal(reply, context)
@@ -244,7 +229,7 @@ async def read_events(
     if api.streams[query.internal] >= MAX_STREAMS:
         return _too_many(context)
     if begin is None:
-        begin = Cursor(Index(reply.index + 1)) if live and since is None else OLDEST
+        begin = event_feed_cursor.Cursor(Index(reply.index + 1)) if live and since is None else event_feed_cursor.OLDEST
     first = None
     if max(begin.index, 1) <= end:
         # Only a read shows whether these events still exist, and the status and the headers depend on it.
@@ -257,7 +242,7 @@ async def read_events(
     # X-Accel-Buffering is for proxies, some of which would buffer the stream.
     headers: tuple[Header, ...] = ((b"cache-control", b"no-store"), (b"x-accel-buffering", b"no"))
     if first is not None and first.complete_from is not None:
-        headers += ((COMPLETE_FROM.encode(), b"%d" % first.complete_from),)
+        headers += ((event_feed_cursor.COMPLETE_FROM.encode(), b"%d" % first.complete_from),)
     stream = EventStreamer(api, context, query, begin, end, limit, first, live=live)
     return StreamingResponse(stream.chunks(), EVENT_STREAM if live else NDJSON, headers, end)
 
@@ -268,25 +253,27 @@ def _too_many(context: RequestContext) -> HttpResponse:
 
 
 # A live stream needs no leader and may begin on a node that is behind: it starts with what this node has.
-async def _read_index(api: ApiContext, events: EventQuery, stale: bool) -> Reply:
+async def _read_index(api: ApiContext, events: event_feed_cursor.EventQuery, stale: bool) -> Reply:
     """The log's present index, or a refusal if the caller may not see the job. Uses the cheapest query there is."""
     job = None if events.internal else events.job
     query = ListRuns(job or DEFAULT_DEFINITION, internal=job is None, limit=1)
     return api.observe(await api.service.query(query, stale))
 
 
-async def _reject_future_cursor(api: ApiContext, begin: Cursor, query: EventQuery) -> None:
+async def _reject_future_cursor(
+    api: ApiContext, begin: event_feed_cursor.Cursor, query: event_feed_cursor.EventQuery
+) -> None:
     """Raises BadRequest if not even the leader's log is long enough for this cursor.
 
     If only this node is behind, the events will come. If not, the id is from another log, and they never would.
     """
     reply = await _read_index(api, query, stale=False)
     if isinstance(reply.value, RunPage) and begin.index > reply.index + 1:
-        raise bad_request(f"The log ends at index {reply.index}, before {begin}.")
+        raise parameters.bad_request(f"The log ends at index {reply.index}, before {begin}.")
 
 
-def _after(last_id: str) -> Cursor:
+def _after(last_id: str) -> event_feed_cursor.Cursor:
     """The cursor after the event with this id. Raises BadRequest."""
-    if (cursor := cursor_after(last_id)) is None:
-        raise bad_request(f"'{printable(last_id)}' is not an event id: expected INDEX.POSITION.")
+    if (cursor := event_feed_cursor.cursor_after(last_id)) is None:
+        raise parameters.bad_request(f"'{printable(last_id)}' is not an event id: expected INDEX.POSITION.")
     return cursor

@@ -8,37 +8,20 @@ import msgspec
 
 from slimjobs.core.machine.requests.queries import MemberRole, MemberRow
 from slimjobs.core.node.backups.document import BackupHead, checksum
-from slimjobs.core.node.history.rendering import (
-    AttemptJson,
-    CallerJson,
-    ChangeJson,
-    FieldChangeJson,
-    HistoryEventJson,
-    HistoryRunDetailJson,
-    HistoryRunJson,
-    PercentilesJson,
-    StatsJson,
-)
+from slimjobs.core.node.history import rendering
 from slimjobs.eventlog.events.actors import ActorKind
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Resources, Source, Visibility
 from slimjobs.eventlog.events.record import TYPE_NAMES
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
-from slimjobs.http.rendering import (
-    ClusterJson,
-    DefinitionStatusJson,
-    RunJson,
-    ScheduleJson,
-    StatusJson,
-    definition_json,
-)
+from slimjobs.http import rendering as http_rendering
 from slimjobs.projections.history.views import ChangeTopic, HistoryStatus, HistoryWait
 from slimjobs.projections.views import Fire, FireOutcome, RunEvent, RunRow, RunStatus, Why, WhyKind
 
 ID: Final = "aaaaaaaaaaaaaaaa"
 AT: Final = 1_760_000_000_000
 
-DEFINITION: Final = definition_json(
+DEFINITION: Final = http_rendering.definition_json(
     Definition(
         image="fibonacci:1",
         images_whitelist=("fibonacci:*",),
@@ -52,7 +35,7 @@ DEFINITION: Final = definition_json(
 )
 OBJECT: Final = f"fibonacci-slimfaas-job-{ID}"
 ROW: Final = RunRow(ID, OBJECT, RunStatus.QUEUED, 1, AT)
-DETAIL: Final = RunJson(
+DETAIL: Final = http_rendering.RunJson(
     id=ID,
     name=OBJECT,
     status=RunStatus.QUEUED,
@@ -68,9 +51,9 @@ DETAIL: Final = RunJson(
     events=[RunEvent(7, AT, TYPE_NAMES[RunEnqueued])],
     why=[Why(WhyKind.CAP, "2 of 2 runs hold a slot", AT, (ID,))],
 )
-STATUS_NOW: Final = StatusJson(
+STATUS_NOW: Final = http_rendering.StatusJson(
     [
-        DefinitionStatusJson(
+        http_rendering.DefinitionStatusJson(
             name="fibonacci",
             source=Source.CONFIGURATION,
             visibility=Visibility.PUBLIC,
@@ -87,7 +70,7 @@ STATUS_NOW: Final = StatusJson(
     ],
     [],
 )
-SCHEDULE: Final = ScheduleJson(
+SCHEDULE: Final = http_rendering.ScheduleJson(
     id=ID,
     name="fibonacci",
     schedule="0 0 * * *",
@@ -104,7 +87,7 @@ FIRE: Final = Fire(AT, AT, 1, FireOutcome.FIRED, 3, "", ID)
 EVENT: Final = (
     f'{{"Index":"7.0","At":{AT},"Cause":"external","Type":"RunEnqueued","Job":"fibonacci","Id":"{ID}","Definition":2}}'
 )
-CLUSTER: Final = ClusterJson(
+CLUSTER: Final = http_rendering.ClusterJson(
     "c1",
     "a",
     3,
@@ -126,8 +109,8 @@ CLUSTER: Final = ClusterJson(
     "a",
     2,
 )
-CALLER: Final = CallerJson(ActorKind.INTERNAL, "10.0.0.7", "4021c562-38", user="alice")
-PAST_RUN: Final = HistoryRunJson(
+CALLER: Final = rendering.CallerJson(ActorKind.INTERNAL, "10.0.0.7", "4021c562-38", user="alice")
+PAST_RUN: Final = rendering.HistoryRunJson(
     id=ID,
     name=OBJECT,
     status=HistoryStatus.FAILED,
@@ -146,28 +129,28 @@ PAST_RUN: Final = HistoryRunJson(
     partial=False,
     retry_of="",
 )
-PAST_DETAIL: Final = HistoryRunDetailJson(
+PAST_DETAIL: Final = rendering.HistoryRunDetailJson(
     **msgspec.structs.asdict(PAST_RUN),
     path="",
     definition=msgspec.to_builtins(DEFINITION),
-    events=[HistoryEventJson(7, AT, TYPE_NAMES[RunEnqueued], "", CALLER)],
-    attempt_list=[AttemptJson(1, AT + 900, AT + 3000, 1, "Error", True)],
+    events=[rendering.HistoryEventJson(7, AT, TYPE_NAMES[RunEnqueued], "", CALLER)],
+    attempt_list=[rendering.AttemptJson(1, AT + 900, AT + 3000, 1, "Error", True)],
     wait_milliseconds=500,
     waits=[HistoryWait(WhyKind.CAP, "2 of 2 runs hold a slot", (ID,), AT, AT + 500, 7)],
     retries=[],
     log_events=[{"Index": "7.0", "At": AT, "Type": TYPE_NAMES[RunEnqueued], "Job": "fibonacci", "Id": ID}],
 )
-STATS: Final = StatsJson(
+STATS: Final = rendering.StatsJson(
     job="fibonacci",
     from_ms=AT,
     to_ms=AT + 3_600_000,
     succeeded=58,
     failed=2,
     deleted=0,
-    wait_milliseconds=PercentilesJson(2, 500, 900, 900),
-    run_milliseconds=PercentilesJson(2500, 3100, 4000, 4000),
+    wait_milliseconds=rendering.PercentilesJson(2, 500, 900, 900),
+    run_milliseconds=rendering.PercentilesJson(2500, 3100, 4000, 4000),
 )
-CHANGE: Final = ChangeJson(
+CHANGE: Final = rendering.ChangeJson(
     index=7,
     at=AT,
     kind=ChangeTopic.SCHEDULE,
@@ -175,7 +158,7 @@ CHANGE: Final = ChangeJson(
     job="fibonacci",
     action="Paused",
     caller=CALLER,
-    fields=[FieldChangeJson("Paused", False, True)],
+    fields=[rendering.FieldChangeJson("Paused", False, True)],
     partial=False,
 )
 BACKUP: Final = BackupHead(1, "c1", 7, AT, checksum([]), [])

@@ -13,71 +13,19 @@ import msgspec
 
 from slimjobs.core.decide.errors import Forbidden, UnknownRun
 from slimjobs.core.json.tree import printable
+from slimjobs.core.node.history import filters, rendering
 from slimjobs.core.node.history.api import HistoryQueries
 from slimjobs.core.node.history.csv_export import change_csv, run_csv
-from slimjobs.core.node.history.filters import (
-    DURATION_FORMS,
-    MAX_TIME_MS,
-    STATUS_FORMS,
-    TIME_FORMS,
-    parse_duration,
-    parse_statuses,
-)
-from slimjobs.core.node.history.rendering import (
-    HISTORY_FROM,
-    HISTORY_GAPS,
-    HISTORY_PARTIAL,
-    OUTPUT_ATTEMPT,
-    OUTPUT_SOURCE,
-    OUTPUT_TRUNCATED,
-    ChangeJson,
-    HistoryRunDetailJson,
-    HistoryRunJson,
-    StatsJson,
-    last_lines,
-    why_no_output,
-    why_no_run,
-)
 from slimjobs.core.ports import OutputMissing, OutputUnavailable
 from slimjobs.eventlog.events.runs import RunId, job_object_name, parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import PROBLEM_TYPES, plain_problem, problem, refusal_response
 from slimjobs.http.responses import JSON, HttpResponse, StreamingResponse, json_response
-from slimjobs.http.routes import examples
+from slimjobs.http.routes import examples, parameters, runs
 from slimjobs.http.routes.declaration import JSON_TYPE, NDJSON_TYPE, READ, ResponseSpec, RouteGroup
 from slimjobs.http.routes.history_lists import CSV_TYPE, LIST_PARAMETERS, HistoryList, start_headers
-from slimjobs.http.routes.parameters import (
-    ID,
-    RUN,
-    STALE,
-    Parameter,
-    RouteArguments,
-    bad_request,
-    boolean_filter,
-    instant,
-    job_filter,
-    one_of,
-)
-from slimjobs.http.routes.runs import (
-    ATTEMPT,
-    FOLLOW,
-    NO_SNIFFING,
-    OUTPUT,
-    PLAIN_TEXT,
-    TAIL,
-    live_output,
-    output_problem,
-)
-from slimjobs.projections.history.views import (
-    ChangeFilter,
-    ChangeTopic,
-    HistoryResult,
-    HistoryStart,
-    HistoryStatus,
-    RunFilter,
-    StatsFilter,
-)
+from slimjobs.projections.history import views
 
 MAX_TEXT_CHARACTERS: Final = 1000
 MAX_IDS: Final = 200
@@ -85,10 +33,10 @@ HOUR_MS: Final = 3_600_000
 MAX_STEP_MS: Final = 366 * 24 * HOUR_MS
 
 _T = TypeVar("_T")
-_Run = TypeVar("_Run", bound=HistoryRunJson)
+_Run = TypeVar("_Run", bound=rendering.HistoryRunJson)
 
 
-def _text(name: str, example: str, description: str) -> Parameter[str | None]:
+def _text(name: str, example: str, description: str) -> parameters.Parameter[str | None]:
     """Any text but the empty one, which usually comes from an unset shell variable."""
 
     def parse(text: str) -> str | None:
@@ -96,7 +44,7 @@ def _text(name: str, example: str, description: str) -> Parameter[str | None]:
 
     schema = {"type": "string", "pattern": "^[^\\u0000]+$", "maxLength": MAX_TEXT_CHARACTERS}
     expected = f"a text of 1 to {MAX_TEXT_CHARACTERS} characters without NUL"
-    return Parameter(
+    return parameters.Parameter(
         name=name,
         location="query",
         schema=schema,
@@ -114,12 +62,14 @@ def _parse_ids(text: str) -> tuple[RunId, ...] | None:
     return ids if len(ids) == len(parts) <= MAX_IDS else None
 
 
-JOB_FILTER: Final = job_filter("Only this job.")
-FROM: Final = instant("from", "Start of the period, inclusive.")
-TO: Final = instant("to", "End of the period, exclusive.")
-ACTIVE_AT: Final = instant("activeAt", "Only runs that held a slot at this time.")
-QUEUED_AT: Final = instant("queuedAt", "Only runs that were queued at this time.")
-STARTED: Final = boolean_filter("started", "Only runs that have or had a slot; with `false`, only the others.")
+JOB_FILTER: Final = parameters.job_filter("Only this job.")
+FROM: Final = parameters.instant("from", "Start of the period, inclusive.")
+TO: Final = parameters.instant("to", "End of the period, exclusive.")
+ACTIVE_AT: Final = parameters.instant("activeAt", "Only runs that held a slot at this time.")
+QUEUED_AT: Final = parameters.instant("queuedAt", "Only runs that were queued at this time.")
+STARTED: Final = parameters.boolean_filter(
+    "started", "Only runs that have or had a slot; with `false`, only the others."
+)
 REASON: Final = _text("reason", "BackoffLimitExceeded", "Only runs with this `Reason`.")
 TEXT_IN_ARGS: Final = _text("q", "42", "Only runs with this text in their arguments, ignoring case. No wildcards.")
 CALLER: Final = _text(
@@ -127,38 +77,38 @@ CALLER: Final = _text(
     "alice",
     "Only if the kind, user, address, pod, service account or name of `Caller` equals this. For internal callers.",
 )
-KIND: Final = one_of("kind", list(ChangeTopic), "Definition", "Only changes of this kind.")
-STATUSES: Final[Parameter[tuple[HistoryStatus, ...]]] = Parameter(
+KIND: Final = parameters.one_of("kind", list(views.ChangeTopic), "Definition", "Only changes of this kind.")
+STATUSES: Final[parameters.Parameter[tuple[views.HistoryStatus, ...]]] = parameters.Parameter(
     name="status",
     location="query",
-    schema={"type": "string", "pattern": "^({0})(,({0}))*$".format("|".join(HistoryStatus))},
+    schema={"type": "string", "pattern": "^({0})(,({0}))*$".format("|".join(views.HistoryStatus))},
     example="Failed,Deleted",
     description="Only runs with one of these statuses.",
-    parse=parse_statuses,
+    parse=filters.parse_statuses,
     default=(),
-    expected=STATUS_FORMS,
+    expected=filters.STATUS_FORMS,
 )
-SCHEDULE: Final[Parameter[ScheduleId | None]] = Parameter(
+SCHEDULE: Final[parameters.Parameter[ScheduleId | None]] = parameters.Parameter(
     name="schedule",
     location="query",
-    schema={"type": "string", "pattern": ID},
+    schema={"type": "string", "pattern": parameters.ID},
     example=examples.ID,
     description="Only runs of this schedule.",
     parse=lambda text: None if (parsed := parse_run_id(text)) is None else ScheduleId(parsed),
     default=None,
     expected="the id of a schedule, 16 characters of a-z and 2-7",
 )
-STEP: Final[Parameter[int]] = Parameter(
+STEP: Final[parameters.Parameter[int]] = parameters.Parameter(
     name="step",
     location="query",
     schema={"type": "string", "format": "duration", "default": "1h"},
     example="1d",
     description="Length of a step, such as `5m`, `1h` or `1d`, or in seconds; at most 366 days.",
-    parse=lambda text: ms if (ms := parse_duration(text)) is not None and ms <= MAX_STEP_MS else None,
+    parse=lambda text: ms if (ms := filters.parse_duration(text)) is not None and ms <= MAX_STEP_MS else None,
     default=HOUR_MS,
-    expected=f"{DURATION_FORMS}, from 1s to 366d",
+    expected=f"{filters.DURATION_FORMS}, from 1s to 366d",
 )
-IDS: Final[Parameter[tuple[RunId, ...]]] = Parameter(
+IDS: Final[parameters.Parameter[tuple[RunId, ...]]] = parameters.Parameter(
     name="id",
     location="query",
     schema={"type": "string", "pattern": f"^[a-z2-7]{{16}}(,[a-z2-7]{{16}}){{0,{MAX_IDS - 1}}}$"},
@@ -183,7 +133,7 @@ RUN_FILTERS: Final = (
     IDS,
 )
 
-START_HEADERS: Final = (HISTORY_FROM, HISTORY_GAPS, HISTORY_PARTIAL)
+START_HEADERS: Final = (rendering.HISTORY_FROM, rendering.HISTORY_GAPS, rendering.HISTORY_PARTIAL)
 REFUSALS: Final = (*READ, 503)
 
 group: Final = RouteGroup("history")
@@ -205,7 +155,7 @@ def _list_response(description: str, items: object, example: msgspec.Struct, csv
     "List live and expired runs",
     _list_response(
         "The runs, last triggered first.",
-        Sequence[HistoryRunJson],
+        Sequence[rendering.HistoryRunJson],
         examples.PAST_RUN,
         run_csv([examples.PAST_RUN], True),
     ),
@@ -215,7 +165,7 @@ def _list_response(description: str, items: object, example: msgspec.Struct, csv
     "runs of public jobs, without `Caller`.",
 )
 async def search_runs(
-    api: ApiContext, context: RequestContext, arguments: RouteArguments
+    api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments
 ) -> HttpResponse | StreamingResponse:
     if (refusal := await _check_filters(api, context, arguments, arguments[CALLER])) is not None:
         return refusal
@@ -236,14 +186,14 @@ async def search_runs(
     ResponseSpec(
         200,
         "The run with its events and attempts, and what it waited for.",
-        {JSON_TYPE: (HistoryRunDetailJson, examples.PAST_DETAIL)},
+        {JSON_TYPE: (rendering.HistoryRunDetailJson, examples.PAST_DETAIL)},
         START_HEADERS,
     ),
     refusals=(*REFUSALS, UnknownRun),
-    parameters=(RUN, STALE),
+    parameters=(parameters.RUN, parameters.STALE),
     description="For an external caller, a run of a private job does not exist.",
 )
-async def show_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def show_run(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
     found = await _find_run(api, context, arguments, lambda history, run: history.run(run))
     if isinstance(found, HttpResponse):
         return found
@@ -260,26 +210,29 @@ async def show_run(api: ApiContext, context: RequestContext, arguments: RouteArg
     ResponseSpec(
         200,
         "The live output while it exists, otherwise the kept end of the output of a failed attempt.",
-        OUTPUT,
-        (*START_HEADERS, OUTPUT_SOURCE, OUTPUT_ATTEMPT, OUTPUT_TRUNCATED),
+        runs.OUTPUT,
+        (*START_HEADERS, rendering.OUTPUT_SOURCE, rendering.OUTPUT_ATTEMPT, rendering.OUTPUT_TRUNCATED),
     ),
     refusals=(*REFUSALS, UnknownRun),
-    parameters=(RUN, FOLLOW, TAIL, ATTEMPT, STALE),
+    parameters=(parameters.RUN, runs.FOLLOW, runs.TAIL, runs.ATTEMPT, parameters.STALE),
 )
 async def show_output(
-    api: ApiContext, context: RequestContext, arguments: RouteArguments
+    api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments
 ) -> HttpResponse | StreamingResponse:
     internal = context.caller.internal
     found = await _find_run(api, context, arguments, lambda history, run: history.row(run))
     if isinstance(found, HttpResponse):
         return found
-    run, uid, attempt, headers = found.value, found.value.uid, arguments[ATTEMPT], start_headers(found.start)
+    run, uid, attempt, headers = found.value, found.value.uid, arguments[runs.ATTEMPT], start_headers(found.start)
     missing = None
     if run.listed and uid:
         try:
-            chunks = await live_output(api, arguments, job_object_name(run.job, run.id), uid)
+            chunks = await runs.live_output(api, arguments, job_object_name(run.job, run.id), uid)
             return StreamingResponse(
-                chunks, PLAIN_TEXT, (*headers, NO_SNIFFING, (OUTPUT_SOURCE.encode(), b"live")), found.index
+                chunks,
+                runs.PLAIN_TEXT,
+                (*headers, runs.NO_SNIFFING, (rendering.OUTPUT_SOURCE.encode(), b"live")),
+                found.index,
             )
         except OutputMissing as error:
             missing = error
@@ -292,14 +245,20 @@ async def show_output(
         isinstance(missing, OutputUnavailable) and kept is not None and kept.attempt != (attempt or run.attempts)
     )
     if kept is not None and not kept.error and not is_other_attempt:
-        headers += (NO_SNIFFING, (OUTPUT_SOURCE.encode(), b"kept"), (OUTPUT_ATTEMPT.encode(), b"%d" % kept.attempt))
+        headers += (
+            runs.NO_SNIFFING,
+            (rendering.OUTPUT_SOURCE.encode(), b"kept"),
+            (rendering.OUTPUT_ATTEMPT.encode(), b"%d" % kept.attempt),
+        )
         if kept.truncated:
-            headers += ((OUTPUT_TRUNCATED.encode(), b"true"),)
-        return HttpResponse(200, last_lines(kept.output, arguments[TAIL]), PLAIN_TEXT, headers, result.index)
+            headers += ((rendering.OUTPUT_TRUNCATED.encode(), b"true"),)
+        return HttpResponse(
+            200, rendering.last_lines(kept.output, arguments[runs.TAIL]), runs.PLAIN_TEXT, headers, result.index
+        )
     if missing is not None:
-        response = output_problem(missing, context)
+        response = runs.output_problem(missing, context)
     else:
-        response = plain_problem(404, why_no_output(run, attempt, kept, internal), context.path)
+        response = plain_problem(404, rendering.why_no_output(run, attempt, kept, internal), context.path)
     return msgspec.structs.replace(response, headers=(*response.headers, *headers), index=result.index)
 
 
@@ -310,28 +269,30 @@ async def show_output(
     ResponseSpec(
         200,
         "The steps in which runs ended, by time and job.",
-        {JSON_TYPE: (Sequence[StatsJson], [examples.STATS])},
+        {JSON_TYPE: (Sequence[rendering.StatsJson], [examples.STATS])},
         START_HEADERS,
     ),
     refusals=REFUSALS,
-    parameters=(JOB_FILTER, FROM, TO, STEP, STALE),
+    parameters=(JOB_FILTER, FROM, TO, STEP, parameters.STALE),
     description="By default, the period begins 24 hours before `to` or now. It is widened to whole steps, which are "
     "counted from 1970 in UTC.",
 )
-async def show_stats(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def show_stats(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
     if (refusal := await _check_filters(api, context, arguments, None)) is not None:
         return refusal
     first, last = arguments[FROM], arguments[TO]
     if first is None:
         first = max(0, (int(time.time() * 1000) if last is None else last) - 24 * HOUR_MS)
-    where = StatsFilter(first, MAX_TIME_MS if last is None else last, arguments[STEP], arguments[JOB_FILTER])
+    where = views.StatsFilter(
+        first, filters.MAX_TIME_MS if last is None else last, arguments[STEP], arguments[JOB_FILTER]
+    )
 
     def encoded(history: HistoryQueries) -> HttpResponse:  # in the query's thread: there may be 10,000 steps
         result = history.stats(where)
         steps = b",".join(msgspec.json.encode(step) for step in result.value)
         return HttpResponse(200, b"[%b]" % steps, JSON, start_headers(result.start), result.index)
 
-    return await api.service.history.read(encoded, internal=context.caller.internal, stale=arguments[STALE])
+    return await api.service.history.read(encoded, internal=context.caller.internal, stale=arguments[parameters.STALE])
 
 
 @group.add(
@@ -339,18 +300,23 @@ async def show_stats(api: ApiContext, context: RequestContext, arguments: RouteA
     "listChanges",
     "List the changes of definitions, schedules and the cluster",
     _list_response(
-        "The changes, latest first.", Sequence[ChangeJson], examples.CHANGE, change_csv([examples.CHANGE], True)
+        "The changes, latest first.",
+        Sequence[rendering.ChangeJson],
+        examples.CHANGE,
+        change_csv([examples.CHANGE], True),
     ),
     refusals=REFUSALS,
     parameters=(JOB_FILTER, KIND, FROM, TO, CALLER, *LIST_PARAMETERS),
     description="External callers see only changes of public jobs, without `Caller` and without values of variables.",
 )
 async def list_changes(
-    api: ApiContext, context: RequestContext, arguments: RouteArguments
+    api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments
 ) -> HttpResponse | StreamingResponse:
     if (refusal := await _check_filters(api, context, arguments, arguments[CALLER])) is not None:
         return refusal
-    where = ChangeFilter(arguments[JOB_FILTER], arguments[KIND], arguments[FROM], arguments[TO], arguments[CALLER])
+    where = views.ChangeFilter(
+        arguments[JOB_FILTER], arguments[KIND], arguments[FROM], arguments[TO], arguments[CALLER]
+    )
     return await HistoryList(
         "changes",
         lambda history, limit, before: history.changes(where, limit, before),
@@ -359,9 +325,9 @@ async def list_changes(
     ).respond(api, context, arguments)
 
 
-def run_filter(arguments: RouteArguments) -> RunFilter:
+def run_filter(arguments: parameters.RouteArguments) -> views.RunFilter:
     """The values of `RUN_FILTERS`."""
-    return RunFilter(
+    return views.RunFilter(
         job=arguments[JOB_FILTER],
         statuses=arguments[STATUSES],
         reason=arguments[REASON],
@@ -377,26 +343,26 @@ def run_filter(arguments: RouteArguments) -> RunFilter:
     )
 
 
-def check_period(arguments: RouteArguments) -> None:
+def check_period(arguments: parameters.RouteArguments) -> None:
     """Raise BadRequest for a reversed period."""
     first, last = arguments[FROM], arguments[TO]
     if first is not None and last is not None and first > last:
-        raise bad_request(f"the parameter 'from' must not be after 'to'; each is {TIME_FORMS}")
+        raise parameters.bad_request(f"the parameter 'from' must not be after 'to'; each is {filters.TIME_FORMS}")
 
 
 async def _check_filters(
-    api: ApiContext, context: RequestContext, arguments: RouteArguments, caller: str | None
+    api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments, caller: str | None
 ) -> HttpResponse | None:
     """The 403 for a filter that this caller may not use, else None. Raises BadRequest for a reversed period."""
     check_period(arguments)
     job = arguments[JOB_FILTER]
     if caller is not None and not context.caller.internal:
         return refusal_response(Forbidden("Only internal callers may filter by caller."), context.path)
-    return None if job is None else await api.forbidden(job, context, arguments[STALE])
+    return None if job is None else await api.forbidden(job, context, arguments[parameters.STALE])
 
 
 def _with_position(api: ApiContext, shown: _Run) -> _Run:
-    if shown.status is HistoryStatus.QUEUED and (run := parse_run_id(shown.id)):
+    if shown.status is views.HistoryStatus.QUEUED and (run := parse_run_id(shown.id)):
         return msgspec.structs.replace(shown, position_in_queue=api.service.queue_position(run))
     return shown
 
@@ -404,16 +370,16 @@ def _with_position(api: ApiContext, shown: _Run) -> _Run:
 async def _find_run(
     api: ApiContext,
     context: RequestContext,
-    arguments: RouteArguments,
-    query: Callable[[HistoryQueries, RunId], HistoryResult[_T | None]],
-) -> HistoryResult[_T] | HttpResponse:
+    arguments: parameters.RouteArguments,
+    query: Callable[[HistoryQueries, RunId], views.HistoryResult[_T | None]],
+) -> views.HistoryResult[_T] | HttpResponse:
     """The run in the path, or the 404."""
-    if (run := parse_run_id(arguments[RUN])) is None:
-        return invalid_id(arguments[RUN], context)
-    internal, stale = context.caller.internal, arguments[STALE]
+    if (run := parse_run_id(arguments[parameters.RUN])) is None:
+        return invalid_id(arguments[parameters.RUN], context)
+    internal, stale = context.caller.internal, arguments[parameters.STALE]
     found = await api.service.history.read(lambda history: query(history, run), internal=internal, stale=stale)
     if found.value is not None:
-        return HistoryResult(found.value, found.start, found.index)
+        return views.HistoryResult(found.value, found.start, found.index)
     return no_such_run(run, found.start, found.index, context)
 
 
@@ -423,7 +389,9 @@ def invalid_id(text: str, context: RequestContext) -> HttpResponse:
     return problem(PROBLEM_TYPES[UnknownRun], detail, context.path, {})
 
 
-def no_such_run(run: RunId, start: HistoryStart, index: int, context: RequestContext) -> HttpResponse:
+def no_such_run(run: RunId, start: views.HistoryStart, index: int, context: RequestContext) -> HttpResponse:
     """The 404 for a run that the history does not have, or not for this caller."""
-    response = problem(PROBLEM_TYPES[UnknownRun], why_no_run(run, start), context.path, {}, start_headers(start))
+    response = problem(
+        PROBLEM_TYPES[UnknownRun], rendering.why_no_run(run, start), context.path, {}, start_headers(start)
+    )
     return msgspec.structs.replace(response, index=index)

@@ -11,13 +11,7 @@ from slimjobs.core.configuration.readers import MAX_INTEGER, IntegerReader, chec
 from slimjobs.core.decide.commands import QueueRestricted, RestrictQueue
 from slimjobs.core.decide.errors import NotPossible, UnknownQueue
 from slimjobs.core.json.tree import JsonLocation
-from slimjobs.eventlog.events.queues import (
-    MAX_NOTE_CHARACTERS,
-    QueueEvent,
-    QueueLimitChanged,
-    QueuePaused,
-    QueueResumed,
-)
+from slimjobs.eventlog.events import queues
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.rendering import QueueLimitJson, QueuePauseJson, limit_json, pause_json
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
@@ -30,9 +24,9 @@ WITHOUT_CONTROLS: Final = "^[^\\u0000-\\u001f\\u007f-\\u009f]*$"
 
 
 def _note_error(note: str) -> str | None:
-    if len(note) <= MAX_NOTE_CHARACTERS and re.fullmatch(WITHOUT_CONTROLS, note):
+    if len(note) <= queues.MAX_NOTE_CHARACTERS and re.fullmatch(WITHOUT_CONTROLS, note):
         return None
-    return f"must be one line of at most {MAX_NOTE_CHARACTERS} characters, without control characters"
+    return f"must be one line of at most {queues.MAX_NOTE_CHARACTERS} characters, without control characters"
 
 
 def _read_limit(location: JsonLocation) -> int | None:
@@ -44,7 +38,7 @@ UNTIL: Final = Field("Until", read_instant)
 REASON: Final = Field(
     "Reason",
     checked_string(_note_error),
-    type=Annotated[str, msgspec.Meta(pattern=WITHOUT_CONTROLS, max_length=MAX_NOTE_CHARACTERS)],
+    type=Annotated[str, msgspec.Meta(pattern=WITHOUT_CONTROLS, max_length=queues.MAX_NOTE_CHARACTERS)],
 )
 LIMIT: Final = Field("Limit", _read_limit, required=True, type=Annotated[int, msgspec.Meta(ge=1, le=MAX_INTEGER)])
 PAUSE_BODY: Final = Body(
@@ -90,7 +84,7 @@ group: Final = RouteGroup("queues", external_error="Only internal callers may pa
 )
 async def pause_queue(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     body = PAUSE_BODY.read(arguments.request.body)
-    return await _restrict(api, context, QueuePaused(arguments[JOB], body[UNTIL], body[REASON] or ""))
+    return await _restrict(api, context, queues.QueuePaused(arguments[JOB], body[UNTIL], body[REASON] or ""))
 
 
 @group.add(
@@ -104,7 +98,7 @@ async def pause_queue(api: ApiContext, context: RequestContext, arguments: Route
 async def resume_queue(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     if problems := problems_of_unexpected_body(arguments.request.body):
         raise BadBody(problems)
-    return await _restrict(api, context, QueueResumed(arguments[JOB]))
+    return await _restrict(api, context, queues.QueueResumed(arguments[JOB]))
 
 
 @group.add(
@@ -119,7 +113,7 @@ async def resume_queue(api: ApiContext, context: RequestContext, arguments: Rout
 )
 async def limit_queue(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     body = LIMIT_BODY.read(arguments.request.body)
-    change = QueueLimitChanged(arguments[JOB], body[LIMIT], body[UNTIL], body[REASON] or "")
+    change = queues.QueueLimitChanged(arguments[JOB], body[LIMIT], body[UNTIL], body[REASON] or "")
     return await _restrict(api, context, change)
 
 
@@ -132,10 +126,10 @@ async def limit_queue(api: ApiContext, context: RequestContext, arguments: Route
     parameters=(JOB,),
 )
 async def remove_limit(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    return await _restrict(api, context, QueueLimitChanged(arguments[JOB]))
+    return await _restrict(api, context, queues.QueueLimitChanged(arguments[JOB]))
 
 
-async def _restrict(api: ApiContext, context: RequestContext, change: QueueEvent) -> HttpResponse:
+async def _restrict(api: ApiContext, context: RequestContext, change: queues.QueueEvent) -> HttpResponse:
     reply = await api.command(RestrictQueue(change), context)
     if isinstance(result := reply.value, QueueRestricted):
         queue = QueueJson(change.job, pause_json(result.pause, internal=True), limit_json(result.limit, internal=True))

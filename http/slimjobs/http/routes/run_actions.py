@@ -15,6 +15,7 @@ from typing import Final
 import msgspec
 import trio
 
+from slimjobs.core.decide import errors
 from slimjobs.core.decide.commands import (
     MAX_RUNS_TO_END,
     CancelRun,
@@ -25,18 +26,6 @@ from slimjobs.core.decide.commands import (
     RunsAccepted,
     RunsEnded,
     Trigger,
-)
-from slimjobs.core.decide.errors import (
-    SELECTION_OUTDATED,
-    FieldError,
-    Forbidden,
-    Invalid,
-    NoLeader,
-    NotPossible,
-    OutcomeUnknown,
-    Refusal,
-    UnknownRun,
-    WrongState,
 )
 from slimjobs.core.decide.runs.cancellation import CANCEL_RULE
 from slimjobs.core.node.history.api import HistoryTooLarge, HistoryUnavailable
@@ -56,16 +45,7 @@ from slimjobs.http.routes.idempotency import idempotency_key, key_problems, repl
 from slimjobs.http.routes.parameters import KEY, RUN, RouteArguments, bad_request, switch
 from slimjobs.http.routes.trigger_bodies import MAX_BATCH
 from slimjobs.http.routes.triggers import QUEUE_TIMEOUT_SECONDS
-from slimjobs.projections.history.views import (
-    HistoryResult,
-    HistoryStart,
-    HistoryStatus,
-    RetryCounts,
-    RetrySelection,
-    RetrySkips,
-    RetrySource,
-    RunFilter,
-)
+from slimjobs.projections.history import views
 from slimjobs.projections.runs.selection import needs_history
 
 MAX_SELECTED: Final = 200_000
@@ -80,8 +60,8 @@ MAX_SELECTIONS: Final = 5
 BATCH_SECONDS: Final = 10.0
 """The timeout for one batch of cancellations or deletions. A working node answers every command sooner."""
 
-ENDED: Final = (HistoryStatus.SUCCEEDED, HistoryStatus.FAILED, HistoryStatus.DELETED)
-UNFINISHED: Final = tuple(status for status in HistoryStatus if status not in ENDED)
+ENDED: Final = (views.HistoryStatus.SUCCEEDED, views.HistoryStatus.FAILED, views.HistoryStatus.DELETED)
+UNFINISHED: Final = tuple(status for status in views.HistoryStatus if status not in ENDED)
 
 DRY_RUN: Final = switch("dryRun", "Only count the runs.")
 INCLUDE_RETRIED: Final = switch("includeRetried", "Also retry unsuccessful runs that have a retry already.")
@@ -113,7 +93,7 @@ bulk_group: Final = RouteGroup("runs", external_error="Only internal callers may
     "retryRun",
     "Run an ended run again",
     ResponseSpec(202, "The new run was enqueued.", {JSON_TYPE: (CreatedJson, CreatedJson(examples.ID))}, REPLAYABLE),
-    refusals=(*ENQUEUE, UnknownRun, WrongState, 503),
+    refusals=(*ENQUEUE, errors.UnknownRun, errors.WrongState, 503),
     parameters=(RUN, KEY),
     description="The new run has the same overrides and path, without `NotBefore`, and today's definition. An external "
     "caller may retry only runs that were triggered externally.",
@@ -128,9 +108,9 @@ async def retry_run(api: ApiContext, context: RequestContext, arguments: RouteAr
         return source
     if source.status not in ENDED:
         rule = "only a run that has ended can be retried"
-        return refusal_response(WrongState(run, source.status, source.reason, rule), context.path)
+        return refusal_response(errors.WrongState(run, source.status, source.reason, rule), context.path)
     if not (internal or source.external):
-        refusal = Forbidden("External callers may retry only runs that were triggered externally.")
+        refusal = errors.Forbidden("External callers may retry only runs that were triggered externally.")
         return refusal_response(refusal, context.path)
     [new] = new_run_ids(1)
     key = idempotency_key(arguments[KEY], f"/runs/{arguments[RUN]}/retry", context, None)
@@ -150,7 +130,7 @@ async def retry_run(api: ApiContext, context: RequestContext, arguments: RouteAr
     json_spec(
         202, "The cancellation is recorded, but not confirmed by the orchestrator yet.", CreatedJson(examples.ID)
     ),
-    refusals=(*WRITE, UnknownRun, WrongState, NotPossible, 503),
+    refusals=(*WRITE, errors.UnknownRun, errors.WrongState, errors.NotPossible, 503),
     parameters=(RUN,),
     description="The run ends as `Failed` with the reason `Cancelled`. For an external caller, a run of a private job "
     "does not exist.",
@@ -162,14 +142,14 @@ async def cancel_run(api: ApiContext, context: RequestContext, arguments: RouteA
     reply = await api.command(CancelRun(run, context.caller.internal), context)
     if isinstance(reply.value, Deleted):
         return json_response(200 if reply.value.promised else 202, CreatedJson(arguments[RUN]), reply.index)
-    if isinstance(reply.value, OutcomeUnknown):
+    if isinstance(reply.value, errors.OutcomeUnknown):
         detail = "The run may or may not have been cancelled. Cancel it again."
         return msgspec.structs.replace(unknown_outcome(detail, "/runs", run, context.path), index=reply.index)
-    if isinstance(reply.value, UnknownRun):  # it may have expired, and still be in the history
+    if isinstance(reply.value, errors.UnknownRun):  # it may have expired, and still be in the history
         past = await _find(api, context, run)
         if isinstance(past, HttpResponse):
             return past
-        reply = Reply(reply.index, WrongState(run, past.status, past.reason, CANCEL_RULE))
+        reply = Reply(reply.index, errors.WrongState(run, past.status, past.reason, CANCEL_RULE))
     return api.refusal(reply, context)
 
 
@@ -192,21 +172,21 @@ async def cancel_run(api: ApiContext, context: RequestContext, arguments: RouteA
 async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     _check_request(arguments, arguments[KEY])
     requested, include_retried = _required_filter(arguments), arguments[INCLUDE_RETRIED]
-    skips = RetrySkips(retried=not include_retried, cancelled=requested.reason != CANCELLED)
+    skips = views.RetrySkips(retried=not include_retried, cancelled=requested.reason != CANCELLED)
     if requested.ids:
-        skips = RetrySkips()
+        skips = views.RetrySkips()
     # Without the switch, a key has the digest that release 0.2.0.dev0 gave it.
     content = (requested, INCLUDE_RETRIED.name) if include_retried else requested
     key = None if arguments[DRY_RUN] else idempotency_key(arguments[KEY], "/runs/retry", context, content)
     async with acquire_slot(api.long_batches[True], QUEUE_TIMEOUT_SECONDS) as acquired:
         if not acquired:
-            return refusal_response(NoLeader("other large batches are ahead of it"), context.path)
+            return refusal_response(errors.NoLeader("other large batches are ahead of it"), context.path)
         if arguments[DRY_RUN]:
             found = await _select_to_retry(api, requested, skips)
             return json_response(200, _retry_count_json(found.value.counts), found.index, start_headers(found.start))
         reply, counts, start = await _select_and_retry(api, context, requested, skips, key)
         for _ in range(MAX_SELECTIONS - 1):
-            if reply.value == SELECTION_OUTDATED:
+            if reply.value == errors.SELECTION_OUTDATED:
                 reply, counts, start = await _select_and_retry(api, context, requested, skips, key)
     if not isinstance(reply.value, RunsAccepted):
         return api.refusal(_explained(reply, context), context)
@@ -216,8 +196,12 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
 
 
 async def _select_and_retry(
-    api: ApiContext, context: RequestContext, requested: RunFilter, skips: RetrySkips, key: IdempotencyKey | None
-) -> tuple[Reply, RetryCounts, HistoryStart]:
+    api: ApiContext,
+    context: RequestContext,
+    requested: views.RunFilter,
+    skips: views.RetrySkips,
+    key: IdempotencyKey | None,
+) -> tuple[Reply, views.RetryCounts, views.HistoryStart]:
     """Retry the runs that match now. Also returns which periods the history lacks. Raises `HistoryError`."""
     try:
         found = await _select_to_retry(api, requested, skips)
@@ -225,8 +209,8 @@ async def _select_and_retry(
         if key is None:
             raise
         # If this key succeeded while fewer runs matched, the leader replays that result. Otherwise it gives the error.
-        reply = await api.command(Trigger((), True, key, (FieldError("", str(error)),)), context)
-        return reply, RetryCounts(), HistoryStart()
+        reply = await api.command(Trigger((), True, key, (errors.FieldError("", str(error)),)), context)
+        return reply, views.RetryCounts(), views.HistoryStart()
     selection = found.value
     if not (selection.sources or key):
         return Reply(Index(found.index), RunsAccepted(())), selection.counts, found.start
@@ -236,10 +220,14 @@ async def _select_and_retry(
     return await api.command(trigger, context), selection.counts, found.start
 
 
-async def _select_to_retry(api: ApiContext, requested: RunFilter, skips: RetrySkips) -> HistoryResult[RetrySelection]:
+async def _select_to_retry(
+    api: ApiContext, requested: views.RunFilter, skips: views.RetrySkips
+) -> views.HistoryResult[views.RetrySelection]:
     """The ended runs to retry, if there is memory for them all. Raises `HistoryError`."""
     if (where := _narrowed(requested, ENDED)) is None:
-        return HistoryResult(RetrySelection([], RetryCounts()), HistoryStart(), api.newest_index)
+        return views.HistoryResult(
+            views.RetrySelection([], views.RetryCounts()), views.HistoryStart(), api.newest_index
+        )
     read, max_bytes = api.service.history.read, api.settings.max_batch_bytes
     taken = (await read(lambda history: history.retry_counts(where, skips), internal=True)).value.taken
     if taken <= MAX_BATCH and not api.metrics.memory.allows(taken * RETRY_BYTES):
@@ -247,7 +235,7 @@ async def _select_to_retry(api: ApiContext, requested: RunFilter, skips: RetrySk
     return await read(lambda history: history.retry_sources(where, skips, MAX_BATCH, max_bytes), internal=True)
 
 
-def _retry_count_json(counts: RetryCounts) -> CountJson:
+def _retry_count_json(counts: views.RetryCounts) -> CountJson:
     return CountJson(counts.taken, skipped_retried=counts.retried, skipped_cancelled=counts.cancelled)
 
 
@@ -256,7 +244,7 @@ def _retry_count_json(counts: RetryCounts) -> CountJson:
     "cancelRuns",
     "Cancel the unfinished runs that match a filter",
     _COUNTED,
-    refusals=(*WRITE, NotPossible, 503),
+    refusals=(*WRITE, errors.NotPossible, 503),
     parameters=(*RUN_FILTERS, DRY_RUN),
     description=f"{_FILTERED} {_SPARED} {_IN_BATCHES}",
 )
@@ -269,7 +257,7 @@ async def cancel_runs(api: ApiContext, context: RequestContext, arguments: Route
     "deleteRuns",
     "Delete the runs that match a filter and have not expired",
     _COUNTED,
-    refusals=(*WRITE, NotPossible, 503),
+    refusals=(*WRITE, errors.NotPossible, 503),
     parameters=(*RUN_FILTERS, DRY_RUN),
     description=f"{_FILTERED} {_SPARED} {_IN_BATCHES}",
 )
@@ -287,12 +275,12 @@ async def _end_runs(
     _check_request(arguments)
     # In a list, `from` matches every unfinished run. Here it must exclude those that were triggered earlier.
     requested = msgspec.structs.replace(_required_filter(arguments), strict_from=True)
-    where = _narrowed(requested, tuple(HistoryStatus) if delete else UNFINISHED)
+    where = _narrowed(requested, tuple(views.HistoryStatus) if delete else UNFINISHED)
     if where is None:
         return json_response(200, CountJson(0), api.newest_index)
     async with acquire_slot(api.bulk_lock, QUEUE_TIMEOUT_SECONDS) as acquired:
         if not acquired:
-            return refusal_response(NoLeader("other requests for many runs are ahead of it"), context.path)
+            return refusal_response(errors.NoLeader("other requests for many runs are ahead of it"), context.path)
         found = await _select_to_end(api, where)
         if not isinstance(found, SelectedRuns):
             return api.refusal(Reply(Index(api.newest_index), found), context)
@@ -306,7 +294,7 @@ async def _end_runs(
                 # Shielded, so that a caller who hangs up does not leave the request half done.
                 with trio.move_on_after(BATCH_SECONDS, shield=True):
                     reply = await api.unless_stopped(partial(api.command, EndRuns(batch, delete, keep_slots), context))
-                reply = reply or Reply(Index(index), OutcomeUnknown())
+                reply = reply or Reply(Index(index), errors.OutcomeUnknown())
                 if not isinstance(reply.value, RunsEnded):
                     return _interrupted(api, context, reply, count, "deleted" if delete else "cancelled")
                 count, index, rest = count + reply.value.count, reply.index, reply.value.rest
@@ -314,7 +302,7 @@ async def _end_runs(
     return json_response(200, CountJson(count), index)
 
 
-async def _select_to_end(api: ApiContext, where: RunFilter) -> SelectedRuns | Refusal:
+async def _select_to_end(api: ApiContext, where: views.RunFilter) -> SelectedRuns | errors.Refusal:
     """The matching runs that have not expired. Raises `HistoryError`."""
     if not needs_history(where):
         return await api.service.select_runs(where, MAX_SELECTED)
@@ -333,8 +321,8 @@ def _unpacked(ids: bytearray) -> Iterator[RunId]:
 def _interrupted(api: ApiContext, context: RequestContext, reply: Reply, count: int, done: str) -> HttpResponse:
     """The response if a batch was refused, or its outcome is unknown, after `count` runs."""
     refusal, response = reply.value, api.refusal(reply, context)
-    assert isinstance(refusal, Refusal)
-    if isinstance(refusal, OutcomeUnknown):
+    assert isinstance(refusal, errors.Refusal)
+    if isinstance(refusal, errors.OutcomeUnknown):
         detail = f"At least {count} runs were {done} before the request was interrupted. Repeat it for the rest."
     elif count:
         detail = f"{count} runs were {done}. Repeat the request for the rest, which was refused: {refusal.detail}"
@@ -348,36 +336,36 @@ def _check_request(arguments: RouteArguments, key: bytes | None = None) -> None:
     """Raise BadRequest for an invalid key, and for a body: filters or overrides in it must not be silently ignored."""
     problems = key_problems(key)
     if problems_of_unexpected_body(arguments.request.body):
-        problems.append(FieldError("", "this route takes no body"))
+        problems.append(errors.FieldError("", "this route takes no body"))
     if problems:
-        raise BadRequest(Invalid(tuple(problems)))
+        raise BadRequest(errors.Invalid(tuple(problems)))
 
 
-def _required_filter(arguments: RouteArguments) -> RunFilter:
+def _required_filter(arguments: RouteArguments) -> views.RunFilter:
     check_period(arguments)
     if empty := [each.name for each in RUN_FILTERS if "" in arguments.request.query.get(each.name, ())]:
         raise bad_request(f"the parameter '{empty[0]}' must not be empty")
-    if (where := run_filter(arguments)) == RunFilter():
+    if (where := run_filter(arguments)) == views.RunFilter():
         raise bad_request(f"give at least one filter: {', '.join(each.name for each in RUN_FILTERS)}")
     return where
 
 
-def _narrowed(where: RunFilter, allowed: Collection[HistoryStatus]) -> RunFilter | None:
+def _narrowed(where: views.RunFilter, allowed: Collection[views.HistoryStatus]) -> views.RunFilter | None:
     """The filter for those of its runs that have one of these statuses; None if it excludes them all."""
     statuses = tuple(status for status in where.statuses or allowed if status in allowed)
     return msgspec.structs.replace(where, statuses=statuses) if statuses else None
 
 
-async def _find(api: ApiContext, context: RequestContext, run: RunId) -> RetrySource | HttpResponse:
+async def _find(api: ApiContext, context: RequestContext, run: RunId) -> views.RetrySource | HttpResponse:
     """A run of the history, or the 404."""
     found = await api.service.history.read(
-        lambda history: history.retry_sources(RunFilter(ids=(run,)), RetrySkips(), 1, 0),
+        lambda history: history.retry_sources(views.RunFilter(ids=(run,)), views.RetrySkips(), 1, 0),
         internal=context.caller.internal,
     )
     return found.value.sources[0] if found.value.sources else no_such_run(run, found.start, found.index, context)
 
 
-def _retry_request(source: RetrySource, new: RunId, pointer: str) -> RunRequest:
+def _retry_request(source: views.RetrySource, new: RunId, pointer: str) -> RunRequest:
     overrides = msgspec.structs.replace(source.overrides, not_before=None)
     return RunRequest(
         new,
@@ -394,7 +382,7 @@ def _retry_request(source: RetrySource, new: RunId, pointer: str) -> RunRequest:
 
 def _explained(reply: Reply, context: RequestContext) -> Reply:
     """The reply, with the reason why an internal caller's retry is subject to the rules for external ones."""
-    if not (context.caller.internal and isinstance(reply.value, Forbidden)):
+    if not (context.caller.internal and isinstance(reply.value, errors.Forbidden)):
         return reply
     reason = "An external caller may have written the overrides, so they are checked as its own"
-    return Reply(reply.index, Forbidden(f"{reason}: {reply.value.detail}", reply.value.problems))
+    return Reply(reply.index, errors.Forbidden(f"{reason}: {reply.value.detail}", reply.value.problems))

@@ -28,21 +28,9 @@ from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import PROBLEM_TYPES, plain_problem, problem, unknown_outcome
 from slimjobs.http.rendering import run_json, status_json
 from slimjobs.http.responses import Header, HttpResponse, StreamingResponse, json_response
-from slimjobs.http.routes import examples
+from slimjobs.http.routes import examples, parameters
 from slimjobs.http.routes.creation import CreatedJson
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, TEXT, WRITE, Media, ResponseSpec, RouteGroup, json_spec
-from slimjobs.http.routes.parameters import (
-    CONTINUE,
-    JOB,
-    RUN,
-    STALE,
-    Parameter,
-    RouteArguments,
-    integer,
-    job_filter,
-    one_of,
-    switch,
-)
 from slimjobs.projections.history.rows import StoredRun
 from slimjobs.projections.runs.listing import MAX_STATUS_ROWS
 from slimjobs.projections.views import DefinitionStatus, RunDetail, RunPage, RunRow, RunStatus, Status
@@ -59,9 +47,11 @@ HISTORY_SECONDS: Final = 1.0
 _T = TypeVar("_T")
 _DECIMAL: Final = re.compile(r"[0-9]{1,20}(\.[0-9]{1,20})?([eE][+-]?[0-9]{1,3})?")  # as JSON writes numbers
 
-STATUS: Final = one_of("status", list(RunStatus), "Queued", "Only runs with this status.")
-LIMIT: Final = integer("limit", 1, MAX_ROWS, MAX_ROWS, 100, "Maximum number of runs; `Link` has the next page.")
-WAIT: Final[Parameter[float]] = Parameter(
+STATUS: Final = parameters.one_of("status", list(RunStatus), "Queued", "Only runs with this status.")
+LIMIT: Final = parameters.integer(
+    "limit", 1, MAX_ROWS, MAX_ROWS, 100, "Maximum number of runs; `Link` has the next page."
+)
+WAIT: Final[parameters.Parameter[float]] = parameters.Parameter(
     name="wait",
     location="query",
     schema={"type": "number", "minimum": 0, "maximum": MAX_WAIT_SECONDS, "default": 0},
@@ -71,11 +61,13 @@ WAIT: Final[Parameter[float]] = Parameter(
     default=0.0,
     expected=f"a number of seconds from 0 to {MAX_WAIT_SECONDS:g}",
 )
-FOLLOW: Final = switch("follow", "Stream new output until the attempt ends.")
-TAIL: Final = integer("tail", 0, 1_000_000, None, 100, "Only this many of the last lines.")
-ATTEMPT: Final = integer("attempt", 1, 1_000_000, None, 1, "Number of the attempt; the latest by default.")
-ROWS: Final = integer("rows", 0, MAX_STATUS_ROWS, MAX_STATUS_ROWS, 5, "The most runs in each `Queue` and `Active`.")
-STATUS_OF: Final = job_filter("Only the definition that this job uses.")
+FOLLOW: Final = parameters.switch("follow", "Stream new output until the attempt ends.")
+TAIL: Final = parameters.integer("tail", 0, 1_000_000, None, 100, "Only this many of the last lines.")
+ATTEMPT: Final = parameters.integer("attempt", 1, 1_000_000, None, 1, "Number of the attempt; the latest by default.")
+ROWS: Final = parameters.integer(
+    "rows", 0, MAX_STATUS_ROWS, MAX_STATUS_ROWS, 5, "The most runs in each `Queue` and `Active`."
+)
+STATUS_OF: Final = parameters.job_filter("Only the definition that this job uses.")
 
 OUTPUT: Final[Media] = {TEXT: ({"type": "string", "description": "The output of the run, byte for byte."}, "one\n")}
 PLAIN_TEXT: Final = b"text/plain; charset=utf-8"
@@ -96,12 +88,14 @@ group: Final = RouteGroup("runs")
         ("Link",),
     ),
     refusals=READ,
-    parameters=(JOB, STATUS, LIMIT, CONTINUE, STALE),
+    parameters=(parameters.JOB, STATUS, LIMIT, parameters.CONTINUE, parameters.STALE),
 )
-async def list_runs(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    job = arguments[JOB]
-    query = ListRuns(job, context.caller.internal, arguments[STATUS], arguments[LIMIT], arguments[CONTINUE] or None)
-    reply = await api.view(query, arguments[STALE])
+async def list_runs(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
+    job = arguments[parameters.JOB]
+    query = ListRuns(
+        job, context.caller.internal, arguments[STATUS], arguments[LIMIT], arguments[parameters.CONTINUE] or None
+    )
+    reply = await api.view(query, arguments[parameters.STALE])
     if not isinstance(reply.value, RunPage):
         return api.refusal(reply, context)
     return json_response(
@@ -115,13 +109,13 @@ async def list_runs(api: ApiContext, context: RequestContext, arguments: RouteAr
     "Show a run",
     json_spec(200, "The run, its events, and why it has not started yet.", examples.DETAIL),
     refusals=(*READ, UnknownRun),
-    parameters=(JOB, RUN, WAIT, STALE),
+    parameters=(parameters.JOB, parameters.RUN, WAIT, parameters.STALE),
     description="External callers see only the names of variables.",
 )
-async def show_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    job, run, stale = arguments[JOB], parse_run_id(arguments[RUN]), arguments[STALE]
+async def show_run(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
+    job, run, stale = arguments[parameters.JOB], parse_run_id(arguments[parameters.RUN]), arguments[parameters.STALE]
     if run is None:
-        return await _invalid_id(api, context, job, arguments[RUN], stale)
+        return await _invalid_id(api, context, job, arguments[parameters.RUN], stale)
     reply = api.observe(await api.wait_for_change(ShowRun(job, run, context.caller.internal, arguments[WAIT]), stale))
     if not isinstance(reply.value, RunDetail):
         return await _refusal(api, reply, context)
@@ -135,12 +129,12 @@ async def show_run(api: ApiContext, context: RequestContext, arguments: RouteArg
     json_spec(200, "The run is deleted and can never start.", CreatedJson(examples.ID)),
     json_spec(202, "The deletion is recorded, but not confirmed by the orchestrator yet.", CreatedJson(examples.ID)),
     refusals=(*WRITE, UnknownRun),
-    parameters=(JOB, RUN),
+    parameters=(parameters.JOB, parameters.RUN),
 )
-async def delete_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    job, run = arguments[JOB], parse_run_id(arguments[RUN])
+async def delete_run(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
+    job, run = arguments[parameters.JOB], parse_run_id(arguments[parameters.RUN])
     if run is None:
-        return await _invalid_id(api, context, job, arguments[RUN])
+        return await _invalid_id(api, context, job, arguments[parameters.RUN])
     reply = await api.command(DeleteRun(job, run, context.caller.internal), context)
     if isinstance(reply.value, Deleted):
         return json_response(200 if reply.value.promised else 202, {"Id": run_id_text(run)}, reply.index)
@@ -158,16 +152,16 @@ async def delete_run(api: ApiContext, context: RequestContext, arguments: RouteA
     "Show the output of a run",
     ResponseSpec(200, "The raw output, with `follow` until the attempt ends.", OUTPUT, (OUTPUT_SOURCE,)),
     refusals=(*READ, UnknownRun, 503),
-    parameters=(JOB, RUN, FOLLOW, TAIL, ATTEMPT, STALE),
+    parameters=(parameters.JOB, parameters.RUN, FOLLOW, TAIL, ATTEMPT, parameters.STALE),
     description="If a followed output breaks off without its last chunk, it is incomplete: the node stopped, or the "
     "source of the output is unavailable.",
 )
 async def run_output(
-    api: ApiContext, context: RequestContext, arguments: RouteArguments
+    api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments
 ) -> HttpResponse | StreamingResponse:
-    job, run, stale = arguments[JOB], parse_run_id(arguments[RUN]), arguments[STALE]
+    job, run, stale = arguments[parameters.JOB], parse_run_id(arguments[parameters.RUN]), arguments[parameters.STALE]
     if run is None:
-        return await _invalid_id(api, context, job, arguments[RUN], stale)
+        return await _invalid_id(api, context, job, arguments[parameters.RUN], stale)
     reply = await api.view(ShowRun(job, run, context.caller.internal), stale)
     if not isinstance(reply.value, RunDetail):
         return await _refusal(api, reply, context)
@@ -184,7 +178,7 @@ async def run_output(
             headers = (NO_SNIFFING, (OUTPUT_SOURCE.encode(), b"kept"))
             return HttpResponse(200, last_lines(kept.output, arguments[TAIL]), PLAIN_TEXT, headers, reply.index)
         advice = (
-            f" The end of attempt {kept.attempt} is kept at /runs/{arguments[RUN]}/logs."
+            f" The end of attempt {kept.attempt} is kept at /runs/{arguments[parameters.RUN]}/logs."
             if kept and not kept.error
             else ""
         )
@@ -192,7 +186,9 @@ async def run_output(
     return StreamingResponse(chunks, PLAIN_TEXT, (NO_SNIFFING, (OUTPUT_SOURCE.encode(), b"live")), reply.index)
 
 
-async def live_output(api: ApiContext, arguments: RouteArguments, name: str, uid: str) -> AsyncGenerator[bytes, None]:
+async def live_output(
+    api: ApiContext, arguments: parameters.RouteArguments, name: str, uid: str
+) -> AsyncGenerator[bytes, None]:
     """The output of a run's object, as `FOLLOW`, `TAIL` and `ATTEMPT` select it. Raises OutputMissing."""
     first, follow = b"", arguments[FOLLOW] and arguments.request.method != "HEAD"
     chunks = api.service.output(name, uid, arguments[ATTEMPT], arguments[TAIL], follow)
@@ -235,13 +231,13 @@ def _no_output_reason(detail: RunDetail, internal: bool) -> str:
     "Show all definitions that the caller may see",
     json_spec(200, "Every definition with its queue, its runs and its schedules.", examples.STATUS_NOW),
     refusals=READ,
-    parameters=(STATUS_OF, ROWS, STALE),
+    parameters=(STATUS_OF, ROWS, parameters.STALE),
 )
-async def show_status(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def show_status(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
     job = arguments[STATUS_OF]
-    if job is not None and (refusal := await api.forbidden(job, context, arguments[STALE])) is not None:
+    if job is not None and (refusal := await api.forbidden(job, context, arguments[parameters.STALE])) is not None:
         return refusal
-    reply = await api.view(ShowStatus(context.caller.internal, arguments[ROWS]), arguments[STALE])
+    reply = await api.view(ShowStatus(context.caller.internal, arguments[ROWS]), arguments[parameters.STALE])
     if not isinstance(reply.value, Status):
         return api.refusal(reply, context)
     # The state forgets a run at the end of its TTL, the history does not.
@@ -264,11 +260,11 @@ def _with_last_ended(status: DefinitionStatus, run: StoredRun | None) -> Definit
     return msgspec.structs.replace(status, last_ended=row)
 
 
-def next_link(path: str, arguments: RouteArguments, cursor: str | None) -> tuple[Header, ...]:
+def next_link(path: str, arguments: parameters.RouteArguments, cursor: str | None) -> tuple[Header, ...]:
     """The `Link` to the next page (RFC 8288), with the same filters."""
     if cursor is None:
         return ()
-    query = urlencode({**arguments.request.query, CONTINUE.name: [cursor]}, doseq=True)
+    query = urlencode({**arguments.request.query, parameters.CONTINUE.name: [cursor]}, doseq=True)
     return ((b"link", f'<{path}?{query}>; rel="next"'.encode()),)
 
 

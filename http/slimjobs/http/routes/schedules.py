@@ -9,15 +9,7 @@ import msgspec
 
 from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.configuration.job_warnings import step_warnings
-from slimjobs.core.decide.commands import (
-    AddSchedule,
-    PauseSchedule,
-    RemoveSchedule,
-    RunsAccepted,
-    RunSchedule,
-    ScheduleCreated,
-    ScheduleUpdated,
-)
+from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import DeclaredElsewhere, Invalid, KeyReused, QueueFull, TooManyKeys, UnknownSchedule
 from slimjobs.core.json.tree import printable
 from slimjobs.core.machine.requests.queries import ListFires, ListSchedules
@@ -103,9 +95,11 @@ async def add(api: ApiContext, context: RequestContext, arguments: RouteArgument
     [new_id] = new_run_ids(1)
     digests = None if problems else idempotency_key(key, f"/job-schedules/{job}", context, parsed)
     internal = context.caller.internal
-    command = AddSchedule(ScheduleId(new_id), job, parsed.plan, internal, digests, tuple(problems), parsed.paused)
+    command = commands.AddSchedule(
+        ScheduleId(new_id), job, parsed.plan, internal, digests, tuple(problems), parsed.paused
+    )
     reply = await api.command(command, context)
-    if isinstance(reply.value, ScheduleCreated):
+    if isinstance(reply.value, commands.ScheduleCreated):
         warnings = (
             *query_warnings(arguments.request.query, SCHEDULE_KEYS),
             *step_warnings(job, parse_cron(parsed.plan.expression)),
@@ -185,8 +179,8 @@ async def remove(api: ApiContext, context: RequestContext, arguments: RouteArgum
     job, text = arguments[JOB], arguments[SCHEDULE]
     if (schedule := _schedule_id(text)) is None:
         return await _invalid_id(api, context, job, text)
-    reply = await api.command(RemoveSchedule(job, schedule, context.caller.internal), context)
-    if not isinstance(reply.value, ScheduleUpdated):
+    reply = await api.command(commands.RemoveSchedule(job, schedule, context.caller.internal), context)
+    if not isinstance(reply.value, commands.ScheduleUpdated):
         return api.refusal(reply, context)
     return HttpResponse(204, b"", index=reply.index)
 
@@ -226,8 +220,8 @@ async def _set_paused(
         return await _invalid_id(api, context, job, text)
     if problems:
         return await api.forbidden(job, context) or refusal_response(Invalid(problems), context.path)
-    reply = await api.command(PauseSchedule(job, schedule, paused, context.caller.internal), context)
-    if not isinstance(reply.value, ScheduleUpdated):
+    reply = await api.command(commands.PauseSchedule(job, schedule, paused, context.caller.internal), context)
+    if not isinstance(reply.value, commands.ScheduleUpdated):
         return api.refusal(reply, context)
     return json_response(200, PausedJson(text, paused), reply.index)
 
@@ -251,9 +245,9 @@ async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArgu
     missed = arguments[FOR]
     digests = idempotency_key(key, f"/job-schedules/{job}/{text}/run", context, () if missed is None else (missed,))
     reply = await api.command(
-        RunSchedule(job, schedule, run, context.caller.internal, digests, instant=missed), context
+        commands.RunSchedule(job, schedule, run, context.caller.internal, digests, instant=missed), context
     )
-    if isinstance(reply.value, RunsAccepted):
+    if isinstance(reply.value, commands.RunsAccepted):
         return created(202, f"/job/{job}", reply.value.runs[0], reply.value.replayed, reply.index)
     return not_created(api, context, reply, f"/job/{job}", run)
 

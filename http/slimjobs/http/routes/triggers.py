@@ -25,19 +25,9 @@ from slimjobs.http.middleware.tracing import with_trace, within_size_limit
 from slimjobs.http.problems import refusal_response, unknown_outcomes
 from slimjobs.http.rendering import DefinitionJson, definition_json
 from slimjobs.http.responses import NDJSON, HttpResponse, json_response, schema_name
-from slimjobs.http.routes import examples
+from slimjobs.http.routes import declaration, examples
 from slimjobs.http.routes.bodies import BadBody
 from slimjobs.http.routes.creation import REPLAYABLE, CreatedJson, created, not_created
-from slimjobs.http.routes.declaration import (
-    ENQUEUE,
-    JSON_TYPE,
-    NDJSON_TYPE,
-    BodySpec,
-    ResponseSpec,
-    Route,
-    RouteGroup,
-    json_spec,
-)
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
 from slimjobs.http.routes.parameters import JOB, KEY, Id, Parameter, RouteArguments, in_path
 from slimjobs.http.routes.query_warnings import query_warnings
@@ -68,7 +58,7 @@ URL_RULES: Final = (
 )
 """The paths that `match` accepts, in Quart's notation."""
 
-group: Final = RouteGroup("runs", ignores_query=True)
+group: Final = declaration.RouteGroup("runs", ignores_query=True)
 
 
 @schema_name("DryRun")
@@ -92,17 +82,17 @@ class BatchItemJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=
     warnings: tuple[str, ...] | None = None
 
 
-ENQUEUED: Final = ResponseSpec(
+ENQUEUED: Final = declaration.ResponseSpec(
     202,
     "The run was enqueued. After `wait`, with its status unless that could not be read.",
-    {JSON_TYPE: (CreatedJson, CreatedJson(examples.ID))},
+    {declaration.JSON_TYPE: (CreatedJson, CreatedJson(examples.ID))},
     REPLAYABLE,
     ("showRun", "showOutput", "deleteRun"),
 )
-CHECKED: Final = json_spec(
+CHECKED: Final = declaration.json_spec(
     200, "The trigger would be accepted.", DryRunJson("fibonacci", "fibonacci", "", True, examples.DEFINITION)
 )
-DRY_RUN_REFUSALS: Final = tuple(each for each in ENQUEUE if each is not OutcomeUnknown)
+DRY_RUN_REFUSALS: Final = tuple(each for each in declaration.ENQUEUE if each is not OutcomeUnknown)
 
 
 def _rest_of_path(max_length: int) -> Parameter[str]:
@@ -113,7 +103,7 @@ def _rest_of_path(max_length: int) -> Parameter[str]:
 REST_OF_PATH: Final = _rest_of_path(MAX_PATH_CHARACTERS)
 
 
-def match(path: str) -> tuple[Route, dict[str, str]] | None:
+def match(path: str) -> tuple[declaration.Route, dict[str, str]] | None:
     """The route of a POST to this path, and the values in the path; None if it is not a trigger."""
     if (found := _TRIGGER_PATH.fullmatch(path)) is not None:
         return _ROUTE_OF[f"/{found['root']}/{{name}}/{{id}}"], found.groupdict("")
@@ -126,7 +116,7 @@ def match(path: str) -> tuple[Route, dict[str, str]] | None:
     "triggerRunWithPathOfTwo",
     "Trigger a run of a job with a path that ends in logs",
     ENQUEUED,
-    refusals=ENQUEUE,
+    refusals=declaration.ENQUEUE,
     parameters=(JOB, _rest_of_path(MAX_PATH_CHARACTERS - len("/logs")), KEY, TRIGGER_WAIT),
     body=TRIGGER_BODY,
     description="A path may have any number of segments, and may equal the path of another route.",
@@ -136,7 +126,7 @@ def match(path: str) -> tuple[Route, dict[str, str]] | None:
     "triggerRunWithPath",
     "Trigger a run of a job with a path",
     ENQUEUED,
-    refusals=ENQUEUE,
+    refusals=declaration.ENQUEUE,
     parameters=(JOB, REST_OF_PATH, KEY, TRIGGER_WAIT),
     body=TRIGGER_BODY,
     description="The same, with the path after the job's name passed to the run as `SLIMFAAS_JOB_PATH`.",
@@ -146,7 +136,7 @@ def match(path: str) -> tuple[Route, dict[str, str]] | None:
     "triggerRun",
     "Trigger a run of a job",
     ENQUEUED,
-    refusals=ENQUEUE,
+    refusals=declaration.ENQUEUE,
     parameters=(JOB, KEY, TRIGGER_WAIT),
     body=TRIGGER_BODY,
     description="Names without a definition use the definition `Default`. The response is sent once a majority of the "
@@ -237,24 +227,27 @@ def _read_single(context: RequestContext, arguments: RouteArguments) -> Trigger 
     "POST /jobs",
     "triggerRuns",
     "Trigger many runs, all or none",
-    ResponseSpec(
+    declaration.ResponseSpec(
         202,
         "All runs were enqueued. One result per run, in order, in the format of the request.",
         {
-            JSON_TYPE: (list[BatchItemJson], [BatchItemJson(examples.ID, "fibonacci")]),
-            NDJSON_TYPE: ({"type": "string"}, f'{{"Id":"{examples.ID}","Name":"fibonacci"}}\n'),
+            declaration.JSON_TYPE: (list[BatchItemJson], [BatchItemJson(examples.ID, "fibonacci")]),
+            declaration.NDJSON_TYPE: ({"type": "string"}, f'{{"Id":"{examples.ID}","Name":"fibonacci"}}\n'),
         },
         ("Idempotent-Replayed",),
     ),
-    refusals=ENQUEUE,
+    refusals=declaration.ENQUEUE,
     parameters=(KEY,),
-    body=BodySpec(
+    body=declaration.BodySpec(
         {
-            JSON_TYPE: (
+            declaration.JSON_TYPE: (
                 {"type": "array", "items": BATCH_ITEM, "maxItems": MAX_BATCH, "minItems": 1},
                 [BATCH_ITEM.example],
             ),
-            NDJSON_TYPE: ({"type": "string", "format": "ndjson"}, '{"Name":"fibonacci"}\n{"Name":"fibonacci"}\n'),
+            declaration.NDJSON_TYPE: (
+                {"type": "string", "format": "ndjson"},
+                '{"Name":"fibonacci"}\n{"Name":"fibonacci"}\n',
+            ),
         },
         required=True,
         is_batch=True,

@@ -11,16 +11,7 @@ from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.runs import CANCELLED, RunId
-from slimjobs.projections.history.rows import (
-    POSITION_BITS,
-    CurrentValue,
-    HistoryProgress,
-    StoredChange,
-    StoredDependency,
-    StoredRun,
-    StoredTrigger,
-    value_key,
-)
+from slimjobs.projections.history import rows
 from slimjobs.projections.history.statistics import HOUR_MS, Sums
 from slimjobs.projections.history.views import ChangeTopic, HistoryOutput, HistoryStatus
 from slimjobs.projections.state import DEFAULT_DEFINITION
@@ -32,13 +23,13 @@ Located = tuple[int, int, Record, Event]
 class RowSource(Protocol):
     """The rows that were stored earlier."""
 
-    def runs(self, ids: Collection[RunId]) -> Iterable[StoredRun]:
+    def runs(self, ids: Collection[RunId]) -> Iterable[rows.StoredRun]:
         """Those of these runs that have a row."""
 
     def definition(self, number: int) -> DefinitionDeclared | None:
         """A version of a definition, if it is known."""
 
-    def current_value(self, key: str) -> CurrentValue | None:
+    def current_value(self, key: str) -> rows.CurrentValue | None:
         """The value with this `value_key`, if it is known."""
 
 
@@ -48,14 +39,14 @@ class NewRows(msgspec.Struct):
     `outputs` has the `seq` of each run, and `replaced` the `seq` from which a definition is no longer in force.
     """
 
-    runs: dict[RunId, StoredRun] = {}
-    triggers: list[StoredTrigger] = []
+    runs: dict[RunId, rows.StoredRun] = {}
+    triggers: list[rows.StoredTrigger] = []
     outputs: list[tuple[int, HistoryOutput]] = []
     definitions: dict[int, DefinitionDeclared] = {}
     replaced: dict[int, int] = {}
-    values: dict[str, CurrentValue | None] = {}
-    changes: list[StoredChange] = []
-    dependencies: list[StoredDependency] = []
+    values: dict[str, rows.CurrentValue | None] = {}
+    changes: list[rows.StoredChange] = []
+    dependencies: list[rows.StoredDependency] = []
 
 
 class RowMapper:
@@ -64,7 +55,7 @@ class RowMapper:
     `rows` belongs to the current slice of events. The owner adds `sums` to the stored ones before it commits.
     """
 
-    def __init__(self, stored: RowSource, progress: HistoryProgress) -> None:
+    def __init__(self, stored: RowSource, progress: rows.HistoryProgress) -> None:
         self.stored, self.progress = stored, progress
         self.rows = NewRows()
         self._versions: dict[int, tuple[str, bool] | None] = {}
@@ -77,7 +68,7 @@ class RowMapper:
             self._versions[number] = None if declared is None else (declared.name, is_private(declared))
         return self._versions[number]
 
-    def count(self, row: StoredRun, runs: int = 1) -> None:
+    def count(self, row: rows.StoredRun, runs: int = 1) -> None:
         """Add an ended run to the sums of its hour; with `runs` = -1, take it back."""
         key = row.ended_at // HOUR_MS, row.job, row.private
         sums = self.sums.get(key)
@@ -87,7 +78,7 @@ class RowMapper:
         waited = max(row.admitted_at - row.enqueued_at - row.delay_ms, 0)
         sums.count(outcome, waited, row.ended_at - row.admitted_at, runs)
 
-    def forget(self, row: StoredRun) -> None:
+    def forget(self, row: rows.StoredRun) -> None:
         """Remove a dropped run from the sums, the loads and `last_ended`."""
         if row.ended_at >= 0:
             self.count(row, -1)
@@ -96,7 +87,7 @@ class RowMapper:
         if (row.queue or row.job) in self.progress.loads:  # loads are rebuilt when a snapshot is stored
             self.change_load(row, queued=-(row.status is HistoryStatus.QUEUED), taken=-row.holds_slot)
 
-    def change_load(self, row: StoredRun, *, queued: int, taken: int) -> None:
+    def change_load(self, row: rows.StoredRun, *, queued: int, taken: int) -> None:
         """Add to the numbers of queued runs and of held slots of this run's definition."""
         if queued or taken:
             load = self.progress.loads[row.queue or row.job]
@@ -109,9 +100,9 @@ class RowMapper:
 
     # Changes --------------------------------------------------------------------------------------------------------
 
-    def current(self, topic: ChangeTopic, name: str) -> CurrentValue | None:
+    def current(self, topic: ChangeTopic, name: str) -> rows.CurrentValue | None:
         """The latest known value of a definition, schedule, member or restriction."""
-        key = value_key(topic, name)
+        key = rows.value_key(topic, name)
         return self.rows.values[key] if key in self.rows.values else self.stored.current_value(key)
 
     def previous(self, topic: ChangeTopic, name: str, index: int) -> tuple[Event | None, bool]:
@@ -125,7 +116,9 @@ class RowMapper:
 
     def set_current(self, topic: ChangeTopic, name: str, index: int, event: Event | None, *, private: bool) -> None:
         """Remember the value with which the next change is compared. None removes it."""
-        self.rows.values[value_key(topic, name)] = None if event is None else CurrentValue(index, event, private)
+        self.rows.values[rows.value_key(topic, name)] = (
+            None if event is None else rows.CurrentValue(index, event, private)
+        )
 
     def is_job_private(self, job: str, index: int, *, may_use_default: bool = True) -> bool:
         """Whether a job was private at this index. If its definition is unknown, it counts as private."""
@@ -149,7 +142,7 @@ class RowMapper:
     ) -> None:
         """Add a row to the changes. By default, `before` and `after` make it Added, Changed or Removed."""
         _, position, record, _ = located
-        change = StoredChange(
+        change = rows.StoredChange(
             seq=seq_of(located),
             at=record.at,
             kind=topic,
@@ -190,7 +183,7 @@ def operation(topic: ChangeTopic, action: str, *, name_field: str = "") -> Rule:
 
 def seq_of(located: Located) -> int:
     """The position of an event in the log, as one number."""
-    return located[0] << POSITION_BITS | located[1]
+    return located[0] << rows.POSITION_BITS | located[1]
 
 
 def is_private(event: Event) -> bool:

@@ -13,13 +13,7 @@ from slimjobs.eventlog.events.notifications import (
 )
 from slimjobs.eventlog.events.runs import CANCELLED, AttemptEnded
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
-from slimjobs.projections.notifications.tables import (
-    MAX_REASON_LENGTH,
-    Notification,
-    RunEnding,
-    SkippedInstants,
-    WebhookQueue,
-)
+from slimjobs.projections.notifications import tables
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.topic import SnapshotTable, Topic, one_per_block
 from slimjobs.projections.views import RunStatus
@@ -34,9 +28,9 @@ def notify_of_end(state: State, run: Run) -> None:
     attempt_reason, exit_code = "", None
     for each in run.events:
         if isinstance(each.event, AttemptEnded) and each.event.attempt == run.attempt:
-            attempt_reason, exit_code = each.event.reason[:MAX_REASON_LENGTH], each.event.exit_code
-    ending = RunEnding(run.run, run.enqueued_at, run.admitted_at, run.attempt, attempt_reason, exit_code)
-    notification = Notification(run.job, outcome, run.reason[:MAX_REASON_LENGTH], state.at, ending)
+            attempt_reason, exit_code = each.event.reason[: tables.MAX_REASON_LENGTH], each.event.exit_code
+    ending = tables.RunEnding(run.run, run.enqueued_at, run.admitted_at, run.attempt, attempt_reason, exit_code)
+    notification = tables.Notification(run.job, outcome, run.reason[: tables.MAX_REASON_LENGTH], state.at, ending)
     for subscription in subscriptions:
         if outcome in subscription.on:
             state.notifications.add(subscription.webhook, notification, state.cluster, state.index, state.at)
@@ -48,8 +42,8 @@ def notify_of_skip(state: State, event: ScheduleSkipped) -> None:
     version = state.definition_for(job)
     if version is None or event.reason is SkipReason.PAUSED:
         return
-    skipped = SkippedInstants(event.schedule, event.first, event.last, event.count)
-    notification = Notification(job, NotifyOutcome.SCHEDULE_SKIPPED, event.reason.value, state.at, skipped)
+    skipped = tables.SkippedInstants(event.schedule, event.first, event.last, event.count)
+    notification = tables.Notification(job, NotifyOutcome.SCHEDULE_SKIPPED, event.reason.value, state.at, skipped)
     for each in version.definition.notify:
         if notification.outcome in each.on:
             state.notifications.add_skip(each.webhook, version.name, notification, state.cluster, state.index, state.at)
@@ -75,7 +69,7 @@ TOPIC: Final = Topic(
     tables=(
         SnapshotTable(
             67,
-            WebhookQueue,
+            tables.WebhookQueue,
             save=lambda state: state.notifications.queue_rows(),
             restore=lambda state, row: state.notifications.restore_queue(row),
             blocks=one_per_block,

@@ -17,15 +17,9 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.eventlog.events import notifications
 from slimjobs.eventlog.events.definitions import NotifyOutcome
 from slimjobs.eventlog.events.levels import added, encode
-from slimjobs.eventlog.events.notifications import (
-    NotificationDelivered,
-    NotificationGivenUp,
-    NotificationId,
-    NotificationReleased,
-    WebhookFailing,
-)
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
 
@@ -90,7 +84,7 @@ class WebhookQueue(msgspec.Struct, array_like=True):
     """
 
     name: str
-    pending: dict[NotificationId, bytes] = {}
+    pending: dict[notifications.NotificationId, bytes] = {}
     windows: dict[str, int] = {}
     held: dict[str, Notification] = {}
     delivered: int = 0
@@ -115,7 +109,7 @@ class Notifications:
         """Make a notification pending."""
         pending = msgspec.structs.replace(notification, index=index, pending_since=at)
         digest = hashlib.blake2b(encode((cluster, index, webhook, notification.details)), digest_size=RUN_ID_BYTES)
-        self._queue_of(webhook).pending[NotificationId(digest.digest())] = encode(pending)
+        self._queue_of(webhook).pending[notifications.NotificationId(digest.digest())] = encode(pending)
 
     def add_skip(self, webhook: str, definition: str, new: Notification, cluster: str, index: int, at: int) -> None:
         """Make a notification about skipped instants pending, or hold it if the definition had one recently."""
@@ -138,26 +132,26 @@ class Notifications:
             }
             queue.windows[definition] = at
 
-    def release(self, event: NotificationReleased, cluster: str, index: int, at: int) -> None:
+    def release(self, event: notifications.NotificationReleased, cluster: str, index: int, at: int) -> None:
         """Make a held notification pending, which begins another window."""
         queue = self.queues[event.webhook]
         self.add(event.webhook, queue.held.pop(event.job), cluster, index, at)
         queue.windows[event.job] = at
 
-    def end(self, event: NotificationDelivered | NotificationGivenUp, at: int) -> None:
+    def end(self, event: notifications.NotificationDelivered | notifications.NotificationGivenUp, at: int) -> None:
         """Remove a pending notification, and count how it ended."""
         queue = self.queues[event.webhook]
         del queue.pending[event.notification]
-        if isinstance(event, NotificationDelivered):
+        if isinstance(event, notifications.NotificationDelivered):
             queue.delivered += 1
         else:
             queue.given_up, queue.last_given_up = queue.given_up + 1, at
-        if isinstance(event, NotificationDelivered) or not queue.pending:
+        if isinstance(event, notifications.NotificationDelivered) or not queue.pending:
             queue.error, queue.failing_since = "", -1
         if not queue.pending:
             queue.pending = {}  # a dict does not shrink
 
-    def fail(self, event: WebhookFailing, at: int) -> None:
+    def fail(self, event: notifications.WebhookFailing, at: int) -> None:
         """Remember why a webhook fails, and since when."""
         queue = self.queues[event.webhook]
         queue.error, queue.failing_since = event.error, queue.failing_since if queue.error else at
@@ -186,7 +180,7 @@ class Notifications:
     def restore_pending(self, row: tuple[str, bytes, bytes]) -> None:
         """Enter a row of `pending_rows`."""
         webhook, key, packed = row
-        self.queues[webhook].pending[NotificationId(key)] = packed
+        self.queues[webhook].pending[notifications.NotificationId(key)] = packed
 
     def _queue_of(self, webhook: str) -> WebhookQueue:
         if webhook not in self.queues:

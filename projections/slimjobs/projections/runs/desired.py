@@ -11,20 +11,9 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.cluster import ClusterFounded
 from slimjobs.eventlog.events.record import Record
-from slimjobs.eventlog.events.runs import (
-    ImageGivenUp,
-    RunAdmitted,
-    RunBound,
-    RunDeleted,
-    RunFailed,
-    RunGone,
-    RunId,
-    RunsExpired,
-    RunStopping,
-    RunSucceeded,
-)
 from slimjobs.projections.state import State
 
 
@@ -46,8 +35,18 @@ class DesiredRun(msgspec.Struct, frozen=True, gc=False):
 
 # Most records only queue a run. This lookup takes a tenth of the time of a `match` without a matching case.
 _RELEVANT_EVENTS: Final = frozenset(
-    {RunAdmitted, RunBound, ImageGivenUp, RunSucceeded, RunFailed, RunDeleted, RunGone, RunsExpired, ClusterFounded}
-    | {RunStopping}
+    {
+        run_events.RunAdmitted,
+        run_events.RunBound,
+        run_events.ImageGivenUp,
+        run_events.RunSucceeded,
+        run_events.RunFailed,
+        run_events.RunDeleted,
+        run_events.RunGone,
+        run_events.RunsExpired,
+        ClusterFounded,
+    }
+    | {run_events.RunStopping}
 )
 
 
@@ -57,32 +56,32 @@ class Desired:
     __slots__ = ("runs",)
 
     def __init__(self) -> None:
-        self.runs: dict[RunId, DesiredRun] = {}
+        self.runs: dict[run_events.RunId, DesiredRun] = {}
 
-    def commit(self, record: Record) -> list[RunId]:
+    def commit(self, record: Record) -> list[run_events.RunId]:
         """Folds a committed record. Returns the runs whose desired state changed."""
-        changed: list[RunId] = []
+        changed: list[run_events.RunId] = []
         for event in record.events:
             if type(event) not in _RELEVANT_EVENTS:
                 continue
             match event:
-                case RunFailed(run) | RunDeleted(run) if run not in self.runs:
+                case run_events.RunFailed(run) | run_events.RunDeleted(run) if run not in self.runs:
                     continue  # it has no object, like the thousands of a queue that is cleared
-                case RunAdmitted(run):
+                case run_events.RunAdmitted(run):
                     self.runs[run] = DesiredRun(DesiredPhase.EXISTS)
-                case RunBound(run, uid):
+                case run_events.RunBound(run, uid):
                     self.runs[run] = DesiredRun(DesiredPhase.RELEASED, uid)
-                case ImageGivenUp(run):
+                case run_events.ImageGivenUp(run):
                     self._set_phase(run, DesiredPhase.GIVEN_UP)
-                case RunStopping(run):
+                case run_events.RunStopping(run):
                     self._set_phase(run, DesiredPhase.STOPPED)
-                case RunSucceeded(run) | RunFailed(run):
+                case run_events.RunSucceeded(run) | run_events.RunFailed(run):
                     self._set_phase(run, DesiredPhase.EXPIRES)
-                case RunDeleted(run):
+                case run_events.RunDeleted(run):
                     self._set_phase(run, DesiredPhase.GONE)
-                case RunGone(run):
+                case run_events.RunGone(run):
                     self.runs.pop(run, None)
-                case RunsExpired(runs):
+                case run_events.RunsExpired(runs):
                     changed += [each for each in runs if self.runs.pop(each, None) is not None]
                     continue
                 case ClusterFounded():
@@ -94,7 +93,7 @@ class Desired:
             changed.append(run)
         return changed
 
-    def _set_phase(self, run: RunId, phase: DesiredPhase) -> None:
+    def _set_phase(self, run: run_events.RunId, phase: DesiredPhase) -> None:
         before = self.runs.get(run)
         if before is not None and before.uid:
             self.runs[run] = DesiredRun(phase, before.uid)

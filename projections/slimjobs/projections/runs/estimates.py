@@ -12,18 +12,9 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from slimjobs.eventlog.events.runs import CANCELLED, RunId
+from slimjobs.projections import state as projection_state
 from slimjobs.projections.queues.order import PlaceSet, place_of
 from slimjobs.projections.runs.why import not_ready
-from slimjobs.projections.state import (
-    Queue,
-    QueuedNumbers,
-    QueuedRun,
-    Run,
-    State,
-    queued_numbers,
-    unpack_finished,
-    unpack_queued,
-)
 from slimjobs.projections.views import RunStatus
 
 MIN_DURATIONS: Final = 3
@@ -42,12 +33,15 @@ class _Phase(NamedTuple):
     starts: int
 
 
-def mean_duration(state: State, queue: Queue) -> int | None:
+def mean_duration(state: projection_state.State, queue: projection_state.Queue) -> int | None:
     """How long a run holds its slot (ms); None if too few have ended.
 
     It is the mean of the latest runs if the lists have enough of them, and otherwise the mean of all runs so far.
     """
-    ended = (unpack_finished(state.finished[run]) for run in islice(reversed(queue.finished), RECENT_DURATIONS))
+    ended = (
+        projection_state.unpack_finished(state.finished[run])
+        for run in islice(reversed(queue.finished), RECENT_DURATIONS)
+    )
     recent = [run.ended_at - run.admitted_at for run in ended if _is_typical(run)]
     if len(recent) >= MIN_DURATIONS:
         return max(sum(recent) // len(recent), 1)
@@ -55,15 +49,15 @@ def mean_duration(state: State, queue: Queue) -> int | None:
     return None if is_shared or sum(ran.counts) < MIN_DURATIONS else max(ran.total // sum(ran.counts), 1)
 
 
-def _is_typical(run: Run) -> bool:
+def _is_typical(run: projection_state.Run) -> bool:
     return run.status is RunStatus.SUCCEEDED or (run.attempt > 0 and run.reason != CANCELLED)
 
 
-def estimated_start(state: State, run: RunId, now_ms: int) -> int | None:
+def estimated_start(state: projection_state.State, run: RunId, now_ms: int) -> int | None:
     """When this run will start (Unix ms); None if it is not queued, or if that is unknown."""
     if (packed := state.queued.get(run)) is None:
         return None
-    numbers, queued = queued_numbers(packed), unpack_queued(packed)
+    numbers, queued = projection_state.queued_numbers(packed), projection_state.unpack_queued(packed)
     queue = state.queue_of(numbers.definition)
     position = queue.order.position(place_of(numbers.ordinal, queued.overrides))
     return StartEstimates(state, queue, now_ms).of(numbers, queued, position)
@@ -72,10 +66,12 @@ def estimated_start(state: State, run: RunId, now_ms: int) -> int | None:
 class StartEstimates:
     """The estimates for one queue at one time (Unix ms). They are valid until the state changes."""
 
-    def __init__(self, state: State, queue: Queue, now_ms: int) -> None:
+    def __init__(self, state: projection_state.State, queue: projection_state.Queue, now_ms: int) -> None:
         self._state, self._queue, self._now_ms = state, queue, now_ms or state.at
 
-    def of(self, numbers: QueuedNumbers, queued: QueuedRun, position: int) -> int | None:
+    def of(
+        self, numbers: projection_state.QueuedNumbers, queued: projection_state.QueuedRun, position: int
+    ) -> int | None:
         """When the run at this position will start (Unix ms); None if that is unknown."""
         state, queue, mean = self._state, self._queue, self._mean
         if mean is None:

@@ -12,6 +12,8 @@ import msgspec
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, encode
 from slimjobs.eventlog.events.runs import CANCELLED, RunId
+from slimjobs.projections import state as projection_state
+from slimjobs.projections import topic
 from slimjobs.projections.metrics.counters import DELETED, OTHER, REASONS, SUCCEEDED
 from slimjobs.projections.notifications.folds import notify_of_end
 from slimjobs.projections.queues.order import band_of
@@ -19,32 +21,6 @@ from slimjobs.projections.runs import tables
 from slimjobs.projections.runs.follow_ups import apply_follow_up
 from slimjobs.projections.runs.idempotency_keys import ChunkRow, Key
 from slimjobs.projections.runs.states import RUN_STATES, RunState
-from slimjobs.projections.state import (
-    DeletedRun,
-    DroppedFollowUps,
-    LoggedEvent,
-    QueuedRun,
-    Run,
-    State,
-    decode_run,
-    decode_run_head,
-    encoded_finished,
-    pack_queued,
-    queued_events,
-    queued_numbers,
-    unpack_finished,
-    unpack_queued,
-    unpack_tombstone,
-)
-from slimjobs.projections.topic import (
-    SnapshotTable,
-    Topic,
-    UnexpectedEvent,
-    in_batches,
-    mapping_table,
-    no_change,
-    one_per_block,
-)
 from slimjobs.projections.views import RunStatus
 
 FIRST_EVENTS_KEPT, LAST_EVENTS_KEPT = 8, 56
@@ -58,10 +34,10 @@ _QUEUED_BLOCK_BYTES: Final = 64 * 1024
 # Queued runs --------------------------------------------------------------------------------------------------------
 
 
-def _enqueued(state: State, event: runs.RunEnqueued) -> None:
+def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
     if (known := state.run_state(event.run)) is not None:
-        raise UnexpectedEvent(f"is of a run that is {known}")
-    queued = QueuedRun(
+        raise topic.UnexpectedEvent(f"is of a run that is {known}")
+    queued = projection_state.QueuedRun(
         event.job,
         event.overrides,
         event.path,
@@ -73,23 +49,23 @@ def _enqueued(state: State, event: runs.RunEnqueued) -> None:
     queue = state.queues[version.name]
     queue.counters.accepted += 1
     ordinal = queue.order.next_ordinal(band_of(event.overrides))
-    packed = pack_queued(ordinal, state.at, state.index, event.definition, queued)
+    packed = projection_state.pack_queued(ordinal, state.at, state.index, event.definition, queued)
     tables.enter_queue(state, event.run, ordinal, version, queued, packed)
     if event.retry_of is not None and state.level >= RETRIED_LEVEL and event.retry_of in state.finished:
-        original = unpack_finished(state.finished[event.retry_of])
+        original = projection_state.unpack_finished(state.finished[event.retry_of])
         original.retried = True
         tables.keep_finished(state, original)
 
 
-def _due(state: State, event: runs.RunDue) -> None:
+def _due(state: projection_state.State, event: runs.RunDue) -> None:
     packed = state.queued[event.run]
-    queued = unpack_queued(packed)
+    queued = projection_state.unpack_queued(packed)
     if not queued.is_delayed:
-        raise UnexpectedEvent("is of a run that is not delayed")
-    tables.set_due(state, event.run, queued_numbers(packed), queued, (state.index, state.at))
+        raise topic.UnexpectedEvent("is of a run that is not delayed")
+    tables.set_due(state, event.run, projection_state.queued_numbers(packed), queued, (state.index, state.at))
 
 
-def _admitted(state: State, event: runs.RunAdmitted) -> None:
+def _admitted(state: projection_state.State, event: runs.RunAdmitted) -> None:
     run = _dequeue(state, event)
     since = max(run.enqueued_at, min(run.events[-2].at, state.at))  # its RunDue, if it had one
     state.queue_of(run.definition).counters.waited.add(state.at - since)
@@ -97,11 +73,11 @@ def _admitted(state: State, event: runs.RunAdmitted) -> None:
     tables.await_start(state, run)
 
 
-def _dequeue(state: State, event: runs.RunAdmitted | runs.RunFailed) -> Run:
+def _dequeue(state: projection_state.State, event: runs.RunAdmitted | runs.RunFailed) -> projection_state.Run:
     numbers, queued = tables.leave_queue(state, event.run)
     if queued.is_delayed and type(event) is runs.RunAdmitted:
-        raise UnexpectedEvent("is of a run that is not due")
-    run = Run(
+        raise topic.UnexpectedEvent("is of a run that is not due")
+    run = projection_state.Run(
         run=event.run,
         job=queued.job,
         definition=numbers.definition,
@@ -112,7 +88,10 @@ def _dequeue(state: State, event: runs.RunAdmitted | runs.RunFailed) -> Run:
         admission=state.next_admission,
         admitted_at=state.at,
     )
-    run.events = [*queued_events(event.run, numbers, queued), LoggedEvent(state.index, state.at, event)]
+    run.events = [
+        *projection_state.queued_events(event.run, numbers, queued),
+        projection_state.LoggedEvent(state.index, state.at, event),
+    ]
     state.next_admission += 1
     return run
 
@@ -120,11 +99,11 @@ def _dequeue(state: State, event: runs.RunAdmitted | runs.RunFailed) -> Run:
 # Active runs --------------------------------------------------------------------------------------------------------
 
 
-def _record_active_event(state: State, event: Any) -> Run:
+def _record_active_event(state: projection_state.State, event: Any) -> projection_state.Run:
     run = state.active.get(event.run)
     if run is None or type(event) not in RUN_STATES[RunState.BOUND if run.uid else RunState.ADMITTED]:
-        raise UnexpectedEvent(f"is of a run that is {state.run_state(event.run)}")
-    run.events.append(LoggedEvent(state.index, state.at, event))
+        raise topic.UnexpectedEvent(f"is of a run that is {state.run_state(event.run)}")
+    run.events.append(projection_state.LoggedEvent(state.index, state.at, event))
     if (
         len(run.events) > FIRST_EVENTS_KEPT + LAST_EVENTS_KEPT
     ):  # after many attempts, keep the first and the latest events
@@ -132,25 +111,25 @@ def _record_active_event(state: State, event: Any) -> Run:
     return run
 
 
-def _bound(state: State, event: runs.RunBound) -> None:
+def _bound(state: projection_state.State, event: runs.RunBound) -> None:
     _record_active_event(state, event).uid = event.uid
 
 
-def _attempt_started(state: State, event: runs.AttemptStarted) -> None:
+def _attempt_started(state: projection_state.State, event: runs.AttemptStarted) -> None:
     run = _record_active_event(state, event)
     run.attempt, run.attempt_ended = event.attempt, False
     run.status, run.reason, run.awaits_start_since = RunStatus.RUNNING, "", -1
     state.awaiting_start.pop(event.run, None)
 
 
-def _attempt_ended(state: State, event: runs.AttemptEnded) -> None:
+def _attempt_ended(state: projection_state.State, event: runs.AttemptEnded) -> None:
     run = _record_active_event(state, event)
     run.attempt, run.attempt_ended = event.attempt, True
     run.status, run.reason = RunStatus.PENDING, event.reason
     tables.await_start(state, run)
 
 
-def _image_not_pulled(state: State, event: runs.ImageNotPulled) -> None:
+def _image_not_pulled(state: projection_state.State, event: runs.ImageNotPulled) -> None:
     run = _record_active_event(state, event)
     run.status, run.reason, run.detail = RunStatus.IMAGE_PULL_BACK_OFF, "ImagePullBackOff", event.detail
     run.without_image_since = state.at
@@ -158,7 +137,7 @@ def _image_not_pulled(state: State, event: runs.ImageNotPulled) -> None:
         state.without_image[event.run] = state.at
 
 
-def _image_wait_ended(state: State, event: runs.ImageWaitEnded) -> None:
+def _image_wait_ended(state: projection_state.State, event: runs.ImageWaitEnded) -> None:
     run = _record_active_event(state, event)
     is_running = run.attempt > 0 and not run.attempt_ended  # another container may lack its image
     run.status, run.reason, run.detail = RunStatus.RUNNING if is_running else RunStatus.PENDING, "", ""
@@ -166,22 +145,22 @@ def _image_wait_ended(state: State, event: runs.ImageWaitEnded) -> None:
     state.without_image.pop(event.run, None)
 
 
-def _image_given_up(state: State, event: runs.ImageGivenUp) -> None:
+def _image_given_up(state: projection_state.State, event: runs.ImageGivenUp) -> None:
     _record_active_event(state, event).given_up = True
     state.without_image.pop(event.run, None)
 
 
-def _stopping(state: State, event: runs.RunStopping) -> None:
+def _stopping(state: projection_state.State, event: runs.RunStopping) -> None:
     run = _record_active_event(state, event)
     run.stop, run.given_up = event, True
     state.without_image.pop(event.run, None)
 
 
-def _succeeded(state: State, event: runs.RunSucceeded) -> None:
+def _succeeded(state: projection_state.State, event: runs.RunSucceeded) -> None:
     _end(state, _record_active_event(state, event), RunStatus.SUCCEEDED, "", "")
 
 
-def _failed(state: State, event: runs.RunFailed) -> None:
+def _failed(state: projection_state.State, event: runs.RunFailed) -> None:
     if event.reason == CANCELLED and event.run in state.queued:
         run = _dequeue(state, event)
         run.admitted_at = -1
@@ -194,7 +173,7 @@ def _count(counts: dict[str, int], key: str) -> None:
     counts[key] = counts.get(key, 0) + 1
 
 
-def _end(state: State, run: Run, status: RunStatus, reason: str, detail: str) -> None:
+def _end(state: projection_state.State, run: projection_state.Run, status: RunStatus, reason: str, detail: str) -> None:
     run.status, run.reason, run.detail, run.ended_at = status, reason, detail, state.at
     queue = state.queue_of(run.definition)
     if run.run in state.active:
@@ -213,7 +192,7 @@ def _end(state: State, run: Run, status: RunStatus, reason: str, detail: str) ->
 # Deletion and expiry ------------------------------------------------------------------------------------------------
 
 
-def _deleted(state: State, event: runs.RunDeleted) -> None:
+def _deleted(state: projection_state.State, event: runs.RunDeleted) -> None:
     state.schedules.finished(event.run)
     if event.run in state.queued:
         numbers, queued = tables.leave_queue(state, event.run)
@@ -222,29 +201,33 @@ def _deleted(state: State, event: runs.RunDeleted) -> None:
         return
     run = state.active_or_finished(event.run)
     if run is None:
-        raise UnexpectedEvent("is of a run that is in no list")
+        raise topic.UnexpectedEvent("is of a run that is in no list")
     held_slot = run.run in state.active
     queue = state.queue_of(run.definition)
     if held_slot:
         tables.leave_active(state, run)
         _count(queue.counters.outcomes, DELETED)
     if run.uid:
-        tables.enter_deleted(state, DeletedRun(run.run, run.job, queue.name, run.uid, held_slot))
+        tables.enter_deleted(state, projection_state.DeletedRun(run.run, run.job, queue.name, run.uid, held_slot))
     elif held_slot:
         del queue.holders[run.run]
     tables.leave_lists(state, run, deleted=True)
 
 
-def _gone(state: State, event: runs.RunGone) -> None:
+def _gone(state: projection_state.State, event: runs.RunGone) -> None:
     tables.leave_deleted(state, event.run)
 
 
-def _expired(state: State, event: runs.RunsExpired) -> None:
+def _expired(state: projection_state.State, event: runs.RunsExpired) -> None:
     for each in event.runs:
-        tables.leave_lists(state, decode_run_head(encoded_finished(state.finished[each])), deleted=False)
+        tables.leave_lists(
+            state,
+            projection_state.decode_run_head(projection_state.encoded_finished(state.finished[each])),
+            deleted=False,
+        )
 
 
-def _key_used(state: State, event: runs.KeyUsed) -> None:
+def _key_used(state: projection_state.State, event: runs.KeyUsed) -> None:
     state.keys.add(event, state.at)
 
 
@@ -253,12 +236,12 @@ def _key_used(state: State, event: runs.KeyUsed) -> None:
 
 # The caller chose `NotBefore`, so it does not move: a run that became due only by the wrong clock is delayed again.
 # The events of a run keep their times.
-def _reset_clock(state: State, at: int) -> None:
+def _reset_clock(state: projection_state.State, at: int) -> None:
     state.keys.rebase(at)
     for target, dropped in state.dropped_follow_ups.items():
         state.dropped_follow_ups[target] = msgspec.structs.replace(dropped, at=min(dropped.at, at))
     for run_id, packed in state.queued.items():
-        numbers, queued = queued_numbers(packed), unpack_queued(packed)
+        numbers, queued = projection_state.queued_numbers(packed), projection_state.unpack_queued(packed)
         if numbers.at > at or (queued.due is not None and queued.due[1] > at):
             numbers.at = min(numbers.at, at)
             is_early = (queued.overrides.not_before or 0) > at
@@ -268,17 +251,17 @@ def _reset_clock(state: State, at: int) -> None:
         _rebase_run(run, at)
     state.without_image = {run_id: min(since, at) for run_id, since in state.without_image.items()}
     state.expiries = []
-    for run in map(unpack_finished, state.finished.values()):
+    for run in map(projection_state.unpack_finished, state.finished.values()):
         if run.ended_at > at:
             _rebase_run(run, at)
             tables.keep_finished(state, run)
         heapq.heappush(state.expiries, (tables.expiry_of(state, run), run.run))
     for run_id, packed in state.tombstones.items():
-        if (tombstone := unpack_tombstone(packed)).at > at:
+        if (tombstone := projection_state.unpack_tombstone(packed)).at > at:
             state.tombstones[run_id] = encode(msgspec.structs.replace(tombstone, at=at))
 
 
-def _rebase_run(run: Run, at: int) -> None:
+def _rebase_run(run: projection_state.Run, at: int) -> None:
     run.enqueued_at, run.admitted_at = min(run.enqueued_at, at), min(run.admitted_at, at)
     run.ended_at, run.without_image_since = min(run.ended_at, at), min(run.without_image_since, at)
     run.awaits_start_since = min(run.awaits_start_since, at)
@@ -288,47 +271,53 @@ def _rebase_run(run: Run, at: int) -> None:
 
 
 def _queued_blocks(rows: Iterable[tuple[bytes, bytes]]) -> Iterator[Sequence[tuple[bytes, bytes]]]:
-    for block in in_batches(rows):
+    for block in topic.in_batches(rows):
         if sum(map(len, map(itemgetter(1), block))) <= _QUEUED_BLOCK_BYTES:
             yield block
         else:
-            yield from one_per_block(block)
+            yield from topic.one_per_block(block)
 
 
-def _restore_queued(state: State, row: tuple[bytes, bytes]) -> None:
+def _restore_queued(state: projection_state.State, row: tuple[bytes, bytes]) -> None:
     run, packed = row
-    numbers = queued_numbers(packed)
+    numbers = projection_state.queued_numbers(packed)
     version = state.versions[numbers.definition]
-    tables.enter_queue(state, RunId(run), numbers.ordinal, version, unpack_queued(packed), packed)
+    tables.enter_queue(state, RunId(run), numbers.ordinal, version, projection_state.unpack_queued(packed), packed)
 
 
-def _restore_active(state: State, run: Run) -> None:
+def _restore_active(state: projection_state.State, run: projection_state.Run) -> None:
     state.versions[run.definition].runs += 1
     tables.enter_active(state, run)
 
 
-def _restore_finished(state: State, packed: bytes) -> None:
-    run = decode_run(packed)
+def _restore_finished(state: projection_state.State, packed: bytes) -> None:
+    run = projection_state.decode_run(packed)
     state.versions[run.definition].runs += 1
     tables.enter_finished(state, run)
 
 
-def _restore_key(state: State, row: tuple[bytes, Key]) -> None:
+def _restore_key(state: projection_state.State, row: tuple[bytes, Key]) -> None:
     key, used = row
     state.keys.add(runs.KeyUsed(key, used.body, used.runs), used.at)
 
 
 # Queued runs are saved in the order of the log, which keeps the order within each queue. Going queue by queue would be
 # slower, because it accesses memory at random.
-QUEUED: Final = SnapshotTable(
+QUEUED: Final = topic.SnapshotTable(
     4, tuple[bytes, bytes], lambda state: state.queued.rows(), _restore_queued, _queued_blocks
 )
-ACTIVE: Final = SnapshotTable(5, Run, lambda state: state.active.values(), _restore_active, one_per_block)
-FINISHED: Final = SnapshotTable(
-    6, bytes, lambda state: map(encoded_finished, state.finished.values()), _restore_finished, one_per_block
+ACTIVE: Final = topic.SnapshotTable(
+    5, projection_state.Run, lambda state: state.active.values(), _restore_active, topic.one_per_block
+)
+FINISHED: Final = topic.SnapshotTable(
+    6,
+    bytes,
+    lambda state: map(projection_state.encoded_finished, state.finished.values()),
+    _restore_finished,
+    topic.one_per_block,
 )
 
-TOPIC: Final = Topic(
+TOPIC: Final = topic.Topic(
     folds={
         runs.RunEnqueued: _enqueued,
         runs.RunDue: _due,
@@ -336,7 +325,7 @@ TOPIC: Final = Topic(
         runs.RunBound: _bound,
         runs.AttemptStarted: _attempt_started,
         runs.AttemptEnded: _attempt_ended,
-        runs.OutputKept: no_change,
+        runs.OutputKept: topic.no_change,
         runs.ImageNotPulled: _image_not_pulled,
         runs.ImageWaitEnded: _image_wait_ended,
         runs.ImageGivenUp: _image_given_up,
@@ -354,21 +343,23 @@ TOPIC: Final = Topic(
         QUEUED,
         ACTIVE,
         FINISHED,
-        SnapshotTable(7, DeletedRun, lambda state: state.deleted.values(), tables.enter_deleted),
-        SnapshotTable(
+        topic.SnapshotTable(7, projection_state.DeletedRun, lambda state: state.deleted.values(), tables.enter_deleted),
+        topic.SnapshotTable(
             8,
             tuple[bytes, bytes],
             save=lambda state: state.tombstones.rows(),
             restore=lambda state, row: state.tombstones.append(RunId(row[0]), row[1]),
         ),
-        SnapshotTable(9, tuple[bytes, Key], lambda state: state.keys.level_1_rows(), _restore_key),
-        mapping_table(61, tuple[str, DroppedFollowUps], lambda state: state.dropped_follow_ups, sort=False),
-        SnapshotTable(
+        topic.SnapshotTable(9, tuple[bytes, Key], lambda state: state.keys.level_1_rows(), _restore_key),
+        topic.mapping_table(
+            61, tuple[str, projection_state.DroppedFollowUps], lambda state: state.dropped_follow_ups, sort=False
+        ),
+        topic.SnapshotTable(
             65,
             ChunkRow,
             save=lambda state: state.keys.chunk_rows(),
             restore=lambda state, row: state.keys.restore_chunk(row),
-            blocks=one_per_block,
+            blocks=topic.one_per_block,
         ),
     ),
     reset_clock=_reset_clock,

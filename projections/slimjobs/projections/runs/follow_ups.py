@@ -6,17 +6,9 @@ import hashlib
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import (
-    RUN_ID_BYTES,
-    FollowUpDropped,
-    FollowUpEnqueued,
-    FollowUpEvent,
-    RunId,
-    parse_run_id,
-    run_id_text,
-)
 from slimjobs.projections.runs.tables import keep_finished
 from slimjobs.projections.state import DroppedFollowUps, LoggedEvent, State, unpack_finished
 from slimjobs.projections.views import FollowUp
@@ -31,36 +23,36 @@ DROPPED_TARGETS_KEPT: Final = 20
 
 # External callers know the ids of their own runs, but not that of the cluster. So they cannot compute the id of a
 # private follow-up, and test with it whether a job of some name exists.
-def follow_up_id(cluster: str, parent: RunId, target: str) -> RunId:
+def follow_up_id(cluster: str, parent: run_events.RunId, target: str) -> run_events.RunId:
     """The id of a follow-up: the same one, whichever leader records the end of its parent."""
     content = parent + f"{target}/{cluster}".encode()
-    return RunId(hashlib.blake2b(content, digest_size=RUN_ID_BYTES, person=b"follow-up").digest())
+    return run_events.RunId(hashlib.blake2b(content, digest_size=run_events.RUN_ID_BYTES, person=b"follow-up").digest())
 
 
-def parent_of(cluster: str, run: RunId, job: str, overrides: Overrides) -> str:
+def parent_of(cluster: str, run: run_events.RunId, job: str, overrides: Overrides) -> str:
     """The id of a follow-up's parent; empty for other runs. A caller can set the variable, but not the matching id."""
     text = next((each.value for each in overrides.environments or () if each.name == PARENT_VARIABLE), None) or ""
-    parent = parse_run_id(text)
+    parent = run_events.parse_run_id(text)
     return text if parent is not None and follow_up_id(cluster, parent, job) == run else ""
 
 
 def follow_ups_of(events: Iterable[Event]) -> tuple[FollowUp, ...]:
     """The follow-ups that the events of a run mention."""
     return tuple(
-        FollowUp(each.target, run_id_text(each.follow_up), "")
-        if isinstance(each, FollowUpEnqueued)
+        FollowUp(each.target, run_events.run_id_text(each.follow_up), "")
+        if isinstance(each, run_events.FollowUpEnqueued)
         else FollowUp(each.target, "", each.detail)
         for each in events
-        if isinstance(each, FollowUpEvent)
+        if isinstance(each, run_events.FollowUpEvent)
     )
 
 
-def apply_follow_up(state: State, event: FollowUpEvent) -> None:
+def apply_follow_up(state: State, event: run_events.FollowUpEvent) -> None:
     """Adds the event to the events of the parent, which has just ended, and counts a dropped follow-up."""
     parent = unpack_finished(state.finished[event.run])
     parent.events.append(LoggedEvent(state.index, state.at, event))
     keep_finished(state, parent)
-    if isinstance(event, FollowUpDropped):
+    if isinstance(event, run_events.FollowUpDropped):
         dropped = state.dropped_follow_ups
         last = dropped.pop(event.target, None)
         earlier = last.count if last is not None and state.at - last.at < DROPS_LISTED_MS else 0
@@ -74,5 +66,5 @@ def describe_dropped_follow_ups(state: State, now_ms: int) -> Iterator[str]:
     for target, dropped in state.dropped_follow_ups.items():
         if now_ms - dropped.at < DROPS_LISTED_MS:
             runs = "1 follow-up run" if dropped.count == 1 else f"{dropped.count} follow-up runs"
-            last = f"last after run {run_id_text(dropped.parent)}"
+            last = f"last after run {run_events.run_id_text(dropped.parent)}"
             yield f"{runs} of '{target}' could not be enqueued, {last}: {dropped.detail}"

@@ -10,25 +10,15 @@ import msgspec
 from slimjobs.eventlog.events import causes, runs
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Event, Record
+from slimjobs.projections.history import rows
 from slimjobs.projections.history.mapping import Located, RowMapper, Rules
-from slimjobs.projections.history.rows import (
-    COMMON_CAUSES,
-    EVENTS_HEAD,
-    EVENTS_TAIL,
-    NO_RUN,
-    POSITION_BITS,
-    QueueLoad,
-    StoredEvent,
-    StoredRun,
-    StoredTrigger,
-)
 from slimjobs.projections.history.views import HistoryOutput, HistoryStatus
 from slimjobs.projections.schedules.history import has_trusted_author
 
 _NO_OVERRIDES: Final = Overrides()
 _EXPIRED: Final = runs.RunsExpired(())
 _WITH_ACTOR: Final = frozenset({runs.RunDeleted, runs.RunStopping, runs.RunFailed})
-_CAUSES: Final[Mapping[str, int]] = {cause: number for number, cause in enumerate(COMMON_CAUSES)}
+_CAUSES: Final[Mapping[str, int]] = {cause: number for number, cause in enumerate(rows.COMMON_CAUSES)}
 
 
 def _enqueue(mapper: RowMapper, located: Located, event: runs.RunEnqueued) -> None:
@@ -37,10 +27,10 @@ def _enqueue(mapper: RowMapper, located: Located, event: runs.RunEnqueued) -> No
     queue, private = version or (event.job, True)
     load = mapper.progress.loads.get(queue)
     if load is None:
-        load = mapper.progress.loads[queue] = QueueLoad()
-    seq, actor = index << POSITION_BITS | position, record.actor_at(position)
+        load = mapper.progress.loads[queue] = rows.QueueLoad()
+    seq, actor = index << rows.POSITION_BITS | position, record.actor_at(position)
     is_seeded, priority = index <= mapper.progress.index, event.overrides.priority or 0
-    row = mapper.rows.runs[event.run] = StoredRun(
+    row = mapper.rows.runs[event.run] = rows.StoredRun(
         seq=seq,
         id=event.run,
         job=event.job,
@@ -71,7 +61,7 @@ def _enqueue(mapper: RowMapper, located: Located, event: runs.RunEnqueued) -> No
     else:
         row.trusted = record.cause not in ("", causes.EXTERNAL)  # a run from a snapshot has no cause
     if event.path or event.overrides != _NO_OVERRIDES:
-        mapper.rows.triggers.append(StoredTrigger(seq, event.overrides, event.path, event.declared))
+        mapper.rows.triggers.append(rows.StoredTrigger(seq, event.overrides, event.path, event.declared))
 
 
 def add_to_run(mapper: RowMapper, located: Located, event: Any) -> None:
@@ -81,7 +71,7 @@ def add_to_run(mapper: RowMapper, located: Located, event: Any) -> None:
         if type(event) is runs.RunAdmitted:
             _count_admission(mapper, row, is_seeded=index <= mapper.progress.index)
         _advance(mapper, row, event, record.at)
-        _append_event(row, index, position, record, msgspec.structs.replace(event, run=NO_RUN))
+        _append_event(row, index, position, record, msgspec.structs.replace(event, run=rows.NO_RUN))
 
 
 def _expire(mapper: RowMapper, located: Located, event: runs.RunsExpired) -> None:
@@ -97,7 +87,7 @@ def _keep_output(mapper: RowMapper, _: Located, event: runs.OutputKept) -> None:
 
 
 # Admissions from a snapshot are not counted: it does not list its runs in the order in which they were admitted.
-def _count_admission(mapper: RowMapper, row: StoredRun, *, is_seeded: bool) -> None:
+def _count_admission(mapper: RowMapper, row: rows.StoredRun, *, is_seeded: bool) -> None:
     admitted = mapper.progress.loads[row.queue or row.job].admitted
     admitted[row.priority] = admitted.get(row.priority, 0) + (not is_seeded)
     row.overtaken = _count_from(admitted, row.priority + 1) - row.overtaken
@@ -105,7 +95,7 @@ def _count_admission(mapper: RowMapper, row: StoredRun, *, is_seeded: bool) -> N
 
 # Status and reason must agree with `folds`. After a clock reset, `at` may be earlier than the times in the row. Those
 # are then lowered to `at`, so that no duration is negative.
-def _advance(mapper: RowMapper, row: StoredRun, event: Event, at: int) -> None:
+def _advance(mapper: RowMapper, row: rows.StoredRun, event: Event, at: int) -> None:
     if type(event) is runs.RunAdmitted:
         row.status, row.holds_slot = HistoryStatus.PENDING, True
         row.enqueued_at, row.admitted_at = min(row.enqueued_at, at), at
@@ -143,7 +133,7 @@ def _advance(mapper: RowMapper, row: StoredRun, event: Event, at: int) -> None:
         row.status, row.reason = HistoryStatus.RUNNING if row.in_attempt else HistoryStatus.PENDING, ""
 
 
-def _end(mapper: RowMapper, row: StoredRun, status: HistoryStatus, reason: str, at: int) -> None:
+def _end(mapper: RowMapper, row: rows.StoredRun, status: HistoryStatus, reason: str, at: int) -> None:
     keeps_slot = status is HistoryStatus.DELETED and row.bound  # until its object is gone
     mapper.change_load(row, queued=-(row.status is HistoryStatus.QUEUED), taken=keeps_slot - row.holds_slot)
     row.status, row.reason, row.holds_slot, row.ended_at = status, reason, keeps_slot, at
@@ -163,20 +153,22 @@ def _count_from(counts: Mapping[int, int], priority: int) -> int:
     return total
 
 
-def _count_as_due(row: StoredRun, load: QueueLoad) -> None:
+def _count_as_due(row: rows.StoredRun, load: rows.QueueLoad) -> None:
     load.due[row.priority] = load.due.get(row.priority, 0) + 1
     row.overtaken = _count_from(load.admitted, row.priority + 1)
 
 
-def _append_event(row: StoredRun, index: int, position: int, record: Record, event: Event) -> None:
+def _append_event(row: rows.StoredRun, index: int, position: int, record: Record, event: Event) -> None:
     actor = record.actor_at(position) if type(event) in _WITH_ACTOR else None
     cause = _CAUSES.get(record.cause, record.cause)
     events = row.events
-    stored = StoredEvent(index - (row.seq >> POSITION_BITS), position, record.at - row.recorded_at, cause, event, actor)
+    stored = rows.StoredEvent(
+        index - (row.seq >> rows.POSITION_BITS), position, record.at - row.recorded_at, cause, event, actor
+    )
     if row.listed or stored not in events:  # records are read again after a store has gone back to a snapshot
         events.append(stored)
-    if len(events) > EVENTS_HEAD + EVENTS_TAIL:
-        del events[EVENTS_HEAD]
+    if len(events) > rows.EVENTS_HEAD + rows.EVENTS_TAIL:
+        del events[rows.EVENTS_HEAD]
         row.partial = True
 
 

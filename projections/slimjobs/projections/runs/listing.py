@@ -14,21 +14,9 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.notifications import NotificationDelivered, NotificationGivenUp
 from slimjobs.eventlog.events.record import Event, type_name
-from slimjobs.eventlog.events.runs import (
-    AttemptEnded,
-    AttemptStarted,
-    FollowUpDropped,
-    FollowUpEnqueued,
-    ImageNotPulled,
-    RunBound,
-    RunFailed,
-    RunId,
-    RunStopping,
-    job_object_name,
-    run_id_text,
-)
 from slimjobs.projections.queues.order import DEFAULT_BAND, ORDINAL_BITS, place_of
 from slimjobs.projections.runs import tables
 from slimjobs.projections.runs.effective import effective
@@ -176,29 +164,29 @@ def _is_shown(state: State, run: Run, internal: bool) -> bool:
     return internal or not state.versions[run.definition].is_private
 
 
-def queued_row(state: State, run: RunId, estimates: StartEstimates | None = None) -> RunRow:
+def queued_row(state: State, run: runs.RunId, estimates: StartEstimates | None = None) -> RunRow:
     """The row of a queued run; with its estimated start if the estimates of its queue are given."""
     packed = state.queued[run]
     numbers, queued = queued_numbers(packed), unpack_queued(packed)
     position = state.queue_of(numbers.definition).order.position(place_of(numbers.ordinal, queued.overrides))
     return RunRow(
-        run_id_text(run),
-        job_object_name(queued.job, run),
+        runs.run_id_text(run),
+        runs.job_object_name(queued.job, run),
         RunStatus.QUEUED,
         position,
         numbers.at,
         priority=or_unset(queued.overrides.priority),
         not_before_timestamp=or_unset(queued.overrides.not_before),
         estimated_start_timestamp=or_unset(estimates.of(numbers, queued, position) if estimates else None),
-        retry_of=msgspec.UNSET if queued.retry_of is None else run_id_text(queued.retry_of),
+        retry_of=msgspec.UNSET if queued.retry_of is None else runs.run_id_text(queued.retry_of),
     )
 
 
 def admitted_row(run: Run) -> RunRow:
     """The row of a run that has left its queue."""
     return RunRow(
-        id=run_id_text(run.run),
-        name=job_object_name(run.job, run.run),
+        id=runs.run_id_text(run.run),
+        name=runs.job_object_name(run.job, run.run),
         status=run.status,
         position_in_queue=-1,
         in_queue_timestamp=run.enqueued_at,
@@ -208,7 +196,7 @@ def admitted_row(run: Run) -> RunRow:
         attempts=run.attempt,
         priority=or_unset(run.overrides.priority),
         not_before_timestamp=or_unset(run.overrides.not_before),
-        retry_of=msgspec.UNSET if run.retry_of is None else run_id_text(run.retry_of),
+        retry_of=msgspec.UNSET if run.retry_of is None else runs.run_id_text(run.retry_of),
         retried=run.retried or msgspec.UNSET,
     )
 
@@ -218,7 +206,7 @@ def or_unset(value: int | None) -> int | msgspec.UnsetType:
     return msgspec.UNSET if value is None else value
 
 
-def status_of(state: State, run: RunId) -> RunStatus | None:
+def status_of(state: State, run: runs.RunId) -> RunStatus | None:
     """The status of a run in the lists; None if it is not there."""
     if run in state.queued:
         return RunStatus.QUEUED
@@ -226,7 +214,7 @@ def status_of(state: State, run: RunId) -> RunStatus | None:
     return None if found is None else found.status
 
 
-def detail_of_run(state: State, run: RunId, observed: Collection[str], now_ms: int = 0) -> RunDetail | None:
+def detail_of_run(state: State, run: runs.RunId, observed: Collection[str], now_ms: int = 0) -> RunDetail | None:
     """The details of a run in the lists; None if it is not there."""
     if (packed := state.queued.get(run)) is not None:
         numbers, queued = queued_numbers(packed), unpack_queued(packed)
@@ -266,30 +254,30 @@ def _event_view(event: LoggedEvent) -> RunEvent:
 def event_detail(event: Event) -> str:
     """The details of an event of a run, as text."""
     match event:
-        case RunBound(uid=uid):
+        case runs.RunBound(uid=uid):
             return uid
-        case AttemptStarted(attempt=attempt):
+        case runs.AttemptStarted(attempt=attempt):
             return f"attempt {attempt}"
-        case AttemptEnded(attempt=attempt, exit_code=code, reason=reason):
+        case runs.AttemptEnded(attempt=attempt, exit_code=code, reason=reason):
             exited = "" if code is None else f", exit code {code}"
             return f"attempt {attempt}{exited}{f', {reason}' if reason else ''}"
-        case RunFailed(reason=reason, detail=detail) | RunStopping(reason=reason, detail=detail):
+        case runs.RunFailed(reason=reason, detail=detail) | runs.RunStopping(reason=reason, detail=detail):
             return f"{reason}: {detail}" if detail else reason
-        case FollowUpEnqueued(target=target, follow_up=follow_up):
-            return f"{target}/{run_id_text(follow_up)}"
-        case FollowUpDropped(target=target, detail=detail):
+        case runs.FollowUpEnqueued(target=target, follow_up=follow_up):
+            return f"{target}/{runs.run_id_text(follow_up)}"
+        case runs.FollowUpDropped(target=target, detail=detail):
             return f"{target}: {detail}"
         case NotificationDelivered(webhook=webhook):
             return webhook
         case NotificationGivenUp(webhook=webhook, reason=reason, error=error):
             return f"{webhook}: {reason}{f', {error}' if error else ''}"
-        case ImageNotPulled(detail=detail):
+        case runs.ImageNotPulled(detail=detail):
             return detail
         case _:
             return ""
 
 
-def tombstone_of(state: State, run: RunId) -> Tombstone | None:
+def tombstone_of(state: State, run: runs.RunId) -> Tombstone | None:
     """When and why a run left the lists; None if that is forgotten or unknown."""
     packed = state.tombstones.get(run)
     return None if packed is None else unpack_tombstone(packed)

@@ -6,25 +6,8 @@ import enum
 from collections.abc import Mapping
 from typing import Final
 
+from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import (
-    AttemptEnded,
-    AttemptStarted,
-    FollowUpDropped,
-    FollowUpEnqueued,
-    ImageGivenUp,
-    ImageNotPulled,
-    ImageWaitEnded,
-    RunAdmitted,
-    RunBound,
-    RunDeleted,
-    RunDue,
-    RunFailed,
-    RunGone,
-    RunsExpired,
-    RunStopping,
-    RunSucceeded,
-)
 
 
 class RunState(enum.StrEnum):
@@ -39,22 +22,22 @@ class RunState(enum.StrEnum):
 
 
 RUN_STATES: Final[Mapping[RunState, frozenset[type[Event]]]] = {
-    RunState.QUEUED: frozenset({RunDue, RunAdmitted, RunFailed, RunDeleted}),
-    RunState.ADMITTED: frozenset({RunBound, RunFailed, RunDeleted}),
+    RunState.QUEUED: frozenset({runs.RunDue, runs.RunAdmitted, runs.RunFailed, runs.RunDeleted}),
+    RunState.ADMITTED: frozenset({runs.RunBound, runs.RunFailed, runs.RunDeleted}),
     RunState.BOUND: frozenset(
         {
-            AttemptStarted,
-            AttemptEnded,
-            ImageNotPulled,
-            ImageWaitEnded,
-            ImageGivenUp,
-            RunStopping,
-            RunSucceeded,
-            RunFailed,
-            RunDeleted,
+            runs.AttemptStarted,
+            runs.AttemptEnded,
+            runs.ImageNotPulled,
+            runs.ImageWaitEnded,
+            runs.ImageGivenUp,
+            runs.RunStopping,
+            runs.RunSucceeded,
+            runs.RunFailed,
+            runs.RunDeleted,
         },
     ),
-    RunState.ENDED: frozenset({FollowUpEnqueued, FollowUpDropped, RunDeleted, RunsExpired}),
-    RunState.DELETED: frozenset({RunGone}),
+    RunState.ENDED: frozenset({runs.FollowUpEnqueued, runs.FollowUpDropped, runs.RunDeleted, runs.RunsExpired}),
+    RunState.DELETED: frozenset({runs.RunGone}),
     RunState.LEFT: frozenset(),
 }

@@ -16,18 +16,10 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.eventlog.events.schedules import (
-    Author,
-    BackupExpected,
-    BackupRestored,
-    Plan,
-    ScheduleId,
-    ScheduleSkipped,
-    SkipReason,
-)
 
 ROWS_KEPT: Final = 32
 NEVER: Final = -1
@@ -48,7 +40,9 @@ class LedgerOutcome(enum.IntEnum):
     MADE_UP = 7
 
 
-SKIPS: Final[Mapping[SkipReason, LedgerOutcome]] = {reason: LedgerOutcome[reason.name] for reason in SkipReason}
+SKIPS: Final[Mapping[schedules.SkipReason, LedgerOutcome]] = {
+    reason: LedgerOutcome[reason.name] for reason in schedules.SkipReason
+}
 
 
 class LedgerRow(msgspec.Struct, frozen=True):
@@ -84,10 +78,10 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
     leader records it when that bound is due.
     """
 
-    schedule: ScheduleId
+    schedule: schedules.ScheduleId
     job: str
     source: Source
-    plan: Plan
+    plan: schedules.Plan
     added_at: int
     next_due: int
     last_fired: int = NEVER
@@ -95,7 +89,7 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
     ledger: bytes = b""
     unfinished: list[RunId] = []
     private: bool = False
-    author: Author | None = None
+    author: schedules.Author | None = None
     needs_retiming: bool = False
 
     @property
@@ -120,9 +114,9 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
         return self.source is not Source.API and self.plan.overrides != _NO_OVERRIDES
 
     @property
-    def overrides_author(self) -> Author | None:
+    def overrides_author(self) -> schedules.Author | None:
         """Who wrote the overrides; None if that was not recorded. A declared schedule is the operator's."""
-        return self.author if self.source is Source.API else Author.INTERNAL
+        return self.author if self.source is Source.API else schedules.Author.INTERNAL
 
     def rows(self) -> Iterator[LedgerRow]:
         """The latest instants and what happened at them, the latest record first."""
@@ -172,12 +166,12 @@ def from_snapshot(saved: Schedule) -> Schedule:
     return msgspec.structs.replace(saved, ledger=b"".join(starmap(_pack_row, _SNAPSHOT_ROW.iter_unpack(saved.ledger))))
 
 
-def override_bytes(plan: Plan) -> int:
+def override_bytes(plan: schedules.Plan) -> int:
     """The size of a plan's overrides as stored."""
     return 0 if plan.overrides == _NO_OVERRIDES else len(encode(plan.overrides))
 
 
-def _interned(plan: Plan) -> Plan:
+def _interned(plan: schedules.Plan) -> schedules.Plan:
     """An equal plan that shares its common parts with other plans, which saves up to 140 bytes."""
     overrides = _NO_OVERRIDES if plan.overrides == _NO_OVERRIDES else plan.overrides
     return msgspec.structs.replace(plan, time_zone=sys.intern(plan.time_zone), overrides=overrides)
@@ -193,15 +187,15 @@ class Schedules:
     """
 
     def __init__(self) -> None:
-        self.by_id: dict[ScheduleId, Schedule] = {}
-        self.by_job: dict[str, dict[ScheduleId, None]] = {}
-        self.expected: BackupExpected | None = None
-        self.restored: BackupRestored | None = None
+        self.by_id: dict[schedules.ScheduleId, Schedule] = {}
+        self.by_job: dict[str, dict[schedules.ScheduleId, None]] = {}
+        self.expected: schedules.BackupExpected | None = None
+        self.restored: schedules.BackupRestored | None = None
         self.override_bytes = self.ledger_growth = 0
         self.removed_at = self.snapshot_at = NEVER
-        self.switched_at: dict[ScheduleId, int] = {}
-        self._due: list[tuple[int, ScheduleId]] = []
-        self._unfinished: dict[RunId, ScheduleId] = {}
+        self.switched_at: dict[schedules.ScheduleId, int] = {}
+        self._due: list[tuple[int, schedules.ScheduleId]] = []
+        self._unfinished: dict[RunId, schedules.ScheduleId] = {}
 
     def of(self, job: str) -> Iterator[Schedule]:
         """The schedules of a job, in the order in which they were added."""
@@ -220,7 +214,7 @@ class Schedules:
         """The time zones that schedules use."""
         return {each.plan.time_zone for each in self.by_id.values()}
 
-    def next_due(self) -> tuple[int, ScheduleId] | None:
+    def next_due(self) -> tuple[int, schedules.ScheduleId] | None:
         """The time and id of the schedule that is due first, except paused ones; None if there is none."""
         return self._due[0] if self._due else None
 
@@ -235,7 +229,7 @@ class Schedules:
         self._unfinished.update(dict.fromkeys(schedule.unfinished, schedule.schedule))
         self.push_due(schedule)
 
-    def leave(self, schedule: ScheduleId) -> None:
+    def leave(self, schedule: schedules.ScheduleId) -> None:
         """Removes a schedule from all tables. Raises KeyError if it is unknown."""
         removed = self.by_id.pop(schedule)
         self.switched_at.pop(schedule, None)
@@ -253,7 +247,7 @@ class Schedules:
         """Adds an instant that got a run to the ledger of its schedule."""
         self._add_row(schedule, _pack_row(instant, instant, min(late_ms, _UINT32_MAX), outcome, run))
 
-    def record_skip(self, schedule: Schedule, event: ScheduleSkipped) -> None:
+    def record_skip(self, schedule: Schedule, event: schedules.ScheduleSkipped) -> None:
         """Adds a range of skipped instants to the ledger of their schedule."""
         row = _pack_row(event.first, event.last, min(event.count, _UINT32_MAX), SKIPS[event.reason], _NO_RUN)
         self._add_row(schedule, row)
@@ -298,7 +292,7 @@ class Schedules:
             self._due = list(dict.fromkeys(due for due in self._due if self._is_due(*due)))
             heapq.heapify(self._due)
 
-    def _is_due(self, at: int, schedule: ScheduleId) -> bool:
+    def _is_due(self, at: int, schedule: schedules.ScheduleId) -> bool:
         known = self.by_id.get(schedule)
         return known is not None and known.next_due == at and not known.is_paused
 

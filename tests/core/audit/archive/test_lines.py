@@ -16,22 +16,11 @@ import pytest
 
 from slimjobs.core.audit.archive.errors import ArchiveMismatch
 from slimjobs.core.audit.archive.lines import decode_records, line_fields, record_lines
+from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import CheckpointAgreed, DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Source
 from slimjobs.eventlog.events.record import TYPE_NAMES, Event, Record, decode_record, encode_record
-from slimjobs.eventlog.events.runs import (
-    KeyUsed,
-    OutputKept,
-    RunAdmitted,
-    RunDeleted,
-    RunEnqueued,
-    RunFailed,
-    RunsExpired,
-    ids_of_batch,
-    pack_ids,
-    run_id_text,
-)
 from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded
 from tests.core.audit.archive.support.archives import AT, KEY, run_id
 from tests.eventlog.events.support.samples import EVENTS
@@ -55,10 +44,10 @@ ANNOTATED = json.dumps({"annotations": {"example.com/token": SECRET}, "labels": 
 WITH_SECRETS = (
     DefinitionDeclared(1, "fib", Source.CONFIGURATION, Definition(environments=VARIABLES)),
     DefinitionDeclared(1, "fib", Source.ANNOTATION, Definition(pod_template=json.dumps(TEMPLATE).encode())),
-    RunEnqueued(run_id(1), "fib", 1, Overrides(environments=VARIABLES)),
+    run_events.RunEnqueued(run_id(1), "fib", 1, Overrides(environments=VARIABLES)),
     ScheduleAdded(run_id(2), "fib", Source.API, Plan("@daily", "UTC", Overrides(environments=VARIABLES)), AT),
-    OutputKept(run_id(1), "fib", 1, b"\xff" + SECRET.encode()),
-    KeyUsed(b"k" * 16, b"b" * 16, pack_ids(ids_of_batch(run_id(1), 3))),
+    run_events.OutputKept(run_id(1), "fib", 1, b"\xff" + SECRET.encode()),
+    run_events.KeyUsed(b"k" * 16, b"b" * 16, run_events.pack_ids(run_events.ids_of_batch(run_id(1), 3))),
     DefinitionDeclared(1, "fib", Source.CONFIGURATION, Definition(pod_template=json.dumps(MISWRITTEN).encode())),
     DefinitionDeclared(1, "fib", Source.CONFIGURATION, Definition(job_metadata=ANNOTATED)),
     CheckpointAgreed(7, b"k" * 16),  # a hash of all records, against which a guessed value could be tested
@@ -66,11 +55,15 @@ WITH_SECRETS = (
 CALLER = Actor(ActorKind.INTERNAL, "10.0.0.1", "r1", "pod", "account", "alice", "name", "node-0", run_id(2), AT)
 RECORDS = [
     *(Record(AT, "test", (event,)) for event in (*EVENTS, *WITH_SECRETS)),
-    Record(AT, "test", (RunFailed(run_id(1), "Error", 'é\u2028"\\/\n\t\x00\x7f😀<'),)),
+    Record(AT, "test", (run_events.RunFailed(run_id(1), "Error", 'é\u2028"\\/\n\t\x00\x7f😀<'),)),
     Record(
         AT,
         "internal",
-        (RunDeleted(run_id(1)), RunAdmitted(run_id(2)), RunsExpired((run_id(3), run_id(4)))),
+        (
+            run_events.RunDeleted(run_id(1)),
+            run_events.RunAdmitted(run_id(2)),
+            run_events.RunsExpired((run_id(3), run_id(4))),
+        ),
         ((0, CALLER), (2, Actor(ActorKind.EXTERNAL))),
     ),
 ]
@@ -127,7 +120,10 @@ def test_lines_rebuild_their_records():
 
 
 def test_line_names_at_most_one_run():
-    runs = {run_id_text(run) for run in (*ids_of_batch(run_id(1), 3), run_id(3), run_id(4), b"9876543210")}
+    runs = {
+        run_events.run_id_text(run)
+        for run in (*run_events.ids_of_batch(run_id(1), 3), run_id(3), run_id(4), b"9876543210")
+    }
     for line in (line for record in RECORDS for line in record_lines(7, record, None)):
         fields = json.loads(line)
         for name in ("run", "schedule", "notification"):

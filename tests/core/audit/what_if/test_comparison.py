@@ -12,32 +12,13 @@ from slimjobs.core.decide.definitions import decide_configuration
 from slimjobs.core.decide.schedules.management import run_id_for_instant
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.node.configuration_task import proposal
+from slimjobs.eventlog.events import runs
+from slimjobs.eventlog.events import schedules as schedule_events
 from slimjobs.eventlog.events.cluster import Checkpoint, ClockReset, ClusterFounded, DependencyChanged, LevelRaised
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.record import Record
-from slimjobs.eventlog.events.runs import (
-    CANCELLED,
-    RunAdmitted,
-    RunBound,
-    RunDeleted,
-    RunDue,
-    RunEnqueued,
-    RunFailed,
-    RunGone,
-    RunStopping,
-    RunSucceeded,
-)
-from slimjobs.eventlog.events.schedules import (
-    Plan,
-    ScheduleAdded,
-    ScheduleFired,
-    SchedulePaused,
-    ScheduleResumed,
-    ScheduleSkipped,
-    SkipReason,
-)
 from slimjobs.projections.fold import apply
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.state import State
@@ -77,22 +58,22 @@ class Log:
     def add(self, at, *events, cause="internal"):
         self.records.append((next(self._indices), Record(ms(at), cause, events)))
         apply(self.state, self.records[-1][0], b"", self.records[-1][1])
-        if bound := [RunBound(event.run, "uid") for event in events if type(event) is RunAdmitted]:
+        if bound := [runs.RunBound(event.run, "uid") for event in events if type(event) is runs.RunAdmitted]:
             self.add(at, *bound, cause="orchestrator")
 
     def enqueued(self, run, **overrides):
-        return RunEnqueued(run, "job", self.state.current["job"], Overrides(**overrides))
+        return runs.RunEnqueued(run, "job", self.state.current["job"], Overrides(**overrides))
 
     def fire(self, at, instant, *before):
         (schedule,) = self.state.schedules.by_id
         run = run_id_for_instant("paper", schedule, ms(instant))
-        fired = ScheduleFired(schedule, ms(instant), run, ms(instant + 60))
-        self.add(at, *before, self.enqueued(run), RunAdmitted(run), fired, cause="schedule x")
+        fired = schedule_events.ScheduleFired(schedule, ms(instant), run, ms(instant + 60))
+        self.add(at, *before, self.enqueued(run), runs.RunAdmitted(run), fired, cause="schedule x")
         return run
 
     def skipped(self, first, last, reason):
         (schedule,) = self.state.schedules.by_id
-        return ScheduleSkipped(
+        return schedule_events.ScheduleSkipped(
             schedule, ms(first), ms(last), (last - first) // 60 + 1, reason, ms(last + 60), "", "job"
         )
 
@@ -117,12 +98,12 @@ def waits(figures):
 def serial():
     """With one slot, A, B and C arrive at 1, 2 and 3, and take 10, 20 and 30."""
     log = Log(cap(1))
-    log.add(1, log.enqueued(A), RunAdmitted(A))
+    log.add(1, log.enqueued(A), runs.RunAdmitted(A))
     log.add(2, log.enqueued(B))
     log.add(3, log.enqueued(C))
-    log.add(11, RunSucceeded(A), RunAdmitted(B))
-    log.add(31, RunFailed(B, "Failed"), RunAdmitted(C))
-    log.add(61, RunSucceeded(C))
+    log.add(11, runs.RunSucceeded(A), runs.RunAdmitted(B))
+    log.add(31, runs.RunFailed(B, "Failed"), runs.RunAdmitted(C))
+    log.add(61, runs.RunSucceeded(C))
     log.add(200, Checkpoint())
     return log
 
@@ -130,11 +111,11 @@ def serial():
 def parallel(**overrides):
     """The same runs with three slots. C has these overrides."""
     log = Log(cap(3))
-    log.add(1, log.enqueued(A), RunAdmitted(A))
-    log.add(2, log.enqueued(B), RunAdmitted(B))
-    log.add(3, log.enqueued(C, **overrides), RunAdmitted(C))
+    log.add(1, log.enqueued(A), runs.RunAdmitted(A))
+    log.add(2, log.enqueued(B), runs.RunAdmitted(B))
+    log.add(3, log.enqueued(C, **overrides), runs.RunAdmitted(C))
     for at, run in ((11, A), (22, B), (33, C)):
-        log.add(at, RunSucceeded(run))
+        log.add(at, runs.RunSucceeded(run))
     log.add(200, Checkpoint())
     return log
 
@@ -190,10 +171,10 @@ def test_follow_ups_are_decided_anew(serial):
 
 def test_wait_counts_from_not_before():
     log = Log(cap(2))
-    log.add(1, log.enqueued(A), RunAdmitted(A))
+    log.add(1, log.enqueued(A), runs.RunAdmitted(A))
     log.add(2, log.enqueued(B, not_before=ms(7)))
-    log.add(7, RunDue(B), RunAdmitted(B), cause="time")
-    log.add(11, RunSucceeded(A))
+    log.add(7, runs.RunDue(B), runs.RunAdmitted(B), cause="time")
+    log.add(11, runs.RunSucceeded(A))
     assert waits(log.simulated(cap(1))) == (0, 4, 4)
 
 
@@ -201,8 +182,8 @@ def test_pause_and_limit_hold_at_any_cap():
     log = Log(cap(2))
     log.add(0, QueuePaused("job"), QueueLimitChanged("job", 1))
     log.add(1, log.enqueued(A), log.enqueued(B))
-    log.add(5, QueueResumed("job"), RunAdmitted(A))
-    log.add(15, RunSucceeded(A), RunAdmitted(B))
+    log.add(5, QueueResumed("job"), runs.RunAdmitted(A))
+    log.add(15, runs.RunSucceeded(A), runs.RunAdmitted(B))
     figures = log.simulated(cap(9))
     assert (waits(figures), figures.peak_slots) == ((4, 14, 14), 1)
 
@@ -212,8 +193,8 @@ def test_readiness_is_as_recorded():
     log.add(0, DependencyChanged("db", False), cause="surroundings")
     log.add(1, log.enqueued(A), log.enqueued(B))
     log.add(41, DependencyChanged("db", True), cause="surroundings")
-    log.add(41, RunAdmitted(A), cause="surroundings")
-    log.add(51, RunSucceeded(A), RunAdmitted(B))
+    log.add(41, runs.RunAdmitted(A), cause="surroundings")
+    log.add(51, runs.RunSucceeded(A), runs.RunAdmitted(B))
     assert waits(log.simulated(cap(2, DependsOn=["db"]))) == (40, 40, 40)
     assert waits(log.simulated(cap(2, DependsOn=["cache"]))) == (0, 0, 0)
     assert "'cache' is taken as ready" in log.assumptions
@@ -233,7 +214,7 @@ def test_dependency_that_is_no_longer_watched_is_ready():
     log = Log(cap(1, DependsOn=["db"]))
     log.add(0, DependencyChanged("db", False), cause="surroundings")
     log.configure(1, cap(1))
-    log.add(40, log.enqueued(A), RunAdmitted(A))
+    log.add(40, log.enqueued(A), runs.RunAdmitted(A))
     assert log.simulated(cap(1, DependsOn=["db"]), since=30).admitted == 1
     assert "'db' is taken as ready" in log.assumptions
 
@@ -244,8 +225,8 @@ def test_run_with_two_dependencies_keeps_its_place():
     log.add(1, log.enqueued(A, depends_on=("db", "web")))
     log.add(2, log.enqueued(B))
     log.add(41, DependencyChanged("web", True), cause="surroundings")
-    log.add(41, RunAdmitted(A), cause="surroundings")
-    log.add(51, RunSucceeded(A), RunAdmitted(B))
+    log.add(41, runs.RunAdmitted(A), cause="surroundings")
+    log.add(51, runs.RunSucceeded(A), runs.RunAdmitted(B))
     assert waits(log.simulated(cap(1, DependsOn=["web"]))) == (40, 49, 49)
 
 
@@ -253,30 +234,39 @@ def test_new_leader_admits_once_it_has_observed_a_dependency():
     log = Log(cap(1))
     log.add(0, DependencyChanged("db", True), cause="surroundings")
     log.add(40, log.enqueued(A, depends_on=("db",)))
-    log.add(43, RunAdmitted(A), cause="surroundings")
+    log.add(43, runs.RunAdmitted(A), cause="surroundings")
     assert waits(log.simulated(cap(2))) == (3, 3, 3)
 
 
 @pytest.mark.parametrize(
-    ("stop", "end"), [(RunDeleted(B), RunGone(B)), (RunStopping(B, CANCELLED), RunFailed(B, CANCELLED))]
+    ("stop", "end"),
+    [(runs.RunDeleted(B), runs.RunGone(B)), (runs.RunStopping(B, runs.CANCELLED), runs.RunFailed(B, runs.CANCELLED))],
 )
 def test_stopped_run_holds_its_slot_until_gone(stop, end):
     log = Log(cap(3))
-    log.add(1, log.enqueued(A), RunAdmitted(A), log.enqueued(B), RunAdmitted(B), log.enqueued(C), RunAdmitted(C))
-    log.add(11, RunSucceeded(A))
+    log.add(
+        1,
+        log.enqueued(A),
+        runs.RunAdmitted(A),
+        log.enqueued(B),
+        runs.RunAdmitted(B),
+        log.enqueued(C),
+        runs.RunAdmitted(C),
+    )
+    log.add(11, runs.RunSucceeded(A))
     log.add(20, stop)
     log.add(25, end)
-    log.add(90, RunSucceeded(C))
+    log.add(90, runs.RunSucceeded(C))
     assert waits(log.simulated(cap(1))) == (10, 24, 24)
 
 
 def test_run_that_never_ran_takes_the_median():
     log = Log(cap(2))
-    log.add(1, log.enqueued(A), RunAdmitted(A))
-    log.add(11, RunSucceeded(A))
+    log.add(1, log.enqueued(A), runs.RunAdmitted(A))
+    log.add(11, runs.RunSucceeded(A))
     log.configure(12, cap(1, DependsOn=["db"]))
     log.add(20, log.enqueued(B), log.enqueued(C))
-    log.add(90, RunFailed(B, CANCELLED))
+    log.add(90, runs.RunFailed(B, runs.CANCELLED))
     job = log.compare(cap(1))["job"]
     assert (job.recorded.admitted, job.recorded.waiting) == (1, 1)
     assert (job.simulated.admitted, job.estimated_runs, waits(job.simulated)) == (3, 2, (0, 10, 10))
@@ -286,10 +276,10 @@ def test_run_that_never_ran_takes_the_median():
 
 def test_run_cancelled_before_its_turn_never_starts():
     log = Log(cap(2))
-    log.add(1, log.enqueued(A), RunAdmitted(A), log.enqueued(B), RunAdmitted(B))
-    log.add(5, RunStopping(B, CANCELLED))
-    log.add(6, RunFailed(B, CANCELLED))
-    log.add(11, RunSucceeded(A))
+    log.add(1, log.enqueued(A), runs.RunAdmitted(A), log.enqueued(B), runs.RunAdmitted(B))
+    log.add(5, runs.RunStopping(B, runs.CANCELLED))
+    log.add(6, runs.RunFailed(B, runs.CANCELLED))
+    log.add(11, runs.RunSucceeded(A))
     figures = log.simulated(cap(1))
     assert (figures.admitted, figures.waiting) == (1, 0)
 
@@ -301,10 +291,10 @@ def scheduled(slots=2, **fields):
 def overlapping(log):
     """The instants 60, 120 and 180 fire, and their runs take 90, 70 and 5."""
     first, second = log.fire(60, 60), log.fire(120, 120)
-    log.add(150, RunSucceeded(first))
+    log.add(150, runs.RunSucceeded(first))
     third = log.fire(180, 180)
-    log.add(185, RunSucceeded(third))
-    log.add(190, RunSucceeded(second))
+    log.add(185, runs.RunSucceeded(third))
+    log.add(190, runs.RunSucceeded(second))
     return log
 
 
@@ -320,8 +310,8 @@ def test_changed_schedule_keeps_the_durations():
 def test_replaced_run_is_reported_as_cut_short():
     log = Log(scheduled(ConcurrencyPolicy="Replace"))
     first = log.fire(60, 60)
-    log.fire(120, 120, RunDeleted(first))
-    log.add(121, RunGone(first))
+    log.fire(120, 120, runs.RunDeleted(first))
+    log.add(121, runs.RunGone(first))
     assert log.simulated(scheduled(ConcurrencyPolicy="Allow")).admitted == 2
     assert "1 run of 'job' was stopped in the record" in log.assumptions
     log.compare(scheduled(ConcurrencyPolicy="Replace"))
@@ -330,14 +320,14 @@ def test_replaced_run_is_reported_as_cut_short():
 
 def test_schedule_from_the_api_stays():
     log = Log(cap(2))
-    log.add(1, ScheduleAdded(A, "job", Source.API, Plan("* * * * *", "UTC"), ms(60)))
+    log.add(1, schedule_events.ScheduleAdded(A, "job", Source.API, schedule_events.Plan("* * * * *", "UTC"), ms(60)))
     figures = overlapping(log).simulated(cap(1))
     assert (figures.admitted, figures.waiting, waits(figures)) == (2, 1, (10, 30, 30))
 
 
 def test_outage_also_hits_a_new_schedule():
     log = Log(scheduled())
-    log.fire(200, 180, log.skipped(60, 120, SkipReason.NO_LEADER))
+    log.fire(200, 180, log.skipped(60, 120, schedule_events.SkipReason.NO_LEADER))
     jobs = log.compare(configure({"other": [{"Schedule": "1,2 * * * *"}]}, job={}, other={}))
     assert jobs["job"].recorded.skipped == {"NoLeader": 2}
     assert (jobs["other"].simulated.admitted, jobs["other"].simulated.skipped) == (1, {"NoLeader": 1})
@@ -346,8 +336,12 @@ def test_outage_also_hits_a_new_schedule():
 def test_pause_applies_to_a_changed_schedule():
     log = Log(scheduled())
     (schedule,) = log.state.schedules.by_id
-    log.add(10, SchedulePaused(schedule, "job"))
-    log.add(130, log.skipped(60, 120, SkipReason.PAUSED), ScheduleResumed(schedule, ms(180), "job"))
+    log.add(10, schedule_events.SchedulePaused(schedule, "job"))
+    log.add(
+        130,
+        log.skipped(60, 120, schedule_events.SkipReason.PAUSED),
+        schedule_events.ScheduleResumed(schedule, ms(180), "job"),
+    )
     log.fire(180, 180)
     figures = log.simulated(scheduled(ConcurrencyPolicy="Forbid"))
     assert (figures.admitted, figures.skipped) == (1, {"Paused": 2})
@@ -355,12 +349,12 @@ def test_pause_applies_to_a_changed_schedule():
 
 def test_clock_that_was_ahead_adds_no_instants():
     log = Log(cap(2))
-    log.add(1, log.enqueued(A), RunAdmitted(A), log.enqueued(B), RunAdmitted(B))
-    log.add(YEAR, RunSucceeded(B))
+    log.add(1, log.enqueued(A), runs.RunAdmitted(A), log.enqueued(B), runs.RunAdmitted(B))
+    log.add(YEAR, runs.RunSucceeded(B))
     log.add(20, ClockReset(ms(YEAR), ms(20)))
-    log.add(30, RunSucceeded(A))
-    log.add(31, log.enqueued(C), RunAdmitted(C))
-    log.add(130, RunSucceeded(C))
+    log.add(30, runs.RunSucceeded(A))
+    log.add(31, log.enqueued(C), runs.RunAdmitted(C))
+    log.add(130, runs.RunSucceeded(C))
     jobs = log.compare(configure({"other": [EVERY_MINUTE]}, job={}, other={"NumberParallelJob": 5}), until=1000)
     assert jobs["other"].simulated.admitted == 2
     assert waits(jobs["job"].simulated) == (18, 29, 29)  # B takes 19, from 30 on
@@ -372,6 +366,6 @@ def test_log_may_begin_while_the_clock_is_ahead():
     log.add(YEAR, Checkpoint())
     state, start = restore(snapshot_frames(log.state)), len(log.records)
     log.add(20, ClockReset(ms(YEAR), ms(20)))
-    log.add(31, log.enqueued(A), RunAdmitted(A))
+    log.add(31, log.enqueued(A), runs.RunAdmitted(A))
     report = compare_period(state, log.records[start:], cap(1), Limits(), (0, ms(2 * YEAR)))
     assert (report.from_ms, report.to_ms, report.jobs[0].simulated.admitted) == (ms(20), ms(31), 1)

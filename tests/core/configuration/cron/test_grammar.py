@@ -6,23 +6,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from slimjobs.core.configuration.cron import (
-    FIELDS,
-    MACROS,
-    CronError,
-    is_time_zone,
-    parse_cron,
-    time_zone_complaint,
-)
+from slimjobs.core.configuration import cron
 
 
 def values(text: str) -> tuple[tuple[int, ...], ...]:
-    expression = parse_cron(text)
+    expression = cron.parse_cron(text)
     fields = (expression.minutes, expression.hours, expression.days, expression.months, expression.weekdays)
     return tuple(field.values for field in fields)
 
 
-ALL = tuple(tuple(range(bounds.first, bounds.last + 1)) for bounds in FIELDS)
+ALL = tuple(tuple(range(bounds.first, bounds.last + 1)) for bounds in cron.FIELDS)
 MINUTE, HOUR, DAY, MONTH, WEEKDAY = range(5)
 
 
@@ -82,9 +75,9 @@ def test_field_expands_to_numbers(text: str, field: int, numbers: tuple[int, ...
     ],
 )
 def test_macro_equals_its_expansion(macro: str, spelled: str) -> None:
-    assert macro in MACROS
+    assert macro in cron.MACROS
     assert values(macro) == values(spelled)
-    assert parse_cron(macro).text == macro
+    assert cron.parse_cron(macro).text == macro
 
 
 @pytest.mark.parametrize(
@@ -161,8 +154,8 @@ def test_macro_equals_its_expansion(macro: str, spelled: str) -> None:
     ],
 )
 def test_invalid_expression_reports_column(text: str, column: int, words: str) -> None:
-    with pytest.raises(CronError) as refused:
-        parse_cron(text)
+    with pytest.raises(cron.CronError) as refused:
+        cron.parse_cron(text)
     assert words in refused.value.text
     assert refused.value.column == column
     assert f"column {column}" in str(refused.value)
@@ -181,7 +174,7 @@ def test_invalid_expression_reports_column(text: str, column: int, words: str) -
     ],
 )
 def test_day_is_restricted_unless_wildcard(text: str, restricted: tuple[bool, bool]) -> None:
-    expression = parse_cron(text)
+    expression = cron.parse_cron(text)
     assert (expression.days.restricted, expression.weekdays.restricted) == restricted
     assert expression.either_day == all(restricted)
 
@@ -191,13 +184,13 @@ def test_day_is_restricted_unless_wildcard(text: str, restricted: tuple[bool, bo
     [("*", True, False), ("*/2", False, True), ("1/3", False, True), ("2", False, False), ("1-3", False, False)],
 )
 def test_field_records_wildcard_and_step(hour: str, wildcard: bool, stepped: bool) -> None:
-    hours = parse_cron(f"30 {hour} * * *").hours
+    hours = cron.parse_cron(f"30 {hour} * * *").hours
     assert (hours.wildcard, hours.stepped) == (wildcard, stepped)
 
 
 def test_time_zones_are_iana_names() -> None:
-    assert is_time_zone("UTC")
-    assert is_time_zone("Europe/Paris")
+    assert cron.is_time_zone("UTC")
+    assert cron.is_time_zone("Europe/Paris")
     for name in (
         "",
         "Mars/Olympus",
@@ -208,9 +201,9 @@ def test_time_zones_are_iana_names() -> None:
         "europe/paris",
         "+01:00",
     ):
-        assert not is_time_zone(name)
-    assert time_zone_complaint("Europe/Paris") is None
-    assert "did you mean 'Europe/Paris'?" in (time_zone_complaint("Europe/Pari") or "")
+        assert not cron.is_time_zone(name)
+    assert cron.time_zone_complaint("Europe/Paris") is None
+    assert "did you mean 'Europe/Paris'?" in (cron.time_zone_complaint("Europe/Pari") or "")
 
 
 @st.composite
@@ -243,7 +236,7 @@ def test_any_text_parses_or_reports_column(text: str) -> None:
     if column is not None:
         assert 1 <= column <= len(text) + 1
         return
-    assert values(parse_cron(text).text) == values(text)
+    assert values(cron.parse_cron(text).text) == values(text)
     for numbers, allowed in zip(values(text), ALL, strict=True):
         assert numbers
         assert set(numbers) <= set(allowed)
@@ -251,7 +244,7 @@ def test_any_text_parses_or_reports_column(text: str) -> None:
 
 def refused_column(text: str) -> int | None:
     try:
-        parse_cron(text)
-    except CronError as refused:
+        cron.parse_cron(text)
+    except cron.CronError as refused:
         return refused.column
     return None

@@ -7,26 +7,11 @@ import time
 import msgspec
 import pytest
 
+from slimjobs.core.decide import errors
 from slimjobs.core.decide.commands import IdempotencyKey, RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Decision, Limits
-from slimjobs.core.decide.errors import (
-    Forbidden,
-    Invalid,
-    KeyReused,
-    NoLeader,
-    OutcomeUnknown,
-    QueueFull,
-    Refusal,
-    TooManyKeys,
-)
+from slimjobs.core.decide.runs import trigger
 from slimjobs.core.decide.runs.admission import record_readiness
-from slimjobs.core.decide.runs.trigger import (
-    MAX_LANE_NAMES,
-    MAX_LANES,
-    REPEATED_WITHIN_MS,
-    decide_trigger,
-    forbid_if_private,
-)
 from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Visibility
 from slimjobs.eventlog.events.runs import DEFAULT_KEY_LIFETIME_MS, KeyUsed, RunAdmitted, RunEnqueued
@@ -47,7 +32,7 @@ def key(name: str, body: str = "body") -> IdempotencyKey:
     return IdempotencyKey(name.encode().ljust(16), body.encode().ljust(16))
 
 
-def kinds(decided: Decision | Refusal) -> list[str]:
+def kinds(decided: Decision | errors.Refusal) -> list[str]:
     assert isinstance(decided, Decision)
     return [type(event).__name__ for event in decided.events]
 
@@ -59,20 +44,20 @@ def test_repeated_trigger_may_have_unknown_outcome(monkeypatch: pytest.MonkeyPat
     for run in runs:
         builder.delete("fib", run)
     again = Trigger((RunRequest(runs[0], "fib", Overrides()),), True, repeated=True)
-    assert decide(builder, again) == OutcomeUnknown((runs[0],))
-    builder.now += REPEATED_WITHIN_MS + 1
+    assert decide(builder, again) == errors.OutcomeUnknown((runs[0],))
+    builder.now += trigger.REPEATED_WITHIN_MS + 1
     assert kinds(decide(builder, again)) == ["RunEnqueued", "RunAdmitted"]
 
 
-def decide(builder: LogBuilder, command: Trigger) -> Decision | Refusal:
-    return decide_trigger(builder.state, command, builder.limits, (), False, builder.now)
+def decide(builder: LogBuilder, command: Trigger) -> Decision | errors.Refusal:
+    return trigger.decide_trigger(builder.state, command, builder.limits, (), False, builder.now)
 
 
 # Admission ----------------------------------------------------------------------------------------------------------
 
 
 def test_trigger_needs_a_configuration() -> None:
-    assert isinstance(LogBuilder().trigger("fib"), NoLeader)
+    assert isinstance(LogBuilder().trigger("fib"), errors.NoLeader)
 
 
 def test_free_slot_admits_in_same_record() -> None:
@@ -148,13 +133,13 @@ def test_repeated_ids_are_enqueued_once() -> None:
 )
 def test_external_caller_triggers_only_public_jobs(job: str, internal: bool, taken: bool) -> None:
     builder = builder_of(public=FIB, secret=PRIVATE)
-    assert isinstance(builder.trigger(job, internal=internal), Decision if taken else Forbidden)
+    assert isinstance(builder.trigger(job, internal=internal), Decision if taken else errors.Forbidden)
 
 
 def test_private_job_refuses_whole_external_batch() -> None:
     builder = builder_of(public=FIB, secret=PRIVATE)
     refused = builder.trigger("public", "secret", "public", internal=False)
-    assert isinstance(refused, Forbidden)
+    assert isinstance(refused, errors.Forbidden)
     assert [problem.pointer for problem in refused.problems] == ["/1"]
     assert not builder.state.queued
 
@@ -162,7 +147,7 @@ def test_private_job_refuses_whole_external_batch() -> None:
 def test_undefined_name_has_default_visibility() -> None:
     builder = builder_of()
     builder.configure({"default": msgspec.structs.replace(DEFAULT, visibility=Visibility.PRIVATE)})
-    assert isinstance(builder.trigger("undefined", internal=False), Forbidden)
+    assert isinstance(builder.trigger("undefined", internal=False), errors.Forbidden)
 
 
 def test_job_stays_private_after_removal() -> None:
@@ -170,25 +155,25 @@ def test_job_stays_private_after_removal() -> None:
     builder = builder_of(default=public, secret=PRIVATE)
     builder.trigger("secret")
     builder.configure({"default": public})
-    assert forbid_if_private(builder.state, "secret", internal=False) is not None
-    assert isinstance(builder.trigger("secret", internal=False), Forbidden)
-    assert forbid_if_private(builder.state, "other", internal=False) is None
+    assert trigger.forbid_if_private(builder.state, "secret", internal=False) is not None
+    assert isinstance(builder.trigger("secret", internal=False), errors.Forbidden)
+    assert trigger.forbid_if_private(builder.state, "other", internal=False) is None
 
 
 def test_invalid_overrides_refuse_whole_batch() -> None:
     refused = builder_of(fib=FIB).trigger("fib", "fib", overrides=Overrides(image="evil"))
-    assert isinstance(refused, Invalid)
+    assert isinstance(refused, errors.Invalid)
     assert [problem.pointer for problem in refused.problems] == ["/0/Image", "/1/Image"]
 
 
 def test_misspelled_name_error_mentions_default() -> None:
     builder = builder_of(fib=FIB, default=Definition())
     refused = builder.trigger("fbi", "default")
-    assert isinstance(refused, Invalid)
+    assert isinstance(refused, errors.Invalid)
     misspelt, suggestion = refused.problems
     assert misspelt.detail == f"'fbi' is not defined, so the definition 'default' is used: {suggestion.detail}"
     alone = builder.trigger("fbi")
-    assert isinstance(alone, Invalid)
+    assert isinstance(alone, errors.Invalid)
     assert alone.problems[0].detail.startswith("'fbi' is not defined (did you mean 'fib'?), so ")
 
 
@@ -207,7 +192,7 @@ def test_same_key_and_body_is_replayed() -> None:
 def test_same_key_with_other_body_is_refused() -> None:
     builder = builder_of()
     builder.trigger("fib", key=key("a"))
-    assert isinstance(builder.trigger("fib", key=key("a", "other")), KeyReused)
+    assert isinstance(builder.trigger("fib", key=key("a", "other")), errors.KeyReused)
 
 
 def test_key_is_recorded_only_on_acceptance() -> None:
@@ -250,7 +235,7 @@ def test_key_limit_refuses_only_keyed_requests() -> None:
     builder = builder_of(Limits(idempotency_keys=2))
     for name in ("a", "b"):
         assert isinstance(builder.trigger("fib", key=key(name)), Decision)
-    assert builder.trigger("fib", key=key("c")) == TooManyKeys(2, 86_400)
+    assert builder.trigger("fib", key=key("c")) == errors.TooManyKeys(2, 86_400)
     assert isinstance(builder.trigger("fib", key=key("a")), Decision)
     assert isinstance(builder.trigger("fib"), Decision)
 
@@ -262,7 +247,7 @@ def test_key_limit_refusal_is_fast() -> None:
         builder.state.keys.add(KeyUsed(number.to_bytes(16, "big"), bytes(16), b""), builder.now)
     started = time.process_time()
     for _ in range(100):
-        assert isinstance(builder.trigger("fib", key=key("a")), TooManyKeys)
+        assert isinstance(builder.trigger("fib", key=key("a")), errors.TooManyKeys)
     assert time.process_time() - started < 0.1
 
 
@@ -291,7 +276,7 @@ def test_queue_limit_takes_whole_batch_or_nothing() -> None:
     builder.trigger("fib", "fib")
     builder.trigger("fib", "fib")
     refused = builder.trigger("fib", "fib")
-    assert isinstance(refused, QueueFull)
+    assert isinstance(refused, errors.QueueFull)
     assert "3 (SlimFaas__MaxQueuedJobs)" in refused.detail
     assert isinstance(builder.trigger("fib"), Decision)
     assert len(builder.state.queued) == 3
@@ -304,7 +289,7 @@ def test_queued_override_bytes_are_limited() -> None:
     builder.trigger("fib", "fib")
     for _ in range(2):
         assert isinstance(builder.trigger("fib", overrides=overrides), Decision)
-    assert isinstance(builder.trigger("fib", overrides=overrides), QueueFull)
+    assert isinstance(builder.trigger("fib", overrides=overrides), errors.QueueFull)
     assert isinstance(builder.trigger("fib"), Decision), "one without overrides takes none"
     builder.delete("fib", run_of(3))
     assert isinstance(builder.trigger("fib", overrides=overrides), Decision), "what left the queue gives back"
@@ -333,7 +318,7 @@ def test_capacity_is_reserved_for_internal_callers(limits: Limits) -> None:
 def test_path_bytes_count_towards_limit(path: str, taken: bool) -> None:
     builder = builder_of(Limits(queued_bytes=5))
     requested = Trigger((RunRequest(run_of(1), "fib", path=path),), internal=True)
-    assert isinstance(decide(builder, requested), Decision if taken else QueueFull)
+    assert isinstance(decide(builder, requested), Decision if taken else errors.QueueFull)
 
 
 def test_distinct_dependency_lists_are_limited() -> None:
@@ -345,13 +330,13 @@ def test_distinct_dependency_lists_are_limited() -> None:
             tuple(RunRequest(run_of(number), "fib", Overrides(depends_on=(f"db-{number}",))) for number in each), True
         )
 
-    refused = decide(builder, requested(1, MAX_LANES + 1))
-    assert isinstance(refused, QueueFull)
+    refused = decide(builder, requested(1, trigger.MAX_LANES + 1))
+    assert isinstance(refused, errors.QueueFull)
     assert "more than 100 different DependsOn" in refused.detail
-    taken = decide(builder, requested(1, MAX_LANES))
+    taken = decide(builder, requested(1, trigger.MAX_LANES))
     assert isinstance(taken, Decision)
     builder.append(taken.events)
-    assert isinstance(decide(builder, requested(1001, 1)), QueueFull)
+    assert isinstance(decide(builder, requested(1001, 1)), errors.QueueFull)
     known = Trigger((RunRequest(run_of(1002), "fib", Overrides(depends_on=("db-1",))),), True)
     assert isinstance(decide(builder, known), Decision)
 
@@ -364,10 +349,10 @@ def test_dependency_names_are_limited() -> None:
         names = tuple(f"db-{number}-{each}" for each in range(count))
         return Trigger((RunRequest(run_of(number), "fib", Overrides(depends_on=names)),), False)
 
-    taken = decide(builder, requested(1, MAX_LANE_NAMES - 1))
+    taken = decide(builder, requested(1, trigger.MAX_LANE_NAMES - 1))
     assert isinstance(taken, Decision)
     builder.append(taken.events)
-    assert isinstance(decide(builder, requested(2, 2)), QueueFull)
+    assert isinstance(decide(builder, requested(2, 2)), errors.QueueFull)
     assert isinstance(decide(builder, requested(2, 1)), Decision)
 
 
@@ -376,7 +361,7 @@ def test_definition_can_limit_its_queue() -> None:
     builder.trigger("fib")
     builder.trigger("fib")
     builder.trigger("fib")
-    assert isinstance(builder.trigger("fib"), QueueFull)
+    assert isinstance(builder.trigger("fib"), errors.QueueFull)
     assert isinstance(builder.trigger("other"), Decision)
 
 
@@ -386,7 +371,7 @@ def test_oversized_batch_error_has_its_size() -> None:
         (Limits(), msgspec.structs.replace(FIB, max_queued_jobs=2)),
     ):
         refused = builder_of(limits, fib=definition).trigger("fib", "fib", "fib")
-        assert isinstance(refused, QueueFull)
+        assert isinstance(refused, errors.QueueFull)
         assert refused.detail.startswith("0 runs are queued")
         assert ", and this request would add 3; the limit is 2 " in refused.detail
 

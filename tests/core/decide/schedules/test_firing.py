@@ -8,37 +8,10 @@ from itertools import pairwise
 import msgspec
 import pytest
 
-from slimjobs.core.decide.commands import (
-    AddSchedule,
-    IdempotencyKey,
-    PauseSchedule,
-    RunRequest,
-    RunsAccepted,
-    RunSchedule,
-    ScheduleCreated,
-    ScheduleUpdated,
-    Trigger,
-)
+from slimjobs.core.decide import commands, errors
 from slimjobs.core.decide.decision import Decision, Limits
-from slimjobs.core.decide.errors import (
-    DeclaredElsewhere,
-    Forbidden,
-    Invalid,
-    KeyReused,
-    OutcomeUnknown,
-    QueueFull,
-    Refusal,
-    TooManyKeys,
-    UnknownSchedule,
-)
 from slimjobs.core.decide.runs.trigger import REPEATED_WITHIN_MS, is_public
-from slimjobs.core.decide.schedules.management import (
-    REMOVAL_DETAIL,
-    decide_declared,
-    decide_pause,
-    run_id_for_instant,
-    trigger_of,
-)
+from slimjobs.core.decide.schedules import management
 from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.runs import RunId, run_id_text
@@ -81,9 +54,9 @@ def add_command(number: int) -> ScheduleId:
     return ScheduleId(number.to_bytes(10, "big"))
 
 
-def refused_for(decided: Decision | Refusal) -> str:
+def refused_for(decided: Decision | errors.Refusal) -> str:
     """The setting that a refusal names."""
-    assert isinstance(decided, QueueFull)
+    assert isinstance(decided, errors.QueueFull)
     return decided.detail.partition("(")[2].partition(")")[0]
 
 
@@ -124,15 +97,17 @@ def test_schedule_override_bytes_are_limited() -> None:
 def test_declared_schedules_ignore_limits() -> None:
     clock = Clock(Limits(schedules=0, schedules_per_job=0))
     plans = {"fib": (HOURLY, HOURLY)}
-    clock.log.append(decide_declared(clock.log.state, Source.CONFIGURATION, plans, clock.calendar, NOON))
+    clock.log.append(management.decide_declared(clock.log.state, Source.CONFIGURATION, plans, clock.calendar, NOON))
     assert len(clock.log.state.schedules.by_id) == 2
     assert refused_for(clock.add()) == "SlimFaas__MaxSchedules"
 
 
 def test_key_limit_refuses_schedule() -> None:
     clock = Clock(Limits(idempotency_keys=1))
-    assert isinstance(clock.add(key=IdempotencyKey(b"a" * 16, bytes(16))), Decision)
-    assert clock.add(schedule=add_command(1), key=IdempotencyKey(b"b" * 16, bytes(16))) == TooManyKeys(1, 86_400)
+    assert isinstance(clock.add(key=commands.IdempotencyKey(b"a" * 16, bytes(16))), Decision)
+    assert clock.add(schedule=add_command(1), key=commands.IdempotencyKey(b"b" * 16, bytes(16))) == errors.TooManyKeys(
+        1, 86_400
+    )
 
 
 # Add, pause, remove ---------------------------------------------------------------------------------------------------
@@ -141,7 +116,7 @@ def test_key_limit_refuses_schedule() -> None:
 def test_new_schedule_is_due_at_next_instant(clock: Clock) -> None:
     created = clock.at(30 * MINUTE).add()
     added = ScheduleAdded(ID, "fib", Source.API, HOURLY, NOON + HOUR, author=Author.INTERNAL)
-    assert created == Decision(ScheduleCreated(ID), (added,))
+    assert created == Decision(commands.ScheduleCreated(ID), (added,))
     assert clock.schedule.added_at == NOON + 30 * MINUTE
 
 
@@ -152,31 +127,37 @@ def test_schedule_added_at_instant_waits_for_next(clock: Clock) -> None:
 
 def test_repeated_add_creates_nothing(clock: Clock) -> None:
     clock.add()
-    assert clock.add() == Decision(ScheduleCreated(ID))
+    assert clock.add() == Decision(commands.ScheduleCreated(ID))
 
 
 def test_add_with_same_key_is_replayed(clock: Clock) -> None:
-    key = IdempotencyKey(b"k" * 16, b"b" * 16)
+    key = commands.IdempotencyKey(b"k" * 16, b"b" * 16)
     clock.add(key=key)
     again = ScheduleId(b"schedule-2")
-    assert clock.add(key=key, schedule=again) == Decision(ScheduleCreated(ID, replayed=True))
-    assert clock.add(key=IdempotencyKey(b"k" * 16, b"other body")) == KeyReused()
+    assert clock.add(key=key, schedule=again) == Decision(commands.ScheduleCreated(ID, replayed=True))
+    assert clock.add(key=commands.IdempotencyKey(b"k" * 16, b"other body")) == errors.KeyReused()
 
 
 def test_add_checks_overrides_like_a_trigger(clock: Clock) -> None:
     refused = clock.add(Plan("0 * * * *", "UTC", Overrides(image="not/whitelisted")))
-    request = clock.trigger(RunRequest(RunId(ID), "fib", Overrides(image="not/whitelisted")))
-    assert isinstance(refused, Invalid)
+    request = clock.trigger(commands.RunRequest(RunId(ID), "fib", Overrides(image="not/whitelisted")))
+    assert isinstance(refused, errors.Invalid)
     assert refused == request
 
 
 def test_external_caller_cannot_use_private_schedules(clock: Clock) -> None:
-    assert isinstance(clock.add(job="private", internal=False), Forbidden)
+    assert isinstance(clock.add(job="private", internal=False), errors.Forbidden)
     clock.add(job="private")
     state, calendar = clock.log.state, clock.calendar
-    assert isinstance(clock.remove("private", internal=False), Forbidden)
-    assert isinstance(decide_pause(state, PauseSchedule("private", ID, True, False), calendar, 0), Forbidden)
-    assert isinstance(trigger_of(state, RunSchedule("private", ID, RunId(b"0123456789"), False), NOON), Forbidden)
+    assert isinstance(clock.remove("private", internal=False), errors.Forbidden)
+    assert isinstance(
+        management.decide_pause(state, commands.PauseSchedule("private", ID, True, False), calendar, 0),
+        errors.Forbidden,
+    )
+    assert isinstance(
+        management.trigger_of(state, commands.RunSchedule("private", ID, RunId(b"0123456789"), False), NOON),
+        errors.Forbidden,
+    )
 
 
 def test_schedules_stay_private_without_definition(clock: Clock) -> None:
@@ -193,23 +174,23 @@ def test_schedules_stay_private_without_definition(clock: Clock) -> None:
 
 def test_schedule_lookup_needs_job_and_id(clock: Clock) -> None:
     clock.add()
-    assert clock.remove("web") == UnknownSchedule("web", ID)
+    assert clock.remove("web") == errors.UnknownSchedule("web", ID)
     other = ScheduleId(b"schedule-2")
-    assert clock.remove(schedule=other) == UnknownSchedule("fib", other)
+    assert clock.remove(schedule=other) == errors.UnknownSchedule("fib", other)
 
 
 def test_removed_schedule_is_unknown_and_not_due(clock: Clock) -> None:
     clock.add()
-    assert clock.remove() == Decision(ScheduleUpdated(), (ScheduleRemoved(ID, "fib"),))
+    assert clock.remove() == Decision(commands.ScheduleUpdated(), (ScheduleRemoved(ID, "fib"),))
     assert clock.at(5 * HOUR).fire() == []
-    assert clock.remove() == UnknownSchedule("fib", ID)
-    assert clock.remove(repeated=True) == Decision(ScheduleUpdated())
+    assert clock.remove() == errors.UnknownSchedule("fib", ID)
+    assert clock.remove(repeated=True) == Decision(commands.ScheduleUpdated())
 
 
 def test_repeated_add_does_not_undo_removal(clock: Clock) -> None:
     assert isinstance(clock.add(repeated=True), Decision)
     clock.remove()
-    assert clock.add(repeated=True) == OutcomeUnknown()
+    assert clock.add(repeated=True) == errors.OutcomeUnknown()
     restored = restore(snapshot_frames(clock.log.state))
     assert restored.schedules.removed_at == clock.log.state.at
     assert isinstance(clock.at(REPEATED_WITHIN_MS).add(repeated=True), Decision)
@@ -217,14 +198,14 @@ def test_repeated_add_does_not_undo_removal(clock: Clock) -> None:
 
 def test_resume_skips_paused_instants_in_one_event(clock: Clock) -> None:
     clock.add()
-    assert clock.at(MINUTE).pause(True) == Decision(ScheduleUpdated(), (SchedulePaused(ID, "fib"),))
-    assert clock.pause(True) == Decision(ScheduleUpdated())
+    assert clock.at(MINUTE).pause(True) == Decision(commands.ScheduleUpdated(), (SchedulePaused(ID, "fib"),))
+    assert clock.pause(True) == Decision(commands.ScheduleUpdated())
     assert clock.at(3 * HOUR + MINUTE).fire() == []
     resumed = clock.pause(False)
     assert isinstance(resumed, Decision)
     skip = ScheduleSkipped(ID, NOON + HOUR, NOON + 3 * HOUR, 3, SkipReason.PAUSED, NOON + 4 * HOUR, "", "fib")
     assert resumed.events == (skip, ScheduleResumed(ID, NOON + 4 * HOUR, "fib"))
-    assert clock.pause(False) == Decision(ScheduleUpdated())
+    assert clock.pause(False) == Decision(commands.ScheduleUpdated())
     assert list(short(clock.at(4 * HOUR).fire())) == [4 * HOUR]
 
 
@@ -239,28 +220,30 @@ def test_pause_between_instants_skips_nothing(clock: Clock) -> None:
 def test_run_now_uses_schedule_overrides(clock: Clock) -> None:
     clock.add(Plan("0 * * * *", "UTC", Overrides(args=("43",))))
     run = RunId(b"0123456789")
-    assert trigger_of(clock.log.state, RunSchedule("fib", ID, run, internal=True), NOON) == Trigger(
-        (RunRequest(run, "fib", Overrides(args=("43",))),), internal=True
-    )
+    assert management.trigger_of(
+        clock.log.state, commands.RunSchedule("fib", ID, run, internal=True), NOON
+    ) == commands.Trigger((commands.RunRequest(run, "fib", Overrides(args=("43",))),), internal=True)
 
 
 def test_repeated_run_now_succeeds_after_removal(clock: Clock) -> None:
     clock.add()
-    command = RunSchedule("fib", ID, RunId(b"0123456789"), internal=True)
-    trigger = trigger_of(clock.log.state, command, NOON)
-    assert isinstance(trigger, Trigger)
+    command = commands.RunSchedule("fib", ID, RunId(b"0123456789"), internal=True)
+    trigger = management.trigger_of(clock.log.state, command, NOON)
+    assert isinstance(trigger, commands.Trigger)
     clock.record(clock.trigger(trigger.runs[0]))
     clock.remove()
-    assert trigger_of(clock.log.state, command, NOON) == Decision(RunsAccepted((command.run,)))
+    assert management.trigger_of(clock.log.state, command, NOON) == Decision(commands.RunsAccepted((command.run,)))
     another = msgspec.structs.replace(command, run=RunId(b"another one"[:10]))
-    assert trigger_of(clock.log.state, another, NOON) == UnknownSchedule("fib", ID)
+    assert management.trigger_of(clock.log.state, another, NOON) == errors.UnknownSchedule("fib", ID)
 
 
 # Declared -------------------------------------------------------------------------------------------------------------
 
 
 def declare(clock: Clock, *plans: Plan, job: str = "fib") -> tuple[object, ...]:
-    events = decide_declared(clock.log.state, Source.CONFIGURATION, {job: plans}, clock.calendar, clock.log.now)
+    events = management.decide_declared(
+        clock.log.state, Source.CONFIGURATION, {job: plans}, clock.calendar, clock.log.now
+    )
     clock.log.append(events)
     return events
 
@@ -289,9 +272,9 @@ def test_undeclared_schedule_is_removed(clock: Clock) -> None:
 def test_declared_schedule_is_pausable_not_removable(clock: Clock) -> None:
     declare(clock, HOURLY)
     [declared] = clock.log.state.schedules.by_id
-    assert clock.remove(schedule=declared) == DeclaredElsewhere("fib", declared, Source.CONFIGURATION)
-    pause = PauseSchedule("fib", declared, paused=True, internal=True)
-    clock.record(decide_pause(clock.log.state, pause, clock.calendar, NOON))
+    assert clock.remove(schedule=declared) == errors.DeclaredElsewhere("fib", declared, Source.CONFIGURATION)
+    pause = commands.PauseSchedule("fib", declared, paused=True, internal=True)
+    clock.record(management.decide_pause(clock.log.state, pause, clock.calendar, NOON))
     declare(clock, HOURLY, Plan("@daily", "UTC"))
     assert clock.log.state.schedules.by_id[declared].is_paused
 
@@ -302,7 +285,7 @@ def test_changed_args_lose_no_overdue_instant(clock: Clock) -> None:
     clock.leader_since = NOON + HOUR + MINUTE
     skip, *_ = declare(clock.at(HOUR + MINUTE), WITH_ARGUMENTS)
     at = NOON + HOUR
-    assert skip == ScheduleSkipped(before, at, at, 1, SkipReason.NO_LEADER, at + HOUR, REMOVAL_DETAIL, "fib")
+    assert skip == ScheduleSkipped(before, at, at, 1, SkipReason.NO_LEADER, at + HOUR, management.REMOVAL_DETAIL, "fib")
     assert list(short(clock.fire())) == [HOUR]
     declare(clock.at(2 * HOUR + MINUTE), Plan("30 * * * *", "UTC"))
     assert list(short(clock.fire())) == [], "it is due at other times"
@@ -338,7 +321,7 @@ def test_fire_and_run_share_one_record(clock: Clock) -> None:
     assert clock.at(HOUR - 1).fire() == []
     before = len(clock.log.log)
     assert list(short(clock.at(HOUR).fire())) == [HOUR]
-    run = run_id_for_instant(CLUSTER, ID, NOON + HOUR)
+    run = management.run_id_for_instant(CLUSTER, ID, NOON + HOUR)
     assert len(clock.log.log) == before + 1
     assert clock.log.state.active[run].overrides == Overrides(args=("42",))
     assert clock.fire() == []
@@ -346,13 +329,13 @@ def test_fire_and_run_share_one_record(clock: Clock) -> None:
 
 
 def test_run_id_is_same_on_every_leader() -> None:
-    assert run_id_text(run_id_for_instant("c1", ID, NOON)) == "bsvs7rjtfvy2uduk"
+    assert run_id_text(management.run_id_for_instant("c1", ID, NOON)) == "bsvs7rjtfvy2uduk"
     assert (
         len(
             {
-                run_id_for_instant("c1", ID, NOON),
-                run_id_for_instant("c1", ID, NOON + HOUR),
-                run_id_for_instant("c2", ID, NOON),
+                management.run_id_for_instant("c1", ID, NOON),
+                management.run_id_for_instant("c1", ID, NOON + HOUR),
+                management.run_id_for_instant("c2", ID, NOON),
             }
         )
         == 3
@@ -399,7 +382,7 @@ def test_forbid_skips_while_run_is_active(clock: Clock) -> None:
     clock.add(Plan("0 * * * *", "UTC", concurrency=ConcurrencyPolicy.FORBID))
     clock.at(HOUR).fire()
     assert list(short(clock.at(2 * HOUR).fire())) == [skipped(2 * HOUR, 2 * HOUR, 1, SkipReason.OVERLAP)]
-    clock.log.observe(run_id_for_instant(CLUSTER, ID, NOON + HOUR), Phase.SUCCEEDED)
+    clock.log.observe(management.run_id_for_instant(CLUSTER, ID, NOON + HOUR), Phase.SUCCEEDED)
     assert list(short(clock.at(3 * HOUR).fire())) == [3 * HOUR]
 
 
@@ -408,10 +391,10 @@ def test_replace_deletes_active_run_and_fires(clock: Clock) -> None:
     clock.at(HOUR).fire()
     [fired] = clock.at(2 * HOUR).fire()
     assert isinstance(fired, ScheduleFired)
-    assert fired.replaced == (run_id_for_instant(CLUSTER, ID, NOON + HOUR),)
-    assert clock.log.state.job_of(run_id_for_instant(CLUSTER, ID, NOON + HOUR)) is None
-    assert clock.schedule.unfinished == [run_id_for_instant(CLUSTER, ID, NOON + 2 * HOUR)]
-    assert run_id_for_instant(CLUSTER, ID, NOON + 2 * HOUR) in clock.log.state.active, (
+    assert fired.replaced == (management.run_id_for_instant(CLUSTER, ID, NOON + HOUR),)
+    assert clock.log.state.job_of(management.run_id_for_instant(CLUSTER, ID, NOON + HOUR)) is None
+    assert clock.schedule.unfinished == [management.run_id_for_instant(CLUSTER, ID, NOON + 2 * HOUR)]
+    assert management.run_id_for_instant(CLUSTER, ID, NOON + 2 * HOUR) in clock.log.state.active, (
         "the slot that was given back is its own"
     )
 
@@ -425,19 +408,19 @@ def test_replace_keeps_run_if_trigger_is_refused() -> None:
     assert isinstance(detail, ScheduleSkipped)
     assert detail.reason is SkipReason.REFUSED
     assert "MaxQueuedJobs" in detail.detail
-    assert clock.log.state.job_of(run_id_for_instant(CLUSTER, ID, NOON + HOUR)) == "fib"
+    assert clock.log.state.job_of(management.run_id_for_instant(CLUSTER, ID, NOON + HOUR)) == "fib"
 
 
 def test_misspelled_job_gets_suggestion() -> None:
     refused = Clock().add(Plan("0 * * * *", "UTC", Overrides(image="x")), job="fbi")
-    assert isinstance(refused, Invalid)
+    assert isinstance(refused, errors.Invalid)
     assert refused.problems[0].detail.startswith("'fbi' is not defined (did you mean 'fib'?), so ")
 
 
 def test_refused_fire_is_skipped_with_reason() -> None:
     clock = Clock()
     clock.add()
-    other = AddSchedule(ScheduleId(b"schedule-2"), "web", Plan("0 * * * *", "UTC", Overrides(image="x")), True)
+    other = commands.AddSchedule(ScheduleId(b"schedule-2"), "web", Plan("0 * * * *", "UTC", Overrides(image="x")), True)
     clock.log.append((ScheduleAdded(other.schedule, other.job, Source.API, other.plan, NOON + HOUR),))
     detail = clock.at(HOUR).fire()
     assert {type(event) for event in detail} == {ScheduleFired, ScheduleSkipped}
@@ -450,7 +433,7 @@ def test_two_years_of_instants_are_recorded_once(zone: str, text: str) -> None:
     clock = Clock()
     clock.add(Plan(text, zone))
     clock.decide_run = lambda requested: Decision(
-        RunsAccepted((requested.run,))
+        commands.RunsAccepted((requested.run,))
     )  # accepted without a run: only instants matter
     timetable = clock.calendar(clock.schedule.plan)
     end = 2 * 365 * 24 * HOUR

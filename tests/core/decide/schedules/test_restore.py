@@ -12,17 +12,9 @@ from slimjobs.core.decide.commands import RestoreBackup, Restored
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.schedules.restore import decide_restore
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.record import Event, Record, encode_record
-from slimjobs.eventlog.events.schedules import (
-    BackupExpected,
-    BackupRestored,
-    Plan,
-    ScheduleAdded,
-    ScheduleId,
-    ScheduleSkipped,
-    SkipReason,
-)
 from slimjobs.eventlog.raft import Index
 from slimjobs.projections.fold import apply
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule, backup_of
@@ -31,11 +23,11 @@ from slimjobs.projections.state import State
 
 HOUR = 3_600_000
 NOON = int(datetime(2026, 3, 1, 12, tzinfo=UTC).timestamp() * 1000)
-ID = ScheduleId(b"schedule-1")
-HOURLY = Plan("0 * * * *", "UTC")
+ID = schedules.ScheduleId(b"schedule-1")
+HOURLY = schedules.Plan("0 * * * *", "UTC")
 SAVED = BackupSchedule(ID, "fib", HOURLY, NOON + HOUR, NOON)
 BACKUP = Backup("before", 500, NOON + 5, (SAVED,))
-EXPECTED = BackupExpected("node-1", NOON + 5, 500)
+EXPECTED = schedules.BackupExpected("node-1", NOON + 5, 500)
 
 
 class Log:
@@ -67,8 +59,8 @@ def log() -> Log:
 def test_restore_keeps_schedule_progress(log: Log) -> None:
     assert log.restore(RestoreBackup(BACKUP), NOON + 10) == Restored(1, 0)
     assert log.records[-1].events == (
-        ScheduleAdded(ID, "fib", Source.API, HOURLY, NOON + HOUR, NOON),
-        BackupRestored("before", 500, 1),
+        schedules.ScheduleAdded(ID, "fib", Source.API, HOURLY, NOON + HOUR, NOON),
+        schedules.BackupRestored("before", 500, 1),
     )
     assert backup_of(log.state).schedules == (SAVED,)
 
@@ -77,9 +69,9 @@ def test_instants_before_restore_are_skipped(log: Log) -> None:
     at = NOON + 3 * HOUR + 1000  # the last instant was a second ago, and may have fired
     log.restore(RestoreBackup(BACKUP), at)
     skipped = log.records[-1].events[1]
-    assert isinstance(skipped, ScheduleSkipped)
+    assert isinstance(skipped, schedules.ScheduleSkipped)
     assert (skipped.first, skipped.last, skipped.count) == (NOON + HOUR, NOON + 3 * HOUR, 3)
-    assert (skipped.reason, skipped.next_due) == (SkipReason.NO_LEADER, NOON + 4 * HOUR)
+    assert (skipped.reason, skipped.next_due) == (schedules.SkipReason.NO_LEADER, NOON + 4 * HOUR)
     audit = ScheduleAudit(Schedules())
     for record in log.records:
         audit.read(record)
@@ -118,7 +110,7 @@ def test_manual_restore_of_future_backup_uses_now(log: Log) -> None:
 # The present clock may be wrong, and what is due by it may have fired.
 def test_automatic_restore_waits_for_backup_time(log: Log) -> None:
     backup = Backup("before", 500, NOON + YEARS + 5, (AHEAD,))
-    expected = BackupExpected("node-0", backup.at, backup.index)
+    expected = schedules.BackupExpected("node-0", backup.at, backup.index)
     log.write(NOON, expected)
     log.restore(RestoreBackup(backup, expected), NOON + 10)
     assert backup_of(log.state).schedules == (AHEAD,)
@@ -126,8 +118,8 @@ def test_automatic_restore_waits_for_backup_time(log: Log) -> None:
 
 def test_manual_restore_adds_only_missing_schedules(log: Log) -> None:
     log.restore(RestoreBackup(BACKUP), NOON + 10)
-    other = msgspec.structs.replace(SAVED, schedule=ScheduleId(b"schedule-2"))
-    changed = msgspec.structs.replace(SAVED, plan=Plan("@daily", "UTC"))
+    other = msgspec.structs.replace(SAVED, schedule=schedules.ScheduleId(b"schedule-2"))
+    changed = msgspec.structs.replace(SAVED, plan=schedules.Plan("@daily", "UTC"))
     assert log.restore(RestoreBackup(Backup("x", 9, 9, (changed, other))), NOON + 20) == Restored(1, 1)
     assert backup_of(log.state).schedules == (SAVED, other)
     assert log.restore(RestoreBackup(Backup("x", 9, 9, (changed, other))), NOON + 30) == Restored(0, 2)
@@ -143,7 +135,7 @@ def test_expected_backup_is_restored_once(log: Log) -> None:
 
 def test_unexpected_backup_is_ignored(log: Log) -> None:
     log.write(NOON, EXPECTED)
-    other = BackupExpected("node-2", NOON, 400)
+    other = schedules.BackupExpected("node-2", NOON, 400)
     assert log.restore(RestoreBackup(BACKUP, other), NOON + 10) == Restored(0, 0)
     assert log.state.schedules.expected == EXPECTED
 
@@ -156,5 +148,5 @@ def test_manual_restore_clears_expected_backup(log: Log) -> None:
 
 
 def test_declared_schedules_are_not_backed_up(log: Log) -> None:
-    log.write(NOON, ScheduleAdded(ID, "fib", Source.CONFIGURATION, HOURLY, NOON + HOUR))
+    log.write(NOON, schedules.ScheduleAdded(ID, "fib", Source.CONFIGURATION, HOURLY, NOON + HOUR))
     assert backup_of(log.state).schedules == ()

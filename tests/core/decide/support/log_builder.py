@@ -10,27 +10,11 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-from slimjobs.core.decide.commands import (
-    CancelRun,
-    Configure,
-    Configured,
-    DeclaredDefinition,
-    DeleteRun,
-    EndRuns,
-    IdempotencyKey,
-    RunRequest,
-    Trigger,
-)
+from slimjobs.core.decide import commands
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.definitions import decide_configuration
 from slimjobs.core.decide.errors import Refusal
-from slimjobs.core.decide.runs.admission import (
-    admit_all,
-    admit_waiting_for,
-    expire_surplus,
-    record_readiness,
-    with_consequences,
-)
+from slimjobs.core.decide.runs import admission
 from slimjobs.core.decide.runs.cancellation import decide_cancellation, decide_ending
 from slimjobs.core.decide.runs.deadlines import expire_due
 from slimjobs.core.decide.runs.delays import end_delays
@@ -100,28 +84,32 @@ class LogBuilder:
 
     # Commands -------------------------------------------------------------------------------------------------------
 
-    def configure(self, definitions: Mapping[str, Definition]) -> Configured:
+    def configure(self, definitions: Mapping[str, Definition]) -> commands.Configured:
         """Put these definitions in force, with `DEFAULT` if they have no default of their own."""
         everything = {"default": DEFAULT, **definitions}
-        command = Configure({name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in everything.items()})
+        command = commands.Configure(
+            {name: commands.DeclaredDefinition(each, Source.CONFIGURATION) for name, each in everything.items()}
+        )
         decision = decide_configuration(self.state, command, self.observed, TimetableCache(), self.now)
         self.append(decision.events)
-        assert isinstance(decision.result, Configured)
+        assert isinstance(decision.result, commands.Configured)
         return decision.result
 
     def trigger(
         self,
         *jobs: str,
         overrides: Overrides = NO_OVERRIDES,
-        key: IdempotencyKey | None = None,
+        key: commands.IdempotencyKey | None = None,
         internal: bool = True,
         path: str = "",
     ) -> Decision | Refusal:
         """Trigger a run of each of these jobs, as one batch."""
         first = len(self.runs) + 1
-        requests = tuple(RunRequest(run_of(first + i), job, overrides, path, f"/{i}") for i, job in enumerate(jobs))
+        requests = tuple(
+            commands.RunRequest(run_of(first + i), job, overrides, path, f"/{i}") for i, job in enumerate(jobs)
+        )
         self.runs += [(each.job, each.run) for each in requests]
-        command = Trigger(requests, internal, key)
+        command = commands.Trigger(requests, internal, key)
         return self._append_decision(decide_trigger(self.state, command, self.limits, self.observed, False, self.now))
 
     def enqueue(self, job: str, overrides: Overrides = NO_OVERRIDES) -> RunId:
@@ -131,14 +119,14 @@ class LogBuilder:
 
     def delete(self, job: str, run: RunId, *, internal: bool = True) -> Decision | Refusal:
         """Delete a run."""
-        return self._append_decision(decide_deletion(self.state, DeleteRun(job, run, internal), self.observed))
+        return self._append_decision(decide_deletion(self.state, commands.DeleteRun(job, run, internal), self.observed))
 
     def cancel(self, run: RunId, *, internal: bool = True, repeated: bool = False) -> Decision | Refusal:
         """Cancel a run. Needs event level 2."""
-        command = CancelRun(run, internal, repeated)
+        command = commands.CancelRun(run, internal, repeated)
         return self._append_decision(decide_cancellation(self.state, command, self.observed, self.limits))
 
-    def end_runs(self, command: EndRuns) -> Decision | Refusal:
+    def end_runs(self, command: commands.EndRuns) -> Decision | Refusal:
         """Cancel or delete a batch. Needs event level 2."""
         return self._append_decision(decide_ending(self.state, command, self.observed, self.limits))
 
@@ -156,25 +144,25 @@ class LogBuilder:
 
     def _record_observation(self, run: RunId, observed: ObjectState) -> None:
         while events := events_for_observation(self.state, run, observed):
-            self.append(with_consequences(self.state, events, self.observed, self.limits))
+            self.append(admission.with_consequences(self.state, events, self.observed, self.limits))
 
     def reject(self, run: RunId) -> None:
         """Let the orchestrator refuse the run's object permanently."""
         events = (RunFailed(run, "CreateRejected", "no such thing"),)
-        self.append(with_consequences(self.state, events, self.observed, self.limits))
+        self.append(admission.with_consequences(self.state, events, self.observed, self.limits))
 
     def depend(self, name: str, ready: bool) -> None:
         """Observe a dependency."""
-        self.append(record_readiness(self.state, name, ready, "" if ready else "0 of 1 replicas"))
+        self.append(admission.record_readiness(self.state, name, ready, "" if ready else "0 of 1 replicas"))
         self.observed.add(name)
         if ready:
-            self.append(admit_waiting_for(self.state, name, self.observed))
+            self.append(admission.admit_waiting_for(self.state, name, self.observed))
 
     def new_leader(self) -> None:
         """Change the leader. The new one has not observed anything yet."""
         self.observed.clear()
-        self.append(admit_all(self.state, self.observed))
-        self.append(expire_surplus(self.state, self.limits))
+        self.append(admission.admit_all(self.state, self.observed))
+        self.append(admission.expire_surplus(self.state, self.limits))
 
     def wait(self, seconds: float) -> None:
         """Let time pass, end the delays that are over, and remove the ended runs that are due."""
@@ -242,7 +230,7 @@ def _trigger_in_order(builder: LogBuilder, a: int, b: int) -> None:
 
 
 def _trigger_with_key(builder: LogBuilder, a: int, b: int) -> None:
-    key = IdempotencyKey((a % 4).to_bytes(16, "big"), (b % 2).to_bytes(16, "big"))
+    key = commands.IdempotencyKey((a % 4).to_bytes(16, "big"), (b % 2).to_bytes(16, "big"))
     builder.trigger(JOBS[b % len(JOBS)], key=key)
 
 

@@ -9,23 +9,10 @@ from __future__ import annotations
 from bisect import insort
 from collections.abc import Collection, Iterator
 
+from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.cluster import ClockReset, DefinitionDeclared, DefinitionRemoved, DependencyChanged
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.record import Event, Record
-from slimjobs.eventlog.events.runs import (
-    CANCELLED,
-    RunAdmitted,
-    RunBound,
-    RunDeleted,
-    RunDue,
-    RunEnqueued,
-    RunFailed,
-    RunGone,
-    RunId,
-    RunsExpired,
-    RunStopping,
-    RunSucceeded,
-)
 from slimjobs.projections.state import State
 from tests.core.decide.support.follow_up_checker import check_follow_ups
 from tests.core.decide.support.restriction_checker import RestrictionChecker
@@ -38,17 +25,17 @@ class LogChecker:
         self.versions: dict[int, tuple[str, Definition]] = {}
         self.caps: dict[str, int] = {}
         self.ready: dict[str, bool] = {}
-        self.enqueued: dict[RunId, RunEnqueued] = {}
-        self.queues: dict[str, list[RunId]] = {}
-        self.holders: dict[str, set[RunId]] = {}
-        self.bound: dict[RunId, str] = {}
-        self.outcomes: dict[RunId, str] = {}
-        self.delayed: set[RunId] = set()
+        self.enqueued: dict[run_events.RunId, run_events.RunEnqueued] = {}
+        self.queues: dict[str, list[run_events.RunId]] = {}
+        self.holders: dict[str, set[run_events.RunId]] = {}
+        self.bound: dict[run_events.RunId, str] = {}
+        self.outcomes: dict[run_events.RunId, str] = {}
+        self.delayed: set[run_events.RunId] = set()
         self.at = 0
-        self.deleting: set[RunId] = set()
+        self.deleting: set[run_events.RunId] = set()
         self.removed: set[str] = set()
         self.restrictions = RestrictionChecker()
-        self.cancelled: set[RunId] = set()
+        self.cancelled: set[run_events.RunId] = set()
 
     def read(self, record: Record, observed: Collection[str]) -> None:
         """Check a record event by event. `observed`: the dependencies that the leader has seen itself."""
@@ -60,7 +47,7 @@ class LogChecker:
 
     def _check_restrictions(self, event: Event, record: Record) -> None:
         self.restrictions.read(event, record, self.removed.__contains__)
-        if isinstance(event, RunAdmitted):
+        if isinstance(event, run_events.RunAdmitted):
             name = self.queue_of(event.run)
             held = len(self.holders.get(name, ()))
             assert self.restrictions.allows(name, held), f"a run of {name} is admitted while paused or above its limit"
@@ -78,53 +65,53 @@ class LogChecker:
                 self.removed.add(name)
             case DependencyChanged(name, ready, _):
                 self.ready[name] = ready
-            case RunEnqueued(run):
+            case run_events.RunEnqueued(run):
                 assert run not in self.enqueued, "a run is enqueued once"
                 self.enqueued[run] = event
                 queue = self.queues.setdefault(self.queue_of(run), [])
                 insort(queue, run, key=lambda each: -(self.enqueued[each].overrides.priority or 0))
                 if event.overrides.not_before is not None:
                     self.delayed.add(run)
-            case RunDue(run):
+            case run_events.RunDue(run):
                 self._end_delay(run)
             case ClockReset():
                 self.delayed.update(run for queue in self.queues.values() for run in queue if self._is_early(run))
-            case RunAdmitted(run):
+            case run_events.RunAdmitted(run):
                 self._admit(run, observed)
-            case RunBound(run, uid):
+            case run_events.RunBound(run, uid):
                 assert run not in self.bound, "a run is bound once"
                 self.bound[run] = uid
-            case RunStopping(run, reason):
+            case run_events.RunStopping(run, reason):
                 assert run in self.bound, "only a bound run is stopped"
                 assert run not in self.outcomes, "an ended run is not stopped"
                 assert run not in self.cancelled, "a cancellation is final"
-                if reason == CANCELLED:
+                if reason == run_events.CANCELLED:
                     self.cancelled.add(run)
-            case RunFailed(run, reason) if reason == CANCELLED:
+            case run_events.RunFailed(run, reason) if reason == run_events.CANCELLED:
                 self._cancel(run)
-            case RunSucceeded(run) | RunFailed(run):
+            case run_events.RunSucceeded(run) | run_events.RunFailed(run):
                 assert run not in self.cancelled, "a cancelled run ends as cancelled"
                 self._end(run, type(event).__name__)
                 self.holders[self.queue_of(run)].remove(run)
-            case RunDeleted(run):
+            case run_events.RunDeleted(run):
                 self._delete(run)
-            case RunGone(run):
+            case run_events.RunGone(run):
                 self.deleting.remove(run)
                 self.holders[self.queue_of(run)].discard(run)
-            case RunsExpired(runs):
+            case run_events.RunsExpired(runs):
                 assert all(each in self.outcomes for each in runs), "only ended runs expire"
             case _:
                 pass
 
-    def _is_early(self, run: RunId) -> bool:
+    def _is_early(self, run: run_events.RunId) -> bool:
         return self.at < (self.enqueued[run].overrides.not_before or 0)
 
-    def _end_delay(self, run: RunId) -> None:
+    def _end_delay(self, run: run_events.RunId) -> None:
         assert run in self.queues[self.queue_of(run)], "only a queued run becomes due"
         assert not self._is_early(run), f"{run.hex()} is due before its NotBefore"
         self.delayed.remove(run)
 
-    def _admit(self, run: RunId, observed: Collection[str]) -> None:
+    def _admit(self, run: run_events.RunId, observed: Collection[str]) -> None:
         queue, name = self.queues[self.queue_of(run)], self.queue_of(run)
         holders = self.holders.setdefault(name, set())
         assert len(holders) < self.caps[name], f"{name} is above its cap"
@@ -135,18 +122,18 @@ class LogChecker:
         queue.remove(run)
         holders.add(run)
 
-    def _end(self, run: RunId, outcome: str) -> None:
+    def _end(self, run: run_events.RunId, outcome: str) -> None:
         assert run not in self.outcomes, f"{run.hex()} ends twice: {self.outcomes.get(run)}, {outcome}"
         self.outcomes[run] = outcome
 
-    def _cancel(self, run: RunId) -> None:
+    def _cancel(self, run: run_events.RunId) -> None:
         assert run in self.cancelled or run not in self.bound, "a bound run is stopped before it ends as cancelled"
         self.cancelled.add(run)
         self._end(run, "RunFailed")
         queue = self.queues[self.queue_of(run)]
         (queue if run in queue else self.holders[self.queue_of(run)]).remove(run)
 
-    def _delete(self, run: RunId) -> None:
+    def _delete(self, run: run_events.RunId) -> None:
         queue, holders = self.queues[self.queue_of(run)], self.holders.setdefault(self.queue_of(run), set())
         held_slot = run not in self.outcomes and run not in queue
         if run not in self.outcomes:
@@ -158,11 +145,11 @@ class LogChecker:
         elif held_slot:
             holders.remove(run)
 
-    def queue_of(self, run: RunId) -> str:
+    def queue_of(self, run: run_events.RunId) -> str:
         """The job that the run belongs to."""
         return self.versions[self.enqueued[run].definition][0]
 
-    def could_start(self, run: RunId, observed: Collection[str]) -> bool:
+    def could_start(self, run: run_events.RunId, observed: Collection[str]) -> bool:
         """Whether the run waits only for a slot."""
         enqueued = self.enqueued[run]
         names = enqueued.overrides.depends_on
@@ -170,7 +157,7 @@ class LogChecker:
             names = self.versions[enqueued.definition][1].depends_on
         return run not in self.delayed and all(name in observed and self.ready.get(name, False) for name in names)
 
-    def idle_slots(self, observed: Collection[str]) -> Iterator[RunId]:
+    def idle_slots(self, observed: Collection[str]) -> Iterator[run_events.RunId]:
         """Runs that wait although they could start and a slot is free. Between records there must be none."""
         for name, queue in self.queues.items():
             held = len(self.holders.get(name, ()))

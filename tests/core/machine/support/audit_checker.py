@@ -4,20 +4,11 @@ from __future__ import annotations
 
 from slimjobs.core.decide.commands import CancelRun, Command, DeleteRun, EndRuns, RunSchedule, Trigger
 from slimjobs.core.ports import ObservedJob
+from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import ClusterFounded, LevelRaised
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.record import Record
-from slimjobs.eventlog.events.runs import (
-    CANCELLED,
-    AttemptEnded,
-    OutputKept,
-    RunDeleted,
-    RunEnqueued,
-    RunFailed,
-    RunId,
-    RunStopping,
-)
 from slimjobs.eventlog.events.schedules import ScheduleFired
 from tests.core.machine.support.invariants import CheckCounter, Invariant
 from tests.core.machine.support.orchestrator import output_of
@@ -35,12 +26,12 @@ class AuditChecker:
         self._checked = checked
         self._level = FIRST_LEVEL
         self._requires_actors = False
-        self._requests: dict[tuple[type, RunId], set[str]] = {}
+        self._requests: dict[tuple[type, run_events.RunId], set[str]] = {}
         self._count = 0
-        self._ended: set[tuple[RunId, int]] = set()
-        self._kept: set[tuple[RunId, int]] = set()
-        self._stopping: set[RunId] = set()
-        self._output_owed: dict[RunId, set[int]] = {}
+        self._ended: set[tuple[run_events.RunId, int]] = set()
+        self._kept: set[tuple[run_events.RunId, int]] = set()
+        self._stopping: set[run_events.RunId] = set()
+        self._output_owed: dict[run_events.RunId, set[int]] = {}
 
     def actor_for(self, command: Command) -> Actor:
         """A new actor for a command that is about to be sent."""
@@ -48,15 +39,15 @@ class AuditChecker:
         actor = Actor(ActorKind.INTERNAL, "10.0.0.1", str(self._count))
         match command:
             case Trigger(runs):
-                expected = [(RunEnqueued, each.run) for each in runs]
+                expected = [(run_events.RunEnqueued, each.run) for each in runs]
             case RunSchedule(run=run):
-                expected = [(RunEnqueued, run)]
+                expected = [(run_events.RunEnqueued, run)]
             case DeleteRun(run=run):
-                expected = [(RunDeleted, run)]
+                expected = [(run_events.RunDeleted, run)]
             case CancelRun(run):
-                expected = [(RunStopping, run)]
+                expected = [(run_events.RunStopping, run)]
             case EndRuns(runs, delete):
-                expected = [(RunDeleted if delete else RunStopping, run) for run in runs]
+                expected = [(run_events.RunDeleted if delete else run_events.RunStopping, run) for run in runs]
             case _:
                 expected = []
         for each in expected:
@@ -74,26 +65,32 @@ class AuditChecker:
                 case ScheduleFired(schedule, instant) if self._level > FIRST_LEVEL:
                     self._checked.count(Invariant.ACTOR)
                     assert actor == Actor(ActorKind.SCHEDULE, schedule=schedule, instant=instant), record
-                case RunEnqueued(run) | RunDeleted(run) if not record.cause.startswith("schedule "):
+                case run_events.RunEnqueued(run) | run_events.RunDeleted(run) if not record.cause.startswith(
+                    "schedule "
+                ):
                     self._check_caller(actor, self._requests.get((type(event), run), set()), record)
-                case RunStopping(run, reason) | RunFailed(run, reason):
-                    if reason == CANCELLED and (type(event) is RunStopping or run not in self._stopping):
-                        assert (RunStopping, run) in self._requests, f"{run.hex()} is cancelled without a request"
-                        self._check_caller(actor, self._requests[RunStopping, run], record)
-                    if type(event) is RunStopping:
+                case run_events.RunStopping(run, reason) | run_events.RunFailed(run, reason):
+                    if reason == run_events.CANCELLED and (
+                        type(event) is run_events.RunStopping or run not in self._stopping
+                    ):
+                        assert (run_events.RunStopping, run) in self._requests, (
+                            f"{run.hex()} is cancelled without a request"
+                        )
+                        self._check_caller(actor, self._requests[run_events.RunStopping, run], record)
+                    if type(event) is run_events.RunStopping:
                         self._stopping.add(run)
-                case AttemptEnded(run, attempt, _, exit_code):
+                case run_events.AttemptEnded(run, attempt, _, exit_code):
                     self._ended.add((run, attempt))
                     if exit_code != 0 and self._level > FIRST_LEVEL and (run, attempt) not in self._kept:
                         self._output_owed.setdefault(run, set()).add(attempt)
-                case OutputKept(run, _, attempt, output, _, error):
+                case run_events.OutputKept(run, _, attempt, output, _, error):
                     self._checked.count(Invariant.OUTPUT)
                     is_due = (run, attempt) in self._ended or run in self._stopping
                     assert is_due, f"{event} comes before the end of its attempt"
                     self._kept.add((run, attempt))
                     assert output == (b"" if error else output_of(run, attempt)), f"{event} has other output"
                     self._output_owed.get(run, set()).discard(attempt)
-            if type(event) is RunDeleted:
+            if type(event) is run_events.RunDeleted:
                 self._output_owed.pop(event.run, None)
 
     def _check_caller(self, actor: Actor | None, request_ids: set[str], record: Record) -> None:

@@ -13,14 +13,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.decide.commands import (
-    DeleteRun,
-    IdempotencyKey,
-    RemoveMember,
-    RunRequest,
-    TransferLeadership,
-    Trigger,
-)
+from slimjobs.core.decide import commands
 from slimjobs.core.machine.inputs import HandOver
 from slimjobs.core.machine.requests.queries import ListRuns, ShowCluster, ShowRun, ShowStatus
 from slimjobs.eventlog.events.definitions import Definition
@@ -117,7 +110,7 @@ class Chaos:
             return
         job, run = self.random.choice(self.triggered)
         if roll < 0.55:
-            self.world.call(name, DeleteRun(job, run, True))
+            self.world.call(name, commands.DeleteRun(job, run, True))
         elif roll < 0.62:
             self.world.call(name, draw_ending(self.random, self.triggered))
         elif roll < 0.65 and job in DEFINITIONS:
@@ -132,7 +125,7 @@ class Chaos:
         else:
             self.world.query(name, ShowStatus(True) if self.random.random() < 0.5 else ShowCluster())
 
-    def _trigger(self) -> Trigger:
+    def _trigger(self) -> commands.Trigger:
         job = self.random.choice(list(DEFINITIONS))
         key = self.random.choice(["", "", f"key{self.random.randrange(5)}"])
         if key:
@@ -140,8 +133,8 @@ class Chaos:
         first = len(self.triggered) + 1
         runs = [run_of(first + i) for i in range(1 if key else self.random.choice([1, 1, 3]))]
         self.triggered += [(job, run) for run in runs]
-        named = IdempotencyKey(key.encode().ljust(16), bytes(16)) if key else None
-        return Trigger(tuple(RunRequest(run, job) for run in runs), True, named)
+        named = commands.IdempotencyKey(key.encode().ljust(16), bytes(16)) if key else None
+        return commands.Trigger(tuple(commands.RunRequest(run, job) for run in runs), True, named)
 
     # Faults -----------------------------------------------------------------------------------------------------------
 
@@ -387,7 +380,7 @@ def free_space(chaos: Chaos, host: Host, taken: int) -> None:
 
 def transfer(chaos: Chaos) -> None:
     if (host := chaos.any_live()) is not None:
-        chaos.world.call(host.name, TransferLeadership(chaos.random.choice(["", *chaos.names])))
+        chaos.world.call(host.name, commands.TransferLeadership(chaos.random.choice(["", *chaos.names])))
 
 
 def restart_gracefully(chaos: Chaos) -> None:
@@ -406,7 +399,7 @@ def end(chaos: Chaos, host: Host, generation: int) -> None:
 
 def remove(chaos: Chaos) -> None:
     if chaos.can_lose_disk and (host := chaos.any_live()) is not None:
-        chaos.world.call(host.name, RemoveMember(chaos.random.choice(chaos.names)))
+        chaos.world.call(host.name, commands.RemoveMember(chaos.random.choice(chaos.names)))
 
 
 def return_removed(chaos: Chaos) -> None:

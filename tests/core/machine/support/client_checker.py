@@ -12,35 +12,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from slimjobs.core.decide.commands import (
-    AddSchedule,
-    CancelRun,
-    Command,
-    Configure,
-    Deleted,
-    DeleteRun,
-    EndRuns,
-    PauseSchedule,
-    RemoveSchedule,
-    RunsAccepted,
-    RunSchedule,
-    RunsEnded,
-    Trigger,
-)
-from slimjobs.core.decide.errors import (
-    DiskFull,
-    Forbidden,
-    Invalid,
-    KeyReused,
-    NoLeader,
-    NotPossible,
-    OutcomeUnknown,
-    QueueFull,
-    TooManyKeys,
-    UnknownRun,
-    UnknownSchedule,
-    WrongState,
-)
+from slimjobs.core.decide import commands, errors
 from slimjobs.core.machine.inputs import Token
 from slimjobs.core.machine.outputs import Response
 from slimjobs.core.machine.requests.queries import ListRuns, Query, ShowCluster, ShowRun
@@ -54,15 +26,15 @@ from tests.core.machine.support.invariants import Invariant
 from tests.core.machine.support.shared_orchestrator import SharedOrchestrator
 
 NOT_APPLIED = (
-    Forbidden,
-    Invalid,
-    KeyReused,
-    NoLeader,
-    DiskFull,
-    NotPossible,
-    QueueFull,
-    TooManyKeys,
-    UnknownSchedule,
+    errors.Forbidden,
+    errors.Invalid,
+    errors.KeyReused,
+    errors.NoLeader,
+    errors.DiskFull,
+    errors.NotPossible,
+    errors.QueueFull,
+    errors.TooManyKeys,
+    errors.UnknownSchedule,
 )
 
 
@@ -73,7 +45,7 @@ class WaitingCaller(msgspec.Struct):
     """
 
     node: str
-    message: Command | Query
+    message: commands.Command | Query
     floor: Index
     until_ns: int
     stale: bool = False
@@ -104,17 +76,17 @@ class ClientChecker:
     # Requests ---------------------------------------------------------------------------------------------------------
 
     def on_request(
-        self, token: Token, node: str, message: Command | Query, until_ns: int, *, stale: bool = False
+        self, token: Token, node: str, message: commands.Command | Query, until_ns: int, *, stale: bool = False
     ) -> None:
         """A caller sends a request to a node, which must respond by `until_ns`."""
         self.waiting[token] = WaitingCaller(node, message, self._floor, until_ns, stale)
         match message:
-            case Trigger(runs=runs, key=key) if key is not None:
+            case commands.Trigger(runs=runs, key=key) if key is not None:
                 self._keys.update((each.run, (key.key, runs[0].run)) for each in runs)
-            case EndRuns(runs, delete=True):
+            case commands.EndRuns(runs, delete=True):
                 self.deletion_requested.update(runs)
                 self._deletions.update({run: self._deletions.get(run, 0) + 1 for run in runs})
-            case DeleteRun(run=run):
+            case commands.DeleteRun(run=run):
                 self.deletion_requested.add(run)
                 self._deletions[run] = self._deletions.get(run, 0) + 1
 
@@ -154,63 +126,63 @@ class ClientChecker:
         assert response.index <= self._consistency.last_index, f"{response} is sent before it is committed"
         if isinstance(
             caller.message,
-            Trigger
-            | DeleteRun
-            | CancelRun
-            | EndRuns
-            | Configure
-            | AddSchedule
-            | RemoveSchedule
-            | PauseSchedule
-            | RunSchedule,
+            commands.Trigger
+            | commands.DeleteRun
+            | commands.CancelRun
+            | commands.EndRuns
+            | commands.Configure
+            | commands.AddSchedule
+            | commands.RemoveSchedule
+            | commands.PauseSchedule
+            | commands.RunSchedule,
         ):
             self._check_outcome(caller, response)
-        elif not isinstance(response.value, NoLeader | OutcomeUnknown):
+        elif not isinstance(response.value, errors.NoLeader | errors.OutcomeUnknown):
             self._check_view(caller, response)
         may_be_stale = caller.stale or isinstance(caller.message, ShowCluster)
-        if not may_be_stale and not isinstance(response.value, NoLeader | OutcomeUnknown):
+        if not may_be_stale and not isinstance(response.value, errors.NoLeader | errors.OutcomeUnknown):
             assert response.index >= caller.floor, f"{response} is older than an earlier response ({caller.floor})"
             self._floor = max(self._floor, response.index)
 
     def _check_outcome(self, caller: WaitingCaller, response: Response) -> None:
         log = self._consistency.log_checker
         match caller.message, response.value:
-            case Trigger(runs), RunsAccepted(accepted):
+            case commands.Trigger(runs), commands.RunsAccepted(accepted):
                 self._accepted([each.run for each in runs], accepted, runs[0].job)
-            case Trigger(runs), OutcomeUnknown(unknown):
+            case commands.Trigger(runs), errors.OutcomeUnknown(unknown):
                 assert unknown == tuple(each.run for each in runs), "an unknown outcome must carry the run ids"
                 self.unknown.update(unknown)
-            case Trigger(runs), refusal:
+            case commands.Trigger(runs), refusal:
                 assert isinstance(refusal, NOT_APPLIED), response
                 self._refuse(each.run for each in runs)
-            case RunSchedule(run=run, job=job), RunsAccepted(accepted):
+            case commands.RunSchedule(run=run, job=job), commands.RunsAccepted(accepted):
                 self._accepted([run], accepted, job)
-            case RunSchedule(run=run), OutcomeUnknown(unknown):
+            case commands.RunSchedule(run=run), errors.OutcomeUnknown(unknown):
                 assert unknown == (run,), "an unknown outcome must carry the run ids"
                 self.unknown.add(run)
-            case RunSchedule(run=run), refusal:
+            case commands.RunSchedule(run=run), refusal:
                 assert isinstance(refusal, NOT_APPLIED), response
                 self._refuse([run])
-            case CancelRun(run), Deleted(promised):
+            case commands.CancelRun(run), commands.Deleted(promised):
                 self._checked.count(Invariant.CANCELLED)
                 assert run in log.cancelled, "a cancellation is acknowledged that is not in the log"
                 if promised:
                     self._orchestrator.forbidden.add(run)
-            case CancelRun(run), WrongState(status=status):
+            case commands.CancelRun(run), errors.WrongState(status=status):
                 assert run in log.outcomes, f"{response} about a run that has not ended"
                 assert self._consistency.status_at(run, response.index) == status, f"{response} names another status"
-            case EndRuns(runs), RunsEnded(_, holders, rest):
+            case commands.EndRuns(runs), commands.RunsEnded(_, holders, rest):
                 self._checked.count(Invariant.CANCELLED)
                 for run in runs:
                     is_listed = self._consistency.status_at(run, caller.floor) is not None
                     is_done = run in log.outcomes or run in log.cancelled or run in holders + rest
                     assert is_done or not is_listed, f"{response} has skipped {run.hex()}"
-            case DeleteRun(run=run), Deleted(promised=True):
+            case commands.DeleteRun(run=run), commands.Deleted(promised=True):
                 self._orchestrator.forbidden.add(run)
-            case DeleteRun(run=run), NoLeader() | DiskFull():
+            case commands.DeleteRun(run=run), errors.NoLeader() | errors.DiskFull():
                 self._deletions[run] -= 1
                 assert self._deletions[run] or run not in self._consistency.deleted, "a refused deletion was done"
-            case DeleteRun(run=run), UnknownRun():
+            case commands.DeleteRun(run=run), errors.UnknownRun():
                 self._deletions[run] -= 1
                 assert self._deletions[run] or run not in self._consistency.deleted, "deleted, but reported as unknown"
                 assert self._consistency.status_at(run, response.index) is None, f"{response} about a run that is there"
@@ -234,7 +206,7 @@ class ClientChecker:
                 assert row.status is self._consistency.status_at(run, response.index), (
                     f"{response} differs from the state at its index"
                 )
-            case ShowRun(run=run), UnknownRun():
+            case ShowRun(run=run), errors.UnknownRun():
                 assert self._consistency.status_at(run, response.index) is None, f"{response} about a run that is there"
             case ListRuns(job=job), RunPage(rows):
                 shown = {parse_run_id(row.id): row.status for row in rows}

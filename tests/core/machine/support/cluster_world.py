@@ -18,35 +18,10 @@ from random import Random
 import msgspec
 
 from slimjobs.core.decide.commands import Command, Configure, Configured, DeclaredDefinition
+from slimjobs.core.machine import inputs as machine_inputs
+from slimjobs.core.machine import outputs as machine_outputs
 from slimjobs.core.machine.cluster.messages import PeerMessage
-from slimjobs.core.machine.inputs import (
-    Abandoned,
-    CommandRequest,
-    DiscoveryObserved,
-    EffectEnded,
-    Input,
-    JobObserved,
-    Now,
-    QueryRequest,
-    ScalingEnded,
-    Started,
-    Tick,
-    Token,
-)
 from slimjobs.core.machine.machine import Machine
-from slimjobs.core.machine.outputs import (
-    LogMessage,
-    Observe,
-    Output,
-    Response,
-    SaveSnapshot,
-    Send,
-    StartEffect,
-    StartScaling,
-    Stop,
-    StopReason,
-    WakeAt,
-)
 from slimjobs.core.machine.requests.queries import Query, ShowRun
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Changed, Effect, Outcome, Rejected, Scale, Unavailable
@@ -95,10 +70,10 @@ class HostClock:
         """Set the wall clock to the true time."""
         self.skew_ms += EPOCH_MS + true_ns // MILLISECOND - self.now(true_ns).wall_ms
 
-    def now(self, true_ns: int) -> Now:
+    def now(self, true_ns: int) -> machine_inputs.Now:
         """The time that a process on this host reads."""
         passed_ns = true_ns + true_ns * self.drift_ppm // 1_000_000 + self._gained_ns
-        return Now(EPOCH_MS + passed_ns // MILLISECOND + self.skew_ms, self._started_ns + passed_ns)
+        return machine_inputs.Now(EPOCH_MS + passed_ns // MILLISECOND + self.skew_ms, self._started_ns + passed_ns)
 
     def delay_until(self, monotonic_ns: int, true_ns: int) -> int:
         """The true time left until the monotonic clock shows this."""
@@ -121,13 +96,13 @@ class Host:
         self.generation = 0
         self.first_token = self.last_token = 0
         self.process: Machine | None = None
-        self.inbox: list[Input] = []
+        self.inbox: list[machine_inputs.Input] = []
         self.suspended_since: int | None = None
         self.turn_due = False
         self.disk_busy = False
         self.disk_delay_ns = (100_000, 1_000_000)
         self.wake_at: int | None = None
-        self.stopped: Stop | None = None
+        self.stopped: machine_outputs.Stop | None = None
         self.backup = NO_BACKUP
         self.served_index = Index(0)
 
@@ -148,7 +123,7 @@ class Host:
     @property
     def stopped_as_too_old(self) -> bool:
         """Whether the latest process has stopped because its version is too old."""
-        return self.stopped is not None and self.stopped.reason is StopReason.TOO_OLD
+        return self.stopped is not None and self.stopped.reason is machine_outputs.StopReason.TOO_OLD
 
 
 class ClusterWorld:
@@ -254,7 +229,7 @@ class ClusterWorld:
         host.turn_due = host.disk_busy = False
         host.wake_at = host.stopped = None
         self.record_line(name, "boots as", start.id, "blank" if blank else f"with {start.last_index} entries")
-        self._receive(host, host.generation, Started())
+        self._receive(host, host.generation, machine_inputs.Started())
         machine, deliver = host.machine, partial(self._receive, host, host.generation)
 
         def wall_ms() -> int:
@@ -318,13 +293,13 @@ class ClusterWorld:
 
     # Turns ------------------------------------------------------------------------------------------------------------
 
-    def deliver(self, name: str, *inputs: Input) -> None:
+    def deliver(self, name: str, *inputs: machine_inputs.Input) -> None:
         """Put inputs into a node's inbox."""
         host = self.hosts[name]
         for each in inputs:
             self._receive(host, host.generation, each)
 
-    def _receive(self, host: Host, generation: int, item: Input) -> None:
+    def _receive(self, host: Host, generation: int, item: machine_inputs.Input) -> None:
         if host.generation == generation and host.process is not None:
             host.inbox.append(item)
             self._turn_soon(host)
@@ -347,12 +322,12 @@ class ClusterWorld:
         responses = []
         for output in outputs:
             match output:  # nearly every turn has the first two, and nothing else
-                case WakeAt():
+                case machine_outputs.WakeAt():
                     self._wake_at(host, output.monotonic_ns)
-                case Send():
+                case machine_outputs.Send():
                     for message in output.messages:
                         self.network.send(host.name, message)
-                case Response():
+                case machine_outputs.Response():
                     responses.append(output)  # checked after `ConsistencyChecker` has read the log
                 case _:
                     self._carry_out(host, output)
@@ -360,7 +335,7 @@ class ClusterWorld:
         if host.process.settled > host.served_index:
             self._check_settled_entries(host)
         for output in responses:
-            response = msgspec.structs.replace(output, token=Token(host.first_token + output.token))
+            response = msgspec.structs.replace(output, token=machine_inputs.Token(host.first_token + output.token))
             self.record_line(host.name, "responds", response.token, response.index, response.value)
             self.clients.on_response(host.name, response)
         self.clients.check_deadlines(host.name, now.monotonic_ns)
@@ -382,24 +357,24 @@ class ClusterWorld:
         has_vote = host.disk.node in self.consistency.membership.voters
         return host.stopped_as_too_old and host.settings.event_level < newest and not has_vote
 
-    def _carry_out(self, host: Host, output: Output) -> None:
+    def _carry_out(self, host: Host, output: machine_outputs.Output) -> None:
         match output:
-            case LogMessage(text, fields):
+            case machine_outputs.LogMessage(text, fields):
                 self.record_line(host.name, "logs:", text, dict(fields))
                 self.consistency.audit_checker.note_message(text)
-            case StartEffect(effect_id, effect):
+            case machine_outputs.StartEffect(effect_id, effect):
                 self._start_effect(host, effect_id, effect)
             case ReadOutput():
                 self._start_read(host, output)
-            case StartScaling(number, scale):
+            case machine_outputs.StartScaling(number, scale):
                 self._start_scaling(host, number, scale)
-            case Observe(watch):
+            case machine_outputs.Observe(watch):
                 self.orchestrator.watch_for(host.name, watch)
                 self._watch_discovery(host, watch)
                 self._observe_soon(host, host.generation)
-            case SaveSnapshot():
+            case machine_outputs.SaveSnapshot():
                 self._save_snapshot(host, output)
-            case Stop():
+            case machine_outputs.Stop():
                 self.record_line(host.name, "stops:", output)
                 host.stopped = output
             case _:
@@ -423,7 +398,7 @@ class ClusterWorld:
     def _on_timer(self, host: Host, generation: int, monotonic_ns: int) -> None:
         if host.generation == generation and host.wake_at == monotonic_ns:
             host.wake_at = None
-            self._receive(host, generation, Tick())
+            self._receive(host, generation, machine_inputs.Tick())
 
     # Disk -------------------------------------------------------------------------------------------------------------
 
@@ -446,7 +421,7 @@ class ClusterWorld:
         if host.disk.pending:
             self._write_soon(host)
 
-    def _save_snapshot(self, host: Host, output: SaveSnapshot) -> None:
+    def _save_snapshot(self, host: Host, output: machine_outputs.SaveSnapshot) -> None:
         written = host.disk.write(output)
         if isinstance(written, SnapshotRefused):
             self._receive(host, host.generation, written)
@@ -527,7 +502,7 @@ class ClusterWorld:
             self.timeline.after(delay_ns, partial(self._reply, host, generation, effect_id, outcome))
 
     def _reply(self, host: Host, generation: int, effect_id: int, outcome: Outcome) -> None:
-        self._receive(host, generation, EffectEnded(effect_id, outcome))
+        self._receive(host, generation, machine_inputs.EffectEnded(effect_id, outcome))
 
     def orchestrator_changed(self) -> None:
         """Let the objects go on by themselves, and the watches deliver what changed."""
@@ -551,7 +526,7 @@ class ClusterWorld:
 
     def _observe(self, host: Host, generation: int) -> None:
         if host.generation == generation and (responds := self.orchestrator.next_for(host.name)) is not None:
-            observed = JobObserved(*responds)
+            observed = machine_inputs.JobObserved(*responds)
             self._receive(host, generation, observed)
             if isinstance(observed.observation, Changed) and self.random.random() < 0.5:
                 self._observe(host, generation)  # it came with the next one, and they share a turn
@@ -593,7 +568,7 @@ class ClusterWorld:
         if host.generation != generation or current is None or current.number != watch:
             return
         if (event := self.discovery.next_for(host.name)) is not None:
-            self._receive(host, generation, DiscoveryObserved(watch, event))
+            self._receive(host, generation, machine_inputs.DiscoveryObserved(watch, event))
             self._discover_soon(host, generation, watch)
 
     def _start_scaling(self, host: Host, number: int, scale: Scale) -> None:
@@ -623,7 +598,7 @@ class ClusterWorld:
             self._scaled(host, generation, number, outcome)
 
     def _scaled(self, host: Host, generation: int, number: int, outcome: Outcome) -> None:
-        self._receive(host, generation, ScalingEnded(number, outcome))
+        self._receive(host, generation, machine_inputs.ScalingEnded(number, outcome))
 
     def vanish(self, name: str) -> None:
         """Remove an object by hand."""
@@ -636,22 +611,28 @@ class ClusterWorld:
 
     # Callers ----------------------------------------------------------------------------------------------------------
 
-    def call(self, name: str, command: Command) -> Token:
+    def call(self, name: str, command: Command) -> machine_inputs.Token:
         """Send a command to a node. Returns the caller's token."""
         host = self.hosts[name]
         token = self._token(host, command)
         actor = self.consistency.audit_checker.actor_for(command)
-        self._receive(host, host.generation, CommandRequest(Token(host.last_token), command, "test", actor))
+        self._receive(
+            host,
+            host.generation,
+            machine_inputs.CommandRequest(machine_inputs.Token(host.last_token), command, "test", actor),
+        )
         return token
 
-    def query(self, name: str, query: Query, *, stale: bool = False) -> Token:
+    def query(self, name: str, query: Query, *, stale: bool = False) -> machine_inputs.Token:
         """Send a query to a node. Returns the caller's token."""
         host = self.hosts[name]
         token = self._token(host, query, stale=stale)
-        self._receive(host, host.generation, QueryRequest(Token(host.last_token), query, stale))
+        self._receive(
+            host, host.generation, machine_inputs.QueryRequest(machine_inputs.Token(host.last_token), query, stale)
+        )
         return token
 
-    def abandon(self, token: Token) -> None:
+    def abandon(self, token: machine_inputs.Token) -> None:
         """The caller stops waiting, and the node is notified."""
         caller = self.clients.waiting.get(token)
         if caller is None:
@@ -659,11 +640,11 @@ class ClusterWorld:
         self.clients.on_abandon(token)
         host = self.hosts[caller.node]
         self.record_line("caller", token, "at", host.name, "has gone")
-        self._receive(host, host.generation, Abandoned(Token(token - host.first_token)))
+        self._receive(host, host.generation, machine_inputs.Abandoned(machine_inputs.Token(token - host.first_token)))
 
-    def _token(self, host: Host, message: Command | Query, *, stale: bool = False) -> Token:
+    def _token(self, host: Host, message: Command | Query, *, stale: bool = False) -> machine_inputs.Token:
         host.last_token += 1
-        token = Token(host.first_token + host.last_token)
+        token = machine_inputs.Token(host.first_token + host.last_token)
         wait_seconds = message.wait_seconds if isinstance(message, ShowRun) else 0.0
         timeout_ns = int((host.settings.request_timeout_seconds + wait_seconds) * SECOND) + ROUND_TRIP_NS
         until_ns = host.clock.now(self.timeline.now_ns).monotonic_ns + timeout_ns
@@ -671,7 +652,7 @@ class ClusterWorld:
         self.record_line("caller", token, "at", host.name, "sends", type(message).__name__)
         return token
 
-    def _configure(self, host: Host, generation: int, proposed: Token | None = None) -> None:
+    def _configure(self, host: Host, generation: int, proposed: machine_inputs.Token | None = None) -> None:
         """Propose the configuration, and repeat that every second until it is in force."""
         if host.generation != generation or host.process is None:
             return
@@ -691,7 +672,7 @@ class ClusterWorld:
         for host in self.hosts.values():
             self._configure(host, host.generation)
 
-    def value_of(self, token: Token) -> object:
+    def value_of(self, token: machine_inputs.Token) -> object:
         return self.clients.responses[token].value
 
     def request(self, name: str, message: Command | Query) -> object:
@@ -725,6 +706,6 @@ class ClusterWorld:
         return [host for host in self.hosts.values() if host.awake]
 
 
-def _input_name(item: Input) -> str:
+def _input_name(item: machine_inputs.Input) -> str:
     sender = getattr(item, "sender", None)
     return type(item).__name__ if sender is None else f"{type(item).__name__}({sender})"

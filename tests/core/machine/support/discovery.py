@@ -9,21 +9,7 @@ from collections import deque
 
 import msgspec
 
-from slimjobs.core.ports import (
-    Accepted,
-    DefinitionsFound,
-    DiscoveryEvent,
-    DiscoveryUnavailable,
-    FoundDefinition,
-    Missing,
-    ObservedService,
-    Outcome,
-    Scale,
-    Scaling,
-    ServiceChanged,
-    ServicesListed,
-    ServiceVanished,
-)
+from slimjobs.core import ports
 from tests.core.machine.support.invariants import CheckCounter, Invariant
 
 SLEEPS = "it sleeps"
@@ -34,36 +20,42 @@ class SimulatedDiscovery:
     """Services and declared definitions, by name. A `watcher` is a node that watches them."""
 
     def __init__(self, checked: CheckCounter) -> None:
-        self.services: dict[str, ObservedService] = {}
-        self.declared: dict[str, FoundDefinition] = {}
-        self.events: dict[str, deque[DiscoveryEvent]] = {}
+        self.services: dict[str, ports.ObservedService] = {}
+        self.declared: dict[str, ports.FoundDefinition] = {}
+        self.events: dict[str, deque[ports.DiscoveryEvent]] = {}
         """What each watcher has yet to see, in order."""
         self._checked = checked
         self._versions = 0
 
     def put(
-        self, name: str, *, ready: bool = True, replicas: int = 1, reason: str = "", scaling: Scaling | None = None
+        self,
+        name: str,
+        *,
+        ready: bool = True,
+        replicas: int = 1,
+        reason: str = "",
+        scaling: ports.Scaling | None = None,
     ) -> None:
         """Add a service, or replace it."""
         self._versions += 1
-        service = ObservedService(
+        service = ports.ObservedService(
             name, ready, "" if ready else reason or STARTS, replicas, f"v{self._versions}", scaling
         )
         self.services[name] = service
-        self._publish(ServiceChanged(service))
+        self._publish(ports.ServiceChanged(service))
 
     def change(self, name: str, **fields: object) -> None:
         """Change a service, as its controller or a user would."""
         self._versions += 1
         changed = msgspec.structs.replace(self.services[name], version=f"v{self._versions}", **fields)
         self.services[name] = changed
-        self._publish(ServiceChanged(changed))
+        self._publish(ports.ServiceChanged(changed))
 
     def vanish(self, name: str) -> None:
         if self.services.pop(name, None) is not None:
-            self._publish(ServiceVanished(name))
+            self._publish(ports.ServiceVanished(name))
 
-    def declare(self, found: FoundDefinition) -> None:
+    def declare(self, found: ports.FoundDefinition) -> None:
         """Apply an annotated CronJob, given as it is read: valid or not."""
         self.declared[found.name] = found
         self._publish(self._declarations())
@@ -75,13 +67,13 @@ class SimulatedDiscovery:
     def fail_cron_job_watch(self, watcher: str) -> None:
         """Break the watcher's watch on CronJobs. After what it has yet to see, it sees the error and a new list."""
         if watcher in self.events:
-            self.events[watcher] += (DiscoveryUnavailable("definitions", "connection lost"), self._declarations())
+            self.events[watcher] += (ports.DiscoveryUnavailable("definitions", "connection lost"), self._declarations())
 
     def fail_watches(self, watcher: str) -> None:
         """Break all its watches. It sees the error and new lists, and nothing of what it had yet to see."""
         if watcher in self.events:
             self.events[watcher] = deque(
-                [DiscoveryUnavailable("services", "connection lost"), self._all(), self._declarations()]
+                [ports.DiscoveryUnavailable("services", "connection lost"), self._all(), self._declarations()]
             )
 
     def start_watch(self, watcher: str) -> None:
@@ -90,24 +82,24 @@ class SimulatedDiscovery:
     def stop_watch(self, watcher: str) -> None:
         self.events.pop(watcher, None)
 
-    def next_for(self, watcher: str) -> DiscoveryEvent | None:
+    def next_for(self, watcher: str) -> ports.DiscoveryEvent | None:
         """What a watcher sees next. A list is as of now, so the changes that wait behind it are dropped."""
         ahead = self.events.get(watcher)
         if not ahead:
             return None
         event = ahead.popleft()
-        if isinstance(event, ServicesListed):
+        if isinstance(event, ports.ServicesListed):
             self.events[watcher] = deque(
-                each for each in ahead if not isinstance(each, ServiceChanged | ServiceVanished)
+                each for each in ahead if not isinstance(each, ports.ServiceChanged | ports.ServiceVanished)
             )
             return self._all()
         return event
 
-    def perform(self, scale: Scale) -> Outcome:
+    def perform(self, scale: ports.Scale) -> ports.Outcome:
         """Scale as the Kubernetes API would, and check that the node may request that."""
         service = self.services.get(scale.name)
         if service is None or service.version != scale.version:
-            return Missing()
+            return ports.Missing()
         self._checked.count(Invariant.SCALING)
         assert service.scaling is not None, f"{scale.name} is not ours to scale"
         if scale.replicas > service.replicas:
@@ -116,18 +108,18 @@ class SimulatedDiscovery:
         else:
             assert scale.replicas == service.scaling.replicas_min, f"{scale.name} is scaled down to {scale.replicas}"
             self.change(scale.name, replicas=scale.replicas, ready=scale.replicas > 0, reason=SLEEPS)
-        return Accepted()
+        return ports.Accepted()
 
     def starting(self) -> list[str]:
         """The services that will become ready by themselves."""
         return [name for name, each in self.services.items() if each.replicas and not each.ready and each.scaling]
 
-    def _all(self) -> ServicesListed:
-        return ServicesListed(tuple(self.services[name] for name in sorted(self.services)))
+    def _all(self) -> ports.ServicesListed:
+        return ports.ServicesListed(tuple(self.services[name] for name in sorted(self.services)))
 
-    def _declarations(self) -> DefinitionsFound:
-        return DefinitionsFound(tuple(self.declared[name] for name in sorted(self.declared)))
+    def _declarations(self) -> ports.DefinitionsFound:
+        return ports.DefinitionsFound(tuple(self.declared[name] for name in sorted(self.declared)))
 
-    def _publish(self, event: DiscoveryEvent) -> None:
+    def _publish(self, event: ports.DiscoveryEvent) -> None:
         for ahead in self.events.values():
             ahead.append(event)

@@ -11,34 +11,12 @@ from collections.abc import Callable, Collection
 
 import msgspec
 
-from slimjobs.core.ports import (
-    Accepted,
-    AlreadyExists,
-    Changed,
-    Create,
-    Created,
-    Delete,
-    Effect,
-    Expire,
-    GiveUp,
-    Job,
-    Listed,
-    Missing,
-    Observation,
-    ObservedAttempt,
-    ObservedJob,
-    Outcome,
-    Phase,
-    Release,
-    Stop,
-    Unobserved,
-    Vanished,
-)
+from slimjobs.core import ports
 from slimjobs.core.supervisor.output_reads import OutputRead, ReadOutput
 from slimjobs.eventlog.events.runs import RunId, job_object_name
 from tests.core.machine.support.invariants import CheckCounter, Invariant
 
-FINAL = frozenset({Phase.SUCCEEDED, Phase.FAILED})
+FINAL = frozenset({ports.Phase.SUCCEEDED, ports.Phase.FAILED})
 
 
 def output_of(run: RunId, attempt: int) -> bytes:
@@ -55,29 +33,29 @@ class SimulatedWatch:
 
     def __init__(self, number: int) -> None:
         self.number = number
-        self.ahead: deque[Observation] = deque([Unobserved("")])
+        self.ahead: deque[ports.Observation] = deque([ports.Unobserved("")])
         self.listed = False
         self._lists = 0
 
     def lose(self) -> None:
         """Break the connection. The node is notified, and gets a new list."""
-        self.ahead, self.listed = deque([Unobserved("connection lost")]), False
+        self.ahead, self.listed = deque([ports.Unobserved("connection lost")]), False
 
-    def on_change(self, observation: Observation) -> None:
+    def on_change(self, observation: ports.Observation) -> None:
         """An object has changed."""
         if self.listed:
             self.ahead.append(observation)
 
-    def next(self, objects: Collection[ObservedJob]) -> Observation:
+    def next(self, objects: Collection[ports.ObservedJob]) -> ports.Observation:
         """The next observation for the node. `objects` are those that exist now."""
         observation = self.ahead.popleft()
-        if isinstance(observation, Unobserved):
+        if isinstance(observation, ports.Unobserved):
             self._lists += 1
             self.listed = (self.number + self._lists) % 2 == 0
-            self.ahead.append(Listed(tuple(objects)))
+            self.ahead.append(ports.Listed(tuple(objects)))
         elif not self.listed:
             self.listed = True
-            return Listed(tuple(objects))
+            return ports.Listed(tuple(objects))
         return observation
 
 
@@ -88,13 +66,13 @@ class SimulatedOrchestrator:
     """
 
     def __init__(self, caps: dict[str, int]) -> None:
-        self.objects: dict[str, ObservedJob] = {}
+        self.objects: dict[str, ports.ObservedJob] = {}
         self.forbidden: set[RunId] = set()
         self.released: dict[RunId, set[str]] = {}
         self.foreign: set[str] = set()
         self.checked = CheckCounter()
         self.watch: SimulatedWatch | None = None
-        self.on_removal: Callable[[ObservedJob], None] = lambda job: None
+        self.on_removal: Callable[[ports.ObservedJob], None] = lambda job: None
         self._caps = caps
         self._jobs: dict[str, str] = {}
         self._uids = 0
@@ -105,30 +83,30 @@ class SimulatedOrchestrator:
 
     # Requests ---------------------------------------------------------------------------------------------------------
 
-    def perform(self, effect: Effect) -> Outcome:
+    def perform(self, effect: ports.Effect) -> ports.Outcome:
         """Perform an effect, as the Kubernetes API would."""
-        if isinstance(effect, Create):
+        if isinstance(effect, ports.Create):
             return self._create(effect.job)
         self.checked.count(Invariant.FOREIGN_OBJECTS)
         assert effect.uid not in self.foreign, f"{effect} is about an object of another cluster"
         job = self.objects.get(effect.name)
         if job is None or job.uid != effect.uid:
-            return Missing()
-        if isinstance(effect, Expire | Delete):
+            return ports.Missing()
+        if isinstance(effect, ports.Expire | ports.Delete):
             self.on_removal(job)
         match effect:
-            case Release():
+            case ports.Release():
                 self._release(job)
-            case Expire(ttl_seconds=ttl_seconds):
+            case ports.Expire(ttl_seconds=ttl_seconds):
                 self._change(msgspec.structs.replace(job, ttl_seconds=ttl_seconds))
-            case GiveUp():
+            case ports.GiveUp():
                 self._give_up(job)
-            case Stop() if job.run[-1] % 2:  # as the process runner does; Kubernetes deletes it
-                if job.phase not in {Phase.RUNNING, *FINAL}:
-                    self._change(msgspec.structs.replace(job, phase=Phase.FAILED, reason="Stopped"))
-            case Delete() | Stop():
+            case ports.Stop() if job.run[-1] % 2:  # as the process runner does; Kubernetes deletes it
+                if job.phase not in {ports.Phase.RUNNING, *FINAL}:
+                    self._change(msgspec.structs.replace(job, phase=ports.Phase.FAILED, reason="Stopped"))
+            case ports.Delete() | ports.Stop():
                 self._change(msgspec.structs.replace(job, ending=True))
-        return Accepted()
+        return ports.Accepted()
 
     def output(self, name: str, uid: str, attempt: int) -> bytes | None:
         """The output of an attempt; None if its object is gone."""
@@ -140,17 +118,19 @@ class SimulatedOrchestrator:
         output = self.output(request.name, request.uid, request.attempt)
         return OutputRead(request, error="it is gone") if output is None else OutputRead(request, output)
 
-    def _create(self, requested: Job) -> Outcome:
+    def _create(self, requested: ports.Job) -> ports.Outcome:
         if (there := self.objects.get(requested.name)) is not None:
-            return AlreadyExists(there)
-        job = ObservedJob(requested.name, self._new_uid(), requested.cluster, requested.run, Phase.SUSPENDED)
+            return ports.AlreadyExists(there)
+        job = ports.ObservedJob(
+            requested.name, self._new_uid(), requested.cluster, requested.run, ports.Phase.SUSPENDED
+        )
         self._jobs[requested.name] = self._queue_of(requested)
         self._change(job)
-        return Created(job)
+        return ports.Created(job)
 
-    def add_foreign(self, job: str, run: RunId, cluster: str, phase: Phase, **fields) -> ObservedJob:
+    def add_foreign(self, job: str, run: RunId, cluster: str, phase: ports.Phase, **fields) -> ports.ObservedJob:
         """Add an object that another cluster has created."""
-        foreign = ObservedJob(job_object_name(job, run), self._new_uid(), cluster, run, phase, **fields)
+        foreign = ports.ObservedJob(job_object_name(job, run), self._new_uid(), cluster, run, phase, **fields)
         self._jobs[foreign.name] = cluster
         self._change(foreign)
         return foreign
@@ -159,20 +139,20 @@ class SimulatedOrchestrator:
         self._uids += 1
         return f"uid-{self._uids}"
 
-    def _release(self, job: ObservedJob) -> None:
-        if job.ending or job.phase is not Phase.SUSPENDED:
+    def _release(self, job: ports.ObservedJob) -> None:
+        if job.ending or job.phase is not ports.Phase.SUSPENDED:
             return
         self.checked.count(Invariant.ONE_RELEASE)
         assert job.run not in self.forbidden, "a run starts after its deletion or cancellation was acknowledged"
         uids = self.released.setdefault(job.run, set())
         uids.add(job.uid)
         assert len(uids) == 1, "two objects of one run were released"
-        self._change(msgspec.structs.replace(job, phase=Phase.PENDING))
+        self._change(msgspec.structs.replace(job, phase=ports.Phase.PENDING))
 
-    def _give_up(self, job: ObservedJob) -> None:
+    def _give_up(self, job: ports.ObservedJob) -> None:
         self.checked.count(Invariant.GIVEN_UP)
-        if job.phase not in {Phase.SUSPENDED, *FINAL}:
-            self._change(msgspec.structs.replace(job, phase=Phase.FAILED, reason="DeadlineExceeded"))
+        if job.phase not in {ports.Phase.SUSPENDED, *FINAL}:
+            self._change(msgspec.structs.replace(job, phase=ports.Phase.FAILED, reason="DeadlineExceeded"))
 
     # What happens by itself -------------------------------------------------------------------------------------------
 
@@ -182,7 +162,7 @@ class SimulatedOrchestrator:
             name
             for name, job in self.objects.items()
             if job.ending
-            or (job.phase is not Phase.SUSPENDED if job.phase not in FINAL else job.ttl_seconds is not None)
+            or (job.phase is not ports.Phase.SUSPENDED if job.phase not in FINAL else job.ttl_seconds is not None)
         ]
 
     def move(self, name: str, *, succeeds: bool = True) -> None:
@@ -190,33 +170,33 @@ class SimulatedOrchestrator:
         job = self.objects[name]
         if job.ending or job.phase in FINAL:
             self.vanish(name)
-        elif job.phase is Phase.PENDING:
+        elif job.phase is ports.Phase.PENDING:
             self.checked.count(Invariant.CANCELLED)
             assert job.run not in self.forbidden, "an attempt starts after a deletion or cancellation was acknowledged"
-            running = msgspec.structs.replace(job, phase=Phase.RUNNING, attempts=(ObservedAttempt(1, 1),))
+            running = msgspec.structs.replace(job, phase=ports.Phase.RUNNING, attempts=(ports.ObservedAttempt(1, 1),))
             self._change(running)
         else:
-            attempts = (ObservedAttempt(1, 1, 2, 0 if succeeds else 1),)
-            phase, reason = (Phase.SUCCEEDED, "") if succeeds else (Phase.FAILED, "BackoffLimitExceeded")
+            attempts = (ports.ObservedAttempt(1, 1, 2, 0 if succeeds else 1),)
+            phase, reason = (ports.Phase.SUCCEEDED, "") if succeeds else (ports.Phase.FAILED, "BackoffLimitExceeded")
             self._change(msgspec.structs.replace(job, phase=phase, attempts=attempts, reason=reason))
 
     def vanish(self, name: str) -> None:
         """Remove an object: at the end of its deletion, when its time to live is over, or by hand."""
         job = self.objects.pop(name)
-        self._publish(Vanished(job))
+        self._publish(ports.Vanished(job))
 
-    def _change(self, job: ObservedJob) -> None:
+    def _change(self, job: ports.ObservedJob) -> None:
         self.objects[job.name] = job
-        self._publish(Changed(job))
+        self._publish(ports.Changed(job))
         self._check_caps()
 
     def _check_caps(self) -> None:
         self.checked.count(Invariant.CAP)
-        active = [each for each in self.objects.values() if each.phase not in {Phase.SUSPENDED, *FINAL}]
+        active = [each for each in self.objects.values() if each.phase not in {ports.Phase.SUSPENDED, *FINAL}]
         for name, cap in self._caps.items():
             assert sum(self._jobs[each.name] == name for each in active) <= cap, f"more of {name} than its cap"
 
-    def _queue_of(self, requested: Job) -> str:
+    def _queue_of(self, requested: ports.Job) -> str:
         """The job whose cap counts for the run. Here every job has a definition of its own."""
         return requested.job
 
@@ -231,12 +211,12 @@ class SimulatedOrchestrator:
         if self.watch is not None:
             self.watch.lose()
 
-    def next_observation(self) -> Observation | None:
+    def next_observation(self) -> ports.Observation | None:
         """The next observation for the node, if there is one."""
         if self.watch is None or not self.watch.ahead:
             return None
         return self.watch.next(self.objects.values())
 
-    def _publish(self, observation: Observation) -> None:
+    def _publish(self, observation: ports.Observation) -> None:
         if self.watch is not None:
             self.watch.on_change(observation)

@@ -8,24 +8,10 @@ from __future__ import annotations
 import msgspec
 
 from slimjobs.core.configuration.cron import Timetable, parse_cron
+from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import RunDeleted, RunEnqueued, RunFailed, RunId, RunSucceeded
-from slimjobs.eventlog.events.schedules import (
-    BackupRestored,
-    ConcurrencyPolicy,
-    Plan,
-    ScheduleAdded,
-    ScheduleFired,
-    ScheduleId,
-    ScheduleMadeUp,
-    SchedulePaused,
-    ScheduleRemoved,
-    ScheduleResumed,
-    ScheduleRetimed,
-    ScheduleSkipped,
-    SkipReason,
-)
 from tests.core.machine.support.invariants import CheckCounter, Invariant
 
 NEVER = -1
@@ -34,7 +20,7 @@ NEVER = -1
 class Expected(msgspec.Struct):
     """A schedule in force. `due` is its next instant that is not accounted for, and `runs` its unfinished runs."""
 
-    plan: Plan
+    plan: schedules.Plan
     timetable: Timetable
     due: int
     paused: bool
@@ -45,9 +31,9 @@ class ScheduleChecker:
     """All schedules by the log. `fired`: every instant that has fired, except those that a clock reset voided."""
 
     def __init__(self, checked: CheckCounter) -> None:
-        self.schedules: dict[ScheduleId, Expected] = {}
-        self.fired: set[tuple[ScheduleId, int]] = set()
-        self.made_up: set[tuple[ScheduleId, int]] = set()
+        self.schedules: dict[schedules.ScheduleId, Expected] = {}
+        self.fired: set[tuple[schedules.ScheduleId, int]] = set()
+        self.made_up: set[tuple[schedules.ScheduleId, int]] = set()
         self.resets = 0
         self._checked = checked
 
@@ -55,34 +41,34 @@ class ScheduleChecker:
         """Check the schedule events of a record."""
         enqueued = {event.run for event in record.events if isinstance(event, RunEnqueued)}
         attempts = [event for event in record.events if _is_attempt(event)]
-        restores = any(isinstance(event, BackupRestored) for event in record.events)
-        ends = {event.schedule for event in record.events if isinstance(event, ScheduleRemoved)}
-        pauses = {event.schedule for event in record.events if isinstance(event, SchedulePaused)}
+        restores = any(isinstance(event, schedules.BackupRestored) for event in record.events)
+        ends = {event.schedule for event in record.events if isinstance(event, schedules.ScheduleRemoved)}
+        pauses = {event.schedule for event in record.events if isinstance(event, schedules.SchedulePaused)}
         for event in record.events:
             match event:
-                case ScheduleAdded():
+                case schedules.ScheduleAdded():
                     self._added(event, record.at, has_past=restores or bool(ends))
-                case ScheduleRemoved(schedule):
+                case schedules.ScheduleRemoved(schedule):
                     self._is_not_due(schedule, record.at)
                     del self.schedules[schedule]
-                case SchedulePaused(schedule):
+                case schedules.SchedulePaused(schedule):
                     self._is_not_due(schedule, record.at)
                     assert not self.schedules[schedule].paused, "it is paused already"
                     self.schedules[schedule].paused = True
-                case ScheduleResumed(schedule, next_due):
+                case schedules.ScheduleResumed(schedule, next_due):
                     self._resumed(self.schedules[schedule], next_due, record.at)
-                case ScheduleRetimed(schedule, next_due):
+                case schedules.ScheduleRetimed(schedule, next_due):
                     assert self.resets, "it is due at another time, and the rules of no time zone have changed"
                     assert next_due == self.schedules[schedule].due, f"{event} is not the first instant after the reset"
                 case ClockReset(to_ms=at):
                     self._reset(at)
-                case ScheduleFired():
+                case schedules.ScheduleFired():
                     self._fired(event, record.at, enqueued)
                     if record.actors:  # both need event level 2
                         self._knows_instant(event, record)
-                case ScheduleMadeUp():
+                case schedules.ScheduleMadeUp():
                     self._made_up(event, record)
-                case ScheduleSkipped():
+                case schedules.ScheduleSkipped():
                     may_fire = not (restores or event.schedule in ends)
                     pause = event.schedule in pauses
                     fires = any(attempt is not event for attempt in attempts)
@@ -91,7 +77,7 @@ class ScheduleChecker:
                     for expected in self.schedules.values():
                         expected.runs.discard(run)
 
-    def overdue(self, at: int) -> list[ScheduleId]:
+    def overdue(self, at: int) -> list[schedules.ScheduleId]:
         """The schedules that should have fired or skipped an instant by this time."""
         return [
             schedule
@@ -108,11 +94,11 @@ class ScheduleChecker:
             if expected.due == NEVER or expected.due > at:
                 expected.due = _next(expected.timetable, at)
 
-    def _is_not_due(self, schedule: ScheduleId, at: int) -> None:
+    def _is_not_due(self, schedule: schedules.ScheduleId, at: int) -> None:
         due = self.schedules[schedule].due
         assert due == NEVER or due > at, "what was due when it ended or was paused is not accounted for"
 
-    def _added(self, event: ScheduleAdded, at: int, *, has_past: bool) -> None:
+    def _added(self, event: schedules.ScheduleAdded, at: int, *, has_past: bool) -> None:
         timetable = Timetable(parse_cron(event.plan.expression), event.plan.time_zone)
         after = min(at, event.next_due - 1) if has_past and event.next_due != NEVER else at
         after = max(after, event.last_fired)  # a backup may come from a clock that was ahead
@@ -126,7 +112,7 @@ class ScheduleChecker:
         assert expected.due in (next_due, NEVER), "what was due while it was paused is not accounted for"
         expected.due, expected.paused = next_due, False
 
-    def _fired(self, event: ScheduleFired, at: int, enqueued: set[RunId]) -> None:
+    def _fired(self, event: schedules.ScheduleFired, at: int, enqueued: set[RunId]) -> None:
         self._checked.count(Invariant.INSTANTS)
         expected = self.schedules[event.schedule]
         assert not expected.paused, "it fires while it is paused"
@@ -139,12 +125,12 @@ class ScheduleChecker:
         assert event.run in enqueued, "a fire and its run are one record"
         self.fired.add((event.schedule, event.instant))
         self._checked.count(Invariant.OVERLAP)
-        is_exclusive = expected.plan.concurrency is not ConcurrencyPolicy.ALLOW
+        is_exclusive = expected.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW
         assert not (is_exclusive and expected.runs), f"{event} fires beside {[run.hex() for run in expected.runs]}"
         expected.runs.add(event.run)
         self._advance(expected, event.instant, event.next_due, at)
 
-    def _made_up(self, event: ScheduleMadeUp, record: Record) -> None:
+    def _made_up(self, event: schedules.ScheduleMadeUp, record: Record) -> None:
         self._knows_instant(event, record)
         assert _next(self.schedules[event.schedule].timetable, event.instant - 1) == event.instant <= record.at
         assert (event.schedule, event.instant) not in self.fired | self.made_up, f"{event} is a second run"
@@ -154,12 +140,12 @@ class ScheduleChecker:
             assert not (is_automatic and expected.runs), f"{event} starts beside an earlier run"
             expected.runs.add(event.run)
 
-    def _knows_instant(self, event: ScheduleFired | ScheduleMadeUp, record: Record) -> None:
+    def _knows_instant(self, event: schedules.ScheduleFired | schedules.ScheduleMadeUp, record: Record) -> None:
         self._checked.count(Invariant.MADE_UP)
         enqueued = [(each.run, each.scheduled_at) for each in record.events if isinstance(each, RunEnqueued)]
         assert enqueued == [(event.run, event.instant)], f"the run of {event} is {enqueued}"
 
-    def _skipped(self, event: ScheduleSkipped, at: int, *, fires: bool, may_fire: bool, pauses: bool) -> None:
+    def _skipped(self, event: schedules.ScheduleSkipped, at: int, *, fires: bool, may_fire: bool, pauses: bool) -> None:
         self._checked.count(Invariant.INSTANTS)
         expected = self.schedules[event.schedule]
         assert event.first == expected.due, f"{event} does not begin with what is due ({expected.due})"
@@ -167,15 +153,15 @@ class ScheduleChecker:
         instants = list(expected.timetable.upto(event.first - 1, event.last))
         assert (instants[-1], len(instants)) == (event.last, event.count), f"{event} is miscounted"
         late_ms = at - event.last
-        if event.reason in (SkipReason.DEADLINE, SkipReason.NO_LEADER):
+        if event.reason in (schedules.SkipReason.DEADLINE, schedules.SkipReason.NO_LEADER):
             too_late = late_ms > 1000 * expected.plan.starting_deadline_seconds
             assert too_late or fires or not may_fire, f"{event} could have fired ({late_ms} ms late)"
-        if event.reason is SkipReason.OVERLAP:
+        if event.reason is schedules.SkipReason.OVERLAP:
             self._checked.count(Invariant.OVERLAP)
-            assert expected.plan.concurrency is ConcurrencyPolicy.FORBID, f"{event}: it may overlap"
+            assert expected.plan.concurrency is schedules.ConcurrencyPolicy.FORBID, f"{event}: it may overlap"
             assert expected.runs, f"{event}: no earlier run is in the way"
         paused = expected.paused or pauses
-        assert paused == (event.reason is SkipReason.PAUSED), f"{event}: paused is {paused}"
+        assert paused == (event.reason is schedules.SkipReason.PAUSED), f"{event}: paused is {paused}"
         self._advance(expected, event.last, event.next_due, at, fires=fires)
 
     def _advance(self, expected: Expected, last: int, next_due: int, at: int, *, fires: bool = False) -> None:
@@ -187,8 +173,11 @@ class ScheduleChecker:
 
 def _is_attempt(event: object) -> bool:
     """Whether an instant was in time: it fired, or only an earlier run or a refusal kept it from firing."""
-    is_blocked = isinstance(event, ScheduleSkipped) and event.reason in (SkipReason.OVERLAP, SkipReason.REFUSED)
-    return is_blocked or isinstance(event, ScheduleFired)
+    is_blocked = isinstance(event, schedules.ScheduleSkipped) and event.reason in (
+        schedules.SkipReason.OVERLAP,
+        schedules.SkipReason.REFUSED,
+    )
+    return is_blocked or isinstance(event, schedules.ScheduleFired)
 
 
 def _next(timetable: Timetable, after: int) -> int:

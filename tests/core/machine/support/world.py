@@ -12,41 +12,11 @@ from functools import partial
 
 import msgspec
 
-from slimjobs.core.decide.commands import (
-    Command,
-    Configure,
-    DeclaredDefinition,
-    Deleted,
-    DeleteRun,
-    RunsAccepted,
-    Trigger,
-)
+from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import UnknownRun
-from slimjobs.core.machine.inputs import (
-    CommandRequest,
-    DiscoveryObserved,
-    EffectEnded,
-    Input,
-    JobObserved,
-    Now,
-    QueryRequest,
-    Started,
-    Tick,
-    Token,
-)
+from slimjobs.core.machine import inputs as machine_inputs
+from slimjobs.core.machine import outputs
 from slimjobs.core.machine.machine import Machine
-from slimjobs.core.machine.outputs import (
-    LogMessage,
-    Observe,
-    Response,
-    SaveSnapshot,
-    Send,
-    StartDelivery,
-    StartEffect,
-    StartScaling,
-    Stop,
-    WakeAt,
-)
 from slimjobs.core.machine.requests.queries import ListRuns, Query, ShowRun
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Effect, ObservedService, Outcome, ServicesListed, Unavailable
@@ -55,14 +25,7 @@ from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId, run_id_text
 from slimjobs.eventlog.raft import EntryKind
-from slimjobs.eventlog.storage.requests import (
-    DiscardSnapshot,
-    DiskResponse,
-    Load,
-    Persist,
-    PublishSnapshot,
-    SnapshotRefused,
-)
+from slimjobs.eventlog.storage import requests
 from slimjobs.projections.fold import apply
 from slimjobs.projections.snapshot import state_hash
 from slimjobs.projections.state import State
@@ -107,20 +70,20 @@ class World:
         caps = {name: each.number_parallel_job for name, each in definitions.items()}
         self.orchestrator = SimulatedOrchestrator(caps)
         self.generation = 0
-        self.now = Now(1_700_000_000_000, 0)
+        self.now = machine_inputs.Now(1_700_000_000_000, 0)
         self.wake_at: int | None = None
         self.in_flight: list[InFlight] = []
         self.output_reads: list[ReadOutput] = []
-        self.deliveries: list[StartDelivery] = []
-        self.pending_requests: dict[Token, Command | Query] = {}
-        self.responses: dict[Token, Response] = {}
+        self.deliveries: list[outputs.StartDelivery] = []
+        self.pending_requests: dict[machine_inputs.Token, commands.Command | Query] = {}
+        self.responses: dict[machine_inputs.Token, outputs.Response] = {}
         self.acknowledged: dict[RunId, str] = {}
         self.deletion_requested: set[RunId] = set()
-        self._expected: dict[Token, set[RunId]] = {}
+        self._expected: dict[machine_inputs.Token, set[RunId]] = {}
         self._last_token = 0
         self.watch_number = 0
         self.messages: list[str] = []
-        self.scalings: list[StartScaling] = []
+        self.scalings: list[outputs.StartScaling] = []
         self.boot()
 
     # The node ---------------------------------------------------------------------------------------------------------
@@ -130,9 +93,11 @@ class World:
         self.generation += 1
         start, state, blank = self.disk.start(seed=self.generation)
         self.machine = Machine(start, state, self.disk.writable_bytes, FOUNDING_ID, self.settings, blank)
-        self.turn(Started())
-        declared = {name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in self.definitions.items()}
-        self.call(Configure(declared))
+        self.turn(machine_inputs.Started())
+        declared = {
+            name: commands.DeclaredDefinition(each, Source.CONFIGURATION) for name, each in self.definitions.items()
+        }
+        self.call(commands.Configure(declared))
 
     def crash(self, kept: int = 0) -> None:
         """Kill the node and start it again. Its callers get no response, but requests to the orchestrator still arrive.
@@ -149,83 +114,85 @@ class World:
         self.orchestrator.watch = None
         self.boot()
 
-    def turn(self, *inputs: Input) -> None:
+    def turn(self, *inputs: machine_inputs.Input) -> None:
         """Call the machine once, and pass on all its outputs."""
         for output in self.machine.handle(inputs, self.now):
             match output:
-                case Response():
+                case outputs.Response():
                     self._on_response(output)
-                case StartEffect(effect_id, effect):
+                case outputs.StartEffect(effect_id, effect):
                     self.in_flight.append(InFlight(self.generation, effect_id, effect))
                 case ReadOutput():
                     self.output_reads.append(output)
-                case StartDelivery():
+                case outputs.StartDelivery():
                     self.deliveries.append(output)
-                case StartScaling():
+                case outputs.StartScaling():
                     self.scalings.append(output)
-                case Observe(watch):
+                case outputs.Observe(watch):
                     assert watch is not None, "a lone voter leads on"
                     self.watch_number = watch
                     self.orchestrator.begin_watch(watch)
-                case SaveSnapshot():
-                    if isinstance(written := self.disk.write(output), SnapshotRefused):
+                case outputs.SaveSnapshot():
+                    if isinstance(written := self.disk.write(output), requests.SnapshotRefused):
                         self.turn(written)
-                case WakeAt(monotonic_ns):
+                case outputs.WakeAt(monotonic_ns):
                     self.wake_at = monotonic_ns
-                case LogMessage(text):
+                case outputs.LogMessage(text):
                     self.messages.append(text)
-                case Send() | Stop():
+                case outputs.Send() | outputs.Stop():
                     raise AssertionError(f"a lone voter has no use for {output}")
                 case _:
-                    assert isinstance(output, Persist | Load | PublishSnapshot | DiscardSnapshot), output
+                    assert isinstance(
+                        output, requests.Persist | requests.Load | requests.PublishSnapshot | requests.DiscardSnapshot
+                    ), output
                     self.disk.take(output)
 
     def list_services(self, *services: ObservedService) -> None:
         """Show the node the complete list of services."""
-        self.turn(DiscoveryObserved(self.watch_number, ServicesListed(services)))
+        self.turn(machine_inputs.DiscoveryObserved(self.watch_number, ServicesListed(services)))
 
     # Callers ----------------------------------------------------------------------------------------------------------
 
-    def call(self, command: Command) -> Token:
+    def call(self, command: commands.Command) -> machine_inputs.Token:
         """Send a command. Returns its token."""
         [token] = self.call_together([command])
         return token
 
-    def query(self, query: Query) -> Token:
+    def query(self, query: Query) -> machine_inputs.Token:
         """Send a query. Its response must reflect everything that was acknowledged before."""
         [token] = self.call_together([query])
         return token
 
-    def call_together(self, message: Iterable[Command | Query]) -> list[Token]:
+    def call_together(self, message: Iterable[commands.Command | Query]) -> list[machine_inputs.Token]:
         """Send several commands and queries in one call of the machine."""
         inputs = list(map(self._input, message))
         self.turn(*inputs)
         return [each.token for each in inputs]
 
-    def _input(self, message: Command | Query) -> CommandRequest | QueryRequest:
+    def _input(self, message: commands.Command | Query) -> machine_inputs.CommandRequest | machine_inputs.QueryRequest:
         token = self._token(message)
-        if isinstance(message, DeleteRun):
+        if isinstance(message, commands.DeleteRun):
             self.deletion_requested.add(message.run)
-        if isinstance(message, Command):
-            return CommandRequest(token, message, "test")
+        if isinstance(message, commands.Command):
+            return machine_inputs.CommandRequest(token, message, "test")
         self._expected[token] = set(self.acknowledged) - self.deletion_requested
-        return QueryRequest(token, message)
+        return machine_inputs.QueryRequest(token, message)
 
-    def _token(self, message: Command | Query) -> Token:
+    def _token(self, message: commands.Command | Query) -> machine_inputs.Token:
         self._last_token += 1
-        token = Token(self._last_token)
+        token = machine_inputs.Token(self._last_token)
         self.pending_requests[token] = message
         return token
 
-    def _on_response(self, response: Response) -> None:
+    def _on_response(self, response: outputs.Response) -> None:
         assert response.token not in self.responses, "a caller gets two responses"
         message = self.pending_requests.pop(response.token)
         self.responses[response.token] = response
         match message, response.value:
-            case Trigger(runs), RunsAccepted(accepted):
+            case commands.Trigger(runs), commands.RunsAccepted(accepted):
                 for run, requested in zip(accepted, runs, strict=True):
                     self.acknowledged[run] = requested.job
-            case DeleteRun(run=run), Deleted(promised=True):
+            case commands.DeleteRun(run=run), commands.Deleted(promised=True):
                 self.orchestrator.forbidden.add(run)
             case ShowRun(run=run), value if run in self._expected[response.token] - self.deletion_requested:
                 expired = isinstance(value, UnknownRun) and value.history.startswith("It ended")
@@ -235,12 +202,12 @@ class World:
                 expected = self._expected[response.token] - self.deletion_requested
                 assert {run_id_text(run) for run in expected if self.acknowledged[run] == job} <= shown
 
-    def value_of(self, token: Token) -> object:
+    def value_of(self, token: machine_inputs.Token) -> object:
         return self.responses[token].value
 
-    def request(self, message: Command | Query) -> object:
+    def request(self, message: commands.Command | Query) -> object:
         """Send a request, and take steps until its response. Returns the result."""
-        token = self.call(message) if isinstance(message, Command) else self.query(message)
+        token = self.call(message) if isinstance(message, commands.Command) else self.query(message)
         while token not in self.responses:
             self.write() if self.disk.pending else self.wake()
         return self.value_of(token)
@@ -267,10 +234,12 @@ class World:
         for response in self._carry_out():
             self.turn(response)
 
-    def _carry_out(self) -> list[DiskResponse]:
+    def _carry_out(self) -> list[requests.DiskResponse]:
         assert not self.disk.is_full, "the machine writes what does not fit"
         responses = self.disk.carry_out()
-        assert not any(isinstance(each, SnapshotRefused) for each in responses), "an unwritten snapshot is published"
+        assert not any(isinstance(each, requests.SnapshotRefused) for each in responses), (
+            "an unwritten snapshot is published"
+        )
         return responses
 
     def arrive(self, sent: InFlight) -> None:
@@ -281,7 +250,7 @@ class World:
         """Return the outcome of a request to the node, if the process that sent it still runs."""
         self.in_flight.remove(sent)
         if sent.generation == self.generation:
-            self.turn(EffectEnded(sent.effect_id, outcome or sent.outcome or Unavailable("no response")))
+            self.turn(machine_inputs.EffectEnded(sent.effect_id, outcome or sent.outcome or Unavailable("no response")))
 
     def read_output(self, request: ReadOutput) -> None:
         """Complete a read of an attempt's output."""
@@ -293,7 +262,7 @@ class World:
         number = self.orchestrator.watch.number if self.orchestrator.watch is not None else 0
         observation = self.orchestrator.next_observation()
         if observation is not None:
-            self.turn(JobObserved(number, observation))
+            self.turn(machine_inputs.JobObserved(number, observation))
 
     def wake(self) -> None:
         """Let time pass until the machine's next wake-up."""
@@ -303,8 +272,8 @@ class World:
     def pass_time(self, nanoseconds: int) -> None:
         """Let time pass, and call the machine."""
         monotonic_ns = self.now.monotonic_ns + nanoseconds
-        self.now = Now(self.now.wall_ms + nanoseconds // 1_000_000, monotonic_ns)
-        self.turn(Tick())
+        self.now = machine_inputs.Now(self.now.wall_ms + nanoseconds // 1_000_000, monotonic_ns)
+        self.turn(machine_inputs.Tick())
 
     # Quiet worlds -----------------------------------------------------------------------------------------------------
 

@@ -19,15 +19,8 @@ from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.events.runs import OutputKept, run_id_text
 from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded, ScheduleFired, SchedulePaused, ScheduleRemoved
 from slimjobs.projections.fold import apply
+from slimjobs.projections.history import views
 from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS
-from slimjobs.projections.history.views import (
-    ChangeFilter,
-    ChangeTopic,
-    HistoryOutput,
-    HistoryStatus,
-    RunFilter,
-    StatsFilter,
-)
 from slimjobs.projections.runs import history as run_rules
 from tests.core.decide.support.log_builder import FIB, LogBuilder, WrittenRecord
 from tests.core.node.history.support.logs import ONE_SLOT, LoggedDirectory, finish
@@ -67,7 +60,7 @@ def reset_clock(builder, at):
 
 
 def found(history, **conditions):
-    return ids_of(all_pages(history.runs, RunFilter(**conditions), 1))
+    return ids_of(all_pages(history.runs, views.RunFilter(**conditions), 1))
 
 
 def test_filters_select_runs_newest_first(log, builder):
@@ -83,8 +76,8 @@ def test_filters_select_runs_newest_first(log, builder):
     with log.history() as history:
         assert found(history) == [deleted, fired, failed]
         assert found(history, job="fib") == [deleted, failed]
-        assert found(history, statuses=(HistoryStatus.FAILED, HistoryStatus.DELETED)) == [deleted, failed]
-        assert found(history, statuses=(HistoryStatus.SUCCEEDED, HistoryStatus.DELETED)) == [deleted, fired]
+        assert found(history, statuses=(views.HistoryStatus.FAILED, views.HistoryStatus.DELETED)) == [deleted, failed]
+        assert found(history, statuses=(views.HistoryStatus.SUCCEEDED, views.HistoryStatus.DELETED)) == [deleted, fired]
         assert found(history, reason=history.run(failed).value.reason) == [failed]
         assert found(history, schedule=SCHEDULE) == [fired]
         assert found(history, text="STRASSE") == [failed]
@@ -103,7 +96,7 @@ def test_no_filter_needs_an_unbounded_sort(log, builder):
     finish(builder, run, Phase.FAILED)
     builder.wait(100)
     with log.history() as history:
-        conditions = {"job": "fib", "statuses": (HistoryStatus.FAILED,), "schedule": SCHEDULE, "caller": "alice"}
+        conditions = {"job": "fib", "statuses": (views.HistoryStatus.FAILED,), "schedule": SCHEDULE, "caller": "alice"}
         conditions |= {"reason": history.run(run).value.reason, "text": "x", "active_at": began}
         statements = set()
         history.tables.connection.set_trace_callback(statements.add)
@@ -111,7 +104,7 @@ def test_no_filter_needs_an_unbounded_sort(log, builder):
             for chosen in map(dict, itertools.combinations(conditions.items(), count)):
                 assert found(history, **chosen) == [run], chosen
         for step in (60_000, HOUR_MS):
-            assert history.stats(StatsFilter(0, 1 << 50, step)).value
+            assert history.stats(views.StatsFilter(0, 1 << 50, step)).value
         history.tables.connection.set_trace_callback(None)
         for statement in (each for each in statements if each.startswith("SELECT")):
             plan = history.tables.connection.execute(f"EXPLAIN QUERY PLAN {statement}").fetchall()
@@ -135,9 +128,9 @@ def test_values_that_sqlite_cannot_take_match_nothing(log, builder):
         for name in ("text", "caller", "job", "reason"):
             assert found(history, **{name: "\ud800"}) == found(history, **{name: "\0"}) == []
         assert found(history, from_ms=-(10**30), to_ms=10**30) == [run]
-        assert history.runs(RunFilter(), 10**30, -(10**30)).value == []
+        assert history.runs(views.RunFilter(), 10**30, -(10**30)).value == []
         assert history.output(run, 10**30).value is None
-        assert history.stats(StatsFilter(-(10**30), 10**30, 10**30)).value == []
+        assert history.stats(views.StatsFilter(-(10**30), 10**30, 10**30)).value == []
 
 
 def test_time_range_overlaps_the_life_of_a_run(log, builder):
@@ -171,14 +164,14 @@ def test_clock_reset_keeps_order_and_durations(log, builder):
         detail = history.run(waiting).value
         assert [each.type for each in detail.events] == ["RunEnqueued", "ClockReset", "RunAdmitted"]
         assert [(wait.since, wait.until) for wait in detail.waits] == [(now, now + 1000)]
-        assert history.stats(StatsFilter(now, now + 2000, HOUR_MS)).value[0].run_milliseconds.max == 0
+        assert history.stats(views.StatsFilter(now, now + 2000, HOUR_MS)).value[0].run_milliseconds.max == 0
 
 
 def test_page_of_large_rows_is_short(log, builder):
     runs = [builder.enqueue("fib", Overrides(args=("x" * 200_000,))) for _ in range(5)]
     with log.history() as history:
-        assert len(history.runs(RunFilter(), 100).value) == 3
-        assert ids_of(all_pages(history.runs, RunFilter(), 100)) == runs[::-1]
+        assert len(history.runs(views.RunFilter(), 100).value) == 3
+        assert ids_of(all_pages(history.runs, views.RunFilter(), 100)) == runs[::-1]
 
 
 def test_waits_name_the_dependency_the_queue_and_the_holder(log, builder):
@@ -215,10 +208,10 @@ def test_first_readable_output_is_kept_even_after_expiry(log, builder):
     builder.wait(100)
     builder.append((OutputKept(run, "fib", 1, b"", error="no answer"),))
     with log.history() as history:
-        assert history.output(run).value == HistoryOutput(1, b"", error="no answer")
+        assert history.output(run).value == views.HistoryOutput(1, b"", error="no answer")
     builder.append((OutputKept(run, "fib", 1, b"\xffboom", True), OutputKept(run, "fib", 1, b"again")))
     with log.history() as history:
-        assert history.output(run).value == history.output(run, 1).value == HistoryOutput(1, b"\xffboom", True)
+        assert history.output(run).value == history.output(run, 1).value == views.HistoryOutput(1, b"\xffboom", True)
         assert history.output(run, 2).value is None
         assert history.run(run).value.attempt_list == [AttemptJson(1, 10, 20, 3, "Error", output_kept=True)]
 
@@ -229,11 +222,11 @@ def test_stats_have_percentiles_for_any_step(log, builder, step):
     for number in range(1, 51):
         finish(builder, builder.enqueue("fib"), Phase.FAILED if number % 10 == 0 else Phase.SUCCEEDED, number)
     with log.history() as history:
-        (stats,) = history.stats(StatsFilter(start + 5, start + 6, step, "fib")).value
+        (stats,) = history.stats(views.StatsFilter(start + 5, start + 6, step, "fib")).value
         assert (stats.from_ms, stats.to_ms, stats.succeeded, stats.failed) == (start, start + step, 45, 5)
         assert stats.wait_milliseconds == PercentilesJson(0, 0, 0, 0)
         assert stats.run_milliseconds == PercentilesJson(25_000, 45_000, 50_000, 50_000)
-        assert history.stats(StatsFilter(start, start + 6, step, "other")).value == []
+        assert history.stats(views.StatsFilter(start, start + 6, step, "other")).value == []
 
 
 def test_stats_with_too_many_rows_are_refused(log, builder, monkeypatch):
@@ -241,14 +234,14 @@ def test_stats_with_too_many_rows_are_refused(log, builder, monkeypatch):
     for _ in range(3):
         finish(builder, builder.enqueue("fib"))
     with log.history() as history, pytest.raises(HistoryTooLarge, match="longer step"):
-        history.stats(StatsFilter(0, builder.now + 1, 1000))
+        history.stats(views.StatsFilter(0, builder.now + 1, 1000))
 
 
 def test_cancelled_query_is_interrupted_inside_sqlite(log, builder, monkeypatch):
     monkeypatch.setattr(reader_module, "_CHECK_STEPS", 100)
     builder.trigger(*["fib"] * 100)
     with log.history(is_cancelled=lambda: True) as history, pytest.raises(HistoryTimeout, match="took too long"):
-        history.runs(RunFilter(text="nothing"), 10)
+        history.runs(views.RunFilter(text="nothing"), 10)
 
 
 def test_change_from_or_to_an_empty_list_shows_only_its_items(log, builder):
@@ -256,7 +249,7 @@ def test_change_from_or_to_an_empty_list_shows_only_its_items(log, builder):
     for definition in (FIB, with_variable, FIB):
         builder.configure({"fib": definition})
     with log.history() as history:
-        removed, added = history.changes(ChangeFilter(job="fib"), 2).value
+        removed, added = history.changes(views.ChangeFilter(job="fib"), 2).value
     assert [(f.field, f.before, f.after) for f in added.fields] == [("Environments.MODE.value", None, "fast")]
     assert [(f.field, f.before, f.after) for f in removed.fields] == [("Environments.MODE.value", "fast", None)]
 
@@ -276,19 +269,22 @@ def test_changes_are_listed_field_by_field(log, builder):
     with log.history() as history:
 
         def changes(**conditions):
-            found = all_pages(history.changes, ChangeFilter(**conditions), 2)
+            found = all_pages(history.changes, views.ChangeFilter(**conditions), 2)
             return [(each.action, {f.field: (f.before, f.after) for f in each.fields}) for each in found]
 
         fields = {"Environments.MODE.value": ("fast", "slow"), "Resources.Limits.cpu": (None, "1")}
         assert changes(caller="alice") == [("Changed", fields)]
-        assert changes(kind=ChangeTopic.DEFINITION, from_ms=builder.now) == [("Changed", fields)]
-        removed, paused, added = changes(kind=ChangeTopic.SCHEDULE, job="fib")
+        assert changes(kind=views.ChangeTopic.DEFINITION, from_ms=builder.now) == [("Changed", fields)]
+        removed, paused, added = changes(kind=views.ChangeTopic.SCHEDULE, job="fib")
         assert (removed[1]["Expression"], added[1]["Expression"]) == (("0 * * * *", None), (None, "0 * * * *"))
         assert paused == ("Paused", {"Paused": (False, True)})
-        assert changes(kind=ChangeTopic.MEMBER) == [("Removed", {"Node": (7, None)}), ("Added", {"Node": (None, 7)})]
+        assert changes(kind=views.ChangeTopic.MEMBER) == [
+            ("Removed", {"Node": (7, None)}),
+            ("Added", {"Node": (None, 7)}),
+        ]
     with log.history(public=public_jobs(builder.state)) as history:
-        shown = all_pages(history.changes, ChangeFilter())
-        assert {each.kind for each in shown} == {ChangeTopic.DEFINITION, ChangeTopic.SCHEDULE}
+        shown = all_pages(history.changes, views.ChangeFilter())
+        assert {each.kind for each in shown} == {views.ChangeTopic.DEFINITION, views.ChangeTopic.SCHEDULE}
         assert not any(text in repr(shown) for text in ("slow", "fast", "Alice"))
 
 
@@ -314,8 +310,8 @@ def test_external_callers_see_nothing_private(log, builder):
         assert "Alice" not in repr(history.run(public))
         assert list(history.last_ended().value) == ["fib"]
         for step in (1000, HOUR_MS):
-            assert [each.job for each in history.stats(StatsFilter(0, builder.now, step)).value] == ["fib"]
-        assert {each.job for each in all_pages(history.changes, ChangeFilter())} == {"fib", "default"}
+            assert [each.job for each in history.stats(views.StatsFilter(0, builder.now, step)).value] == ["fib"]
+        assert {each.job for each in all_pages(history.changes, views.ChangeFilter())} == {"fib", "default"}
 
 
 @pytest.mark.parametrize("later", [{}, {"payroll": FIB}], ids=["removed", "public"])
@@ -333,7 +329,7 @@ def test_schedule_of_formerly_private_job_is_hidden(log, builder, later, from_sn
     builder.configure({"fib": FIB, **later})
     events = {"Removed": ScheduleRemoved, "Paused": SchedulePaused}
     builder.append((events[action](SCHEDULE, "payroll") if action in events else added("payroll", "other"),))
-    schedules = ChangeFilter(kind=ChangeTopic.SCHEDULE)
+    schedules = views.ChangeFilter(kind=views.ChangeTopic.SCHEDULE)
     with log.history() as history:
         assert history.changes(schedules, 1).value[0].action == action
     with log.history(public=public_jobs(builder.state)) as history:
@@ -347,7 +343,7 @@ def test_caller_filter_matches_kind_without_actor(log, builder):
     amend(builder)
     with log.history() as history:
         assert (found(history, caller="Internal"), found(history, caller="External")) == ([run], [])
-        assert history.changes(ChangeFilter(caller="internal"), 1).value[0].index == builder.state.index
+        assert history.changes(views.ChangeFilter(caller="internal"), 1).value[0].index == builder.state.index
 
 
 def test_run_with_dropped_events_is_partial(log, builder, monkeypatch):

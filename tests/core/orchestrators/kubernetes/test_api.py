@@ -14,14 +14,6 @@ from kubernetes.client.configuration import Configuration
 
 from slimjobs.core.orchestrators.kubernetes import api as module
 from slimjobs.core.orchestrators.kubernetes import client
-from slimjobs.core.orchestrators.kubernetes.api import (
-    MAX_CONCURRENT_CALLS,
-    ApiError,
-    ApiResponse,
-    NoResponse,
-    ResponseTooLarge,
-    open_api,
-)
 from slimjobs.core.orchestrators.kubernetes.connection import ApiConnection, Target, connect
 from tests.core.orchestrators.kubernetes.support.clients import access_to
 from tests.core.orchestrators.kubernetes.support.scripted_server import CHUNKED, Exchange, client_of, scripted_server
@@ -55,10 +47,10 @@ async def test_slow_response_times_out_and_leaves_no_thread(tmp_path: Path) -> N
         async with trio.open_nursery() as nursery:
 
             async def slow() -> None:
-                with pytest.raises(NoResponse, match=r"no complete response within 0\.3 s"):
+                with pytest.raises(module.NoResponse, match=r"no complete response within 0\.3 s"):
                     await api.call("GET", f"{PODS}/slow", timeout_seconds=0.3)
 
-            for _ in range(MAX_CONCURRENT_CALLS):
+            for _ in range(module.MAX_CONCURRENT_CALLS):
                 nursery.start_soon(slow)
         assert (await api.call("GET", PODS, timeout_seconds=5)).status == 200
 
@@ -68,7 +60,7 @@ async def test_oversized_response_is_an_error(tmp_path: Path) -> None:
         await exchange.respond(200, b"x" * 2_000_000)
 
     async with client_of(script, tmp_path) as (server, api):
-        with pytest.raises(ResponseTooLarge, match="more than 1000 bytes"):
+        with pytest.raises(module.ResponseTooLarge, match="more than 1000 bytes"):
             await api.get(PODS, max_bytes=1000)
         assert len(server.requests) == 1
         await server.until(lambda: server.open == 0)
@@ -89,7 +81,7 @@ async def test_invalid_response_gives_one_line_error(tmp_path: Path, garbage: by
         raise trio.BrokenResourceError
 
     async with client_of(script, tmp_path) as (_, api):
-        with pytest.raises(NoResponse) as raised:
+        with pytest.raises(module.NoResponse) as raised:
             await api.call("GET", PODS)
         assert str(raised.value)
         assert "\n" not in str(raised.value)
@@ -128,12 +120,12 @@ async def test_failing_plugin_is_retried_never_anonymous(tmp_path: Path) -> None
     issue(tmp_path, "first")
     async with (
         scripted_server(script) as (_, address),
-        open_api(access_to(address, tmp_path, plugin_in(tmp_path))) as api,
+        module.open_api(access_to(address, tmp_path, plugin_in(tmp_path))) as api,
     ):
         assert (await api.call("GET", PODS)).status == 200
         valid = "Bearer second"
         (tmp_path / "credential").unlink()
-        with pytest.raises(NoResponse, match="its plugin cat gave no credentials"):
+        with pytest.raises(module.NoResponse, match="its plugin cat gave no credentials"):
             await api.call("GET", PODS)
         issue(tmp_path, "second")
         assert (await api.call("GET", PODS)).status == 200
@@ -144,7 +136,7 @@ async def test_token_is_renewed_before_it_expires(tmp_path: Path, monkeypatch: p
     issue(tmp_path, "first", expiry="2000-01-01T00:00:00Z")
     async with (
         scripted_server(respond_ok) as (server, address),
-        open_api(access_to(address, tmp_path, plugin_in(tmp_path))) as api,
+        module.open_api(access_to(address, tmp_path, plugin_in(tmp_path))) as api,
     ):
         await api.call("GET", PODS)
         issue(tmp_path, "second")
@@ -168,13 +160,16 @@ async def test_client_certificate_is_presented(tmp_path: Path) -> None:
         [listener] = await nursery.start(serve)
         address = f"https://localhost:{listener.transport_listener.socket.getsockname()[1]}"
         shown = {"client-certificate": str(user.certificate), "client-key": str(user.key)}
-        async with open_api(access_to(address, tmp_path, shown, server.authority)) as api:
+        async with module.open_api(access_to(address, tmp_path, shown, server.authority)) as api:
             assert b"('commonName', 'admin')" in (await api.call("GET", PODS)).body
         nursery.cancel_scope.cancel()
 
 
 async def test_user_without_credentials_is_anonymous(tmp_path: Path) -> None:
-    async with scripted_server(respond_ok) as (server, address), open_api(access_to(address, tmp_path, {})) as api:
+    async with (
+        scripted_server(respond_ok) as (server, address),
+        module.open_api(access_to(address, tmp_path, {})) as api,
+    ):
         assert (await api.call("GET", PODS)).status == 200
     assert "authorization" not in server.requests[0].headers
 
@@ -182,7 +177,7 @@ async def test_user_without_credentials_is_anonymous(tmp_path: Path) -> None:
 async def test_calls_beyond_the_burst_wait(tmp_path: Path) -> None:
     async with (
         scripted_server(respond_ok) as (_, address),
-        open_api(access_to(address, tmp_path), per_second=20, burst=2) as api,
+        module.open_api(access_to(address, tmp_path), per_second=20, burst=2) as api,
     ):
         begun = trio.current_time()
         for _ in range(12):
@@ -222,17 +217,17 @@ async def test_silent_server_fails_only_one_call(tmp_path: Path, monkeypatch: py
         if exchange.connection in silent:
             await trio.sleep_forever()
         await served.until(
-            lambda: len(served.requests) >= MAX_CONCURRENT_CALLS
+            lambda: len(served.requests) >= module.MAX_CONCURRENT_CALLS
         )  # so each call has a connection of its own
         await exchange.respond(200, {})
 
     async with client_of(script, tmp_path) as (served, api):
         async with trio.open_nursery() as nursery:
-            for _ in range(MAX_CONCURRENT_CALLS):
+            for _ in range(module.MAX_CONCURRENT_CALLS):
                 nursery.start_soon(api.call, "GET", PODS)
         silent.update(request.connection for request in served.requests)
-        assert len(silent) == MAX_CONCURRENT_CALLS
-        with pytest.raises(NoResponse):
+        assert len(silent) == module.MAX_CONCURRENT_CALLS
+        with pytest.raises(module.NoResponse):
             await api.call("GET", PODS, timeout_seconds=0.2)
         assert (await api.call("GET", PODS)).status == 200
 
@@ -269,7 +264,7 @@ async def test_wakeup_after_deadline_raises_no_response(tmp_path: Path) -> None:
         await exchange.respond(200, {})
 
     async with client_of(script, tmp_path) as (_, api):
-        with pytest.raises(NoResponse):
+        with pytest.raises(module.NoResponse):
             await api.get(PODS, timeout_seconds=-0.001)
 
 
@@ -282,7 +277,7 @@ async def test_get_is_retried(tmp_path: Path) -> None:
 
     async with client_of(script, tmp_path) as (server, api):
         begun = trio.current_time()
-        assert await api.get(PODS) == ApiResponse(404, b"{}")
+        assert await api.get(PODS) == module.ApiResponse(404, b"{}")
         assert trio.current_time() - begun > 1
         assert len(server.requests) == 4
 
@@ -292,7 +287,7 @@ async def test_write_is_never_retried(tmp_path: Path) -> None:
         raise trio.BrokenResourceError
 
     async with client_of(script, tmp_path) as (server, api):
-        with pytest.raises(NoResponse):
+        with pytest.raises(module.NoResponse):
             await api.call("POST", PODS, {"kind": "Pod"})
         assert len(server.requests) == 1
 
@@ -329,7 +324,7 @@ async def test_stream_head_has_a_timeout(tmp_path: Path, monkeypatch: pytest.Mon
     async with client_of(script, tmp_path) as (_, api):
         async with api.stream(f"{PODS}/a/log", idle_seconds=None) as chunks:
             assert await anext(chunks) == b"late"
-        with pytest.raises(NoResponse, match="no complete response within"):
+        with pytest.raises(module.NoResponse, match="no complete response within"):
             async with api.stream(PODS, idle_seconds=None):
                 raise AssertionError("it has not begun")
 
@@ -343,7 +338,7 @@ async def test_idle_stream_times_out(tmp_path: Path) -> None:
     async with client_of(script, tmp_path) as (server, api):
         async with api.stream(PODS, idle_seconds=0.2) as chunks:
             assert await anext(chunks) == b"first"
-            with pytest.raises(NoResponse, match="no data received for"):
+            with pytest.raises(module.NoResponse, match="no data received for"):
                 await anext(chunks)
         await server.until(lambda: server.open == 0)
 
@@ -368,7 +363,7 @@ async def test_rejected_stream_has_reason_and_retry_after(tmp_path: Path) -> Non
         await exchange.respond(429, {"reason": "TooManyRequests", "message": "later"}, "Retry-After: 7")
 
     async with client_of(script, tmp_path) as (_, api):
-        with pytest.raises(ApiError, match="later") as refused:
+        with pytest.raises(module.ApiError, match="later") as refused:
             async with api.stream(PODS, idle_seconds=1):
                 raise AssertionError("it was refused")
         assert (refused.value.status, refused.value.retry_after) == (429, 7)
@@ -391,14 +386,14 @@ class HangingAccess:
 
 async def test_hanging_plugin_runs_once_and_times_out() -> None:
     access = HangingAccess()
-    async with open_api(access) as api:
+    async with module.open_api(access) as api:
         for _ in range(3):
-            with pytest.raises(NoResponse, match=r"no complete response within 0\.1 s"):
+            with pytest.raises(module.NoResponse, match=r"no complete response within 0\.1 s"):
                 await api.call("GET", PODS, timeout_seconds=0.1)
         await until(lambda: access.loads)
         assert access.loads == 1
         access.ends.set()
-        with pytest.raises(NoResponse, match="refused"):
+        with pytest.raises(module.NoResponse, match="refused"):
             await api.call("GET", PODS)
 
 
@@ -423,8 +418,8 @@ async def test_moved_server_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
 
     monkeypatch.setattr("slimjobs.core.orchestrators.kubernetes.client.CONNECT_SECONDS", 0.1)
     monkeypatch.setattr("slimjobs.core.orchestrators.kubernetes.client.connect", connect_unless_silent)
-    async with scripted_server(response) as (_, address), open_api(MovingAccess(address)) as api:
-        with pytest.raises(NoResponse, match=r"no connection within 0\.1 s"):
+    async with scripted_server(response) as (_, address), module.open_api(MovingAccess(address)) as api:
+        with pytest.raises(module.NoResponse, match=r"no connection within 0\.1 s"):
             await api.call("GET", PODS)
         assert (await api.call("GET", PODS)).status == 200
 
@@ -463,7 +458,7 @@ async def test_proxy_error_omits_the_password(tmp_path: Path, monkeypatch: pytes
     monkeypatch.setenv("no_proxy", "")
     monkeypatch.setenv("http_proxy", url)
     async with client_of(respond_ok, tmp_path) as (_, api):
-        with pytest.raises(NoResponse, match="the proxy is not supported") as raised:
+        with pytest.raises(module.NoResponse, match="the proxy is not supported") as raised:
             await api.call("GET", PODS)
     assert "secret" not in str(raised.value)
 
@@ -480,7 +475,7 @@ async def test_requests_are_counted_by_rbac_verb(tmp_path: Path) -> None:
             ("PATCH", f"{PODS}/a/status"),
         ):
             await api.call(method, path)
-        with pytest.raises(ApiError):
+        with pytest.raises(module.ApiError):
             async with api.stream(f"{PODS}?watch=1", idle_seconds=1):
                 pass
         assert api.counts == {
@@ -501,9 +496,9 @@ async def test_durations_are_recorded_by_verb_and_status(tmp_path: Path) -> None
     async with client_of(script, tmp_path) as (_, api):
         await api.call("GET", PODS)
         await api.call("GET", PODS)
-        with pytest.raises(NoResponse):
+        with pytest.raises(module.NoResponse):
             await api.call("DELETE", f"{PODS}/silent", timeout_seconds=0.3)
-        with pytest.raises(ApiError):
+        with pytest.raises(module.ApiError):
             async with api.stream(f"{PODS}?watch=1", idle_seconds=1):
                 pass
         counted = {call: sum(durations.counts) for call, durations in api.durations.items()}

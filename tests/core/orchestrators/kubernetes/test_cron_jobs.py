@@ -10,14 +10,7 @@ import msgspec
 import pytest
 
 from slimjobs.core.orchestrators.kubernetes.cron_jobs import found_definition
-from slimjobs.eventlog.events.definitions import (
-    Definition,
-    EnvironmentVariable,
-    Overrides,
-    Resources,
-    RestartPolicy,
-    Visibility,
-)
+from slimjobs.eventlog.events import definitions
 from tests.core.orchestrators.kubernetes.support.cron_jobs import FIBONACCI, read
 
 
@@ -40,7 +33,7 @@ CONTAINER: Final = f"{JOB}|template|spec|containers|0"
 NOTE: Final = "metadata|annotations"
 
 
-def definition(written: Mapping[str, Any]) -> Definition:
+def definition(written: Mapping[str, Any]) -> definitions.Definition:
     found = found_definition(read(written))
     assert found.problems == ()
     assert found.definition is not None
@@ -49,15 +42,15 @@ def definition(written: Mapping[str, Any]) -> Definition:
 
 def test_documented_cron_job_is_read() -> None:
     found = definition(FIBONACCI)
-    assert msgspec.structs.replace(found, pod_template=None) == Definition(
+    assert msgspec.structs.replace(found, pod_template=None) == definitions.Definition(
         image="axaguildev/fibonacci-batch:latest",
-        resources=Resources({"cpu": "400m", "memory": "400Mi"}, {"cpu": "400m", "memory": "400Mi"}),
+        resources=definitions.Resources({"cpu": "400m", "memory": "400Mi"}, {"cpu": "400m", "memory": "400Mi"}),
         depends_on=("fibonacci1", "fibonacci2"),
         backoff_limit=1,
-        visibility=Visibility.PUBLIC,
+        visibility=definitions.Visibility.PUBLIC,
         number_parallel_job=1,
         ttl_seconds_after_finished=60,
-        restart_policy=RestartPolicy.NEVER,
+        restart_policy=definitions.RestartPolicy.NEVER,
     )
     assert found.pod_template is not None
     assert msgspec.json.decode(found.pod_template) == FIBONACCI["spec"]["jobTemplate"]["spec"]["template"]
@@ -67,17 +60,17 @@ def test_documented_cron_job_is_read() -> None:
     ("path", "value", "field", "expected"),
     [
         (f"{NOTE}|SlimFaas/JobImagesWhitelist", "a:*, b:1,", "images_whitelist", ("a:*", "b:1")),
-        (f"{NOTE}|SlimFaas/DefaultVisibility", None, "visibility", Visibility.PRIVATE),
+        (f"{NOTE}|SlimFaas/DefaultVisibility", None, "visibility", definitions.Visibility.PRIVATE),
         (f"{NOTE}|SlimFaas/NumberParallelJob", "7", "number_parallel_job", 7),
         (f"{NOTE}|SlimFaas/DependsOn", None, "depends_on", ()),
         (f"{CONTAINER}|command", ["sh", "-c"], "command", ("sh", "-c")),
         (f"{CONTAINER}|args", ["42"], "args", ("42",)),
-        (f"{CONTAINER}|resources", {"limits": {"cpu": 1}}, "resources", Resources({}, {"cpu": "1"})),
+        (f"{CONTAINER}|resources", {"limits": {"cpu": 1}}, "resources", definitions.Resources({}, {"cpu": "1"})),
         (f"{JOB}|backoffLimit", None, "backoff_limit", 1),
         (f"{JOB}|backoffLimit", 0, "backoff_limit", 0),
         (f"{JOB}|ttlSecondsAfterFinished", None, "ttl_seconds_after_finished", 60),
         (f"{JOB}|activeDeadlineSeconds", 30, "active_deadline_seconds", 30),
-        (f"{JOB}|template|spec|restartPolicy", "OnFailure", "restart_policy", RestartPolicy.ON_FAILURE),
+        (f"{JOB}|template|spec|restartPolicy", "OnFailure", "restart_policy", definitions.RestartPolicy.ON_FAILURE),
     ],
 )
 def test_fields_map_to_the_definition(path: str, value: object, field: str, expected: object) -> None:
@@ -95,9 +88,9 @@ def test_all_variable_kinds_are_read() -> None:
     ]
     found = definition(changed(f"{CONTAINER}|env", variables)).environments
     assert found[:3] == (
-        EnvironmentVariable("PLAIN", "1"),
-        EnvironmentVariable("EMPTY", ""),
-        EnvironmentVariable("SECRET", value_from=b'{"secretKeyRef":{"key":"k","name":"s"}}'),
+        definitions.EnvironmentVariable("PLAIN", "1"),
+        definitions.EnvironmentVariable("EMPTY", ""),
+        definitions.EnvironmentVariable("SECRET", value_from=b'{"secretKeyRef":{"key":"k","name":"s"}}'),
     )
     assert [variable.name for variable in found] == [variable["name"] for variable in variables]
 
@@ -116,7 +109,11 @@ def test_schedules_come_only_from_the_annotation() -> None:
     assert found_definition(read(FIBONACCI)).schedules == ()
     text = '[{"Schedule": "0 3 * * *", "Args": ["42"]}, {"Schedule": "@hourly", "TimeZone": "Europe/Paris"},]'
     first, second = found_definition(read(changed(f"{NOTE}|SlimFaas/Schedules", text))).schedules
-    assert (first.expression.text, first.overrides, first.time_zone) == ("0 3 * * *", Overrides(args=("42",)), None)
+    assert (first.expression.text, first.overrides, first.time_zone) == (
+        "0 3 * * *",
+        definitions.Overrides(args=("42",)),
+        None,
+    )
     assert (second.expression.text, second.time_zone) == ("@hourly", "Europe/Paris")
 
 

@@ -11,33 +11,11 @@ import pytest
 import trio
 from trio.testing import assert_no_checkpoints
 
+from slimjobs.core import ports
 from slimjobs.core.orchestrators.kubernetes import observer
 from slimjobs.core.orchestrators.kubernetes.jobs import KubernetesJobs
 from slimjobs.core.orchestrators.kubernetes.observer import GATHER_FROM_RUNS, gather_seconds
 from slimjobs.core.orchestrators.kubernetes.outputs import MAX_CONCURRENT_STREAMS
-from slimjobs.core.ports import (
-    Accepted,
-    Changed,
-    Create,
-    Created,
-    Delete,
-    Effect,
-    Expire,
-    GiveUp,
-    Job,
-    Listed,
-    Missing,
-    Observation,
-    ObservedJob,
-    OutputMissing,
-    OutputUnavailable,
-    Phase,
-    Rejected,
-    Release,
-    Unavailable,
-    Unobserved,
-    Vanished,
-)
 from slimjobs.eventlog.events.definitions import Definition
 from tests.core.orchestrators.kubernetes.support.clients import jobs_of
 from tests.core.orchestrators.kubernetes.support.objects import (
@@ -55,9 +33,9 @@ from tests.core.orchestrators.kubernetes.support.objects import (
 from tests.support.api_server import JOBS, PODS, SECONDS, ApiServer, CannedResponse, listing, refused
 
 MERGE = "application/merge-patch+json"
-REQUESTED_JOB = Job(NAME, CLUSTER, RUN, "fibonacci", "", Definition(image="a"))
-RELEASE, EXPIRE = Release(RUN, NAME, UID), Expire(RUN, NAME, UID, 60)
-DELETE, GIVE_UP = Delete(RUN, NAME, UID), GiveUp(RUN, NAME, UID)
+REQUESTED_JOB = ports.Job(NAME, CLUSTER, RUN, "fibonacci", "", Definition(image="a"))
+RELEASE, EXPIRE = ports.Release(RUN, NAME, UID), ports.Expire(RUN, NAME, UID, 60)
+DELETE, GIVE_UP = ports.Delete(RUN, NAME, UID), ports.GiveUp(RUN, NAME, UID)
 
 
 @pytest.fixture
@@ -94,16 +72,16 @@ def patch(metadata: Mapping[str, object], **spec: object) -> tuple[str, str, Any
     [
         (RELEASE, patch({"annotations": {"SlimFaas/Released": "true"}, "managedFields": [{}]}, suspend=False)),
         (EXPIRE, patch({}, ttlSecondsAfterFinished=60)),
-        (Expire(RUN, NAME, UID, 1 << 40), patch({}, ttlSecondsAfterFinished=(1 << 31) - 1)),
+        (ports.Expire(RUN, NAME, UID, 1 << 40), patch({}, ttlSecondsAfterFinished=(1 << 31) - 1)),
         (GIVE_UP, patch({}, activeDeadlineSeconds=1)),
     ],
 )
 async def test_effect_is_one_request_with_the_uid(
-    api: ApiServer, jobs: KubernetesJobs, effect: Effect, request_: tuple[str, str, Any]
+    api: ApiServer, jobs: KubernetesJobs, effect: ports.Effect, request_: tuple[str, str, Any]
 ) -> None:
     method, content_type, body = request_
     api.responses[method, f"{JOBS}/{NAME}"] = CannedResponse(200, job_json())
-    assert await jobs.carry_out(effect) == Accepted()
+    assert await jobs.carry_out(effect) == ports.Accepted()
     (request,) = api.requests
     assert (request.method, request.path, request.content_type, request.body) == (
         method,
@@ -115,36 +93,36 @@ async def test_effect_is_one_request_with_the_uid(
 
 async def test_create_is_one_request(api: ApiServer, jobs: KubernetesJobs) -> None:
     api.responses["POST", JOBS] = CannedResponse(201, job_json(suspend=True))
-    created = await jobs.carry_out(Create(REQUESTED_JOB))
-    assert created == Created(ObservedJob(NAME, UID, CLUSTER, RUN, Phase.SUSPENDED))
+    created = await jobs.carry_out(ports.Create(REQUESTED_JOB))
+    assert created == ports.Created(ports.ObservedJob(NAME, UID, CLUSTER, RUN, ports.Phase.SUSPENDED))
     (request,) = api.requests
     assert (request.method, request.path, request.body["metadata"]["name"]) == ("POST", JOBS, NAME)
 
 
 async def test_invalid_pod_template_is_not_sent(api: ApiServer, jobs: KubernetesJobs) -> None:
     request = msgspec.structs.replace(REQUESTED_JOB, definition=Definition(pod_template=b"[]"))
-    assert isinstance(await jobs.carry_out(Create(request)), Rejected)
+    assert isinstance(await jobs.carry_out(ports.Create(request)), ports.Rejected)
     assert api.requests == []
 
 
 @pytest.mark.parametrize(
     ("effect", "outcome"),
     [
-        (RELEASE, Unavailable(f"{NAME} is gone, but its pods still run")),
-        (GIVE_UP, Unavailable(f"{NAME} is gone, but its pods still run")),
-        (DELETE, Accepted()),
+        (RELEASE, ports.Unavailable(f"{NAME} is gone, but its pods still run")),
+        (GIVE_UP, ports.Unavailable(f"{NAME} is gone, but its pods still run")),
+        (DELETE, ports.Accepted()),
         # Its run has ended, so nobody waits for its pods.
-        (EXPIRE, Missing()),
+        (EXPIRE, ports.Missing()),
     ],
 )
 async def test_job_is_missing_only_without_running_pods(
-    api: ApiServer, jobs: KubernetesJobs, effect: Effect, outcome: object
+    api: ApiServer, jobs: KubernetesJobs, effect: ports.Effect, outcome: object
 ) -> None:
     remove_job(api)
     api.responses["GET", PODS] = listing(pod_json("Running", container(running())))
     assert await jobs.carry_out(effect) == outcome
     api.responses["GET", PODS] = listing(pod_json("Failed", container(ended(1))))
-    assert await jobs.carry_out(effect) == Missing()
+    assert await jobs.carry_out(effect) == ports.Missing()
     request = [request.query for request in api.requests if request.path == PODS]
     assert all(query == {"labelSelector": f"batch.kubernetes.io/controller-uid={UID}"} for query in request)
 
@@ -155,63 +133,63 @@ async def test_orphaned_pods_block_the_delete(api: ApiServer, jobs: KubernetesJo
     pod["metadata"] = {**pod["metadata"], "ownerReferences": []}
     api.responses["GET", PODS] = listing(pod)
     message = f"{NAME} was deleted without its pods; delete them by hand: pod-1"
-    assert await jobs.carry_out(DELETE) == Unavailable(message)
+    assert await jobs.carry_out(DELETE) == ports.Unavailable(message)
     pod["metadata"]["deletionTimestamp"] = at(60)
     api.responses["GET", PODS] = listing(pod)
-    assert await jobs.carry_out(DELETE) == Accepted()
+    assert await jobs.carry_out(DELETE) == ports.Accepted()
 
 
 async def test_failed_pod_list_is_unavailable(api: ApiServer, jobs: KubernetesJobs) -> None:
     api.responses["PATCH", f"{JOBS}/{NAME}"] = refused(404, "NotFound", "not found", NAME)
     api.responses["GET", PODS] = refused(403, "Forbidden", "pods is forbidden")
-    assert await jobs.carry_out(RELEASE) == Unavailable("pods is forbidden")
+    assert await jobs.carry_out(RELEASE) == ports.Unavailable("pods is forbidden")
 
 
 # Observations ---------------------------------------------------------------------------------------------------------
 
 
-def phases(observation: Observation) -> list[tuple[str, Phase]]:
+def phases(observation: ports.Observation) -> list[tuple[str, ports.Phase]]:
     match observation:
-        case Listed(jobs):
+        case ports.Listed(jobs):
             return [(job.uid, job.phase) for job in jobs]
-        case Changed(job) | Vanished(job):
+        case ports.Changed(job) | ports.Vanished(job):
             return [(job.uid, job.phase)]
     raise AssertionError(observation)
 
 
 async def test_list_starts_after_unobserved(api: ApiServer, jobs: KubernetesJobs) -> None:
     seen = jobs.observe()
-    assert await anext(seen) == Unobserved("")
+    assert await anext(seen) == ports.Unobserved("")
     assert api.requests == []
     api.responses["GET", JOBS] = listing(job_json(active=1))
     api.responses["GET", PODS] = listing(pod_json("Running", container(running())))
-    assert phases(await anext(seen)) == [(UID, Phase.RUNNING)]
+    assert phases(await anext(seen)) == [(UID, ports.Phase.RUNNING)]
     first = [request.query for request in api.requests if "watch" not in request.query]
     assert sorted(query.get("labelSelector", "") for query in first) == ["", "slimfaas-cluster"]
 
 
 async def test_job_and_pod_changes_are_combined(api: ApiServer, jobs: KubernetesJobs) -> None:
     seen = jobs.observe()
-    assert await anext(seen) == Unobserved("")
-    assert await anext(seen) == Listed(())
+    assert await anext(seen) == ports.Unobserved("")
+    assert await anext(seen) == ports.Listed(())
     await api.send_events(JOBS, "ADDED", job_json(suspend=True))
-    assert phases(await anext(seen)) == [(UID, Phase.SUSPENDED)]
+    assert phases(await anext(seen)) == [(UID, ports.Phase.SUSPENDED)]
     await api.send_events(JOBS, "MODIFIED", job_json())
-    assert phases(await anext(seen)) == [(UID, Phase.PENDING)]
+    assert phases(await anext(seen)) == [(UID, ports.Phase.PENDING)]
     await api.send_events(PODS, "ADDED", pod_json("Succeeded", container(ended())))
-    assert phases(await anext(seen)) == [(UID, Phase.SUCCEEDED)]
+    assert phases(await anext(seen)) == [(UID, ports.Phase.SUCCEEDED)]
     await api.send_events(JOBS, "DELETED", job_json())
-    assert isinstance(await anext(seen), Vanished)
+    assert isinstance(await anext(seen), ports.Vanished)
 
 
 async def test_simultaneous_changes_are_batched(api: ApiServer, jobs: KubernetesJobs) -> None:
     seen = jobs.observe()
-    assert await anext(seen) == Unobserved("")
-    assert await anext(seen) == Listed(())
+    assert await anext(seen) == ports.Unobserved("")
+    assert await anext(seen) == ports.Listed(())
     await api.send_events(JOBS, "ADDED", *(job_json(uid=uid) for uid in "abc"))
-    assert phases(await anext(seen)) == [("a", Phase.PENDING)]
+    assert phases(await anext(seen)) == [("a", ports.Phase.PENDING)]
     with assert_no_checkpoints():
-        assert [phases(await anext(seen)) for _ in "bc"] == [[("b", Phase.PENDING)], [("c", Phase.PENDING)]]
+        assert [phases(await anext(seen)) for _ in "bc"] == [[("b", ports.Phase.PENDING)], [("c", ports.Phase.PENDING)]]
 
 
 async def test_gather_time_grows_with_live_runs(
@@ -226,10 +204,10 @@ async def test_gather_time_grows_with_live_runs(
     monkeypatch.setattr(observer, "gather_seconds", never)
     api.responses["GET", JOBS] = listing(*(job_json(uid=f"uid-{number}") for number in range(50)))
     seen = jobs.observe()
-    assert await anext(seen) == Unobserved("")
+    assert await anext(seen) == ports.Unobserved("")
     assert len(phases(await anext(seen))) == 50
     await api.send_events(JOBS, "ADDED", job_json(uid="a"))
-    assert phases(await anext(seen)) == [("a", Phase.PENDING)]
+    assert phases(await anext(seen)) == [("a", ports.Phase.PENDING)]
     assert request == [51]
 
 
@@ -243,36 +221,36 @@ def test_only_many_runs_delay_changes(live: int, seconds: float) -> None:
 @pytest.mark.parametrize("lost", [JOBS, PODS])
 async def test_lost_watch_restarts_both(api: ApiServer, jobs: KubernetesJobs, lost: str) -> None:
     seen = jobs.observe()
-    assert await anext(seen) == Unobserved("")
-    assert await anext(seen) == Listed(())
+    assert await anext(seen) == ports.Unobserved("")
+    assert await anext(seen) == ports.Listed(())
     api.responses["GET", JOBS] = listing(job_json())
     await api.forget(lost, "too old resource version")
-    assert await anext(seen) == Unobserved("too old resource version")
+    assert await anext(seen) == ports.Unobserved("too old resource version")
     assert (api.lists(JOBS), api.lists(PODS)) == (1, 1)
-    assert phases(await anext(seen)) == [(UID, Phase.PENDING)]
+    assert phases(await anext(seen)) == [(UID, ports.Phase.PENDING)]
     assert (api.lists(JOBS), api.lists(PODS)) == (2, 2)
 
 
 async def test_rejected_list_is_retried_and_reported(api: ApiServer, jobs: KubernetesJobs) -> None:
     api.responses["GET", PODS] = refused(403, "Forbidden", "pods is forbidden: no access")
     seen = jobs.observe()
-    assert await anext(seen) == Unobserved("")
+    assert await anext(seen) == ports.Unobserved("")
     for lists in (1, 1, 2, 2):  # reported at once, and again after the pause, right before the next list
-        assert await anext(seen) == Unobserved("pods is forbidden: no access")
+        assert await anext(seen) == ports.Unobserved("pods is forbidden: no access")
         assert api.lists(PODS) == lists
     api.responses["GET", PODS] = listing()
-    assert await anext(seen) == Listed(())
+    assert await anext(seen) == ports.Listed(())
 
 
 async def test_paused_observer_misses_nothing(api: ApiServer, jobs: KubernetesJobs) -> None:
     seen = jobs.observe()
-    assert await anext(seen) == Unobserved("")
-    assert await anext(seen) == Listed(())
+    assert await anext(seen) == ports.Unobserved("")
+    assert await anext(seen) == ports.Listed(())
     with trio.move_on_after(0.01) as scope:
         await anext(seen)
     assert scope.cancelled_caught
     await api.send_events(JOBS, "ADDED", job_json())
-    assert phases(await anext(seen)) == [(UID, Phase.PENDING)]
+    assert phases(await anext(seen)) == [(UID, ports.Phase.PENDING)]
 
 
 # Output ---------------------------------------------------------------------------------------------------------------
@@ -293,21 +271,29 @@ async def test_output_is_the_pod_log(api: ApiServer, jobs: KubernetesJobs) -> No
 @pytest.mark.parametrize(
     ("message", "kind", "reason"),
     [
-        (refused(404, "NotFound", 'pods "pod-1" not found'), OutputMissing, 'pods "pod-1" not found'),
-        (refused(400, "BadRequest", "is waiting to start"), OutputMissing, "is waiting to start"),
-        (refused(403, "Forbidden", "pods/log is forbidden"), OutputUnavailable, "pods/log is forbidden"),
-        (CannedResponse(200, b"unable to retrieve container logs for containerd://5f"), OutputMissing, "no longer has"),
-        (CannedResponse(200, b'failed to try resolving symlinks in path "/0.log": lstat'), OutputMissing, "no longer"),
-        (CannedResponse(502, b"bad gateway"), OutputUnavailable, "the API server responded with status 502"),
+        (refused(404, "NotFound", 'pods "pod-1" not found'), ports.OutputMissing, 'pods "pod-1" not found'),
+        (refused(400, "BadRequest", "is waiting to start"), ports.OutputMissing, "is waiting to start"),
+        (refused(403, "Forbidden", "pods/log is forbidden"), ports.OutputUnavailable, "pods/log is forbidden"),
+        (
+            CannedResponse(200, b"unable to retrieve container logs for containerd://5f"),
+            ports.OutputMissing,
+            "no longer has",
+        ),
+        (
+            CannedResponse(200, b'failed to try resolving symlinks in path "/0.log": lstat'),
+            ports.OutputMissing,
+            "no longer",
+        ),
+        (CannedResponse(502, b"bad gateway"), ports.OutputUnavailable, "the API server responded with status 502"),
     ],
 )
 async def test_unavailable_log_has_a_reason(
-    api: ApiServer, jobs: KubernetesJobs, message: CannedResponse, kind: type[OutputMissing], reason: str
+    api: ApiServer, jobs: KubernetesJobs, message: CannedResponse, kind: type[ports.OutputMissing], reason: str
 ) -> None:
     api.responses["GET", f"{JOBS}/{NAME}"] = CannedResponse(200, job_json(failed=1))
     api.responses["GET", PODS] = listing(pod_json("Failed", container(ended(1))))
     api.responses["GET", f"{PODS}/pod-1/log"] = message
-    with pytest.raises(OutputMissing, match=reason) as raised:
+    with pytest.raises(ports.OutputMissing, match=reason) as raised:
         await output(jobs)
     assert type(raised.value) is kind
 
@@ -335,19 +321,19 @@ async def test_output_readers_do_not_block_effects(api: ApiServer, jobs: Kuberne
         for _ in range(MAX_CONCURRENT_STREAMS):
             nursery.start_soon(output, jobs)
         await trio.testing.wait_all_tasks_blocked()
-        with pytest.raises(OutputUnavailable, match="100 outputs are already being read"):
+        with pytest.raises(ports.OutputUnavailable, match="100 outputs are already being read"):
             await output(jobs)
         nursery.cancel_scope.cancel()
     await trio.testing.wait_all_tasks_blocked()
     api.free.set()
-    with pytest.raises(OutputMissing, match="is gone"):
+    with pytest.raises(ports.OutputMissing, match="is gone"):
         await output(jobs)
 
 
 async def test_output_of_another_uid_is_missing(api: ApiServer, jobs: KubernetesJobs) -> None:
     api.responses["GET", f"{JOBS}/{NAME}"] = CannedResponse(200, job_json(uid="another"))
-    with pytest.raises(OutputMissing, match=f"{NAME} is gone, and so is its output"):
+    with pytest.raises(ports.OutputMissing, match=f"{NAME} is gone, and so is its output"):
         await output(jobs)
     del api.responses["GET", f"{JOBS}/{NAME}"]
-    with pytest.raises(OutputMissing, match=f"{NAME} is gone, and so is its output"):
+    with pytest.raises(ports.OutputMissing, match=f"{NAME} is gone, and so is its output"):
         await output(jobs)

@@ -11,14 +11,7 @@ import pytest
 from slimjobs.core.orchestrators.kubernetes.manifest import TemplateUnusable, manifest
 from slimjobs.core.orchestrators.kubernetes.objects import OWN_CONTAINER, TRUST
 from slimjobs.core.ports import Job
-from slimjobs.eventlog.events.definitions import (
-    Definition,
-    EnvironmentVariable,
-    Overrides,
-    Resources,
-    RestartPolicy,
-    Visibility,
-)
+from slimjobs.eventlog.events import definitions
 from slimjobs.eventlog.events.runs import job_object_name, run_id_text
 from tests.core.orchestrators.kubernetes.support.objects import CLUSTER, NAME, RUN
 
@@ -29,7 +22,7 @@ WHO: Final = [
 LABEL_VALUE: Final = re.compile(r"[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?")
 
 
-def rendered(definition: Definition, job: str = "fibonacci") -> Any:
+def rendered(definition: definitions.Definition, job: str = "fibonacci") -> Any:
     """The JSON that is posted, decoded."""
     name = job_object_name(job, RUN)
     return msgspec.json.decode(msgspec.json.encode(manifest(Job(name, CLUSTER, RUN, job, "a/path", definition))))
@@ -39,27 +32,29 @@ def template(**container: object) -> bytes:
     return msgspec.json.encode({"spec": {"containers": [{"name": "own", **container}]}})
 
 
-def container_of(definition: Definition) -> Any:
+def container_of(definition: definitions.Definition) -> Any:
     return rendered(definition)["spec"]["template"]["spec"]["containers"][0]
 
 
 def test_context_precedes_and_yields_to_own_variables() -> None:
     own = [{"name": "B", "value": "$(A)"}, {"name": "C", "value": "definition"}]
-    definition = Definition(pod_template=template(env=own[:1]), environments=(EnvironmentVariable("C", "definition"),))
+    definition = definitions.Definition(
+        pod_template=template(env=own[:1]), environments=(definitions.EnvironmentVariable("C", "definition"),)
+    )
     job = Job(NAME, CLUSTER, RUN, "fibonacci", "a/path", definition, context=(("A", "$a"), ("B", "b"), ("C", "c")))
     [container] = manifest(job)["spec"]["template"]["spec"]["containers"]
     assert container["env"] == [*WHO, {"name": "A", "value": "$$a"}, *own]
 
 
 def test_job_is_suspended_and_not_collected() -> None:
-    definition = Definition(
+    definition = definitions.Definition(
         image="fibonacci:1",
         args=("30",),
         command=("python3", "-u"),
-        resources=Resources({"cpu": "100m"}, {"cpu": "1", "memory": "400Mi"}),
-        environments=(EnvironmentVariable("A", "1"),),
+        resources=definitions.Resources({"cpu": "100m"}, {"cpu": "1", "memory": "400Mi"}),
+        environments=(definitions.EnvironmentVariable("A", "1"),),
         backoff_limit=3,
-        restart_policy=RestartPolicy.ON_FAILURE,
+        restart_policy=definitions.RestartPolicy.ON_FAILURE,
         active_deadline_seconds=600,
     )
     labels = {
@@ -108,14 +103,14 @@ def test_job_is_suspended_and_not_collected() -> None:
 
 
 def test_unset_fields_are_left_to_the_image() -> None:
-    container = container_of(Definition(image="fibonacci:1"))
+    container = container_of(definitions.Definition(image="fibonacci:1"))
     assert container.keys() == {"name", "image", "env", "securityContext"}
-    assert "activeDeadlineSeconds" not in rendered(Definition(image="fibonacci:1"))["spec"]
+    assert "activeDeadlineSeconds" not in rendered(definitions.Definition(image="fibonacci:1"))["spec"]
 
 
 @pytest.mark.parametrize("name", ["abc", "a-b", "0a0", "x" * 30])
 def test_labels_are_valid_for_any_job_name(name: str) -> None:
-    labels = rendered(Definition(), name)["metadata"]["labels"]
+    labels = rendered(definitions.Definition(), name)["metadata"]["labels"]
     assert all(LABEL_VALUE.fullmatch(value) for value in labels.values()), labels
 
 
@@ -129,8 +124,8 @@ def test_labels_are_valid_for_any_job_name(name: str) -> None:
     ],
 )
 def test_references_are_passed_through(reference: object) -> None:
-    variable = EnvironmentVariable("A", value_from=msgspec.json.encode(reference))
-    container = container_of(Definition(environments=(variable, EnvironmentVariable("EMPTY"))))
+    variable = definitions.EnvironmentVariable("A", value_from=msgspec.json.encode(reference))
+    container = container_of(definitions.Definition(environments=(variable, definitions.EnvironmentVariable("EMPTY"))))
     assert container["env"] == [*WHO, {"name": "A", "valueFrom": reference}, {"name": "EMPTY", "value": ""}]
 
 
@@ -162,8 +157,8 @@ def test_definition_is_merged_into_the_template() -> None:
             },
         }
     )
-    definition = Definition(
-        image="fibonacci:2", args=("new",), resources=Resources({}, {"cpu": "2"}), pod_template=pod_template
+    definition = definitions.Definition(
+        image="fibonacci:2", args=("new",), resources=definitions.Resources({}, {"cpu": "2"}), pod_template=pod_template
     )
     made_template = rendered(definition)["spec"]["template"]
     assert made_template["metadata"]["annotations"] == {"note": "kept", OWN_CONTAINER: "own"}
@@ -200,11 +195,11 @@ def test_variables_keep_order_and_run_identity() -> None:
         {"name": "B", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
     ]
     variables = (
-        EnvironmentVariable("C", "new"),
-        EnvironmentVariable("A", "definition"),
-        EnvironmentVariable("SLIMFAAS_JOB_PATH", "forged"),
+        definitions.EnvironmentVariable("C", "new"),
+        definitions.EnvironmentVariable("A", "definition"),
+        definitions.EnvironmentVariable("SLIMFAAS_JOB_PATH", "forged"),
     )
-    container = container_of(Definition(environments=variables, pod_template=template(env=own)))
+    container = container_of(definitions.Definition(environments=variables, pod_template=template(env=own)))
     assert container["env"] == [
         *WHO,
         {"name": "A", "value": "definition"},
@@ -231,17 +226,17 @@ def test_variables_keep_order_and_run_identity() -> None:
     ],
 )
 def test_privilege_escalation_is_off_by_default(given: object, kept: object) -> None:
-    assert container_of(Definition(pod_template=template(securityContext=given)))["securityContext"] == kept
+    assert container_of(definitions.Definition(pod_template=template(securityContext=given)))["securityContext"] == kept
 
 
 def test_overrides_are_not_expanded() -> None:
     given = "a$$b $(PASSWORD)"
-    own, theirs = EnvironmentVariable("OWN", given), EnvironmentVariable("THEIRS", given)
-    definition = Definition(args=(given,), environments=(own, theirs))
+    own, theirs = definitions.EnvironmentVariable("OWN", given), definitions.EnvironmentVariable("THEIRS", given)
+    definition = definitions.Definition(args=(given,), environments=(own, theirs))
     job = Job("name", CLUSTER, RUN, "fibonacci", given, definition)
     for chosen, args, other in (
-        (Overrides(), given, given),
-        (Overrides(args=(given,), environments=(theirs,)), "a$$$$b $$(PASSWORD)", "a$$$$b $$(PASSWORD)"),
+        (definitions.Overrides(), given, given),
+        (definitions.Overrides(args=(given,), environments=(theirs,)), "a$$$$b $$(PASSWORD)", "a$$$$b $$(PASSWORD)"),
     ):
         made = msgspec.json.decode(msgspec.json.encode(manifest(msgspec.structs.replace(job, chosen=chosen))))
         container = made["spec"]["template"]["spec"]["containers"][0]
@@ -250,21 +245,21 @@ def test_overrides_are_not_expanded() -> None:
 
 
 def test_public_job_pod_is_untrusted_by_default() -> None:
-    def trust(definition: Definition) -> str | None:
+    def trust(definition: definitions.Definition) -> str | None:
         given: str | None = rendered(definition)["spec"]["template"]["metadata"]["annotations"].get(TRUST)
         return given
 
     trusting = msgspec.json.encode({"metadata": {"annotations": {TRUST: "Trusted"}}})
-    assert trust(Definition()) is None
-    assert trust(Definition(visibility=Visibility.PUBLIC)) == "Untrusted"
-    assert trust(Definition(visibility=Visibility.PUBLIC, pod_template=trusting)) == "Trusted"
+    assert trust(definitions.Definition()) is None
+    assert trust(definitions.Definition(visibility=definitions.Visibility.PUBLIC)) == "Untrusted"
+    assert trust(definitions.Definition(visibility=definitions.Visibility.PUBLIC, pod_template=trusting)) == "Trusted"
 
 
 @pytest.mark.parametrize(
     "empty", ["{}", '{"spec": null}', '{"spec": {"containers": []}}', '{"spec": {"containers": [{}]}}']
 )
 def test_template_needs_no_container(empty: str) -> None:
-    assert container_of(Definition(image="a", pod_template=empty.encode()))["name"] == "fibonacci"
+    assert container_of(definitions.Definition(image="a", pod_template=empty.encode()))["name"] == "fibonacci"
 
 
 @pytest.mark.parametrize(
@@ -282,4 +277,4 @@ def test_template_needs_no_container(empty: str) -> None:
 )
 def test_malformed_template_error_names_its_path(written: str, where: str) -> None:
     with pytest.raises(TemplateUnusable, match=rf"^{re.escape(where)}: Expected"):
-        rendered(Definition(image="a", pod_template=written.encode()))
+        rendered(definitions.Definition(image="a", pod_template=written.encode()))

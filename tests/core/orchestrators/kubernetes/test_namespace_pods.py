@@ -12,13 +12,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from slimjobs.core.orchestrators.kubernetes.namespace_pods import (
-    MAX_STALE_SECONDS,
-    NamespacePod,
-    NamespacePods,
-    Pod,
-    namespace_pod,
-)
+from slimjobs.core.orchestrators.kubernetes import namespace_pods
 
 ADDRESS: Final = "10.1.1.1"
 UNTRUSTED: Final = {"SlimFaas/DefaultTrust": "Untrusted"}
@@ -31,7 +25,7 @@ def pod(
     annotations: dict[str, str] | None = None,
     is_ending: bool = False,
     host_network: bool | None = None,
-) -> NamespacePod:
+) -> namespace_pods.NamespacePod:
     """What is read of a pod, from the JSON of the API server."""
     metadata: dict[str, Any] = {"name": name, "uid": "u", "labels": {"app": "x"}}
     if annotations is not None:
@@ -42,11 +36,11 @@ def pod(
     status = {"phase": phase, "podIP": ips[0]["ip"], "podIPs": ips, "hostIP": "10.0.0.1"}
     spec = {} if host_network is None else {"hostNetwork": host_network}
     written = json.dumps({"metadata": metadata, "spec": spec, "status": status})
-    return namespace_pod(msgspec.json.decode(written, type=Pod))
+    return namespace_pods.namespace_pod(msgspec.json.decode(written, type=namespace_pods.Pod))
 
 
-def known(*pods: NamespacePod) -> NamespacePods:
-    neighbours = NamespacePods()
+def known(*pods: namespace_pods.NamespacePod) -> namespace_pods.NamespacePods:
+    neighbours = namespace_pods.NamespacePods()
     neighbours.replace_all(pods)
     neighbours.confirm(0)
     return neighbours
@@ -78,7 +72,7 @@ def known(*pods: NamespacePod) -> NamespacePods:
     ],
     ids=str,
 )
-def test_running_pod_is_trusted_by_exact_address(seen: NamespacePod, is_trusted: bool) -> None:
+def test_running_pod_is_trusted_by_exact_address(seen: namespace_pods.NamespacePod, is_trusted: bool) -> None:
     assert known(seen).trusts(ADDRESS, 1) is is_trusted
 
 
@@ -93,14 +87,14 @@ def test_all_pod_addresses_are_canonical() -> None:
 
 def test_trust_expires_after_30_seconds() -> None:
     neighbours = known(pod())
-    assert neighbours.trusts(ADDRESS, MAX_STALE_SECONDS - 0.1)
-    assert not neighbours.trusts(ADDRESS, MAX_STALE_SECONDS)
-    neighbours.confirm(MAX_STALE_SECONDS)
-    assert neighbours.trusts(ADDRESS, MAX_STALE_SECONDS)
+    assert neighbours.trusts(ADDRESS, namespace_pods.MAX_STALE_SECONDS - 0.1)
+    assert not neighbours.trusts(ADDRESS, namespace_pods.MAX_STALE_SECONDS)
+    neighbours.confirm(namespace_pods.MAX_STALE_SECONDS)
+    assert neighbours.trusts(ADDRESS, namespace_pods.MAX_STALE_SECONDS)
 
 
 @pytest.mark.parametrize("other", [pod("b"), pod("b", annotations=UNTRUSTED), pod("b", is_ending=True)], ids=str)
-def test_shared_address_is_untrusted(other: NamespacePod) -> None:
+def test_shared_address_is_untrusted(other: namespace_pods.NamespacePod) -> None:
     for first, second in ((pod(), other), (other, pod())):
         neighbours = known(first)
         neighbours.put(second)
@@ -144,7 +138,7 @@ class World:
         self.pods: dict[str, ActualPod] = {}
         self.under_way: list[tuple[str, ActualPod | None]] = []
         self.confirmed_at = 0.0
-        self.neighbours = NamespacePods()
+        self.neighbours = namespace_pods.NamespacePods()
         self.ends: list[tuple[float, frozenset[str]]] = []
         """Earlier sets of trusted addresses, each with the time at which it ended."""
 
@@ -171,7 +165,7 @@ class World:
 
     def deliver(self) -> None:
         """Deliver all pending changes, one by one. A watch that was silent for too long is replaced by a new list."""
-        if self.now - self.confirmed_at >= MAX_STALE_SECONDS:
+        if self.now - self.confirmed_at >= namespace_pods.MAX_STALE_SECONDS:
             self.relist()
             return
         for name, to in self.under_way:
@@ -198,13 +192,13 @@ class World:
     def check(self) -> None:
         """A trusted address must have belonged to a trusted pod less than `MAX_STALE_SECONDS` ago."""
         lately = self.trusted_addresses().union(
-            *(known for end, known in self.ends if end > self.now - MAX_STALE_SECONDS)
+            *(known for end, known in self.ends if end > self.now - namespace_pods.MAX_STALE_SECONDS)
         )
         assert {each for each in ADDRESSES if self.neighbours.trusts(each, self.now)} <= lately
 
 
 @cache
-def as_reported(name: str, there: ActualPod) -> NamespacePod:
+def as_reported(name: str, there: ActualPod) -> namespace_pods.NamespacePod:
     return pod(name, there.address, annotations=None if there.is_trusted else UNTRUSTED, is_ending=there.is_ending)
 
 

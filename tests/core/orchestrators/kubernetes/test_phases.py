@@ -8,16 +8,9 @@ from typing import Any
 import msgspec
 import pytest
 
+from slimjobs.core.orchestrators.kubernetes import phases
 from slimjobs.core.orchestrators.kubernetes.attempts import PodCounts
 from slimjobs.core.orchestrators.kubernetes.objects import MAX_TTL_SECONDS, JobObject, PodObject
-from slimjobs.core.orchestrators.kubernetes.phases import (
-    JobSummary,
-    PodSummary,
-    observed,
-    removed,
-    summarize_job,
-    summarize_pod,
-)
 from slimjobs.core.ports import ObservedAttempt, ObservedJob, Phase
 from tests.core.orchestrators.kubernetes.support.objects import (
     CLUSTER,
@@ -214,9 +207,9 @@ EVICTED = ObservedAttempt(1, ms(1), ms(1), None, "Evicted")
     ],
 )
 def test_phase_combines_job_and_pods(
-    seen: JobSummary, pods: tuple[PodSummary, ...], phase: Phase, reason: str, detail: str
+    seen: phases.JobSummary, pods: tuple[phases.PodSummary, ...], phase: Phase, reason: str, detail: str
 ) -> None:
-    found = observed(seen, pods, 0)
+    found = phases.observed(seen, pods, 0)
     assert (found.phase, found.reason, found.detail) == (phase, reason, detail)
 
 
@@ -224,13 +217,13 @@ def test_initializing_pod_names_its_init_container() -> None:
     written: dict[str, Any] = copy.deepcopy(dict(pod_json("Pending", container(waiting("PodInitializing")))))
     written["spec"]["initContainers"] = [{"name": "proxy", "restartPolicy": "Always"}, {"name": "wait-for-db"}]
     written["status"]["initContainerStatuses"] = [container(running(), name=each) for each in ("proxy", "wait-for-db")]
-    seen = summarize_pod(msgspec.convert(written, PodObject))
+    seen = phases.summarize_pod(msgspec.convert(written, PodObject))
     assert seen is not None
-    assert observed(job(active=1), (seen,), 0).detail == "its init container 'wait-for-db' has not ended yet"
+    assert phases.observed(job(active=1), (seen,), 0).detail == "its init container 'wait-for-db' has not ended yet"
 
 
 def test_object_has_owner_and_ending() -> None:
-    assert observed(job(suspend=True, ending=True), (), 0) == ObservedJob(
+    assert phases.observed(job(suspend=True, ending=True), (), 0) == ObservedJob(
         name=NAME, uid=UID, cluster=CLUSTER, run=RUN, phase=Phase.SUSPENDED, ending=True
     )
 
@@ -240,12 +233,12 @@ def test_object_has_ttl_once_set(written: int | None, shown: int | None) -> None
     json: dict[str, Any] = copy.deepcopy(dict(job_json()))
     if written is not None:
         json["spec"]["ttlSecondsAfterFinished"] = written
-    seen = summarize_job(msgspec.convert(json, JobObject))
-    assert observed(seen, (), 0).ttl_seconds == shown
+    seen = phases.summarize_job(msgspec.convert(json, JobObject))
+    assert phases.observed(seen, (), 0).ttl_seconds == shown
 
 
 def test_deleted_job_is_known_by_its_pods() -> None:
-    found = observed(None, (pod("Running", container(running())),), 0)
+    found = phases.observed(None, (pod("Running", container(running())),), 0)
     assert found == ObservedJob(
         NAME, UID, CLUSTER, RUN, Phase.RUNNING, ending=True, attempts=(ObservedAttempt(1, ms(2)),)
     )
@@ -255,13 +248,13 @@ def test_deleted_job_is_known_by_its_pods() -> None:
 def test_object_without_run_labels_is_ignored(labels: dict[str, str]) -> None:
     written = dict(job_json())
     written["metadata"] = {"name": NAME, "uid": UID, "creationTimestamp": at(0), "labels": labels}
-    assert summarize_job(msgspec.convert(written, JobObject)) is None
+    assert phases.summarize_job(msgspec.convert(written, JobObject)) is None
 
 
 def test_template_labels_identify_the_job() -> None:
     written: dict[str, Any] = copy.deepcopy(dict(job_json()))
     written["spec"]["template"]["metadata"] = {"labels": written["metadata"].pop("labels")}
-    seen = summarize_job(msgspec.convert(written, JobObject))
+    seen = phases.summarize_job(msgspec.convert(written, JobObject))
     assert seen is not None
     assert (seen.owner.cluster, seen.owner.run) == (CLUSTER, RUN)
 
@@ -270,8 +263,8 @@ def test_renamed_copy_is_ignored() -> None:
     job: dict[str, Any] = copy.deepcopy(dict(job_json()))
     pod: dict[str, Any] = copy.deepcopy(dict(pod_json()))
     job["metadata"]["name"] = pod["metadata"]["labels"]["batch.kubernetes.io/job-name"] = "once-more"
-    assert summarize_job(msgspec.convert(job, JobObject)) is None
-    assert summarize_pod(msgspec.convert(pod, PodObject)) is None
+    assert phases.summarize_job(msgspec.convert(job, JobObject)) is None
+    assert phases.summarize_pod(msgspec.convert(pod, PodObject)) is None
 
 
 # Attempts -----------------------------------------------------------------------------------------------
@@ -358,26 +351,26 @@ CRASHES = "OnFailure"
         ),
         # A pod that never started still has a number.
         (
-            (removed(pod(), ms(10)), pod("Running", container(running(40)), uid="pod-2", created=39)),
+            (phases.removed(pod(), ms(10)), pod("Running", container(running(40)), uid="pod-2", created=39)),
             (ObservedAttempt(2, ms(40)),),
         ),
         (
-            (removed(pod("Running", container(running(5))), ms(10)),),
+            (phases.removed(pod("Running", container(running(5))), ms(10)),),
             (ObservedAttempt(1, ms(5), ms(10), None, "PodDeleted"),),
         ),
     ],
 )
-def test_attempts_come_from_pods(pods: tuple[PodSummary, ...], attempts: tuple[ObservedAttempt, ...]) -> None:
-    assert observed(job(), pods, 0).attempts == attempts
+def test_attempts_come_from_pods(pods: tuple[phases.PodSummary, ...], attempts: tuple[ObservedAttempt, ...]) -> None:
+    assert phases.observed(job(), pods, 0).attempts == attempts
 
 
 def test_attempt_numbers_follow_lost_pods() -> None:
-    assert observed(job(), (pod("Running", container(running())),), 3).attempts == (ObservedAttempt(4, ms(2)),)
+    assert phases.observed(job(), (pod("Running", container(running())),), 3).attempts == (ObservedAttempt(4, ms(2)),)
 
 
 def test_only_latest_attempts_are_reported() -> None:
     pods = [pod("Failed", container(ended(1)), uid=f"pod-{number}", created=number) for number in range(1, 16)]
-    assert [attempt.number for attempt in observed(job(), pods, 0).attempts] == list(range(6, 16))
+    assert [attempt.number for attempt in phases.observed(job(), pods, 0).attempts] == list(range(6, 16))
 
 
 @pytest.mark.parametrize(
@@ -395,7 +388,7 @@ def test_only_latest_attempts_are_reported() -> None:
         (job(RETRIES, failed=1, terminating=1), PodCounts(1, 1)),
     ],
 )
-def test_pod_counts(seen: JobSummary, counts: PodCounts) -> None:
+def test_pod_counts(seen: phases.JobSummary, counts: PodCounts) -> None:
     assert seen.pods == counts
 
 
@@ -442,12 +435,12 @@ def test_only_certainly_gone_pods_are_lost(counts: PodCounts, seen: int, over: i
         ),
     ],
 )
-def test_synthetic_kubelet_exit_is_no_attempt(seen: PodSummary, attempts: tuple[ObservedAttempt, ...]) -> None:
-    assert observed(job(), (seen,), 0).attempts == attempts
+def test_synthetic_kubelet_exit_is_no_attempt(seen: phases.PodSummary, attempts: tuple[ObservedAttempt, ...]) -> None:
+    assert phases.observed(job(), (seen,), 0).attempts == attempts
     assert seen.attempts.count == max(1, len(attempts))
 
 
-def not_started(why: str) -> PodSummary:
+def not_started(why: str) -> phases.PodSummary:
     message = f"OCI runtime create failed: runc create failed: unable to start container process: {why}: unknown"
     return pod("Failed", container({"terminated": {"exitCode": 128, "reason": "StartError", "message": message}}))
 
@@ -478,10 +471,10 @@ def not_started(why: str) -> PodSummary:
         ),
     ],
 )
-def test_failure_without_output_has_its_cause(seen: PodSummary, expected: str) -> None:
-    assert observed(job(FAILED), (seen,), 0).detail == f"the only attempt failed: {expected}"
+def test_failure_without_output_has_its_cause(seen: phases.PodSummary, expected: str) -> None:
+    assert phases.observed(job(FAILED), (seen,), 0).detail == f"the only attempt failed: {expected}"
 
 
 def test_evicted_restart_does_not_reuse_previous_exit() -> None:
     evicted = pod("Failed", container(NOT_FOUND, ended(3), restarts=1), restart_policy="OnFailure", reason="Evicted")
-    assert observed(job(), (evicted,), 0).attempts == (msgspec.structs.replace(EVICTED, number=2),)
+    assert phases.observed(job(), (evicted,), 0).attempts == (msgspec.structs.replace(EVICTED, number=2),)

@@ -13,18 +13,7 @@ import pytest
 import trio
 import trio.testing
 
-from slimjobs.core.orchestrators.kubernetes.tokens import (
-    CACHE_SECONDS,
-    REVIEW_BURST,
-    REVIEWS_PATH,
-    Claims,
-    ReviewStatus,
-    TokenReviewer,
-    User,
-    claims_of,
-    is_accepted,
-    may_be_for_us,
-)
+from slimjobs.core.orchestrators.kubernetes import tokens
 from tests.core.orchestrators.kubernetes.support.scripted_server import Exchange, ScriptedServer, client_of
 
 CALLER: Final = "system:serviceaccount:demo:caller"
@@ -41,21 +30,21 @@ def token(**claims: object) -> str:
 @pytest.mark.parametrize(
     ("status", "accepted"),
     [
-        (ReviewStatus(True, User(CALLER), ("slimfaas",)), True),
-        (ReviewStatus(True, User(CALLER), ("other", "slimfaas")), True),
-        (ReviewStatus(False, User(CALLER), ("slimfaas",)), False),
-        (ReviewStatus(True, User(CALLER), ()), False),
-        (ReviewStatus(True, User(CALLER), ("https://kubernetes.default.svc",)), False),
-        (ReviewStatus(True, User("system:serviceaccount:demo2:caller"), ("slimfaas",)), False),
-        (ReviewStatus(True, User("system:serviceaccount:other:demo"), ("slimfaas",)), False),
-        (ReviewStatus(True, User("system:node:demo"), ("slimfaas",)), False),
-        (ReviewStatus(True, User("admin"), ("slimfaas",)), False),
-        (ReviewStatus(), False),
+        (tokens.ReviewStatus(True, tokens.User(CALLER), ("slimfaas",)), True),
+        (tokens.ReviewStatus(True, tokens.User(CALLER), ("other", "slimfaas")), True),
+        (tokens.ReviewStatus(False, tokens.User(CALLER), ("slimfaas",)), False),
+        (tokens.ReviewStatus(True, tokens.User(CALLER), ()), False),
+        (tokens.ReviewStatus(True, tokens.User(CALLER), ("https://kubernetes.default.svc",)), False),
+        (tokens.ReviewStatus(True, tokens.User("system:serviceaccount:demo2:caller"), ("slimfaas",)), False),
+        (tokens.ReviewStatus(True, tokens.User("system:serviceaccount:other:demo"), ("slimfaas",)), False),
+        (tokens.ReviewStatus(True, tokens.User("system:node:demo"), ("slimfaas",)), False),
+        (tokens.ReviewStatus(True, tokens.User("admin"), ("slimfaas",)), False),
+        (tokens.ReviewStatus(), False),
     ],
     ids=str,
 )
-def test_review_accepts_own_namespace_and_audience(status: ReviewStatus, accepted: bool) -> None:
-    assert is_accepted(status, "demo") is accepted
+def test_review_accepts_own_namespace_and_audience(status: tokens.ReviewStatus, accepted: bool) -> None:
+    assert tokens.is_accepted(status, "demo") is accepted
 
 
 @pytest.mark.parametrize(
@@ -78,11 +67,11 @@ def test_review_accepts_own_namespace_and_audience(status: ReviewStatus, accepte
     ],
 )
 def test_tokens_for_other_audiences_are_not_sent(shown: str, needs_review: bool) -> None:
-    assert may_be_for_us(claims_of(shown), "demo") is needs_review
+    assert tokens.may_be_for_us(tokens.claims_of(shown), "demo") is needs_review
 
 
 def test_unreadable_token_has_no_claims() -> None:
-    assert claims_of("a.b.c") == Claims()
+    assert tokens.claims_of("a.b.c") == tokens.Claims()
 
 
 # Reviews --------------------------------------------------------------------------------------------------------------
@@ -104,16 +93,18 @@ class ReviewApi:
         self.gate.set()
 
     async def respond(self, exchange: Exchange) -> None:
-        assert (exchange.method, exchange.path) == ("POST", REVIEWS_PATH)
+        assert (exchange.method, exchange.path) == ("POST", tokens.REVIEWS_PATH)
         await self.gate.wait()
         text: Any = {"status": self.verdict} if self.status == 201 else {"message": "may not create tokenreviews"}
         await exchange.respond(self.status, text)
 
 
 @asynccontextmanager
-async def reviewer_for(review_api: ReviewApi, directory: Path) -> AsyncIterator[tuple[ScriptedServer, TokenReviewer]]:
+async def reviewer_for(
+    review_api: ReviewApi, directory: Path
+) -> AsyncIterator[tuple[ScriptedServer, tokens.TokenReviewer]]:
     async with client_of(review_api.respond, directory) as (server, api), trio.open_nursery() as nursery:
-        yield server, TokenReviewer(api, "demo", nursery)
+        yield server, tokens.TokenReviewer(api, "demo", nursery)
         nursery.cancel_scope.cancel()
 
 
@@ -123,9 +114,9 @@ async def test_review_is_cached_for_ten_seconds(tmp_path: Path, clock: trio.test
         assert [await reviewer.accept(token(), CALLER_ADDRESS) for _ in range(3)] == [True] * 3
         assert len(server.requests) == 1
         review_api.verdict = {"authenticated": False, "error": "the token has expired"}
-        clock.jump(CACHE_SECONDS / 2)
+        clock.jump(tokens.CACHE_SECONDS / 2)
         assert await reviewer.accept(token(), CALLER_ADDRESS)
-        clock.jump(CACHE_SECONDS / 2)
+        clock.jump(tokens.CACHE_SECONDS / 2)
         assert [await reviewer.accept(token(), CALLER_ADDRESS) for _ in range(3)] == [False] * 3
         assert len(server.requests) == 2
 
@@ -194,18 +185,18 @@ async def test_reviews_and_cache_are_bounded(tmp_path: Path) -> None:
                 accepted.append(number)
 
         async with trio.open_nursery() as nursery:
-            for number in range(10 * REVIEW_BURST):
+            for number in range(10 * tokens.REVIEW_BURST):
                 nursery.start_soon(authenticate, number)
         assert len(accepted) == len(server.requests)
-        assert REVIEW_BURST <= len(server.requests) <= 2 * REVIEW_BURST
+        assert tokens.REVIEW_BURST <= len(server.requests) <= 2 * tokens.REVIEW_BURST
 
 
 async def test_forged_tokens_do_not_starve_other_callers(tmp_path: Path) -> None:
     review_api = ReviewApi()
     async with reviewer_for(review_api, tmp_path) as (server, reviewer):
-        for number in range(2 * REVIEW_BURST):
+        for number in range(2 * tokens.REVIEW_BURST):
             await reviewer.accept(token(number=number), "203.0.113.7")
-        assert len(server.requests) < REVIEW_BURST
+        assert len(server.requests) < tokens.REVIEW_BURST
         assert await reviewer.accept(token(), CALLER_ADDRESS)
 
 

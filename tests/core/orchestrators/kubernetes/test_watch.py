@@ -15,17 +15,8 @@ import pytest
 import trio
 from trio.testing import MockClock
 
+from slimjobs.core.orchestrators.kubernetes import watch
 from slimjobs.core.orchestrators.kubernetes.api import Api
-from slimjobs.core.orchestrators.kubernetes.watch import (
-    GATHERED_BYTES,
-    FullList,
-    Put,
-    Relisting,
-    Removal,
-    ResourceKind,
-    list_and_watch,
-    split_lines,
-)
 from tests.core.orchestrators.kubernetes.support.scripted_server import CHUNKED, Exchange, client_of
 
 PODS: Final = "/api/v1/namespaces/demo/pods"
@@ -42,8 +33,8 @@ class Pod(msgspec.Struct):
     metadata: Metadata = msgspec.field(default_factory=Metadata)
 
 
-KIND: Final = ResourceKind(PODS, Pod, "owner=us")
-Event = Relisting | FullList[Pod] | Put[Pod] | Removal[Pod]
+KIND: Final = watch.ResourceKind(PODS, Pod, "owner=us")
+Event = watch.Relisting | watch.FullList[Pod] | watch.Put[Pod] | watch.Removal[Pod]
 
 
 def page(*names: str, version: int = 1, more: str = "") -> dict[str, object]:
@@ -54,7 +45,7 @@ def page(*names: str, version: int = 1, more: str = "") -> dict[str, object]:
 
 
 def watching(api: Api) -> aclosing[AsyncGenerator[Event, None]]:
-    return aclosing(list_and_watch(api, KIND))
+    return aclosing(watch.list_and_watch(api, KIND))
 
 
 async def next_events(changes: AsyncGenerator[Event, None], number: int) -> list[str]:
@@ -63,13 +54,13 @@ async def next_events(changes: AsyncGenerator[Event, None], number: int) -> list
     with trio.fail_after(20):
         async for each in changes:
             match each:
-                case Relisting(detail):
+                case watch.Relisting(detail):
                     found.append(f"begins: {detail}" if detail else "begins")
-                case FullList(items):
+                case watch.FullList(items):
                     found.append("all: " + " ".join(item.name for item in items))
-                case Put(item):
+                case watch.Put(item):
                     found.append(f"put {item.name}")
-                case Removal(item):
+                case watch.Removal(item):
                     found.append(f"gone {item.name}")
             if len(found) == number:
                 return found
@@ -103,7 +94,7 @@ async def test_paged_list_is_followed_by_changes(tmp_path: Path) -> None:
     [
         ([b"a\n", b"b\nc\n", b"d\n"], [0, 1, 1, 2]),
         ([b"a\nb", b"b\n", b"c\n"], [0, 0, 1]),
-        ([b"a" * GATHERED_BYTES + b"\n", b"b\n", b"c\n"], [0, 0, 1]),
+        ([b"a" * watch.GATHERED_BYTES + b"\n", b"b\n", b"c\n"], [0, 0, 1]),
     ],
     ids=["caught up", "in the middle of a change", "behind"],
 )
@@ -114,7 +105,7 @@ async def test_changes_gather_only_when_caught_up(
     with send:
         for chunk in chunks:
             send.send_nowait(chunk)
-    assert [autojump_clock.current_time() async for _ in split_lines(arrived, lambda: 1)] == seconds
+    assert [autojump_clock.current_time() async for _ in watch.split_lines(arrived, lambda: 1)] == seconds
 
 
 async def test_large_objects_shrink_the_page(tmp_path: Path) -> None:

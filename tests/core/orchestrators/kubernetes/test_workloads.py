@@ -8,28 +8,19 @@ from types import MappingProxyType
 import msgspec
 import pytest
 
-from slimjobs.core.orchestrators.kubernetes.workloads import (
-    PodMeta,
-    Workload,
-    WorkloadCondition,
-    WorkloadMeta,
-    WorkloadSpec,
-    WorkloadStatus,
-    WorkloadTemplate,
-    observed_service,
-)
+from slimjobs.core.orchestrators.kubernetes import workloads
 from slimjobs.core.ports import ObservedService, Scaling
 
 
 def workload(
     replicas: int, ready: int, seen: int = 1, template: bool = True, notes: Mapping[str, str] = MappingProxyType({})
-) -> Workload:
+) -> workloads.Workload:
     notes = {f"SlimFaas/{name}": value for name, value in notes.items()}
     pod, own = (notes, {}) if template else ({}, notes)
-    return Workload(
-        WorkloadMeta("db", own, generation=1, resource_version="7"),
-        WorkloadSpec(replicas, WorkloadTemplate(PodMeta(pod))),
-        WorkloadStatus(seen, ready),
+    return workloads.Workload(
+        workloads.WorkloadMeta("db", own, generation=1, resource_version="7"),
+        workloads.WorkloadSpec(replicas, workloads.WorkloadTemplate(workloads.PodMeta(pod))),
+        workloads.WorkloadStatus(seen, ready),
     )
 
 
@@ -51,42 +42,45 @@ def workload(
 )
 def test_readiness_and_reason(replicas: int, ready: int, seen: int, least: str | None, reason: str) -> None:
     annotations = {} if least is None else {"ReplicasMin": least}
-    assert observed_service(workload(replicas, ready, seen, notes=annotations)) == ObservedService(
+    assert workloads.observed_service(workload(replicas, ready, seen, notes=annotations)) == ObservedService(
         "db", not reason, reason, replicas
     )
 
 
 def test_replica_failure_is_in_the_reason() -> None:
     conditions = (
-        WorkloadCondition("Available", "False", message="no"),
-        WorkloadCondition("ReplicaFailure", "True", message="exceeded quota"),
+        workloads.WorkloadCondition("Available", "False", message="no"),
+        workloads.WorkloadCondition("ReplicaFailure", "True", message="exceeded quota"),
     )
-    refused = msgspec.structs.replace(workload(1, 0), status=WorkloadStatus(1, 0, conditions))
-    assert observed_service(refused).reason == "0 of 1 replicas are ready: exceeded quota"
+    refused = msgspec.structs.replace(workload(1, 0), status=workloads.WorkloadStatus(1, 0, conditions))
+    assert workloads.observed_service(refused).reason == "0 of 1 replicas are ready: exceeded quota"
 
 
 @pytest.mark.parametrize("template", [True, False])
 def test_annotated_workload_is_scalable(template: bool) -> None:
     notes = {"Function": "true", "ReplicasAtStart": "2", "ReplicasMin": "0", "TimeoutSecondBeforeSetReplicasMin": "60"}
-    found = observed_service(workload(0, 0, template=template, notes=notes))
+    found = workloads.observed_service(workload(0, 0, template=template, notes=notes))
     assert (found.scaling, found.version) == (Scaling(2, 0, 60), "7")
-    assert observed_service(workload(0, 0, template=template, notes={"Function": "True"})).scaling == Scaling(1, 0, 300)
+    assert workloads.observed_service(workload(0, 0, template=template, notes={"Function": "True"})).scaling == Scaling(
+        1, 0, 300
+    )
 
 
 def test_pod_template_annotations_win() -> None:
     both = msgspec.structs.replace(
-        workload(1, 1, notes={"Function": "true"}), metadata=WorkloadMeta("db", {"SlimFaas/Function": "false"}, 1, "7")
+        workload(1, 1, notes={"Function": "true"}),
+        metadata=workloads.WorkloadMeta("db", {"SlimFaas/Function": "false"}, 1, "7"),
     )
-    assert observed_service(both).scaling == Scaling()
+    assert workloads.observed_service(both).scaling == Scaling()
 
 
 @pytest.mark.parametrize("name", ["ReplicasMin", "ReplicasAtStart", "TimeoutSecondBeforeSetReplicasMin"])
 @pytest.mark.parametrize("value", ["two", "-1", "1.5", "9" * 11, "9" * 5_000])
 def test_invalid_annotation_disables_scaling(name: str, value: str) -> None:
-    found = observed_service(workload(0, 0, notes={"Function": "true", name: value}))
+    found = workloads.observed_service(workload(0, 0, notes={"Function": "true", name: value}))
     assert found.scaling is None
     assert f"its annotation SlimFaas/{name} must be a whole number" in found.reason
 
 
 def test_unscalable_workload_has_no_version() -> None:
-    assert observed_service(workload(1, 1)).version == ""
+    assert workloads.observed_service(workload(1, 1)).version == ""

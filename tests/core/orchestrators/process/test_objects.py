@@ -8,23 +8,8 @@ import msgspec
 import pytest
 import trio
 
+from slimjobs.core import ports
 from slimjobs.core.orchestrators.process import DamagedObject, watch
-from slimjobs.core.ports import (
-    Accepted,
-    AlreadyExists,
-    Changed,
-    Create,
-    Created,
-    Expire,
-    Job,
-    Listed,
-    Missing,
-    Phase,
-    Rejected,
-    Unavailable,
-    Unobserved,
-    Vanished,
-)
 from slimjobs.eventlog.events.definitions import EnvironmentVariable
 from tests.core.orchestrators.process.support.world import World, make_job, open_world, script_job, until
 
@@ -33,12 +18,12 @@ async def test_object_is_suspended_until_released(open_world, tmp_path: Path) ->
     async with open_world(tmp_path / "runner") as world:
         mark = tmp_path / "mark"
         created = await world.create(make_job("touch", str(mark)))
-        assert created.phase is Phase.SUSPENDED
-        assert await world.release(created, uid="another") == Missing()
+        assert created.phase is ports.Phase.SUSPENDED
+        assert await world.release(created, uid="another") == ports.Missing()
         await trio.testing.wait_all_tasks_blocked(0.05)
         assert not mark.exists()
-        assert await world.release(created) == Accepted()
-        assert (await world.ended(created)).phase is Phase.SUCCEEDED
+        assert await world.release(created) == ports.Accepted()
+        assert (await world.ended(created)).phase is ports.Phase.SUCCEEDED
         assert mark.exists()
 
 
@@ -46,7 +31,7 @@ async def test_name_is_taken_once(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = make_job("true")
         created = await world.create(job)
-        assert await world.runner.carry_out(Create(job)) == AlreadyExists(created)
+        assert await world.runner.carry_out(ports.Create(job)) == ports.AlreadyExists(created)
 
 
 async def test_racing_creates_have_one_winner(open_world, tmp_path: Path) -> None:
@@ -54,13 +39,16 @@ async def test_racing_creates_have_one_winner(open_world, tmp_path: Path) -> Non
         job, outcomes = make_job("true"), []
 
         async def create() -> None:
-            outcomes.append(await world.runner.carry_out(Create(job)))
+            outcomes.append(await world.runner.carry_out(ports.Create(job)))
 
         async with trio.open_nursery() as nursery:
             for _ in range(10):
                 nursery.start_soon(create)
-        assert sum(isinstance(outcome, Created) for outcome in outcomes) == 1
-        assert len({outcome.job.uid for outcome in outcomes if isinstance(outcome, Created | AlreadyExists)}) == 1
+        assert sum(isinstance(outcome, ports.Created) for outcome in outcomes) == 1
+        assert (
+            len({outcome.job.uid for outcome in outcomes if isinstance(outcome, ports.Created | ports.AlreadyExists)})
+            == 1
+        )
 
 
 async def test_racing_releases_start_one_process(open_world, tmp_path: Path) -> None:
@@ -76,17 +64,17 @@ async def test_racing_releases_start_one_process(open_world, tmp_path: Path) -> 
 async def test_late_and_duplicate_requests_change_nothing(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = await world.run(make_job("true"))
-        assert await world.release(job) == Accepted()
-        assert await world.expire(job, 60) == Accepted()
-        assert await world.expire(job, 60) == Accepted()
+        assert await world.release(job) == ports.Accepted()
+        assert await world.expire(job, 60) == ports.Accepted()
+        assert await world.expire(job, 60) == ports.Accepted()
         await trio.testing.wait_all_tasks_blocked(0.05)
         assert len(world.jobs[job.name].attempts) == 1
-        assert await world.delete(job, uid="another") == Missing()
-        assert await world.delete(job) == Accepted()
+        assert await world.delete(job, uid="another") == ports.Missing()
+        assert await world.delete(job) == ports.Accepted()
         await world.gone(job)
-        assert await world.release(job) == Missing()
-        assert await world.expire(job, 0) == Missing()
-        assert await world.delete(job) == Missing()
+        assert await world.release(job) == ports.Missing()
+        assert await world.expire(job, 0) == ports.Missing()
+        assert await world.delete(job) == ports.Missing()
 
 
 async def test_reused_name_gets_a_new_uid(open_world, tmp_path: Path) -> None:
@@ -97,7 +85,7 @@ async def test_reused_name_gets_a_new_uid(open_world, tmp_path: Path) -> None:
         await world.gone(first)
         second = await world.create(job)
         assert second.uid != first.uid
-        assert await world.release(second, uid=first.uid) == Missing()
+        assert await world.release(second, uid=first.uid) == ports.Missing()
 
 
 async def test_object_is_collected_only_after_its_ttl(
@@ -109,7 +97,7 @@ async def test_object_is_collected_only_after_its_ttl(
         await trio.testing.wait_all_tasks_blocked(0.05)
         assert await world.output(job) == b"kept\n"
         await world.expire(job, 0)
-        assert (await world.gone(job)).phase is Phase.SUCCEEDED
+        assert (await world.gone(job)).phase is ports.Phase.SUCCEEDED
         await until(lambda: not list((tmp_path / "outputs").iterdir()))
         assert not list((tmp_path / "objects").iterdir())
 
@@ -126,15 +114,15 @@ async def test_invalid_variable_is_rejected(tmp_path: Path, variable: Environmen
     job = make_job("true")
     job = msgspec.structs.replace(job, definition=msgspec.structs.replace(job.definition, environments=(variable,)))
     async with open_world(tmp_path) as world:
-        outcome = await world.runner.carry_out(Create(job))
-        assert isinstance(outcome, Rejected)
+        outcome = await world.runner.carry_out(ports.Create(job))
+        assert isinstance(outcome, ports.Rejected)
         assert message in outcome.detail
 
 
 async def test_job_without_command_is_rejected(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
-        outcome = await world.runner.carry_out(Create(make_job()))
-        assert isinstance(outcome, Rejected)
+        outcome = await world.runner.carry_out(ports.Create(make_job()))
+        assert isinstance(outcome, ports.Rejected)
         assert "no Command" in outcome.detail
 
 
@@ -143,11 +131,11 @@ async def test_disk_error_is_unavailable_and_changes_nothing(open_world, tmp_pat
         job = make_job("true")
         # A directory at the place of the new file makes the write fail, even for root.
         (tmp_path / "objects" / f".{job.name}.json.new").mkdir()
-        outcome = await world.runner.carry_out(Create(job))
-        assert isinstance(outcome, Unavailable)
+        outcome = await world.runner.carry_out(ports.Create(job))
+        assert isinstance(outcome, ports.Unavailable)
         assert job.name not in world.jobs
         (tmp_path / "objects" / f".{job.name}.json.new").rmdir()
-        assert (await world.run(job)).phase is Phase.SUCCEEDED
+        assert (await world.run(job)).phase is ports.Phase.SUCCEEDED
 
 
 async def test_disk_error_spares_changes_written_with_it(open_world, tmp_path: Path) -> None:
@@ -155,12 +143,18 @@ async def test_disk_error_spares_changes_written_with_it(open_world, tmp_path: P
     async with open_world(tmp_path) as world, trio.open_nursery() as nursery:
         (tmp_path / "objects" / f".{jobs[2].name}.json.new").mkdir()
 
-        async def create(job: Job) -> None:
-            outcomes[job.name] = type(await world.runner.carry_out(Create(job)))
+        async def create(job: ports.Job) -> None:
+            outcomes[job.name] = type(await world.runner.carry_out(ports.Create(job)))
 
         for job in jobs:
             nursery.start_soon(create, job)
-    assert [outcomes[job.name] for job in jobs] == [Created, Created, Unavailable, Created, Created]
+    assert [outcomes[job.name] for job in jobs] == [
+        ports.Created,
+        ports.Created,
+        ports.Unavailable,
+        ports.Created,
+        ports.Created,
+    ]
     written = {path.stem for path in (tmp_path / "objects").glob("*.json")}
     assert written == {job.name for job in jobs} - {jobs[2].name}
 
@@ -169,24 +163,24 @@ async def test_idle_object_is_deleted_on_a_full_disk(open_world, tmp_path: Path)
     async with open_world(tmp_path) as world:
         job = await world.run(make_job("true"))
         (tmp_path / "objects" / f".{job.name}.json.new").mkdir()
-        assert await world.delete(job) == Accepted()
+        assert await world.delete(job) == ports.Accepted()
         await world.gone(job)
 
 
 async def test_exit_is_persisted_after_a_disk_error(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         job = await world.start(script_job(f"while ! [ -e {tmp_path}/go ]; do sleep 0.01; done"))
-        await world.reached(job, Phase.RUNNING)
+        await world.reached(job, ports.Phase.RUNNING)
         blocked = tmp_path / "runner" / "objects" / f".{job.name}.json.new"
         blocked.mkdir()
         (tmp_path / "go").touch()
-        assert await world.runner.carry_out(Expire(job.run, job.name, job.uid, 60)) == Unavailable(
+        assert await world.runner.carry_out(ports.Expire(job.run, job.name, job.uid, 60)) == ports.Unavailable(
             "the runner's disk: Is a directory"
         )
         await trio.sleep(0.2)
-        assert world.jobs[job.name].phase is Phase.RUNNING
+        assert world.jobs[job.name].phase is ports.Phase.RUNNING
         blocked.rmdir()
-        assert (await world.ended(job)).phase is Phase.SUCCEEDED
+        assert (await world.ended(job)).phase is ports.Phase.SUCCEEDED
 
 
 async def test_objects_survive_a_restart(open_world, tmp_path: Path) -> None:
@@ -202,7 +196,7 @@ async def test_objects_survive_a_restart(open_world, tmp_path: Path) -> None:
         assert world.jobs == {waiting.name: waiting, done.name: done}
         assert await world.output(done) == b"kept\n"
         await world.release(waiting)
-        assert (await world.ended(waiting)).phase is Phase.SUCCEEDED
+        assert (await world.ended(waiting)).phase is ports.Phase.SUCCEEDED
 
 
 async def test_damaged_object_error_names_the_file(open_world, tmp_path: Path) -> None:
@@ -227,28 +221,28 @@ async def test_watch_lists_then_reports_changes_in_order(open_world, tmp_path: P
         job = await world.run(script_job("exit 0"))
         await world.delete(job)
         await world.gone(job)
-        assert world.seen[:2] == [Unobserved(""), Listed(())]
-        assert [type(seen) for seen in world.seen[2:]] == [Changed] * (len(world.seen) - 3) + [Vanished]
-        phases = [seen.job.phase for seen in world.seen if isinstance(seen, Changed)]
-        assert phases == [Phase.SUSPENDED, Phase.PENDING, Phase.RUNNING, Phase.SUCCEEDED]
+        assert world.seen[:2] == [ports.Unobserved(""), ports.Listed(())]
+        assert [type(seen) for seen in world.seen[2:]] == [ports.Changed] * (len(world.seen) - 3) + [ports.Vanished]
+        phases = [seen.job.phase for seen in world.seen if isinstance(seen, ports.Changed)]
+        assert phases == [ports.Phase.SUSPENDED, ports.Phase.PENDING, ports.Phase.RUNNING, ports.Phase.SUCCEEDED]
 
 
 async def test_slow_watcher_gets_a_new_list(open_world, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watch, "BUFFER_SIZE", 3)
     async with open_world(tmp_path) as world:
         slow = world.runner.observe()
-        assert [await anext(slow), await anext(slow)] == [Unobserved(""), Listed(())]
+        assert [await anext(slow), await anext(slow)] == [ports.Unobserved(""), ports.Listed(())]
         names = {(await world.create(make_job("true"))).name for _ in range(5)}
-        assert await anext(slow) == Unobserved("")
+        assert await anext(slow) == ports.Unobserved("")
         listed = await anext(slow)
-        assert isinstance(listed, Listed)
+        assert isinstance(listed, ports.Listed)
         assert {job.name for job in listed.jobs} == names
         created = await world.create(make_job("true"))
-        assert await anext(slow) == Changed(created)
+        assert await anext(slow) == ports.Changed(created)
 
 
 async def test_closing_runner_is_unavailable(open_world, tmp_path: Path) -> None:
     world: World
     async with open_world(tmp_path) as world:
         pass
-    assert isinstance(await world.runner.carry_out(Create(make_job("true"))), Unavailable)
+    assert isinstance(await world.runner.carry_out(ports.Create(make_job("true"))), ports.Unavailable)

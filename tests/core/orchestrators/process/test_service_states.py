@@ -5,28 +5,18 @@ from __future__ import annotations
 import pytest
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.orchestrators.process.services import (
-    ServiceState,
-    blocked,
-    ended,
-    exit_message,
-    observed,
-    probed,
-    redeclared,
-    scaled,
-    started,
-)
+from slimjobs.core.orchestrators.process import services
 from slimjobs.core.orchestrators.process.states import KEEPER_LOST, Exit
 
 WEB = Service(("web", "--fast"), 8081)
-ASLEEP = ServiceState("web", WEB, "v1")
-STARTING = started(scaled(ASLEEP, 1, "v2"), 0)
-READY = probed(STARTING, True)
-TWO = probed(started(started(scaled(ASLEEP, 2, "v2"), 0), 1), True)
+ASLEEP = services.ServiceState("web", WEB, "v1")
+STARTING = services.started(services.scaled(ASLEEP, 1, "v2"), 0)
+READY = services.probed(STARTING, True)
+TWO = services.probed(services.started(services.started(services.scaled(ASLEEP, 2, "v2"), 0), 1), True)
 
 
-def reason_of(state: ServiceState) -> str:
-    shown = observed(state)
+def reason_of(state: services.ServiceState) -> str:
+    shown = services.observed(state)
     assert shown.ready == (shown.reason == "")
     return shown.reason or "ready"
 
@@ -35,24 +25,24 @@ def reason_of(state: ServiceState) -> str:
     ("state", "reason"),
     [
         (ASLEEP, "it is scaled to 0"),
-        (scaled(ASLEEP, 1, "v2"), "nothing answers on port 8081 yet"),
+        (services.scaled(ASLEEP, 1, "v2"), "nothing answers on port 8081 yet"),
         (STARTING, "nothing answers on port 8081 yet"),
-        (probed(STARTING, False), "nothing answers on port 8081 yet"),
+        (services.probed(STARTING, False), "nothing answers on port 8081 yet"),
         (READY, "ready"),
-        (blocked(scaled(ASLEEP, 1, "v2"), "taken"), "taken"),
-        (ended(READY, 0, "gone"), "gone"),
-        (started(ended(READY, 0, "gone"), 0), "gone"),
-        (probed(started(ended(READY, 0, "gone"), 0), True), "ready"),
-        (scaled(READY, 0, "v3"), "it is scaled to 0"),
-        (scaled(ended(READY, 0, "gone"), 0, "v3"), "it is scaled to 0"),
-        (scaled(scaled(READY, 0, "v3"), 1, "v4"), "nothing answers on port 8081 yet"),
-        (ended(TWO, 0, "gone"), "ready"),
-        (probed(ended(TWO, 0, "gone"), False), "gone"),
-        (ended(ended(TWO, 0, "gone"), 1, "gone too"), "gone too"),
-        (scaled(TWO, 1, "v3"), "ready"),
+        (services.blocked(services.scaled(ASLEEP, 1, "v2"), "taken"), "taken"),
+        (services.ended(READY, 0, "gone"), "gone"),
+        (services.started(services.ended(READY, 0, "gone"), 0), "gone"),
+        (services.probed(services.started(services.ended(READY, 0, "gone"), 0), True), "ready"),
+        (services.scaled(READY, 0, "v3"), "it is scaled to 0"),
+        (services.scaled(services.ended(READY, 0, "gone"), 0, "v3"), "it is scaled to 0"),
+        (services.scaled(services.scaled(READY, 0, "v3"), 1, "v4"), "nothing answers on port 8081 yet"),
+        (services.ended(TWO, 0, "gone"), "ready"),
+        (services.probed(services.ended(TWO, 0, "gone"), False), "gone"),
+        (services.ended(services.ended(TWO, 0, "gone"), 1, "gone too"), "gone too"),
+        (services.scaled(TWO, 1, "v3"), "ready"),
     ],
 )
-def test_unready_reason(state: ServiceState, reason: str) -> None:
+def test_unready_reason(state: services.ServiceState, reason: str) -> None:
     assert reason_of(state) == reason
 
 
@@ -60,39 +50,42 @@ def test_unready_reason(state: ServiceState, reason: str) -> None:
     ("state", "needs_probe"),
     [
         (ASLEEP, False),
-        (scaled(ASLEEP, 1, "v2"), False),
+        (services.scaled(ASLEEP, 1, "v2"), False),
         (STARTING, True),
-        (probed(STARTING, False), True),
+        (services.probed(STARTING, False), True),
         (READY, False),
-        (ended(READY, 0, "gone"), False),
-        (ended(TWO, 1, "gone"), True),
-        (probed(ended(TWO, 1, "gone"), True), False),
-        (started(READY, 1), False),
-        (scaled(TWO, 1, "v3"), True),
-        (scaled(READY, 2, "v3"), False),
+        (services.ended(READY, 0, "gone"), False),
+        (services.ended(TWO, 1, "gone"), True),
+        (services.probed(services.ended(TWO, 1, "gone"), True), False),
+        (services.started(READY, 1), False),
+        (services.scaled(TWO, 1, "v3"), True),
+        (services.scaled(READY, 2, "v3"), False),
     ],
 )
-def test_port_is_probed_only_while_uncertain(state: ServiceState, needs_probe: bool) -> None:
+def test_port_is_probed_only_while_uncertain(state: services.ServiceState, needs_probe: bool) -> None:
     assert state.needs_probe == needs_probe
 
 
 def test_version_tracks_replicas_and_declaration() -> None:
-    assert scaled(READY, 1, "v3") is READY
-    assert redeclared(READY, Service(("web", "--fast"), 8081), "v3") is READY
-    assert scaled(READY, 2, "v3").version == "v3"
-    assert redeclared(READY, Service(WEB.command, 8081, sleep_after_seconds=1), "v3").version == "v3"
-    assert {step.version for step in (ended(READY, 0, "gone"), probed(READY, False), started(READY, 0))} == {"v2"}
+    assert services.scaled(READY, 1, "v3") is READY
+    assert services.redeclared(READY, Service(("web", "--fast"), 8081), "v3") is READY
+    assert services.scaled(READY, 2, "v3").version == "v3"
+    assert services.redeclared(READY, Service(WEB.command, 8081, sleep_after_seconds=1), "v3").version == "v3"
+    assert {
+        step.version
+        for step in (services.ended(READY, 0, "gone"), services.probed(READY, False), services.started(READY, 0))
+    } == {"v2"}
 
 
 @pytest.mark.parametrize("other", [Service(("web", "--slow"), 8081), Service(WEB.command, 8082)])
 def test_process_of_another_program_does_not_count(other: Service) -> None:
-    changed = redeclared(READY, other, "v3")
+    changed = services.redeclared(READY, other, "v3")
     assert (changed.replicas, changed.running) == (1, frozenset())
     assert reason_of(changed) == f"nothing answers on port {other.ready_port} yet"
 
 
 def test_new_sleep_time_keeps_processes() -> None:
-    assert reason_of(redeclared(READY, Service(WEB.command, 8081, 3, 10), "v3")) == "ready"
+    assert reason_of(services.redeclared(READY, Service(WEB.command, 8081, 3, 10), "v3")) == "ready"
 
 
 @pytest.mark.parametrize(
@@ -110,4 +103,4 @@ def test_new_sleep_time_keeps_processes() -> None:
     ],
 )
 def test_exit_message_omits_process_output(exit: Exit, last_line: str, error: str) -> None:
-    assert exit_message(exit, last_line) == error
+    assert services.exit_message(exit, last_line) == error

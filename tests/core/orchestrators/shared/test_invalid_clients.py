@@ -14,37 +14,16 @@ import msgspec
 import pytest
 import trio
 
+from slimjobs.core import ports
 from slimjobs.core.configuration.setting_types import LoopbackAddress, UnixAddress
 from slimjobs.core.orchestrators.process import open_runner
-from slimjobs.core.orchestrators.shared import AddressTaken, connection, listening, server
-from slimjobs.core.orchestrators.shared.protocol import (
-    PROTOCOL,
-    ForEffects,
-    ForObservations,
-    HelloAccepted,
-    HelloRejected,
-    Next,
-    RunnerHello,
-    decode_reply,
-    framed,
-)
-from slimjobs.core.ports import (
-    Accepted,
-    Effect,
-    Listed,
-    Observation,
-    ObservedJob,
-    Outcome,
-    OutputMissing,
-    Phase,
-    Unobserved,
-)
+from slimjobs.core.orchestrators.shared import AddressTaken, connection, listening, protocol, server
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.transport.frames import FrameReader, frame
 from tests.core.orchestrators.process.support.world import QUICK, make_job, until
 from tests.core.orchestrators.shared.support.shared_world import WithoutServices, free_address, open_client, served
 
-HELLO = framed(RunnerHello(PROTOCOL, ForEffects()))
+HELLO = protocol.framed(protocol.RunnerHello(protocol.PROTOCOL, protocol.ForEffects()))
 
 
 async def response_to(address: UnixAddress, *message: bytes) -> bytes:
@@ -66,12 +45,13 @@ GARBAGE = {
     "a frame without end": struct.pack(">I", 2**32 - 1),
     "a long greeting": struct.pack(">I", 4097) + b"longer than a greeting may be",
     "no MessagePack": frame(b"\xc1 is none"),
-    "a greeting without purpose": frame(msgspec.msgpack.encode({"type": "Hello", "protocol": PROTOCOL})),
-    "no greeting": framed(Next()),
+    "a greeting without purpose": frame(msgspec.msgpack.encode({"type": "Hello", "protocol": protocol.PROTOCOL})),
+    "no greeting": protocol.framed(protocol.Next()),
     "two greetings": HELLO + HELLO,
-    "a word for another purpose": HELLO + framed(Next()),
+    "a word for another purpose": HELLO + protocol.framed(protocol.Next()),
     "a long frame": HELLO + struct.pack(">I", 4 * 1024 * 1024 + 1),
-    "a greeting while observing": framed(RunnerHello(PROTOCOL, ForObservations())) + HELLO,
+    "a greeting while observing": protocol.framed(protocol.RunnerHello(protocol.PROTOCOL, protocol.ForObservations()))
+    + HELLO,
 }
 
 
@@ -80,9 +60,9 @@ async def test_garbage_ends_only_its_connection(tmp_path: Path, garbage: bytes) 
     with free_address() as address:
         async with open_runner(tmp_path, QUICK) as runner, served(runner, address), open_client(address) as world:
             job = await world.create(make_job("true"))
-            assert await response_to(address, garbage) in (b"", framed(HelloAccepted()))
+            assert await response_to(address, garbage) in (b"", protocol.framed(protocol.HelloAccepted()))
             await world.release(job)
-            assert (await world.ended(job)).phase is Phase.SUCCEEDED
+            assert (await world.ended(job)).phase is ports.Phase.SUCCEEDED
             assert [type(seen).__name__ for seen in world.seen[:2]] == ["Unobserved", "Listed"]
             assert {type(seen).__name__ for seen in world.seen[2:]} == {"Changed"}
 
@@ -91,9 +71,15 @@ async def test_other_protocol_version_is_rejected(tmp_path: Path) -> None:
     with free_address() as address:
         async with open_runner(tmp_path, QUICK) as runner, served(runner, address):
             frames = FrameReader()
-            frames.feed(await response_to(address, framed(RunnerHello(PROTOCOL + 1, ForEffects()))))
-            assert [decode_reply(body) for body in frames.take_all()] == [
-                HelloRejected(f"it speaks protocol {PROTOCOL}, but the node speaks {PROTOCOL + 1}")
+            frames.feed(
+                await response_to(
+                    address, protocol.framed(protocol.RunnerHello(protocol.PROTOCOL + 1, protocol.ForEffects()))
+                )
+            )
+            assert [protocol.decode_reply(body) for body in frames.take_all()] == [
+                protocol.HelloRejected(
+                    f"it speaks protocol {protocol.PROTOCOL}, but the node speaks {protocol.PROTOCOL + 1}"
+                )
             ]
 
 
@@ -111,31 +97,33 @@ async def test_connections_beyond_the_limit_are_closed(tmp_path: Path, monkeypat
             await world.run(make_job("true"))
             async with await trio.open_unix_socket(os.fspath(address.path)):
                 assert await response_to(address) == b""
-            assert (await world.run(make_job("true"))).phase is Phase.SUCCEEDED
+            assert (await world.run(make_job("true"))).phase is ports.Phase.SUCCEEDED
 
 
 async def request_forever(deaf: trio.SocketStream) -> None:
-    await deaf.send_all(framed(RunnerHello(PROTOCOL, ForObservations())))
+    await deaf.send_all(protocol.framed(protocol.RunnerHello(protocol.PROTOCOL, protocol.ForObservations())))
     while True:
-        await deaf.send_all(framed(Next()))
+        await deaf.send_all(protocol.framed(protocol.Next()))
         await trio.sleep(0.001)
 
 
 class Crowded(WithoutServices):
     """An orchestrator with more objects than fit into a socket's buffer."""
 
-    async def carry_out(self, effect: Effect) -> Outcome:
-        return Accepted()
+    async def carry_out(self, effect: ports.Effect) -> ports.Outcome:
+        return ports.Accepted()
 
-    async def observe(self) -> AsyncIterator[Observation]:
-        yield Unobserved("")
-        yield Listed((ObservedJob("name", "uid", "cluster", RunId(bytes(10)), Phase.PENDING),) * 20_000)
+    async def observe(self) -> AsyncIterator[ports.Observation]:
+        yield ports.Unobserved("")
+        yield ports.Listed(
+            (ports.ObservedJob("name", "uid", "cluster", RunId(bytes(10)), ports.Phase.PENDING),) * 20_000
+        )
         await trio.sleep_forever()
 
     def output(
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
     ) -> AsyncIterator[bytes]:
-        raise OutputMissing("there is none")
+        raise ports.OutputMissing("there is none")
 
 
 async def test_node_that_does_not_read_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -12,15 +12,8 @@ from pathlib import Path
 
 import msgspec
 
+from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.record import Event, Record, decode_record
-from slimjobs.eventlog.events.runs import (
-    AttemptStarted,
-    RunDeleted,
-    RunEnqueued,
-    RunFailed,
-    RunSucceeded,
-    run_id_text,
-)
 from slimjobs.eventlog.raft import Entry, EntryKind, Index
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.log_reader import read_log
@@ -106,17 +99,17 @@ def run_records(log: CommittedLog) -> list[RunRecord]:
     for entry, record, _ in log.states():
         for event in record.events if record is not None else ():
             match event:
-                case RunEnqueued(run, job, _, overrides):
-                    assert run not in runs, run_id_text(run)
+                case run_events.RunEnqueued(run, job, _, overrides):
+                    assert run not in runs, run_events.run_id_text(run)
                     [token] = overrides.args or ()
-                    runs[run] = RunRecord(run_id_text(run), job, token, entry.index)
-                case RunSucceeded(run) | RunFailed(run):
+                    runs[run] = RunRecord(run_events.run_id_text(run), job, token, entry.index)
+                case run_events.RunSucceeded(run) | run_events.RunFailed(run):
                     assert not runs[run].deleted, runs[run]
                     runs[run].ends.append(type(event))
-                case RunDeleted(run):
+                case run_events.RunDeleted(run):
                     assert not runs[run].deleted, runs[run]
                     runs[run].deleted_at = entry.index
-                case AttemptStarted(run, attempt):
+                case run_events.AttemptStarted(run, attempt):
                     runs[run].attempts.append(attempt)
     return list(runs.values())
 

@@ -8,24 +8,10 @@ import time
 from contextlib import contextmanager
 from dataclasses import dataclass
 
+from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.record import Record, decode_record, encode_record
-from slimjobs.eventlog.events.runs import (
-    RUN_ID_BYTES,
-    AttemptEnded,
-    AttemptStarted,
-    ImageNotPulled,
-    ImageWaitEnded,
-    OutputKept,
-    RunAdmitted,
-    RunBound,
-    RunEnqueued,
-    RunFailed,
-    RunsExpired,
-    RunSucceeded,
-    run_id_text,
-)
 from slimjobs.eventlog.events.schedules import (
     Author,
     Plan,
@@ -127,31 +113,33 @@ class PastDay:
 
     def run(self, job, at, args, actor, took, *, failures=0, pull_ms=0):
         """Add a run. Those of one job must come in the order of their triggers."""
-        run, slots = self._random.randbytes(RUN_ID_BYTES), self._free_at[job]
+        run, slots = self._random.randbytes(run_events.RUN_ID_BYTES), self._free_at[job]
         fired = [ScheduleFired(actor.schedule, at, run, at + HOUR)] if actor.schedule else []
-        self.add(at, RunEnqueued(run, job, self._versions[job], Overrides(args=args)), *fired, actor=actor)
+        self.add(at, run_events.RunEnqueued(run, job, self._versions[job], Overrides(args=args)), *fired, actor=actor)
         at = max(at, slots.pop(slots.index(min(slots))))
-        self.add(at, RunAdmitted(run), RunBound(run, self._random.randbytes(8).hex()))
+        self.add(at, run_events.RunAdmitted(run), run_events.RunBound(run, self._random.randbytes(8).hex()))
         if pull_ms:
-            self.add(at + SECOND, ImageNotPulled(run, "ErrImagePull: the registry did not respond"))
-            self.add(at := at + pull_ms, ImageWaitEnded(run))
+            self.add(at + SECOND, run_events.ImageNotPulled(run, "ErrImagePull: the registry did not respond"))
+            self.add(at := at + pull_ms, run_events.ImageWaitEnded(run))
         for attempt in range(1, max(1, failures) + 1):
             at += self._random.randint(900, 2500) if attempt == 1 else 10 * SECOND
-            self.add(at, AttemptStarted(run, attempt, at))
+            self.add(at, run_events.AttemptStarted(run, attempt, at))
             at += int(took * self._random.uniform(0.6, 1.4))
-            self.add(at, AttemptEnded(run, attempt, at, *((3, "Error") if failures else (0, "Completed"))))
+            self.add(at, run_events.AttemptEnded(run, attempt, at, *((3, "Error") if failures else (0, "Completed"))))
             if failures:
-                self.add(at, OutputKept(run, job, attempt, KEPT_OUTPUT % attempt))
+                self.add(at, run_events.OutputKept(run, job, attempt, KEPT_OUTPUT % attempt))
         detail = f"attempt {failures} failed: Error with exit code 3"
-        self.add(at, RunFailed(run, "BackoffLimitExceeded", detail) if failures else RunSucceeded(run))
-        self.add(at + MINUTE, RunsExpired((run,)))
+        self.add(
+            at, run_events.RunFailed(run, "BackoffLimitExceeded", detail) if failures else run_events.RunSucceeded(run)
+        )
+        self.add(at + MINUTE, run_events.RunsExpired((run,)))
         slots.append(at)
-        return run_id_text(run)
+        return run_events.run_id_text(run)
 
     def fill(self, now):
         """Returns the fields of a `Showcase`."""
         chance, first = self._random, (now - PAST_MS) // HOUR * HOUR + HOUR
-        schedule, busy_at = chance.randbytes(RUN_ID_BYTES), now - 6 * HOUR
+        schedule, busy_at = chance.randbytes(run_events.RUN_ID_BYTES), now - 6 * HOUR
         plan = Plan("0 * * * *", "UTC", Overrides(args=("--incremental",)))
         self.add(
             first - 1, ScheduleAdded(schedule, "backup", Source.API, plan, first, author=Author.INTERNAL), actor=WEB

@@ -2,25 +2,8 @@
 
 from __future__ import annotations
 
+from slimjobs.eventlog.events import cluster, notifications, runs, schedules
 from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
-from slimjobs.eventlog.events.cluster import (
-    Checkpoint,
-    CheckpointAgreed,
-    ClockReset,
-    ClusterFounded,
-    DefinitionDeclared,
-    DefinitionRemoved,
-    DependencyChanged,
-    DependencyReleased,
-    DependencyWoken,
-    DiscoveryRefused,
-    EffectsFailing,
-    LeaderTransferRequested,
-    LevelRaised,
-    MemberDropped,
-    MemberNamed,
-    SightLost,
-)
 from slimjobs.eventlog.events.definitions import (
     Definition,
     EnvironmentVariable,
@@ -33,61 +16,14 @@ from slimjobs.eventlog.events.definitions import (
     Visibility,
 )
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster, ForeignJobsChanged, HeldSlots
-from slimjobs.eventlog.events.notifications import (
-    GiveUpReason,
-    NotificationDelivered,
-    NotificationGivenUp,
-    NotificationId,
-    NotificationReleased,
-    WebhookFailing,
-)
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.retention import DropReason, HistoryDropped
-from slimjobs.eventlog.events.runs import (
-    AttemptEnded,
-    AttemptStarted,
-    FollowUpDropped,
-    FollowUpEnqueued,
-    ImageGivenUp,
-    ImageNotPulled,
-    ImageWaitEnded,
-    KeyUsed,
-    OutputKept,
-    RunAdmitted,
-    RunBound,
-    RunDeleted,
-    RunDue,
-    RunEnqueued,
-    RunFailed,
-    RunGone,
-    RunId,
-    RunsExpired,
-    RunStopping,
-    RunSucceeded,
-)
-from slimjobs.eventlog.events.schedules import (
-    Author,
-    BackupExpected,
-    BackupRestored,
-    ConcurrencyPolicy,
-    Plan,
-    ScheduleAdded,
-    ScheduleFired,
-    ScheduleId,
-    ScheduleMadeUp,
-    SchedulePaused,
-    ScheduleRemoved,
-    ScheduleResumed,
-    ScheduleRetimed,
-    ScheduleSkipped,
-    SkipReason,
-)
 from slimjobs.eventlog.raft.types import Index, NodeId
 
 AT, CAUSE = 1_700_000_000_000, "test"
-RUN = RunId(b"0123456789")
-SCHEDULE = ScheduleId(b"abcdefghij")
+RUN = runs.RunId(b"0123456789")
+SCHEDULE = schedules.ScheduleId(b"abcdefghij")
 RESOURCES = Resources({"cpu": "400m"}, {"cpu": "1", "memory": "400Mi"})
 ENVIRONMENT = (EnvironmentVariable("A", "1"), EnvironmentVariable("B", value_from=b'{"fieldRef":{}}'))
 OVERRIDES = Overrides(("42",), "image:2", RESOURCES, ENVIRONMENT, ("db",), 3, 100, RestartPolicy.ON_FAILURE)
@@ -111,110 +47,124 @@ DEFINITION = Definition(
     allow_reference_overrides=True,
 )
 CHAINED = Definition(on_success=("report",), on_failure=("alert",), allow_public_parents=True)
-PLAN = Plan("0 0 * * 1", "Europe/Paris", OVERRIDES, ConcurrencyPolicy.REPLACE, 60)
+PLAN = schedules.Plan("0 0 * * 1", "Europe/Paris", OVERRIDES, schedules.ConcurrencyPolicy.REPLACE, 60)
 EVENTS: tuple[Event, ...] = (
-    ClusterFounded("c1"),
-    Checkpoint(),
-    MemberNamed("a", NodeId(1 << 59)),
-    MemberDropped("a"),
-    CheckpointAgreed(Index(50_000), b"h" * 32),
-    LevelRaised(2),
-    ClusterFounded("c1", checks_peer_addresses=True),
-    ClockReset(AT + 86_400_000, AT),
-    DefinitionDeclared(7, "fib", Source.CONFIGURATION, DEFINITION),
-    DefinitionDeclared(8, "default", Source.BUILT_IN, Definition()),
-    DefinitionDeclared(9, "cron", Source.ANNOTATION, Definition()),
-    DefinitionRemoved("fib"),
-    DependencyChanged("db", ready=True),
-    DependencyChanged("db", ready=False, reason="0 of 1 replicas"),
-    DiscoveryRefused("cron", ("spec.suspend: expected true",)),
-    DiscoveryRefused("cron", ()),
-    SightLost("Jobs", "403: forbidden"),
-    SightLost("Jobs", ""),
-    EffectsFailing("403: forbidden"),
+    cluster.ClusterFounded("c1"),
+    cluster.Checkpoint(),
+    cluster.MemberNamed("a", NodeId(1 << 59)),
+    cluster.MemberDropped("a"),
+    cluster.CheckpointAgreed(Index(50_000), b"h" * 32),
+    cluster.LevelRaised(2),
+    cluster.ClusterFounded("c1", checks_peer_addresses=True),
+    cluster.ClockReset(AT + 86_400_000, AT),
+    cluster.DefinitionDeclared(7, "fib", Source.CONFIGURATION, DEFINITION),
+    cluster.DefinitionDeclared(8, "default", Source.BUILT_IN, Definition()),
+    cluster.DefinitionDeclared(9, "cron", Source.ANNOTATION, Definition()),
+    cluster.DefinitionRemoved("fib"),
+    cluster.DependencyChanged("db", ready=True),
+    cluster.DependencyChanged("db", ready=False, reason="0 of 1 replicas"),
+    cluster.DiscoveryRefused("cron", ("spec.suspend: expected true",)),
+    cluster.DiscoveryRefused("cron", ()),
+    cluster.SightLost("Jobs", "403: forbidden"),
+    cluster.SightLost("Jobs", ""),
+    cluster.EffectsFailing("403: forbidden"),
     ForeignJobsChanged((ForeignCluster("c0", True, 12, 1),), (HeldSlots("fib", 1),)),
     *(HistoryDropped("node-1", Index(50_000), reason) for reason in DropReason),
     ArchiveAdvanced("9f86d081884c7d65", Index(50_000)),
     ArchiveAdvanced("9f86d081884c7d65", Index(50_000), 100, 200),
     ArchiveForgotten("9f86d081884c7d65"),
-    RunEnqueued(RUN, "fib", 7),
-    RunEnqueued(RUN, "fib", 7, OVERRIDES, "a/path"),
-    RunEnqueued(RUN, "fib", 7, Overrides(depends_on=())),
-    RunAdmitted(RUN),
-    RunBound(RUN, "uid"),
-    AttemptStarted(RUN, 1, AT),
-    AttemptEnded(RUN, 1, AT, 137, "OOMKilled"),
-    AttemptEnded(RUN, 1, AT, None, "NodeLost"),
-    ImageNotPulled(RUN, "no such image"),
-    ImageWaitEnded(RUN),
-    ImageGivenUp(RUN),
-    RunSucceeded(RUN),
-    RunFailed(RUN, "JobVanished"),
-    RunFailed(RUN, "CreateRejected", "no such thing"),
-    RunDeleted(RUN),
-    RunGone(RUN),
-    FollowUpEnqueued(RUN, "report", RunId(b"9876543210")),
-    FollowUpDropped(RUN, "report", "the queue is full"),
+    runs.RunEnqueued(RUN, "fib", 7),
+    runs.RunEnqueued(RUN, "fib", 7, OVERRIDES, "a/path"),
+    runs.RunEnqueued(RUN, "fib", 7, Overrides(depends_on=())),
+    runs.RunAdmitted(RUN),
+    runs.RunBound(RUN, "uid"),
+    runs.AttemptStarted(RUN, 1, AT),
+    runs.AttemptEnded(RUN, 1, AT, 137, "OOMKilled"),
+    runs.AttemptEnded(RUN, 1, AT, None, "NodeLost"),
+    runs.ImageNotPulled(RUN, "no such image"),
+    runs.ImageWaitEnded(RUN),
+    runs.ImageGivenUp(RUN),
+    runs.RunSucceeded(RUN),
+    runs.RunFailed(RUN, "JobVanished"),
+    runs.RunFailed(RUN, "CreateRejected", "no such thing"),
+    runs.RunDeleted(RUN),
+    runs.RunGone(RUN),
+    runs.FollowUpEnqueued(RUN, "report", runs.RunId(b"9876543210")),
+    runs.FollowUpDropped(RUN, "report", "the queue is full"),
     QueuePaused("fib"),
     QueuePaused("fib", AT, "maintenance"),
     QueueResumed("fib"),
     QueueLimitChanged("fib", 2, AT, "maintenance"),
     QueueLimitChanged("fib"),
-    DefinitionDeclared(13, "fib", Source.CONFIGURATION, CHAINED),
-    RunsExpired((RUN, RunId(b"9876543210"))),
-    KeyUsed(b"k" * 16, b"b" * 16, RUN),
-    KeyUsed(b"k" * 16, b"b" * 16, RUN, "fib", 60_000),
-    ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("@daily", "UTC"), AT),
-    ScheduleAdded(SCHEDULE, "fib", Source.CONFIGURATION, PLAN, -1, AT, AT, unfinished=(RUN,)),
-    ScheduleRemoved(SCHEDULE, "fib"),
-    SchedulePaused(SCHEDULE, "fib"),
-    ScheduleResumed(SCHEDULE, AT, "fib"),
-    ScheduleRetimed(SCHEDULE, AT, "fib"),
-    ScheduleFired(SCHEDULE, AT, RUN, AT + 60_000),
-    ScheduleFired(SCHEDULE, AT, RUN, AT + 60_000, replaced=(RunId(b"9876543210"),)),
-    ScheduleSkipped(SCHEDULE, AT, AT + 60_000, 2, SkipReason.NO_LEADER, AT + 120_000, "", "fib"),
-    ScheduleSkipped(SCHEDULE, AT, AT, 1, SkipReason.REFUSED, -1, "the queue is full", "fib"),
-    ScheduleSkipped(SCHEDULE, AT, AT, 1, SkipReason.DEADLINE, AT + 60_000, "", "fib"),
-    ScheduleSkipped(SCHEDULE, AT, AT, 1, SkipReason.OVERLAP, AT + 60_000, "", "fib"),
-    ScheduleSkipped(SCHEDULE, AT, AT, 1, SkipReason.PAUSED, AT + 60_000, "", "fib"),
-    ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("@daily", "UTC", concurrency=ConcurrencyPolicy.FORBID), AT),
-    BackupExpected("node-1", 1_700_000_000_000, 50_000),
-    BackupRestored("c1", 50_000, 3),
-    DefinitionDeclared(10, "fib", Source.CONFIGURATION, Definition(allowed_overrides=("Args", "Environments/A_*"))),
-    DefinitionDeclared(11, "fib", Source.CONFIGURATION, Definition(allowed_overrides=())),
-    ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("@daily", "UTC"), AT, author=Author.INTERNAL),
-    ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("@daily", "UTC"), AT, author=Author.EXTERNAL),
-    RunStopping(RUN, "Cancelled"),
-    RunStopping(RUN, "StartDeadlineExceeded", "why"),
-    RunEnqueued(RUN, "fib", 1, retry_of=RunId(b"9876543210")),
-    LeaderTransferRequested("a", "b"),
-    ScheduleMadeUp(SCHEDULE, AT, RUN, "fib"),
-    RunEnqueued(RUN, "fib", 1, scheduled_at=AT),
-    RunEnqueued(RUN, "fib", 1, declared=True),
-    ScheduleAdded(SCHEDULE, "fib", Source.ANNOTATION, Plan("@daily", "UTC", catches_up=True), AT),
-    DefinitionDeclared(1, "a_b", Source.ANNOTATION, Definition(job_metadata=b"{}", pod_failure_policy=b"{}")),
-    ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("0 0 L * *", "UTC", calendar_day="L"), AT),
-    ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("0 0 * * 6-0", "UTC", range_to_sunday=True), AT),
-    DefinitionDeclared(13, "fib", Source.CONFIGURATION, Definition(start_deadline_seconds=60, stop_sidecars=True)),
-    OutputKept(RUN, "fib", 1, b"no database\n\xff", truncated=True),
-    OutputKept(RUN, "fib", 2, b"", error="the pod is gone"),
-    DefinitionDeclared(12, "fib", Source.CONFIGURATION, Definition(keep_failed_output_bytes=0)),
-    DefinitionDeclared(
+    cluster.DefinitionDeclared(13, "fib", Source.CONFIGURATION, CHAINED),
+    runs.RunsExpired((RUN, runs.RunId(b"9876543210"))),
+    runs.KeyUsed(b"k" * 16, b"b" * 16, RUN),
+    runs.KeyUsed(b"k" * 16, b"b" * 16, RUN, "fib", 60_000),
+    schedules.ScheduleAdded(SCHEDULE, "fib", Source.API, schedules.Plan("@daily", "UTC"), AT),
+    schedules.ScheduleAdded(SCHEDULE, "fib", Source.CONFIGURATION, PLAN, -1, AT, AT, unfinished=(RUN,)),
+    schedules.ScheduleRemoved(SCHEDULE, "fib"),
+    schedules.SchedulePaused(SCHEDULE, "fib"),
+    schedules.ScheduleResumed(SCHEDULE, AT, "fib"),
+    schedules.ScheduleRetimed(SCHEDULE, AT, "fib"),
+    schedules.ScheduleFired(SCHEDULE, AT, RUN, AT + 60_000),
+    schedules.ScheduleFired(SCHEDULE, AT, RUN, AT + 60_000, replaced=(runs.RunId(b"9876543210"),)),
+    schedules.ScheduleSkipped(SCHEDULE, AT, AT + 60_000, 2, schedules.SkipReason.NO_LEADER, AT + 120_000, "", "fib"),
+    schedules.ScheduleSkipped(SCHEDULE, AT, AT, 1, schedules.SkipReason.REFUSED, -1, "the queue is full", "fib"),
+    schedules.ScheduleSkipped(SCHEDULE, AT, AT, 1, schedules.SkipReason.DEADLINE, AT + 60_000, "", "fib"),
+    schedules.ScheduleSkipped(SCHEDULE, AT, AT, 1, schedules.SkipReason.OVERLAP, AT + 60_000, "", "fib"),
+    schedules.ScheduleSkipped(SCHEDULE, AT, AT, 1, schedules.SkipReason.PAUSED, AT + 60_000, "", "fib"),
+    schedules.ScheduleAdded(
+        SCHEDULE, "fib", Source.API, schedules.Plan("@daily", "UTC", concurrency=schedules.ConcurrencyPolicy.FORBID), AT
+    ),
+    schedules.BackupExpected("node-1", 1_700_000_000_000, 50_000),
+    schedules.BackupRestored("c1", 50_000, 3),
+    cluster.DefinitionDeclared(
+        10, "fib", Source.CONFIGURATION, Definition(allowed_overrides=("Args", "Environments/A_*"))
+    ),
+    cluster.DefinitionDeclared(11, "fib", Source.CONFIGURATION, Definition(allowed_overrides=())),
+    schedules.ScheduleAdded(
+        SCHEDULE, "fib", Source.API, schedules.Plan("@daily", "UTC"), AT, author=schedules.Author.INTERNAL
+    ),
+    schedules.ScheduleAdded(
+        SCHEDULE, "fib", Source.API, schedules.Plan("@daily", "UTC"), AT, author=schedules.Author.EXTERNAL
+    ),
+    runs.RunStopping(RUN, "Cancelled"),
+    runs.RunStopping(RUN, "StartDeadlineExceeded", "why"),
+    runs.RunEnqueued(RUN, "fib", 1, retry_of=runs.RunId(b"9876543210")),
+    cluster.LeaderTransferRequested("a", "b"),
+    schedules.ScheduleMadeUp(SCHEDULE, AT, RUN, "fib"),
+    runs.RunEnqueued(RUN, "fib", 1, scheduled_at=AT),
+    runs.RunEnqueued(RUN, "fib", 1, declared=True),
+    schedules.ScheduleAdded(SCHEDULE, "fib", Source.ANNOTATION, schedules.Plan("@daily", "UTC", catches_up=True), AT),
+    cluster.DefinitionDeclared(1, "a_b", Source.ANNOTATION, Definition(job_metadata=b"{}", pod_failure_policy=b"{}")),
+    schedules.ScheduleAdded(SCHEDULE, "fib", Source.API, schedules.Plan("0 0 L * *", "UTC", calendar_day="L"), AT),
+    schedules.ScheduleAdded(
+        SCHEDULE, "fib", Source.API, schedules.Plan("0 0 * * 6-0", "UTC", range_to_sunday=True), AT
+    ),
+    cluster.DefinitionDeclared(
+        13, "fib", Source.CONFIGURATION, Definition(start_deadline_seconds=60, stop_sidecars=True)
+    ),
+    runs.OutputKept(RUN, "fib", 1, b"no database\n\xff", truncated=True),
+    runs.OutputKept(RUN, "fib", 2, b"", error="the pod is gone"),
+    cluster.DefinitionDeclared(12, "fib", Source.CONFIGURATION, Definition(keep_failed_output_bytes=0)),
+    cluster.DefinitionDeclared(
         13, "fib", Source.CONFIGURATION, Definition(notify=(Subscription("ops", tuple(NotifyOutcome)),))
     ),
-    NotificationDelivered(RUN, "fib", NotificationId(b"n" * 10), "ops", NotifyOutcome.FAILED),
-    *(
-        NotificationGivenUp(
-            None, "fib", NotificationId(b"n" * 10), "ops", NotifyOutcome.SCHEDULE_SKIPPED, reason, "503"
-        )
-        for reason in GiveUpReason
+    notifications.NotificationDelivered(
+        RUN, "fib", notifications.NotificationId(b"n" * 10), "ops", NotifyOutcome.FAILED
     ),
-    NotificationReleased("ops", "fib"),
-    WebhookFailing("ops", "503"),
-    DependencyWoken("db"),
-    DependencyReleased("db"),
-    DefinitionDeclared(13, "fib", Source.CONFIGURATION, Definition(max_priority=5, max_delay_seconds=60)),
-    RunEnqueued(RUN, "fib", 7, Overrides(priority=-3, not_before=AT)),
-    RunDue(RUN),
+    *(
+        notifications.NotificationGivenUp(
+            None, "fib", notifications.NotificationId(b"n" * 10), "ops", NotifyOutcome.SCHEDULE_SKIPPED, reason, "503"
+        )
+        for reason in notifications.GiveUpReason
+    ),
+    notifications.NotificationReleased("ops", "fib"),
+    notifications.WebhookFailing("ops", "503"),
+    cluster.DependencyWoken("db"),
+    cluster.DependencyReleased("db"),
+    cluster.DefinitionDeclared(13, "fib", Source.CONFIGURATION, Definition(max_priority=5, max_delay_seconds=60)),
+    runs.RunEnqueued(RUN, "fib", 7, Overrides(priority=-3, not_before=AT)),
+    runs.RunDue(RUN),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

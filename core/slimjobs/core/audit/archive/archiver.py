@@ -12,29 +12,11 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from slimjobs.core.audit.archive import parts
 from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveMismatch
 from slimjobs.core.audit.archive.keys import SigningKey, open_note
 from slimjobs.core.audit.archive.lines import record_lines
 from slimjobs.core.audit.archive.merkle import leaf_hash
-from slimjobs.core.audit.archive.parts import (
-    ARCHIVE_FORMAT,
-    CHECKPOINTS,
-    EVENTS,
-    FOLDERS,
-    MANIFESTS,
-    ArchiveCreated,
-    ArchiveGap,
-    ArchiveKeyChanged,
-    OwnLine,
-    PartManifest,
-    compress,
-    header_of,
-    last_part,
-    open_part,
-    part_name,
-    read_manifest,
-    read_required,
-)
 from slimjobs.core.audit.archive.sources import RecordSource
 from slimjobs.core.audit.archive.stores import ArchiveStore
 from slimjobs.core.node.event_feed.records import RecordPage
@@ -67,39 +49,43 @@ class Archiver:
 
     def __init__(self, store: ArchiveStore, key: SigningKey, source: RecordSource, options: ArchiverOptions) -> None:
         self._store, self._key, self._source, self._options = store, key, source, options
-        self.manifest, self._signer, self._may_rotate = PartManifest(), key.public, options.rotate_key
-        self.new_gaps: list[ArchiveGap] = []
-        if (last := last_part(store)) < 0:
-            if others := [name for name in store.names("") if name not in FOLDERS]:
+        self.manifest, self._signer, self._may_rotate = parts.PartManifest(), key.public, options.rotate_key
+        self.new_gaps: list[parts.ArchiveGap] = []
+        if (last := parts.last_part(store)) < 0:
+            if others := [name for name in store.names("") if name not in parts.FOLDERS]:
                 raise ArchiveMismatch(f"{store.location} is neither empty nor an archive: it contains '{others[0]}'")
             cluster = source.page(1, accept_gap=True).cluster
             if not cluster:
                 raise ArchiveMismatch(f"{source.location} does not belong to a cluster yet")
             self._append_own(
-                ArchiveCreated(
-                    ARCHIVE_FORMAT,
+                parts.ArchiveCreated(
+                    parts.ARCHIVE_FORMAT,
                     secrets.token_hex(8),
                     cluster,
                     "Kept" if options.keep_values else "Digested",
                     key.digest_key_id,
                 )
             )
-        self.header = header_of(open_part(PartManifest(), read_required(store, part_name(EVENTS, 0)), key.verifiers))
+        self.header = parts.header_of(
+            parts.open_part(
+                parts.PartManifest(), parts.read_required(store, parts.part_name(parts.EVENTS, 0)), key.verifiers
+            )
+        )
         if self.header.digest_key != key.digest_key_id:
             raise ArchiveMismatch(f"the archive {store.location} was created with another digest key than this file's")
         if options.keep_values and self.header.values != "Kept":
             raise ArchiveMismatch(f"the archive {store.location} was created without --keep-values; begin a new one")
         self._digest_key = None if self.header.values == "Kept" else key.digest_key
         if last >= 0:
-            self.manifest = read_manifest(store, last - 1, key.verifiers) if last else PartManifest()
-            self._adopt(read_required(store, part_name(EVENTS, last)))
+            self.manifest = parts.read_manifest(store, last - 1, key.verifiers) if last else parts.PartManifest()
+            self._adopt(parts.read_required(store, parts.part_name(parts.EVENTS, last)))
 
     def step(self, progress: Callable[[int, int], None] | None = None) -> None:
         """Archive what is committed now. `progress` gets the archived index and the one to reach."""
         self._catch_up()
         target = self._check_source()
         while self._signer != self._key.public:
-            self._append_own(ArchiveKeyChanged(str(self._key.public)))
+            self._append_own(parts.ArchiveKeyChanged(str(self._key.public)))
         self._may_rotate = False
         self._report()
         before = self.manifest.part
@@ -136,7 +122,7 @@ class Archiver:
             page = self._page(following, accept_gap=self._accepts_gap(following))
             if page.first > following:
                 if not lines:
-                    if self._append_own(gap := ArchiveGap(following, page.first - 1, _now_ms())):
+                    if self._append_own(gap := parts.ArchiveGap(following, page.first - 1, _now_ms())):
                         self.new_gaps.append(gap)
                     return True
                 is_news = True
@@ -186,26 +172,26 @@ class Archiver:
 
     def _catch_up(self) -> None:
         """Adopt the parts that another archiver has added."""
-        while (file := self._store.read(part_name(EVENTS, self.manifest.part + 1))) is not None:
+        while (file := self._store.read(parts.part_name(parts.EVENTS, self.manifest.part + 1))) is not None:
             self._adopt(file)
 
-    def _append_own(self, line: OwnLine) -> bool:
+    def _append_own(self, line: parts.OwnLine) -> bool:
         return self._append([msgspec.json.encode(line)])
 
     def _append(self, lines: Sequence[bytes]) -> bool:
         """Create the next part. If another archiver was faster, adopt its part instead, and return False."""
         manifest = self.manifest.followed_by(lines, list(map(leaf_hash, lines)))
-        checkpoint, name = self._key.sign(str(manifest.head)), part_name(EVENTS, manifest.part)
-        file = compress(lines, checkpoint)
+        checkpoint, name = self._key.sign(str(manifest.head)), parts.part_name(parts.EVENTS, manifest.part)
+        file = parts.compress(lines, checkpoint)
         if is_new := self._store.create(name, file):
             self._complete(manifest.of_file(file), checkpoint)
             self._signer = self._key.public
         else:
-            self._adopt(read_required(self._store, name))
+            self._adopt(parts.read_required(self._store, name))
         return is_new
 
     def _adopt(self, file: bytes) -> None:
-        part = open_part(self.manifest, file, self._key.verifiers)
+        part = parts.open_part(self.manifest, file, self._key.verifiers)
         signer = part.note.signer
         assert signer is not None
         # Otherwise the thief of a replaced key could append a part, and the new key would sign it.
@@ -217,14 +203,14 @@ class Archiver:
         self._complete(part.manifest, part.checkpoint)
         self._signer = signer
 
-    def _complete(self, manifest: PartManifest, checkpoint: bytes) -> None:
+    def _complete(self, manifest: parts.PartManifest, checkpoint: bytes) -> None:
         """Create the other files of a part, or check those that exist."""
-        store, name = self._store, part_name(MANIFESTS, manifest.part)
+        store, name = self._store, parts.part_name(parts.MANIFESTS, manifest.part)
         if not store.create(name, self._key.sign(manifest.text)):
-            existing = open_note(read_required(store, name), self._key.verifiers, name)
+            existing = open_note(parts.read_required(store, name), self._key.verifiers, name)
             if existing.text != manifest.text:
-                raise ArchiveAltered(f"{name} does not describe {part_name(EVENTS, manifest.part)}")
-        name = part_name(CHECKPOINTS, manifest.part)
+                raise ArchiveAltered(f"{name} does not describe {parts.part_name(parts.EVENTS, manifest.part)}")
+        name = parts.part_name(parts.CHECKPOINTS, manifest.part)
         if not store.create(name, checkpoint) and store.read(name) != checkpoint:
             raise ArchiveAltered(f"{name} was changed or replaced")
         self.manifest = manifest

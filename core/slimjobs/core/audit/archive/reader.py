@@ -7,26 +7,11 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
+from slimjobs.core.audit.archive import parts
 from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveMismatch
 from slimjobs.core.audit.archive.keys import VerifierKey
 from slimjobs.core.audit.archive.lines import decode_records
 from slimjobs.core.audit.archive.merkle import leaf_hash
-from slimjobs.core.audit.archive.parts import (
-    CHECKPOINTS,
-    EVENTS,
-    FINGERPRINT_BYTES,
-    MANIFESTS,
-    ArchiveGap,
-    ArchivePart,
-    PartManifest,
-    decompress,
-    last_part,
-    open_part,
-    own_line,
-    part_name,
-    read_manifest,
-    read_required,
-)
 from slimjobs.core.audit.archive.stores import ArchiveStore
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.raft.types import Index
@@ -40,30 +25,36 @@ OnPartRead = Callable[[int, int], None]
 
 def read_parts(
     store: ArchiveStore, keys: Sequence[VerifierKey] | None = None, progress: OnPartRead | None = None
-) -> Iterator[ArchivePart]:
+) -> Iterator[parts.ArchivePart]:
     """All parts that exist now. Without keys, signatures are not checked, so only accidental damage is found.
 
     Raises `ArchiveError`.
     """
-    if (last := last_part(store)) < 0:
+    if (last := parts.last_part(store)) < 0:
         raise ArchiveMismatch(f"there is no archive in {store.location}")
-    before = PartManifest()
+    before = parts.PartManifest()
     for number in range(last + 1):
-        name, checkpoint_name = part_name(EVENTS, number), part_name(CHECKPOINTS, number)
-        file = read_required(store, name)
+        name, checkpoint_name = parts.part_name(parts.EVENTS, number), parts.part_name(parts.CHECKPOINTS, number)
+        file = parts.read_required(store, name)
         if number == last and not _appears(store, checkpoint_name):
-            open_part(before, file, keys)
-            missing = checkpoint_name if store.read(part_name(MANIFESTS, number)) else part_name(MANIFESTS, number)
+            parts.open_part(before, file, keys)
+            missing = (
+                checkpoint_name
+                if store.read(parts.part_name(parts.MANIFESTS, number))
+                else parts.part_name(parts.MANIFESTS, number)
+            )
             raise ArchiveAltered(f"{missing} is missing; if an archiver was interrupted, its next run creates it")
-        manifest = read_manifest(store, number, keys)
+        manifest = parts.read_manifest(store, number, keys)
         if number and manifest.origin != before.origin:
-            raise ArchiveAltered(f"{part_name(MANIFESTS, number)} belongs to another archive than the part before it")
+            raise ArchiveAltered(
+                f"{parts.part_name(parts.MANIFESTS, number)} belongs to another archive than the part before it"
+            )
         if hashlib.sha256(file).hexdigest() != manifest.sha256:
             raise ArchiveAltered(f"{name}{_describe_alteration(file, manifest)}")
-        part = open_part(before, file, keys)
+        part = parts.open_part(before, file, keys)
         if part.manifest != manifest:
-            raise ArchiveAltered(f"{part_name(MANIFESTS, number)} does not describe {name}")
-        if read_required(store, checkpoint_name) != part.checkpoint:
+            raise ArchiveAltered(f"{parts.part_name(parts.MANIFESTS, number)} does not describe {name}")
+        if parts.read_required(store, checkpoint_name) != part.checkpoint:
             raise ArchiveAltered(f"{checkpoint_name} was changed or replaced")
         if progress is not None:
             progress(number + 1, last + 1)
@@ -73,12 +64,12 @@ def read_parts(
 
 def read_records(
     store: ArchiveStore, progress: OnPartRead | None = None
-) -> Iterator[tuple[Index, Record] | ArchiveGap]:
+) -> Iterator[tuple[Index, Record] | parts.ArchiveGap]:
     """The records and gaps of an archive, in order. No signature is checked. Raises `ArchiveError`."""
     for part in read_parts(store, None, progress):
-        if (own := own_line(part.lines[0])) is None:
+        if (own := parts.own_line(part.lines[0])) is None:
             yield from decode_records(part.lines)
-        elif isinstance(own, ArchiveGap):
+        elif isinstance(own, parts.ArchiveGap):
             yield own
 
 
@@ -91,10 +82,10 @@ def _appears(store: ArchiveStore, name: str) -> bool:
     return True
 
 
-def _describe_alteration(file: bytes, manifest: PartManifest) -> str:
+def _describe_alteration(file: bytes, manifest: parts.PartManifest) -> str:
     """What happened to a file, from the fingerprints of the lines that it had."""
-    lines, is_whole = decompress(file)
-    signed, size = manifest.fingerprints, FINGERPRINT_BYTES
+    lines, is_whole = parts.decompress(file)
+    signed, size = manifest.fingerprints, parts.FINGERPRINT_BYTES
     expected = [signed[at : at + size] for at in range(0, len(signed), size)]
     found = [leaf_hash(line)[:size] for line in lines]
     common = min(len(expected), len(found))

@@ -9,20 +9,9 @@ from itertools import accumulate
 
 import msgspec
 
+from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import (
-    FollowUpDropped,
-    RunAdmitted,
-    RunBound,
-    RunDeleted,
-    RunDue,
-    RunEnqueued,
-    RunFailed,
-    RunGone,
-    RunId,
-    RunSucceeded,
-)
 from slimjobs.eventlog.events.schedules import ScheduleSkipped
 from slimjobs.projections.history.statistics import rounded
 from slimjobs.projections.state import DEFAULT_DEFINITION, State, queued_numbers, unpack_queued, waiting_since
@@ -93,11 +82,11 @@ class PeriodMeter:
     def __init__(self, state: State, defined: Iterable[str]) -> None:
         self.defined = {*defined, *(version.name for version in state.versions.values())}
         self._jobs = defaultdict[str, _Job](_Job)
-        self._runs: dict[RunId, _Run] = {}
+        self._runs: dict[run_events.RunId, _Run] = {}
         for run, packed in state.queued.items():
             queued = unpack_queued(packed)
             since = None if queued.is_delayed else waiting_since(queued_numbers(packed), queued)
-            self._runs[RunId(run)] = _Run(self.name_of(queued.job), since)
+            self._runs[run_events.RunId(run)] = _Run(self.name_of(queued.job), since)
         holders = [(each.run, each.job, bool(each.uid)) for each in state.active.values()]
         holders += [(each.run, each.job, True) for each in state.deleted.values() if each.holds_slot]
         for run, job, is_bound in holders:
@@ -115,24 +104,28 @@ class PeriodMeter:
         """Process the events of a record of this time."""
         runs = self._runs
         for event in events:
-            if type(event) is RunEnqueued:
+            if type(event) is run_events.RunEnqueued:
                 runs[event.run] = _Run(self.name_of(event.job), at if event.overrides.not_before is None else None)
-            elif type(event) is RunAdmitted:
+            elif type(event) is run_events.RunAdmitted:
                 run = runs[event.run]
                 self._jobs[run.job].waits.add(at - (at if run.since is None else run.since))
                 self._take_slot(run)
-            elif type(event) is RunBound:
+            elif type(event) is run_events.RunBound:
                 runs[event.run].is_bound = True
-            elif type(event) is RunSucceeded or type(event) is RunFailed or type(event) is RunGone:
+            elif (
+                type(event) is run_events.RunSucceeded
+                or type(event) is run_events.RunFailed
+                or type(event) is run_events.RunGone
+            ):
                 self._release(event.run)
-            elif type(event) is RunDeleted:
+            elif type(event) is run_events.RunDeleted:
                 if event.run in runs and not runs[event.run].is_bound:
                     self._release(event.run)
-            elif type(event) is RunDue:
+            elif type(event) is run_events.RunDue:
                 runs[event.run].since = at
             elif type(event) is ScheduleSkipped:
                 self._jobs[self.name_of(event.job)].skipped[event.reason.value] += event.count
-            elif type(event) is FollowUpDropped:
+            elif type(event) is run_events.FollowUpDropped:
                 self.count_refusal(event.target)
             elif type(event) is ClockReset:
                 for run in runs.values():
@@ -143,7 +136,7 @@ class PeriodMeter:
         job.slots += 1
         job.peak_slots = max(job.peak_slots, job.slots)
 
-    def _release(self, run: RunId) -> None:
+    def _release(self, run: run_events.RunId) -> None:
         if (left := self._runs.pop(run, None)) is not None and left.holds_slot:
             self._jobs[left.job].slots -= 1
 

@@ -21,14 +21,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from slimjobs.core.audit.what_if.figures import DurationCounts, JobFigures, PeriodMeter
-from slimjobs.eventlog.events import causes
-from slimjobs.eventlog.events.cluster import (
-    ClockReset,
-    ClusterFounded,
-    DefinitionDeclared,
-    DefinitionRemoved,
-    DependencyChanged,
-)
+from slimjobs.eventlog.events import causes, cluster, schedules
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
 from slimjobs.eventlog.events.levels import encode
@@ -50,17 +43,6 @@ from slimjobs.eventlog.events.runs import (
     RunsExpired,
     RunStopping,
     RunSucceeded,
-)
-from slimjobs.eventlog.events.schedules import (
-    BackupRestored,
-    ScheduleAdded,
-    ScheduleFired,
-    ScheduleMadeUp,
-    SchedulePaused,
-    ScheduleRemoved,
-    ScheduleResumed,
-    ScheduleSkipped,
-    SkipReason,
 )
 from slimjobs.projections.fold import BrokenLog
 from slimjobs.projections.schedules.tables import LATE_MS
@@ -247,30 +229,40 @@ class Recording:
             case RunDue(run):
                 self._note_due(run, index, record)
                 return record.cause != causes.TIME  # it was due when it was triggered
-            case ScheduleFired(_, instant, run):
+            case schedules.ScheduleFired(_, instant, run):
                 self._note_timer(instant, index, at)
                 if run in self._live:
                     self._live[run].instant = instant  # event level 1 has no `scheduled_at`
-            case ScheduleSkipped(first=first, reason=reason):
-                if reason is not SkipReason.PAUSED or isinstance(record.events[-1], SchedulePaused):
+            case schedules.ScheduleSkipped(first=first, reason=reason):
+                if reason is not schedules.SkipReason.PAUSED or isinstance(record.events[-1], schedules.SchedulePaused):
                     self._note_timer(first, index, at)
-            case ScheduleMadeUp():
+            case schedules.ScheduleMadeUp():
                 return not _is_by_scheduler(record)
-            case DependencyChanged(name):
+            case cluster.DependencyChanged(name):
                 self._note_observed(name, index, at, is_new=True)
                 self._last_change = index, name
                 return True
-            case DefinitionDeclared() | DefinitionRemoved() | ScheduleAdded() | ScheduleRemoved():
+            case (
+                cluster.DefinitionDeclared()
+                | cluster.DefinitionRemoved()
+                | schedules.ScheduleAdded()
+                | schedules.ScheduleRemoved()
+            ):
                 self._note_declaration(event, index, at)
                 return True
-            case BackupRestored():
+            case schedules.BackupRestored():
                 self._restored_at = at
-            case ClockReset():
+            case cluster.ClockReset():
                 self._note_reset(index, at)
                 return True
             case _:
                 return isinstance(
-                    event, QueueEvent | SchedulePaused | ScheduleResumed | ForeignJobsChanged | ClusterFounded
+                    event,
+                    QueueEvent
+                    | schedules.SchedulePaused
+                    | schedules.ScheduleResumed
+                    | ForeignJobsChanged
+                    | cluster.ClusterFounded,
                 )
         return False
 
@@ -314,18 +306,18 @@ class Recording:
     def _note_declaration(self, event: Event, index: int, at: int) -> None:
         is_configured = False
         match event:
-            case DefinitionDeclared(number, name, source, definition):
+            case cluster.DefinitionDeclared(number, name, source, definition):
                 is_configured = Source.CONFIGURATION in (source, self._sources.get(name))
                 self._depends_on[number], self._sources[name] = definition.depends_on, source
                 self._meter.defined.add(name)
                 for dependency in definition.depends_on:
                     self.watched_from.setdefault(dependency, index)
-            case DefinitionRemoved(name):
+            case cluster.DefinitionRemoved(name):
                 is_configured = self._sources.pop(name) is Source.CONFIGURATION
-            case ScheduleAdded(schedule, _, Source.CONFIGURATION):
+            case schedules.ScheduleAdded(schedule, _, Source.CONFIGURATION):
                 is_configured = True
                 self._declared.add(schedule)
-            case ScheduleRemoved(schedule) if schedule in self._declared:
+            case schedules.ScheduleRemoved(schedule) if schedule in self._declared:
                 is_configured = True
                 self._declared.remove(schedule)
         if is_configured:

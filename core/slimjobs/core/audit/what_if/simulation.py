@@ -19,25 +19,9 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.audit.what_if import recording as what_if_recording
 from slimjobs.core.audit.what_if.figures import PeriodMeter
-from slimjobs.core.audit.what_if.recording import (
-    UNOBSERVED_MS,
-    RecordedEnd,
-    RecordedRun,
-    RecordedTimer,
-    Recording,
-    TimerKind,
-)
-from slimjobs.core.decide.commands import (
-    Configure,
-    DeclaredDefinition,
-    EndRuns,
-    PauseSchedule,
-    RemoveSchedule,
-    RunRequest,
-    RunsEnded,
-    Trigger,
-)
+from slimjobs.core.decide import commands
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.definitions import decide_configuration
 from slimjobs.core.decide.errors import Refusal
@@ -52,34 +36,14 @@ from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.leader.scheduler import Scheduler
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.eventlog.events import causes
+from slimjobs.eventlog.events import causes, runs
+from slimjobs.eventlog.events import cluster as cluster_events
 from slimjobs.eventlog.events.actors import RecordActors
-from slimjobs.eventlog.events.cluster import (
-    ClockReset,
-    ClusterFounded,
-    DefinitionDeclared,
-    DefinitionRemoved,
-    DependencyChanged,
-    LevelRaised,
-)
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.record import Event, Record
-from slimjobs.eventlog.events.runs import (
-    CANCELLED,
-    RunAdmitted,
-    RunBound,
-    RunDeleted,
-    RunDue,
-    RunEnqueued,
-    RunFailed,
-    RunGone,
-    RunId,
-    RunStopping,
-    RunSucceeded,
-)
 from slimjobs.eventlog.events.schedules import (
     Author,
     Plan,
@@ -106,7 +70,7 @@ EventListener = Callable[[Sequence[Event]], None]
 class _Holder(msgspec.Struct, gc=False):
     """A run that holds a slot. `ticket` identifies its valid entry in a heap of ends; 0 if it has none."""
 
-    facts: RecordedRun
+    facts: what_if_recording.RecordedRun
     is_as_recorded: bool
     ticket: int = 0
 
@@ -114,7 +78,7 @@ class _Holder(msgspec.Struct, gc=False):
 class _ObservedNames:
     """The dependencies that the leader has observed at the simulation's present position."""
 
-    def __init__(self, state: State, recording: Recording) -> None:
+    def __init__(self, state: State, recording: what_if_recording.Recording) -> None:
         self._state, self._recording = state, recording
         self._next: dict[str, tuple[int, int, int]] = {}
 
@@ -122,7 +86,7 @@ class _ObservedNames:
         index, known = self._state.index, self._next.get(key := str(name))
         if known is None or known[0] <= index:
             known = self._next[key] = self._recording.next_unobserved(key, index) or (_NEVER, _NEVER, _NEVER)
-        return index <= known[2] or self._state.at < known[1] - UNOBSERVED_MS
+        return index <= known[2] or self._state.at < known[1] - what_if_recording.UNOBSERVED_MS
 
     def __iter__(self) -> Iterator[str]:
         return filter(self.__contains__, self._state.dependencies)
@@ -142,8 +106,8 @@ class WhatIfSimulation:
     def __init__(
         self,
         state: State,
-        recording: Recording,
-        configuration: Configure,
+        recording: what_if_recording.Recording,
+        configuration: commands.Configure,
         limits: Limits,
         listener: EventListener | None = None,
     ) -> None:
@@ -159,11 +123,11 @@ class WhatIfSimulation:
         self._timetables = TimetableCache()
         self._scheduler = Scheduler(self, self._timetables, self, MachineSettings(self._limits))
         self._observed = _ObservedNames(state, recording)
-        self._holders: dict[RunId, _Holder] = {}
+        self._holders: dict[runs.RunId, _Holder] = {}
         self._tickets = count(1)
-        self._ends_by_position: list[tuple[int, int, int, RunId]] = []
-        self._ends_by_time: list[tuple[int, int, RunId]] = []
-        self._timers: dict[TimerKind, tuple[int, RecordedTimer | None]] = {}
+        self._ends_by_position: list[tuple[int, int, int, runs.RunId]] = []
+        self._ends_by_time: list[tuple[int, int, runs.RunId]] = []
+        self._timers: dict[what_if_recording.TimerKind, tuple[int, what_if_recording.RecordedTimer | None]] = {}
         self._declared_plans = {
             key: each.plan for key, each in state.schedules.by_id.items() if each.source is not Source.API
         }
@@ -172,7 +136,7 @@ class WhatIfSimulation:
         """Simulate the period. `report` gets the index that it has reached."""
         state, recording = self.state, self._recording
         begin_record(state, state.index, max(state.at, from_ms) if state.index else 0)
-        self._apply((LevelRaised(EVENT_LEVEL),))
+        self._apply((cluster_events.LevelRaised(EVENT_LEVEL),))
         self._scheduler.on_elected(self._now())
         for active in list(state.active.values()):
             self._start(active)
@@ -215,8 +179,8 @@ class WhatIfSimulation:
             position, position_at = by_position[0][:2] if by_position and by_position[0][0] < index else (index, at)
             time, timer_at_position, timer_at_time = by_time[0][0] if by_time else _NEVER, None, None
             for kind, due in (
-                (TimerKind.DELAY, next_delay_end(state)),
-                (TimerKind.SCHEDULE, self._scheduler.next_due_ms),
+                (what_if_recording.TimerKind.DELAY, next_delay_end(state)),
+                (what_if_recording.TimerKind.SCHEDULE, self._scheduler.next_due_ms),
             ):
                 if due is None:
                     continue
@@ -240,15 +204,15 @@ class WhatIfSimulation:
             else:
                 return
 
-    def _recorded_timer(self, kind: TimerKind, due: int) -> RecordedTimer | None:
+    def _recorded_timer(self, kind: what_if_recording.TimerKind, due: int) -> what_if_recording.RecordedTimer | None:
         known = self._timers.get(kind)
         if known is None or known[0] != due or (known[1] is not None and known[1].position < self.state.index):
             known = self._timers[kind] = due, self._recording.timer(kind, due, self.state.index)
         return known[1]
 
-    def _run_timer(self, kind: TimerKind, wall_ms: int) -> None:
+    def _run_timer(self, kind: what_if_recording.TimerKind, wall_ms: int) -> None:
         del self._timers[kind]
-        if kind is TimerKind.DELAY:
+        if kind is what_if_recording.TimerKind.DELAY:
             self._apply(end_delays(self.state, self._observed, wall_ms))
             return
         due = self.state.schedules.next_due()
@@ -266,35 +230,35 @@ class WhatIfSimulation:
         if self._listener is not None:
             self._listener(events)
         for event in events:
-            if type(event) is RunAdmitted:
+            if type(event) is runs.RunAdmitted:
                 self._start(state.active[event.run])
-            elif type(event) is RunStopping or (type(event) is RunDeleted and event.run in state.deleted):
+            elif type(event) is runs.RunStopping or (type(event) is runs.RunDeleted and event.run in state.deleted):
                 self._stop(event.run)
-            elif type(event) is RunSucceeded or isinstance(event, RunFailed | RunDeleted | RunGone):
+            elif type(event) is runs.RunSucceeded or isinstance(event, runs.RunFailed | runs.RunDeleted | runs.RunGone):
                 self._holders.pop(event.run, None)
 
     def _start(self, run: Run) -> None:
         facts = self._recording.run(run.run, run.job, run.scheduled_at)
         is_as_recorded = facts.admitted_at == run.admitted_at and not 0 < facts.end_index < self.state.index
         duration_ms = facts.held_ms
-        if facts.end is RecordedEnd.UNKNOWN and not is_as_recorded:
+        if facts.end is what_if_recording.RecordedEnd.UNKNOWN and not is_as_recorded:
             self.estimated[self.meter.name_of(run.job)] += 1
             median_ms = self._recording.median_ms(run.job)
             duration_ms = max(duration_ms, UNKNOWN_DURATION_MS if median_ms is None else median_ms)
         self._hold(run.run, _Holder(facts, is_as_recorded), duration_ms)
-        if not run.uid and (facts.is_bound or facts.end is RecordedEnd.UNKNOWN):
-            bound = (RunBound(run.run, "simulated"),)
+        if not run.uid and (facts.is_bound or facts.end is what_if_recording.RecordedEnd.UNKNOWN):
+            bound = (runs.RunBound(run.run, "simulated"),)
             apply_events(self.state, bound)
             self.meter.read(bound, self.state.at)
 
-    def _hold(self, run: RunId, holder: _Holder, duration_ms: int) -> None:
+    def _hold(self, run: runs.RunId, holder: _Holder, duration_ms: int) -> None:
         self._holders[run], holder.ticket = holder, next(self._tickets)
         if not holder.is_as_recorded:
             heapq.heappush(self._ends_by_time, (self.state.at + duration_ms, holder.ticket, run))
         elif holder.facts.end_index:
             heapq.heappush(self._ends_by_position, (holder.facts.end_index, holder.facts.ended_at, holder.ticket, run))
 
-    def _stop(self, run: RunId) -> None:
+    def _stop(self, run: runs.RunId) -> None:
         """A cancelled or deleted run keeps its slot for as long as it took to stop in the record."""
         holder = self._holders.get(run)
         if holder is not None and not (holder.is_as_recorded and holder.facts.stopped_at >= self.state.at):
@@ -302,46 +266,46 @@ class WhatIfSimulation:
             stopping_ms = max(0, facts.ended_at - facts.stopped_at) if facts.stopped_at >= 0 else 0
             self._hold(run, _Holder(facts, is_as_recorded=False), min(stopping_ms, facts.held_ms))
 
-    def _end(self, ticket: int, run: RunId) -> None:
+    def _end(self, ticket: int, run: runs.RunId) -> None:
         state, holder = self.state, self._holders.get(run)
         if holder is None or holder.ticket != ticket:
             return
         end: Event
         if run in state.deleted:
-            end = RunGone(run)
+            end = runs.RunGone(run)
         elif (stop := state.active[run].stop) is not None:
-            end = RunFailed(run, stop.reason)
-        elif holder.facts.end in (RecordedEnd.SUCCEEDED, RecordedEnd.UNKNOWN):
-            end = RunSucceeded(run)
-        elif holder.facts.end is RecordedEnd.FAILED:
-            end = RunFailed(run, "Failed")
+            end = runs.RunFailed(run, stop.reason)
+        elif holder.facts.end in (what_if_recording.RecordedEnd.SUCCEEDED, what_if_recording.RecordedEnd.UNKNOWN):
+            end = runs.RunSucceeded(run)
+        elif holder.facts.end is what_if_recording.RecordedEnd.FAILED:
+            end = runs.RunFailed(run, "Failed")
         else:
-            end = RunFailed(run, CANCELLED)
+            end = runs.RunFailed(run, runs.CANCELLED)
             self.cut_short[self.meter.name_of(state.active[run].job)] += 1
         events = with_consequences(state, (end,), self._observed, self._limits)
         if due_follow_ups(state, (end,)):
             events += decide_follow_ups(state, events, self._observed, self._decide_follow_up)
         self._apply(events)
 
-    def _decide_follow_up(self, trigger: Trigger, internal: bool) -> Decision | Refusal:
+    def _decide_follow_up(self, trigger: commands.Trigger, internal: bool) -> Decision | Refusal:
         return decide_trigger(self.state, trigger, self._limits.of(internal), self._observed, False, self.state.at)
 
     # Inputs ---------------------------------------------------------------------------------------------------------
 
     def _play(self, record: Record) -> None:
         state, observed, events = self.state, self._observed, record.events
-        due = {event.run for event in events if type(event) is RunDue}
-        withdrawn: list[RunId] = []
+        due = {event.run for event in events if type(event) is runs.RunDue}
+        withdrawn: list[runs.RunId] = []
         has_declared_schedules = False
         for event in events:
             match event:
-                case RunEnqueued():
+                case runs.RunEnqueued():
                     self._trigger(event, internal=record.cause != causes.EXTERNAL, was_due=event.run in due)
-                case RunDeleted(run) | RunStopping(run) | RunFailed(run):
+                case runs.RunDeleted(run) | runs.RunStopping(run) | runs.RunFailed(run):
                     withdrawn.append(run)
-                case RunAdmitted() if event is events[-1]:  # a leader has observed a dependency, or caught up
+                case runs.RunAdmitted() if event is events[-1]:  # a leader has observed a dependency, or caught up
                     self._apply(admit_all(state, observed))
-                case DependencyChanged(name):
+                case cluster_events.DependencyChanged(name):
                     self._apply((event,))
                     self._apply(admit_waiting_for(state, name, observed))
                 case QueuePaused(job) | QueueResumed(job) | QueueLimitChanged(job):
@@ -350,33 +314,35 @@ class WhatIfSimulation:
                 case ForeignJobsChanged(clusters, held):
                     self._apply((ForeignJobsChanged(clusters, tuple(e for e in held if e.definition in state.queues)),))
                     self._apply(admit_all(state, observed))
-                case DefinitionDeclared() | DefinitionRemoved():
+                case cluster_events.DefinitionDeclared() | cluster_events.DefinitionRemoved():
                     self._declare(event)
                 case ScheduleAdded() | ScheduleRemoved() | SchedulePaused() | ScheduleResumed():
                     has_declared_schedules |= self._change_schedule(event)
                 case ScheduleMadeUp(schedule, _, run):
                     if schedule in state.schedules.by_id and (run in state.queued or run in state.active):
                         self._apply((event,))
-                case ClusterFounded(cluster):
+                case cluster_events.ClusterFounded(cluster):
                     self._apply(recover(state, cluster, "simulated", NodeId(1)))
                     self._apply(admit_all(state, observed))
-                case ClockReset():
+                case cluster_events.ClockReset():
                     self._reset_clock(event)
         while withdrawn:
-            command = EndRuns(tuple(withdrawn), delete=type(events[0]) is RunDeleted, keep_slots=False)
+            command = commands.EndRuns(tuple(withdrawn), delete=type(events[0]) is runs.RunDeleted, keep_slots=False)
             decision = decide_ending(state, command, observed, self._limits)
             self._apply(decision.events)
-            assert isinstance(decision.result, RunsEnded)
+            assert isinstance(decision.result, commands.RunsEnded)
             withdrawn = list(decision.result.rest)
         if has_declared_schedules:
             self._declare_cron_job_schedules(events)
 
-    def _trigger(self, event: RunEnqueued, *, internal: bool, was_due: bool) -> None:
+    def _trigger(self, event: runs.RunEnqueued, *, internal: bool, was_due: bool) -> None:
         wall_ms, not_before = self.state.at, event.overrides.not_before
         if not_before is not None and not was_due:  # the leader's clock may have been behind the log's time
             wall_ms = min(wall_ms, not_before - 1)
-        request = RunRequest(event.run, event.job, event.overrides, event.path, scheduled_at=event.scheduled_at)
-        trigger = Trigger((request,), internal)
+        request = commands.RunRequest(
+            event.run, event.job, event.overrides, event.path, scheduled_at=event.scheduled_at
+        )
+        trigger = commands.Trigger((request,), internal)
         decision = decide_trigger(
             self.state, trigger, self._limits, self._observed, False, wall_ms, author=Author.INTERNAL
         )
@@ -390,7 +356,7 @@ class WhatIfSimulation:
         if (queue := self.state.queues.get(name)) is not None:
             self._apply(admit_next(self.state, queue, self._observed, queue.free))
 
-    def _reset_clock(self, event: ClockReset) -> None:
+    def _reset_clock(self, event: cluster_events.ClockReset) -> None:
         self._apply((event,))
         self._timers.clear()
         for number, (at, ticket, run) in enumerate(self._ends_by_time):
@@ -404,29 +370,29 @@ class WhatIfSimulation:
         state, given = self.state, self._configuration
         self.configured_in = state.index
         definitions = {
-            name: DeclaredDefinition(source=each.source, definition=_without_notify(each.definition))
+            name: commands.DeclaredDefinition(source=each.source, definition=_without_notify(each.definition))
             for name, each in given.definitions.items()
         }
         names = {name for each in definitions.values() for name in each.definition.depends_on}
         watched_from = self._recording.watched_from
         self.assumed_ready = sorted(name for name in names if watched_from.get(name, _NEVER) > state.index)
-        self._apply([DependencyChanged(name, True) for name in self.assumed_ready])
-        command = Configure(definitions, given.schedules)
+        self._apply([cluster_events.DependencyChanged(name, True) for name in self.assumed_ready])
+        command = commands.Configure(definitions, given.schedules)
         self._apply(decide_configuration(state, command, self._observed, self._timetables, state.at).events)
 
-    def _declare(self, event: DefinitionDeclared | DefinitionRemoved) -> None:
+    def _declare(self, event: cluster_events.DefinitionDeclared | cluster_events.DefinitionRemoved) -> None:
         """Follow the CronJobs. The given configuration replaces every recorded one, and wins over a CronJob."""
         state = self.state
         self.meter.defined.add(event.name)
         if not self.configured_in:
             self._configure()
         source = state.versions[state.current[event.name]].source if event.name in state.current else None
-        if isinstance(event, DefinitionRemoved):
+        if isinstance(event, cluster_events.DefinitionRemoved):
             if source is Source.ANNOTATION:
                 self._apply((event,))
         elif Source.CONFIGURATION not in (source, event.source):
             definition = _without_notify(event.definition)
-            self._apply((DefinitionDeclared(state.next_version, event.name, event.source, definition),))
+            self._apply((cluster_events.DefinitionDeclared(state.next_version, event.name, event.source, definition),))
             self._admit(event.name)
 
     def _change_schedule(self, event: ScheduleAdded | ScheduleRemoved | SchedulePaused | ScheduleResumed) -> bool:
@@ -440,11 +406,11 @@ class WhatIfSimulation:
         elif isinstance(event, ScheduleRemoved):
             if event.schedule in self._declared_plans:
                 return True
-            removal = RemoveSchedule(job=event.job, schedule=event.schedule, internal=True)
+            removal = commands.RemoveSchedule(job=event.job, schedule=event.schedule, internal=True)
             decision = decide_remove_schedule(state, removal, self._timetables, state.at)
         else:
             schedule, paused = self._counterpart(event.job, event.schedule), isinstance(event, SchedulePaused)
-            command = PauseSchedule(job=event.job, schedule=schedule, paused=paused, internal=True)
+            command = commands.PauseSchedule(job=event.job, schedule=schedule, paused=paused, internal=True)
             decision = decide_pause(state, command, self._timetables, state.at)
         if isinstance(decision, Decision):
             self._apply(decision.events)

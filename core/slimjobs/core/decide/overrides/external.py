@@ -20,15 +20,8 @@ from typing import Final
 
 from slimjobs.core.configuration.job_fields import ALL_VARIABLES, OVERRIDE_FIELDS, VARIABLE_PREFIX
 from slimjobs.core.decide.errors import FieldError
-from slimjobs.core.decide.overrides import violations
+from slimjobs.core.decide.overrides import references, violations
 from slimjobs.core.decide.overrides.images import segments_match, split_pattern
-from slimjobs.core.decide.overrides.references import (
-    DefinedVariables,
-    defined_variables,
-    is_confidential,
-    reference_of,
-    target,
-)
 from slimjobs.core.decide.overrides.unsafe_variables import HARMLESS, is_unsafe, normalized
 from slimjobs.core.decide.overrides.violations import VariableRule
 from slimjobs.core.job_context import CONTEXT_VARIABLES
@@ -54,7 +47,7 @@ def external_violations(definition: Definition, overrides: Overrides, pointer: s
                 yield violations.override_not_listed(f"{pointer}/{field.key}", field.key, allowed)
     if not overrides.environments:
         return
-    defined, selects = defined_variables(definition), _selector(allowed or ())
+    defined, selects = references.defined_variables(definition), _selector(allowed or ())
     for position, variable in enumerate(overrides.environments):
         variable_pointer, entry = f"{pointer}/Environments/{position}", VARIABLE_PREFIX + variable.name
         selected = _is_trace_context(variable) or selects(variable.name)
@@ -80,15 +73,19 @@ def _is_trace_context(variable: EnvironmentVariable) -> bool:
 
 
 def _broken_rule(
-    definition: Definition, defined: DefinedVariables, variable: EnvironmentVariable, selected: bool
+    definition: Definition, defined: references.DefinedVariables, variable: EnvironmentVariable, selected: bool
 ) -> VariableRule | None:
-    name, reference = variable.name, reference_of(variable)
-    if reference is not None and name in defined.references and target(reference) == target(defined.references[name]):
+    name, reference = variable.name, references.reference_of(variable)
+    if (
+        reference is not None
+        and name in defined.references
+        and references.target(reference) == references.target(defined.references[name])
+    ):
         return None
     if normalized(name) in defined.protected_names:
         return VariableRule.REPLACES_REFERENCE
-    if reference is not None and is_confidential(reference):
-        is_alias = any(target(reference) == target(each) for each in defined.references.values())
+    if reference is not None and references.is_confidential(reference):
+        is_alias = any(references.target(reference) == references.target(each) for each in defined.references.values())
         if is_alias or not (definition.allow_reference_overrides and selected):
             return VariableRule.ADDS_REFERENCE
     if "*" in name or VARIABLE_PREFIX + name not in (definition.allowed_overrides or ()):

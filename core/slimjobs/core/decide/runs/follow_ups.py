@@ -18,19 +18,9 @@ from slimjobs.core.decide.commands import RunRequest, Trigger
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.decide.runs.admission import freed_slots, startable
+from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Visibility
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import (
-    CANCELLED,
-    FollowUpDropped,
-    FollowUpEnqueued,
-    RunAdmitted,
-    RunEnqueued,
-    RunFailed,
-    RunId,
-    RunSucceeded,
-    run_id_text,
-)
 from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE, follow_up_id
 from slimjobs.projections.runs.why import not_ready
 from slimjobs.projections.state import State
@@ -44,7 +34,7 @@ TriggerDecider = Callable[[Trigger, bool], Decision | Refusal]
 class DueFollowUp(NamedTuple):
     """A job to start after a run of this definition."""
 
-    parent: RunId
+    parent: runs.RunId
     definition: Definition
     target: str
 
@@ -53,9 +43,9 @@ def due_follow_ups(state: State, events: Sequence[Event]) -> list[DueFollowUp]:
     """The follow-ups of the runs that these events end. Cancelled runs have none."""
     due: list[DueFollowUp] = []
     for event in events:
-        if type(event) is RunSucceeded or (type(event) is RunFailed and event.reason != CANCELLED):
+        if type(event) is runs.RunSucceeded or (type(event) is runs.RunFailed and event.reason != runs.CANCELLED):
             definition = state.versions[state.active[event.run].definition].definition
-            targets = definition.on_success if type(event) is RunSucceeded else definition.on_failure
+            targets = definition.on_success if type(event) is runs.RunSucceeded else definition.on_failure
             due += (DueFollowUp(event.run, definition, target) for target in targets)
     return due
 
@@ -68,20 +58,20 @@ def decide_follow_ups(
     accepted: list[RunRequest] = []
     freed = freed_slots(state, events)
     for due in due_follow_ups(state, events):
-        overrides = Overrides(environments=(EnvironmentVariable(PARENT_VARIABLE, run_id_text(due.parent)),))
+        overrides = Overrides(environments=(EnvironmentVariable(PARENT_VARIABLE, runs.run_id_text(due.parent)),))
         request = RunRequest(follow_up_id(state.cluster, due.parent, due.target), due.target, overrides)
         if error := _refusal(state, due, (*accepted, request), decide):
-            decided.append(FollowUpDropped(due.parent, due.target, error[:MAX_DETAIL_LENGTH]))
+            decided.append(runs.FollowUpDropped(due.parent, due.target, error[:MAX_DETAIL_LENGTH]))
             continue
         accepted.append(request)
         number, queue = state.current[due.target], state.queues[due.target]
-        decided.append(RunEnqueued(request.run, due.target, number, overrides))
-        decided.append(FollowUpEnqueued(due.parent, due.target, request.run))
+        decided.append(runs.RunEnqueued(request.run, due.target, number, overrides))
+        decided.append(runs.FollowUpEnqueued(due.parent, due.target, request.run))
         if queue.free + freed[queue.name] <= 0 or not_ready(state, state.depends_on(number, overrides), observed):
             continue
         # Never overtake. If this record has freed slots of the queue and left one free, no startable run remains.
         if queue.name in freed or next(startable(state, queue, observed), None) is None:
-            decided.append(RunAdmitted(request.run))
+            decided.append(runs.RunAdmitted(request.run))
             freed[queue.name] -= 1
     return tuple(decided)
 
@@ -91,7 +81,7 @@ def _refusal(state: State, due: DueFollowUp, requests: tuple[RunRequest, ...], d
     if due.target not in state.current:
         return f"'{due.target}' is not defined any more"
     if state.run_state(requests[-1].run) is not None:
-        return f"the run {run_id_text(requests[-1].run)} exists already"
+        return f"the run {runs.run_id_text(requests[-1].run)} exists already"
     if error := visibility_error(due.definition, due.target, state.versions[state.current[due.target]].definition):
         return error
     decision = decide(Trigger(requests, internal=True), due.definition.visibility is Visibility.PRIVATE)

@@ -11,19 +11,8 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.ports import ObservedJob, Phase
+from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import (
-    AttemptEnded,
-    AttemptStarted,
-    ImageNotPulled,
-    ImageWaitEnded,
-    RunBound,
-    RunFailed,
-    RunGone,
-    RunId,
-    RunStopping,
-    RunSucceeded,
-)
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.views import RunStatus
 
@@ -38,19 +27,19 @@ class ObjectState(msgspec.Struct, frozen=True, gc=False):
     gone: bool
 
 
-def events_for_observation(state: State, run: RunId, observed: ObjectState) -> tuple[Event, ...]:
+def events_for_observation(state: State, run: runs.RunId, observed: ObjectState) -> tuple[Event, ...]:
     """The events that follow for the run."""
     if (active := state.active.get(run)) is not None:
         return _active_run_events(active, observed)
     if (deleted := state.deleted.get(run)) is not None and _is_gone(observed, deleted.uid):
-        return (RunGone(run),)
+        return (runs.RunGone(run),)
     return ()
 
 
 def _active_run_events(run: Run, observed: ObjectState) -> tuple[Event, ...]:
     job = observed.job
     if not run.uid:
-        return (RunBound(run.run, job.uid),) if job is not None and not observed.gone and not job.ending else ()
+        return (runs.RunBound(run.run, job.uid),) if job is not None and not observed.gone and not job.ending else ()
     if job is not None and job.uid == run.uid:
         return _progress_events(run, job) + _end_events(run, job, observed.gone)
     if not _is_gone(observed, run.uid):
@@ -60,7 +49,7 @@ def _active_run_events(run: Run, observed: ObjectState) -> tuple[Event, ...]:
     if job is None:
         return (_vanished(run.run),)
     detail = "Its Job was replaced from outside before it ended. The new one was deleted."
-    return (RunFailed(run.run, "JobVanished", detail),)
+    return (runs.RunFailed(run.run, "JobVanished", detail),)
 
 
 # Each name is used only once, so another object of the same name proves that the bound one is gone. If another client
@@ -76,22 +65,22 @@ def _progress_events(run: Run, job: ObservedJob) -> tuple[Event, ...]:
     events: list[Event] = []
     waits = job.phase is Phase.WAITING_FOR_IMAGE
     if run.without_image_since >= 0 and not (waits or run.given_up):
-        events.append(ImageWaitEnded(run.run))
+        events.append(runs.ImageWaitEnded(run.run))
     for attempt in job.attempts:
         is_new = attempt.number > run.attempt
         # A new leader recognises an attempt by its start time, in whole seconds. So it may take the next pod for an
         # attempt that has ended, which is then running again.
         if is_new or (attempt is job.attempts[-1] and run.attempt_ended and attempt.ended_at_ms is None):
-            events.append(AttemptStarted(run.run, attempt.number, attempt.started_at_ms))
+            events.append(runs.AttemptStarted(run.run, attempt.number, attempt.started_at_ms))
         if attempt.ended_at_ms is not None and (is_new or (attempt.number == run.attempt and not run.attempt_ended)):
-            ended = AttemptEnded(run.run, attempt.number, attempt.ended_at_ms, attempt.exit_code, attempt.reason)
+            ended = runs.AttemptEnded(run.run, attempt.number, attempt.ended_at_ms, attempt.exit_code, attempt.reason)
             events.append(ended)
     # The log has a running attempt that ended unobserved, and the object no longer reports it.
     is_reported = any(attempt.number >= run.attempt for attempt in job.attempts)
     if job.phase is Phase.PENDING and not (run.attempt_ended or is_reported):
-        events.append(AttemptEnded(run.run, run.attempt, run.events[-1].at, None, "Lost"))
+        events.append(runs.AttemptEnded(run.run, run.attempt, run.events[-1].at, None, "Lost"))
     if waits and (events or run.status is not RunStatus.IMAGE_PULL_BACK_OFF):
-        events.append(ImageNotPulled(run.run, job.detail))
+        events.append(runs.ImageNotPulled(run.run, job.detail))
     return tuple(events)
 
 
@@ -99,17 +88,17 @@ def _end_events(run: Run, job: ObservedJob, gone: bool) -> tuple[Event, ...]:
     if run.stop is not None:
         return (_stopped(run.stop),) if gone or job.phase in (Phase.SUCCEEDED, Phase.FAILED) else ()
     if job.phase is Phase.SUCCEEDED:
-        return (RunSucceeded(run.run),)
+        return (runs.RunSucceeded(run.run),)
     if job.phase is Phase.FAILED and run.given_up:
-        return (RunFailed(run.run, "ImagePullBackOff", run.detail),)
+        return (runs.RunFailed(run.run, "ImagePullBackOff", run.detail),)
     if job.phase is Phase.FAILED:
-        return (RunFailed(run.run, job.reason or "Failed", job.detail),)
+        return (runs.RunFailed(run.run, job.reason or "Failed", job.detail),)
     return (_vanished(run.run),) if gone else ()
 
 
-def _stopped(stop: RunStopping) -> RunFailed:
-    return RunFailed(stop.run, stop.reason, stop.detail)
+def _stopped(stop: runs.RunStopping) -> runs.RunFailed:
+    return runs.RunFailed(stop.run, stop.reason, stop.detail)
 
 
-def _vanished(run: RunId) -> RunFailed:
-    return RunFailed(run, "JobVanished", "Its Job or process was removed from outside before it ended.")
+def _vanished(run: runs.RunId) -> runs.RunFailed:
+    return runs.RunFailed(run, "JobVanished", "Its Job or process was removed from outside before it ended.")

@@ -10,20 +10,9 @@ import re
 from collections.abc import Collection, Iterable, Sequence
 
 from slimjobs.core.configuration.nearest import did_you_mean, nearest
+from slimjobs.core.decide import errors
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Decision, Limits
-from slimjobs.core.decide.errors import (
-    FieldError,
-    Forbidden,
-    Invalid,
-    KeyReused,
-    NoLeader,
-    NotPossible,
-    OutcomeUnknown,
-    QueueFull,
-    QueueLimit,
-    Refusal,
-)
 from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, check
 from slimjobs.core.decide.runs.admission import startable
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
@@ -62,14 +51,14 @@ def decide_trigger(
     wall_ms: int,
     *,
     author: Author | None = None,
-) -> Decision | Refusal:
+) -> Decision | errors.Refusal:
     """Enqueue the requested runs, and admit those that find a free slot. `wall_ms`: the leader's clock, in Unix ms.
 
     `author` is who wrote the overrides, if that was not the caller. They are checked with the author's rights.
     """
     resolved = [(each, version) for each in command.runs if (version := state.definition_for(each.job)) is not None]
     if len(resolved) < len(command.runs):
-        return NoLeader("no configuration is active yet")
+        return errors.NoLeader("no configuration is active yet")
     at = max(state.at, wall_ms)  # the time that the record would get
     names = state.current if command.internal else ()
     is_trusted = command.internal if author is None else author is Author.INTERNAL
@@ -89,11 +78,11 @@ def decide_trigger(
     return Decision(RunsAccepted(tuple([requested.run for requested in command.runs])), tuple(events))
 
 
-def forbid_if_private(state: State, job: str, internal: bool) -> Forbidden | None:
+def forbid_if_private(state: State, job: str, internal: bool) -> errors.Forbidden | None:
     """Refuse an external caller any access to a job that is not public, whether or not the job exists."""
     if internal or is_public(state, job):
         return None
-    return Forbidden(f"Job '{job}' is private: only internal callers may use it.")
+    return errors.Forbidden(f"Job '{job}' is private: only internal callers may use it.")
 
 
 # A name whose definition was removed falls back to Default. Runs and schedules accepted as private stay private.
@@ -109,32 +98,32 @@ def is_public(state: State, job: str) -> bool:
     )
 
 
-def refuse_undeclared(state: State, jobs: Iterable[str]) -> NotPossible | None:
+def refuse_undeclared(state: State, jobs: Iterable[str]) -> errors.NotPossible | None:
     """Refuse a name whose CronJob is invalid and has no earlier definition: Default would run another program."""
     job = next((job for job in jobs if job in state.refused and job not in state.current), None)
     if job is None:
         return None
-    return NotPossible(f"The CronJob '{job}' declares no job yet: {'; '.join(state.refused[job])}")
+    return errors.NotPossible(f"The CronJob '{job}' declares no job yet: {'; '.join(state.refused[job])}")
 
 
-def _forbid_private_jobs(state: State, command: Trigger) -> Forbidden | None:
+def _forbid_private_jobs(state: State, command: Trigger) -> errors.Forbidden | None:
     if command.internal:
         return None
     problems = [
-        FieldError(requested.pointer, f"Job '{requested.job}' is private: only internal callers may use it.")
+        errors.FieldError(requested.pointer, f"Job '{requested.job}' is private: only internal callers may use it.")
         for requested in command.runs
         if not is_public(state, requested.job)
     ]
-    return Forbidden(problems[0].detail, tuple(problems)) if problems else None
+    return errors.Forbidden(problems[0].detail, tuple(problems)) if problems else None
 
 
 # A request may come twice: forwarded again by its node (same ids), or sent again by its caller (same key). Refusals are
 # not remembered, since the same request may be accepted later.
-def previous_outcome(state: State, command: Trigger, at: int) -> Decision | Refusal | None:
+def previous_outcome(state: State, command: Trigger, at: int) -> Decision | errors.Refusal | None:
     """The result if this trigger was decided before, or may have been; None if it certainly was not."""
     previous = previous_result(state, command.key, at)
     if previous is not None:
-        if isinstance(previous, KeyReused):
+        if isinstance(previous, errors.KeyReused):
             return previous
         return Decision(RunsAccepted(tuple(unpack_ids(previous)), replayed=True))
     for requested in command.runs:
@@ -143,25 +132,25 @@ def previous_outcome(state: State, command: Trigger, at: int) -> Decision | Refu
     # The table of tombstones is bounded, so a burst may have evicted even a run that was enqueued a moment ago.
     oldest = oldest_tombstone(state) if command.repeated else None
     if oldest is not None and oldest.at > at - REPEATED_WITHIN_MS:
-        return OutcomeUnknown(tuple([requested.run for requested in command.runs]))
+        return errors.OutcomeUnknown(tuple([requested.run for requested in command.runs]))
     return None
 
 
 def validate_runs(
     resolved: ResolvedRequest,
-    problems: Sequence[FieldError],
+    problems: Sequence[errors.FieldError],
     image_required: bool,
     names: Collection[str],
     *,
     internal: bool,
     wall_ms: int = 0,
-) -> Refusal | None:
+) -> errors.Refusal | None:
     """Why the runs are not allowed, including the `problems` already found; None if they are.
 
     `names`: the jobs that a message to this caller may mention. `internal`, `wall_ms`: see `check`.
     """
-    invalid: list[FieldError] = [*problems]
-    forbidden: list[FieldError] = []
+    invalid: list[errors.FieldError] = [*problems]
+    forbidden: list[errors.FieldError] = []
     for requested, version in resolved:
         if requested.job != version.name and not is_basic_name(requested.job):
             invalid.append(undefined_name(requested.job, requested.pointer, names if len(resolved) == 1 else ()))
@@ -182,24 +171,24 @@ def validate_runs(
         if len(invalid) + len(forbidden) > MAX_REPORTED_PROBLEMS:
             break
     if invalid:
-        return Invalid(tuple(sorted(invalid, key=_batch_index)))
-    return Forbidden(forbidden[0].detail, tuple(forbidden)) if forbidden else None
+        return errors.Invalid(tuple(sorted(invalid, key=_batch_index)))
+    return errors.Forbidden(forbidden[0].detail, tuple(forbidden)) if forbidden else None
 
 
-def undefined_name(job: str, pointer: str = "", names: Collection[str] = ()) -> FieldError:
+def undefined_name(job: str, pointer: str = "", names: Collection[str] = ()) -> errors.FieldError:
     """The error for a name that has no definition and may not fall back to Default."""
     rule = f"a name that uses the definition 'default' has {BASIC_NAME_RULE}"
-    return FieldError(pointer, f"'{job}' is not defined, and {rule}{did_you_mean(job, names)}")
+    return errors.FieldError(pointer, f"'{job}' is not defined, and {rule}{did_you_mean(job, names)}")
 
 
-def _field_error(job: str, version: Version, violation: FieldError, suggestion: str | None) -> FieldError:
+def _field_error(job: str, version: Version, violation: errors.FieldError, suggestion: str | None) -> errors.FieldError:
     """The problem to report. If the name was misspelled, it says that another definition is used."""
     suggested = f" (did you mean '{suggestion}'?)" if suggestion else ""
     instead = f"'{job}' is not defined{suggested}, so the definition '{version.name}' is used: "
-    return FieldError(violation.pointer, violation.detail if job == version.name else instead + violation.detail)
+    return errors.FieldError(violation.pointer, violation.detail if job == version.name else instead + violation.detail)
 
 
-def _batch_index(problem: FieldError) -> int:
+def _batch_index(problem: errors.FieldError) -> int:
     """The position in a batch, by which problems are sorted; -1 for a problem of the whole body."""
     match = _BATCH_INDEX.match(problem.pointer)
     return int(match[1]) if match is not None else -1
@@ -207,7 +196,7 @@ def _batch_index(problem: FieldError) -> int:
 
 def _over_limits(
     state: State, command: Trigger, resolved: ResolvedRequest, limits: Limits, wall_ms: int
-) -> Refusal | None:
+) -> errors.Refusal | None:
     if (
         command.key is not None
         and (too_many := too_many_keys(state, _key_owner(resolved), limits, wall_ms)) is not None
@@ -215,7 +204,7 @@ def _over_limits(
         return too_many
     if len(state.queued) + len(command.runs) > limits.queued_jobs:
         usage = f"{len(state.queued)} runs are queued{_batch_note(len(command.runs))}"
-        return QueueFull(_limit_message(usage, limits.queued_jobs, "SlimFaas__MaxQueuedJobs"))
+        return errors.QueueFull(_limit_message(usage, limits.queued_jobs, "SlimFaas__MaxQueuedJobs"))
     size = 0
     counts: dict[str, int] = {}
     new_lanes: dict[str, set[tuple[str, ...]]] = {}
@@ -227,13 +216,15 @@ def _over_limits(
             new_lanes.setdefault(version.name, set()).add(waits_for)
     if state.queued_bytes + size > limits.queued_bytes:
         usage = f"The overrides and paths of the queued runs take {state.queued_bytes} bytes"
-        return QueueFull(_limit_message(usage, limits.queued_bytes, "SlimFaas__MaxQueuedBytes"), limit=QueueLimit.BYTES)
+        return errors.QueueFull(
+            _limit_message(usage, limits.queued_bytes, "SlimFaas__MaxQueuedBytes"), limit=errors.QueueLimit.BYTES
+        )
     for name, count in counts.items():
         queue = state.queues[name]
         if queue.max_queued is not None and queue.order.length + count > queue.max_queued:
             usage = f"{queue.order.length} runs are queued for '{name}'{_batch_note(count)}"
             full = _limit_message(usage, queue.max_queued, "MaxQueuedJobs of its definition")
-            return QueueFull(full, limit=QueueLimit.RUNS_OF_DEFINITION)
+            return errors.QueueFull(full, limit=errors.QueueLimit.RUNS_OF_DEFINITION)
     for name, lanes in new_lanes.items():
         lanes.update(state.queues[name].lanes, state.queues[name].delayed_lanes)
         if len(lanes) > MAX_LANES or sum(map(len, lanes)) > MAX_LANE_NAMES:
@@ -243,7 +234,7 @@ def _over_limits(
             full = (
                 f"{usage}, or {MAX_LANE_NAMES} names in these. Nothing was enqueued; try again once some have started."
             )
-            return QueueFull(full, limit=QueueLimit.RUNS_OF_DEFINITION)
+            return errors.QueueFull(full, limit=errors.QueueLimit.RUNS_OF_DEFINITION)
     return None
 
 

@@ -23,15 +23,9 @@ from slimjobs.core.decide.commands import RunRequest
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.decide.schedules.management import next_instant, run_id_for_instant, skip
+from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId, run_id_text
-from slimjobs.eventlog.events.schedules import (
-    ConcurrencyPolicy,
-    ScheduleFired,
-    ScheduleMadeUp,
-    ScheduleSkipped,
-    SkipReason,
-)
 from slimjobs.projections.schedules.tables import LedgerOutcome, Schedule
 
 MAX_DETAIL_LENGTH: Final = 500
@@ -54,7 +48,7 @@ def runs_to_replace(
     schedule: Schedule, timetable: Timetable, context: FiringContext, decide_run: RunFactory
 ) -> tuple[RunId, ...]:
     """The runs that must be deleted before this schedule fires."""
-    if schedule.plan.concurrency is not ConcurrencyPolicy.REPLACE or not schedule.unfinished:
+    if schedule.plan.concurrency is not schedules.ConcurrencyPolicy.REPLACE or not schedule.unfinished:
         return ()
     latest = timetable.latest(context.at, schedule.next_due)
     request = _run_request(schedule, latest, context)
@@ -81,7 +75,7 @@ def decide_due(
         reason, detail = _late_reason(last, context), "a later scheduled time fires instead"
         count = timetable.count(first, last)
         missed = (
-            ScheduleSkipped(
+            schedules.ScheduleSkipped(
                 schedule=schedule.schedule,
                 first=first,
                 last=last,
@@ -113,7 +107,7 @@ def decide_catch_up(schedule: Schedule, context: FiringContext, decide_run: RunF
     decided = decide_run(requested)
     if not isinstance(decided, Decision) or not decided.events:
         return ()
-    return (*decided.events, ScheduleMadeUp(schedule.schedule, instant, requested.run, schedule.job))
+    return (*decided.events, schedules.ScheduleMadeUp(schedule.schedule, instant, requested.run, schedule.job))
 
 
 def _fire(
@@ -124,10 +118,10 @@ def _fire(
     decide_run: RunFactory,
     replaced: tuple[RunId, ...],
 ) -> tuple[Event, ...]:
-    def skipped(reason: SkipReason, detail: str) -> tuple[Event, ...]:
+    def skipped(reason: schedules.SkipReason, detail: str) -> tuple[Event, ...]:
         short = detail[:MAX_DETAIL_LENGTH]
         return (
-            ScheduleSkipped(
+            schedules.ScheduleSkipped(
                 schedule=schedule.schedule,
                 first=instant,
                 last=instant,
@@ -139,12 +133,12 @@ def _fire(
             ),
         )
 
-    if schedule.plan.concurrency is ConcurrencyPolicy.FORBID and schedule.unfinished:
-        return skipped(SkipReason.OVERLAP, f"the run {run_id_text(schedule.unfinished[0])} is still active")
+    if schedule.plan.concurrency is schedules.ConcurrencyPolicy.FORBID and schedule.unfinished:
+        return skipped(schedules.SkipReason.OVERLAP, f"the run {run_id_text(schedule.unfinished[0])} is still active")
     decided = decide_run(requested)
     if not isinstance(decided, Decision):
-        return skipped(SkipReason.REFUSED, decided.detail)
-    return (*decided.events, ScheduleFired(schedule.schedule, instant, requested.run, next_due, replaced))
+        return skipped(schedules.SkipReason.REFUSED, decided.detail)
+    return (*decided.events, schedules.ScheduleFired(schedule.schedule, instant, requested.run, next_due, replaced))
 
 
 def _run_request(schedule: Schedule, instant: int, context: FiringContext) -> RunRequest:
@@ -158,5 +152,5 @@ def _is_too_late(schedule: Schedule, instant: int, context: FiringContext) -> bo
     return context.at - instant > 1000 * schedule.plan.starting_deadline_seconds
 
 
-def _late_reason(instant: int, context: FiringContext) -> SkipReason:
-    return SkipReason.NO_LEADER if instant < context.leader_since else SkipReason.DEADLINE
+def _late_reason(instant: int, context: FiringContext) -> schedules.SkipReason:
+    return schedules.SkipReason.NO_LEADER if instant < context.leader_since else schedules.SkipReason.DEADLINE

@@ -10,36 +10,10 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.cron import Timetable
-from slimjobs.core.decide.commands import (
-    AddSchedule,
-    PauseSchedule,
-    RemoveSchedule,
-    RunRequest,
-    RunSchedule,
-    ScheduleCreated,
-    ScheduleUpdated,
-    Trigger,
-)
+from slimjobs.core.decide import commands, errors
 from slimjobs.core.decide.decision import Decision, Limits
-from slimjobs.core.decide.errors import (
-    DeclaredElsewhere,
-    Forbidden,
-    KeyReused,
-    NoLeader,
-    OutcomeUnknown,
-    QueueFull,
-    QueueLimit,
-    Refusal,
-    UnknownSchedule,
-)
+from slimjobs.core.decide.runs import trigger as run_trigger
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
-from slimjobs.core.decide.runs.trigger import (
-    REPEATED_WITHIN_MS,
-    forbid_if_private,
-    previous_outcome,
-    refuse_undeclared,
-    validate_runs,
-)
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.record import Event
@@ -67,29 +41,31 @@ REMOVAL_DETAIL: Final = "removed or changed before the service saw that it was d
 
 
 def decide_add_schedule(
-    state: State, command: AddSchedule, limits: Limits, calendar: Calendar, image_required: bool, wall_ms: int
-) -> Decision | Refusal:
+    state: State, command: commands.AddSchedule, limits: Limits, calendar: Calendar, image_required: bool, wall_ms: int
+) -> Decision | errors.Refusal:
     """Add a schedule, if a trigger with its overrides would be allowed. A repeated request gets the first result."""
-    if (forbidden := forbid_if_private(state, command.job, command.internal)) is not None:
+    if (forbidden := run_trigger.forbid_if_private(state, command.job, command.internal)) is not None:
         return forbidden
     at = max(state.at, wall_ms)
     previous = previous_result(state, command.key, at)
-    if isinstance(previous, KeyReused):
+    if isinstance(previous, errors.KeyReused):
         return previous
     if previous is not None or command.schedule in state.schedules.by_id:
         schedule = ScheduleId(previous) if previous is not None else command.schedule
-        return Decision(ScheduleCreated(schedule, replayed=previous is not None))
+        return Decision(commands.ScheduleCreated(schedule, replayed=previous is not None))
     # An earlier delivery may have added the schedule, and another caller removed it since. It must stay removed.
-    if command.repeated and state.schedules.removed_at > at - REPEATED_WITHIN_MS:
-        return OutcomeUnknown()
-    if (undeclared := refuse_undeclared(state, (command.job,))) is not None:
+    if command.repeated and state.schedules.removed_at > at - run_trigger.REPEATED_WITHIN_MS:
+        return errors.OutcomeUnknown()
+    if (undeclared := run_trigger.refuse_undeclared(state, (command.job,))) is not None:
         return undeclared
     version = state.definition_for(command.job)
     if version is None:
-        return NoLeader("no configuration is active yet")
-    request = RunRequest(RunId(command.schedule), command.job, command.plan.overrides)
+        return errors.NoLeader("no configuration is active yet")
+    request = commands.RunRequest(RunId(command.schedule), command.job, command.plan.overrides)
     names = state.current if command.internal else ()
-    refused = validate_runs([(request, version)], command.problems, image_required, names, internal=command.internal)
+    refused = run_trigger.validate_runs(
+        [(request, version)], command.problems, image_required, names, internal=command.internal
+    )
     if refused is not None:
         return refused
     limits = limits.of(command.internal)
@@ -102,24 +78,24 @@ def decide_add_schedule(
     events: tuple[Event, ...] = (msgspec.structs.replace(added, paused_since=paused_since, author=author),)
     if command.key is not None:
         events += (key_used(state, command.key, command.schedule, version.name, limits),)
-    return Decision(ScheduleCreated(command.schedule), events)
+    return Decision(commands.ScheduleCreated(command.schedule), events)
 
 
 # Schedules that the configuration declares count towards the limits, but are never refused.
-def _over_limits(state: State, definition: str, plan: Plan, limits: Limits) -> QueueFull | None:
+def _over_limits(state: State, definition: str, plan: Plan, limits: Limits) -> errors.QueueFull | None:
     total, size = len(state.schedules.by_id), override_bytes(plan)
     if total >= limits.schedules:
         usage = f"{total} schedules exist"
-        return _full(QueueLimit.SCHEDULES, usage, limits.schedules, "SlimFaas__MaxSchedules")
+        return _full(errors.QueueLimit.SCHEDULES, usage, limits.schedules, "SlimFaas__MaxSchedules")
     of_definition = _schedules_of(state, definition)
     if of_definition >= limits.schedules_per_job:
         usage = f"{of_definition} schedules of '{definition}' exist"
         return _full(
-            QueueLimit.SCHEDULES_OF_DEFINITION, usage, limits.schedules_per_job, "SlimFaas__MaxSchedulesPerJob"
+            errors.QueueLimit.SCHEDULES_OF_DEFINITION, usage, limits.schedules_per_job, "SlimFaas__MaxSchedulesPerJob"
         )
     if state.schedules.override_bytes + size > limits.queued_bytes:
         usage = f"The overrides of all schedules take {state.schedules.override_bytes} bytes"
-        return _full(QueueLimit.SCHEDULE_BYTES, usage, limits.queued_bytes, "SlimFaas__MaxQueuedBytes")
+        return _full(errors.QueueLimit.SCHEDULE_BYTES, usage, limits.queued_bytes, "SlimFaas__MaxQueuedBytes")
     return None
 
 
@@ -132,40 +108,46 @@ def _schedules_of(state: State, definition: str) -> int:
     )
 
 
-def _full(kind: QueueLimit, usage: str, limit: int, setting: str) -> QueueFull:
+def _full(kind: errors.QueueLimit, usage: str, limit: int, setting: str) -> errors.QueueFull:
     detail = f"{usage}; the limit is {limit} ({setting}). Nothing was added; remove some first."
-    return QueueFull(detail, limit=kind)
+    return errors.QueueFull(detail, limit=kind)
 
 
 def decide_remove_schedule(
-    state: State, command: RemoveSchedule, calendar: Calendar, wall_ms: int
-) -> Decision | Refusal:
+    state: State, command: commands.RemoveSchedule, calendar: Calendar, wall_ms: int
+) -> Decision | errors.Refusal:
     """Remove a schedule. A declared one can only be removed where it is declared."""
     found = _find_to_change(state, command)
     if not isinstance(found, Schedule):
-        return Decision(ScheduleUpdated()) if command.repeated and isinstance(found, UnknownSchedule) else found
+        return (
+            Decision(commands.ScheduleUpdated())
+            if command.repeated and isinstance(found, errors.UnknownSchedule)
+            else found
+        )
     if found.source is not Source.API:
-        return DeclaredElsewhere(command.job, command.schedule, found.source)
-    return Decision(ScheduleUpdated(), tuple(_removal(found, calendar, max(state.at, wall_ms))))
+        return errors.DeclaredElsewhere(command.job, command.schedule, found.source)
+    return Decision(commands.ScheduleUpdated(), tuple(_removal(found, calendar, max(state.at, wall_ms))))
 
 
-def decide_pause(state: State, command: PauseSchedule, calendar: Calendar, wall_ms: int) -> Decision | Refusal:
+def decide_pause(
+    state: State, command: commands.PauseSchedule, calendar: Calendar, wall_ms: int
+) -> Decision | errors.Refusal:
     """Pause or resume a schedule. Instants that were due meanwhile are skipped, as one event."""
     found = _find_to_change(state, command)
     if not isinstance(found, Schedule):
         return found
     if command.paused == found.is_paused:
-        return Decision(ScheduleUpdated())
+        return Decision(commands.ScheduleUpdated())
     at = max(state.at, wall_ms)
     # An earlier delivery may have been applied, and another caller reverted it since. Do not overwrite that.
     switched_at = state.schedules.switched_at.get(command.schedule, state.schedules.snapshot_at)
-    if command.repeated and switched_at > at - REPEATED_WITHIN_MS:
-        return OutcomeUnknown()
+    if command.repeated and switched_at > at - run_trigger.REPEATED_WITHIN_MS:
+        return errors.OutcomeUnknown()
     skipped = _skip_due(found, calendar, at, SkipReason.PAUSED)
     if command.paused:
-        return Decision(ScheduleUpdated(), (*skipped, SchedulePaused(command.schedule, command.job)))
+        return Decision(commands.ScheduleUpdated(), (*skipped, SchedulePaused(command.schedule, command.job)))
     next_due = next_instant(calendar(found.plan), at)
-    return Decision(ScheduleUpdated(), (*skipped, ScheduleResumed(command.schedule, next_due, command.job)))
+    return Decision(commands.ScheduleUpdated(), (*skipped, ScheduleResumed(command.schedule, next_due, command.job)))
 
 
 # A new leader may handle a command before it checks the schedules. Overdue instants must still be recorded.
@@ -190,41 +172,45 @@ def _removal(schedule: Schedule, calendar: Calendar, at: int) -> Iterator[Event]
     yield ScheduleRemoved(schedule.schedule, schedule.job)
 
 
-def trigger_of(state: State, command: RunSchedule, wall_ms: int) -> Trigger | Decision | Refusal:
+def trigger_of(
+    state: State, command: commands.RunSchedule, wall_ms: int
+) -> commands.Trigger | Decision | errors.Refusal:
     """The trigger that runs a schedule now; or the earlier result of this command, if the schedule is gone since."""
     found = _find_schedule(state, command.job, command.schedule, command.internal)
-    if not isinstance(found, Schedule | UnknownSchedule):
+    if not isinstance(found, Schedule | errors.UnknownSchedule):
         return found
     overrides = found.plan.overrides if isinstance(found, Schedule) else Overrides()
     declared = isinstance(found, Schedule) and found.declares_overrides
-    request = RunRequest(command.run, command.job, overrides, scheduled_at=command.instant, declared=declared)
-    trigger = Trigger((request,), command.internal, command.key, repeated=command.repeated)
+    request = commands.RunRequest(command.run, command.job, overrides, scheduled_at=command.instant, declared=declared)
+    trigger = commands.Trigger((request,), command.internal, command.key, repeated=command.repeated)
     if isinstance(found, Schedule):
         return trigger
-    return previous_outcome(state, trigger, max(state.at, wall_ms)) or found
+    return run_trigger.previous_outcome(state, trigger, max(state.at, wall_ms)) or found
 
 
-def _find_to_change(state: State, command: RemoveSchedule | PauseSchedule) -> Schedule | Refusal:
+def _find_to_change(
+    state: State, command: commands.RemoveSchedule | commands.PauseSchedule
+) -> Schedule | errors.Refusal:
     """The command's schedule, if its caller may pause, resume and remove it."""
     found = _find_schedule(state, command.job, command.schedule, command.internal)
     if command.internal or not isinstance(found, Schedule):
         return found
     if found.source is not Source.API:
-        return Forbidden("This schedule is declared by the operator: only internal callers may change it.")
+        return errors.Forbidden("This schedule is declared by the operator: only internal callers may change it.")
     version = state.definition_for(found.job)
     if found.author is not Author.EXTERNAL and version is not None and version.definition.allowed_overrides is not None:
-        return Forbidden(
+        return errors.Forbidden(
             f"Job '{found.job}' has AllowedOverrides: external callers may change only schedules that were added "
             "externally."
         )
     return found
 
 
-def _find_schedule(state: State, job: str, schedule: ScheduleId, internal: bool) -> Schedule | Refusal:
-    if (forbidden := forbid_if_private(state, job, internal)) is not None:
+def _find_schedule(state: State, job: str, schedule: ScheduleId, internal: bool) -> Schedule | errors.Refusal:
+    if (forbidden := run_trigger.forbid_if_private(state, job, internal)) is not None:
         return forbidden
     found = state.schedules.by_id.get(schedule)
-    return found if found is not None and found.job == job else UnknownSchedule(job, schedule)
+    return found if found is not None and found.job == job else errors.UnknownSchedule(job, schedule)
 
 
 # Declared schedules ---------------------------------------------------------------------------------------------------

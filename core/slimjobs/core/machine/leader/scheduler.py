@@ -17,14 +17,7 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.decide.runs.deletion import decide_deletion
 from slimjobs.core.decide.runs.trigger import decide_trigger
-from slimjobs.core.decide.schedules.firing import (
-    FiringContext,
-    RunFactory,
-    blocked_instant,
-    decide_catch_up,
-    decide_due,
-    runs_to_replace,
-)
+from slimjobs.core.decide.schedules import firing
 from slimjobs.core.decide.schedules.management import correct_next_due, retiming
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
@@ -81,7 +74,7 @@ class Scheduler:
         zones = ((each.schedule, each.plan.time_zone) for each in self._journal.state.schedules.by_id.values())
         self._to_recheck = [schedule for schedule, zone in zones if zone != "UTC" and is_time_zone(zone)]
         schedules = self._journal.state.schedules.by_id.values()
-        self._blocked = {each.schedule: None for each in schedules if blocked_instant(each) is not None}
+        self._blocked = {each.schedule: None for each in schedules if firing.blocked_instant(each) is not None}
 
     @property
     def next_due_ms(self) -> int | None:
@@ -96,7 +89,7 @@ class Scheduler:
         state = self._journal.state
         record_ms = max(state.at, now.wall_ms)
         self._leader_since_ms = min(self._leader_since_ms, record_ms)  # the clock may have been reset
-        context = FiringContext(state.cluster, record_ms, self._leader_since_ms, state.clock.resets)
+        context = firing.FiringContext(state.cluster, record_ms, self._leader_since_ms, state.clock.resets)
         self._recheck_time_zones(context.at, now)
         self._catch_up(context, dependencies_seen, now)
         self.has_more = bool(self._to_recheck)
@@ -119,13 +112,17 @@ class Scheduler:
                 events = correct_next_due(schedule, self._timetables(schedule.plan), at)
                 self._journal.record(events, causes.TIME_ZONES, now.wall_ms)
 
-    def _catch_up(self, context: FiringContext, seen: Collection[str], now: Now) -> None:
+    def _catch_up(self, context: firing.FiringContext, seen: Collection[str], now: Now) -> None:
         """Make up for the instants that waited for a run which has ended. Without disk space they stay skipped."""
         for each in self._unblocked():
             del self._blocked[each]
             schedule = self._journal.state.schedules.by_id.get(each)
-            if schedule and (events := decide_catch_up(schedule, context, self._run_factory(schedule, seen, now))):
-                actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=each, instant=blocked_instant(schedule) or 0))
+            if schedule and (
+                events := firing.decide_catch_up(schedule, context, self._run_factory(schedule, seen, now))
+            ):
+                actors = sole_actor(
+                    Actor(ActorKind.SCHEDULE, schedule=each, instant=firing.blocked_instant(schedule) or 0)
+                )
                 cause = causes.SCHEDULE_PREFIX + schedule_id_text(each)
                 self._journal.append(events, cause, now.wall_ms, new_work=True, actors=actors)
 
@@ -133,7 +130,7 @@ class Scheduler:
         schedules = self._journal.state.schedules.by_id
         return [each for each in self._blocked if each not in schedules or not schedules[each].unfinished]
 
-    def _run_factory(self, schedule: Schedule, seen: Collection[str], now: Now) -> RunFactory:
+    def _run_factory(self, schedule: Schedule, seen: Collection[str], now: Now) -> firing.RunFactory:
         def decide(requested: RunRequest, limits: Limits) -> Decision | Refusal:
             trigger = Trigger((requested,), internal=schedule.author is not Author.EXTERNAL)
             state, settings = self._journal.state, self._settings
@@ -143,13 +140,13 @@ class Scheduler:
 
         return lambda requested: self._memory.decide_new_work(lambda limits: decide(requested, limits))
 
-    def _fire(self, schedule: Schedule, context: FiringContext, seen: Collection[str], now: Now) -> bool:
+    def _fire(self, schedule: Schedule, context: firing.FiringContext, seen: Collection[str], now: Now) -> bool:
         """Record the outcome of a schedule that is due. Returns whether that was possible."""
         decide_run = self._run_factory(schedule, seen, now)
         timetable = self._timetables(schedule.plan)
         if schedule.needs_retiming:
             return self._journal.record((retiming(schedule, timetable),), causes.CLOCK_RESET, now.wall_ms)
-        replaced = runs_to_replace(schedule, timetable, context, decide_run)
+        replaced = firing.runs_to_replace(schedule, timetable, context, decide_run)
         cause = causes.SCHEDULE_PREFIX + schedule_id_text(schedule.schedule)
         instant = timetable.latest(context.at, schedule.next_due)
         actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=schedule.schedule, instant=instant))
@@ -157,7 +154,7 @@ class Scheduler:
             return False
         if schedule.plan.catches_up and schedule.unfinished:
             self._blocked[schedule.schedule] = None
-        events = decide_due(schedule, timetable, context, decide_run, replaced)
+        events = firing.decide_due(schedule, timetable, context, decide_run, replaced)
         return self._journal.append(events, cause, now.wall_ms, new_work=True, actors=actors) is not None
 
     def _delete(self, job: str, run: RunId, seen: Collection[str], cause: str, actors: RecordActors, now: Now) -> bool:

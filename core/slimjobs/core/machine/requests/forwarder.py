@@ -17,23 +17,17 @@ from slimjobs.core.machine.cluster.messages import ForwardedRequest, ForwardedRe
 from slimjobs.core.machine.inputs import Now, QueryRequest, Token
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.outbox import Outbox
+from slimjobs.core.machine.requests import queries as request_queries
 from slimjobs.core.machine.requests.dispatcher import RequestDispatcher
 from slimjobs.core.machine.requests.pending import PendingRequest, as_retry, timeout_error
-from slimjobs.core.machine.requests.queries import (
-    CheckTrigger,
-    ListRuns,
-    ShowBackup,
-    ShowCluster,
-    ShowGauges,
-    ShowRun,
-    ShowStatus,
-)
 from slimjobs.core.machine.requests.query_server import QueryServer
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.raft import Index, NodeId, Raft, Role
 from slimjobs.eventlog.raft.splitmix import SplitMix64
 
-_LOCAL_QUERIES = ListRuns | ShowStatus | ShowBackup | ShowGauges
+_LOCAL_QUERIES = (
+    request_queries.ListRuns | request_queries.ShowStatus | request_queries.ShowBackup | request_queries.ShowGauges
+)
 
 
 class _InFlight(msgspec.Struct, frozen=True):
@@ -137,7 +131,7 @@ class Forwarder:
 
     # Uncommitted records may still be lost, so a state that contains them must not be read.
     def _try_stale_read(self, request: PendingRequest, message: QueryRequest, now: Now) -> bool:
-        if isinstance(message.query, ShowCluster):
+        if isinstance(message.query, request_queries.ShowCluster):
             is_allowed = message.stale or not self._leader
         else:
             is_allowed = message.stale and not self._journal.is_ahead
@@ -157,14 +151,16 @@ class Forwarder:
         )
 
     def _read_locally(self, request: PendingRequest, message: QueryRequest, now: Now) -> None:
-        assert not isinstance(message.query, CheckTrigger), "only the leader decides a trigger"
+        assert not isinstance(message.query, request_queries.CheckTrigger), "only the leader decides a trigger"
         view = self._queries.read_locally(message.query, self._journal.state.dependencies, now)
         self._outbox.respond(request.token, self._journal.applied_index, view)
 
     # Forwarding -----------------------------------------------------------------------------------------------------
 
     def _forward(self, request: PendingRequest, leader: NodeId, now: Now) -> None:
-        long_poll_ns = int(request.payload.wait_seconds * 1e9) if isinstance(request.payload, ShowRun) else 0
+        long_poll_ns = (
+            int(request.payload.wait_seconds * 1e9) if isinstance(request.payload, request_queries.ShowRun) else 0
+        )
         self._last_number += 1
         number = self._numbers[request.token] = self._last_number
         self._in_flight[number] = _InFlight(

@@ -10,28 +10,12 @@ import msgspec
 from slimjobs.core.decide.errors import FieldError, Invalid, Refusal, UnknownRun, UnknownSchedule
 from slimjobs.core.decide.runs.deletion import unknown_run
 from slimjobs.core.decide.runs.trigger import forbid_if_private, is_public, undefined_name
-from slimjobs.core.machine.requests.queries import (
-    ListFires,
-    ListRuns,
-    ListSchedules,
-    ShowBackup,
-    ShowGauges,
-    ShowRun,
-    ShowStatus,
-    View,
-)
+from slimjobs.core.machine.requests import queries
 from slimjobs.core.ports import NOTE_SUFFIX
 from slimjobs.eventlog.events.names import is_basic_name
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.projections.metrics.gauges import gauges_of
-from slimjobs.projections.runs.listing import (
-    BadCursor,
-    detail_of_run,
-    first_page,
-    page_of_runs,
-    parse_cursor,
-    status_of_definitions,
-)
+from slimjobs.projections.runs import listing
 from slimjobs.projections.runs.visibility import is_private_run
 from slimjobs.projections.schedules.backups import backup_view
 from slimjobs.projections.schedules.listing import fires_of, schedules_of
@@ -41,46 +25,56 @@ from slimjobs.projections.views import FireList, RunDetail, Status
 Problems = Callable[[State], Sequence[str]]
 """Describes the known problems. Called only for queries that show them, as it looks at every schedule."""
 
-Readable = ListRuns | ShowRun | ListSchedules | ListFires | ShowStatus | ShowBackup | ShowGauges
+Readable = (
+    queries.ListRuns
+    | queries.ShowRun
+    | queries.ListSchedules
+    | queries.ListFires
+    | queries.ShowStatus
+    | queries.ShowBackup
+    | queries.ShowGauges
+)
 
 
 def read(
     state: State, query: Readable, observed: Collection[str], problems: Problems, now_ms: int = 0
-) -> View | Refusal:
+) -> queries.View | Refusal:
     """Serve a query from the current state. Estimates count from `now_ms`, or else from the log's time."""
-    if isinstance(query, ShowStatus):
+    if isinstance(query, queries.ShowStatus):
         is_visible = (lambda _: True) if query.internal else partial(is_public, state)
         return Status(
-            status_of_definitions(state, is_visible, now_ms, query.rows, internal=query.internal),
+            listing.status_of_definitions(state, is_visible, now_ms, query.rows, internal=query.internal),
             tuple(problems(state)) if query.internal else (),
         )
-    if isinstance(query, ShowBackup):
+    if isinstance(query, queries.ShowBackup):
         return backup_view(state)
-    if isinstance(query, ShowGauges):
+    if isinstance(query, queries.ShowGauges):
         count = sum(not problem.endswith(NOTE_SUFFIX) for problem in problems(state))
         return gauges_of(state, internal=query.internal, problems=count)
     if (refusal := forbid_if_private(state, query.job, query.internal)) is not None:
         return refusal
-    if isinstance(query, ListRuns | ListSchedules) and _is_undefined(state, query.job):
+    if isinstance(query, queries.ListRuns | queries.ListSchedules) and _is_undefined(state, query.job):
         return Invalid((undefined_name(query.job, names=state.current if query.internal else ()),))
     match query:
-        case ListRuns():
+        case queries.ListRuns():
             try:
-                after = parse_cursor(query.cursor) if query.cursor is not None else first_page(state)
-            except BadCursor:
+                after = listing.parse_cursor(query.cursor) if query.cursor is not None else listing.first_page(state)
+            except listing.BadCursor:
                 text = "'continue' must be taken unchanged from the Link header of the previous page."
                 return Invalid((FieldError("", text),))
-            return page_of_runs(state, query.job, query.status, query.limit, after, now_ms, internal=query.internal)
-        case ShowRun() if not query.internal and is_private_run(state, query.run):
+            return listing.page_of_runs(
+                state, query.job, query.status, query.limit, after, now_ms, internal=query.internal
+            )
+        case queries.ShowRun() if not query.internal and is_private_run(state, query.run):
             return UnknownRun(query.job, query.run)
-        case ShowRun():
-            detail = detail_of_run(state, query.run, observed, now_ms)
+        case queries.ShowRun():
+            detail = listing.detail_of_run(state, query.run, observed, now_ms)
             if detail is None or detail.job != query.job:
                 return unknown_run(state, query.job, query.run)
             return detail if query.internal else _detail_without_private_ids(state, detail)
-        case ListSchedules(job):
+        case queries.ListSchedules(job):
             return schedules_of(state, job)
-        case ListFires():
+        case queries.ListFires():
             schedule = state.schedules.by_id.get(query.schedule)
             if schedule is None or schedule.job != query.job:
                 return UnknownSchedule(query.job, query.schedule)

@@ -13,16 +13,8 @@ from typing import Annotated, Any, Final
 
 import msgspec
 
+from slimjobs.core.configuration import readers
 from slimjobs.core.configuration.names import job_name_error
-from slimjobs.core.configuration.readers import (
-    IntegerReader,
-    JsonObject,
-    checked_string,
-    known_keys,
-    one_of,
-    read_instant,
-    read_string,
-)
 from slimjobs.core.configuration.rendering import render_overrides
 from slimjobs.core.configuration.schedules import KEYS, read_schedule
 from slimjobs.core.json.characters import EncodingError, to_utf8
@@ -54,8 +46,8 @@ must not be busy for long."""
 MAX_COMMENTED_BYTES: Final = 1 << 20
 """Removing comments takes a few copies, which a node cannot afford for a large file that is merely damaged."""
 
-_KEYS: Final = known_keys(*KEYS.values(), "Id", "Job", *_TIME_KEYS, "Author")
-_QUEUE_KEYS: Final = known_keys("Job", "Limit", "Until", "Reason")
+_KEYS: Final = readers.known_keys(*KEYS.values(), "Id", "Job", *_TIME_KEYS, "Author")
+_QUEUE_KEYS: Final = readers.known_keys("Job", "Limit", "Until", "Reason")
 
 
 class UnusableBackup(Exception):
@@ -248,9 +240,15 @@ def _render_restriction(event: QueueRestriction) -> dict[str, object]:
 
 
 def _read_restriction(location: JsonLocation) -> QueueRestriction | None:
-    fields = JsonObject(location, _QUEUE_KEYS)
-    job, limit = fields.require("Job", checked_string(job_name_error)), fields.get("Limit", IntegerReader(1))
-    until, note = fields.get("Until", read_instant), fields.get_or("Reason", checked_string(_note_error), "")
+    fields = readers.JsonObject(location, _QUEUE_KEYS)
+    job, limit = (
+        fields.require("Job", readers.checked_string(job_name_error)),
+        fields.get("Limit", readers.IntegerReader(1)),
+    )
+    until, note = (
+        fields.get("Until", readers.read_instant),
+        fields.get_or("Reason", readers.checked_string(_note_error), ""),
+    )
     if job is None:
         return None
     return QueuePaused(job, until, note) if limit is None else QueueLimitChanged(job, limit, until, note)
@@ -276,20 +274,20 @@ def _render_schedule(saved: BackupSchedule) -> dict[str, object]:
 
 
 def _read_schedule(location: JsonLocation) -> BackupSchedule | None:
-    fields = JsonObject(location, _KEYS)
-    schedule, job = fields.require("Id", _read_id), fields.require("Job", checked_string(job_name_error))
+    fields = readers.JsonObject(location, _KEYS)
+    schedule, job = fields.require("Id", _read_id), fields.require("Job", readers.checked_string(job_name_error))
     declared = read_schedule(fields)
     next_due, last_fired, paused_since = (
-        fields.get_or(key, IntegerReader(NEVER, MAX_TIME_MS), NEVER) for key in _TIME_KEYS
+        fields.get_or(key, readers.IntegerReader(NEVER, MAX_TIME_MS), NEVER) for key in _TIME_KEYS
     )
-    author = fields.get("Author", one_of(Author))
+    author = fields.get("Author", readers.one_of(Author))
     if schedule is None or job is None or declared is None:
         return None
     return BackupSchedule(schedule, job, declared.plan("UTC"), next_due, last_fired, paused_since, author)
 
 
 def _read_id(location: JsonLocation) -> ScheduleId | None:
-    if (text := read_string(location)) is None:
+    if (text := readers.read_string(location)) is None:
         return None
     if (parsed := parse_run_id(text)) is None:
         location.expected("an id: 16 characters of a-z and 2-7")

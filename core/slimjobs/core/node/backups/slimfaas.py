@@ -16,16 +16,8 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.json.tree import printable
+from slimjobs.core.node.backups import memory_pack
 from slimjobs.core.node.backups.document import SLIMFAAS, BackupHead, ConvertedBackup, UnusableBackup, checksum, read
-from slimjobs.core.node.backups.memory_pack import (
-    INTEGER,
-    STRING,
-    MemoryPackError,
-    MemoryPackReader,
-    list_of,
-    object_of,
-    string_dictionary,
-)
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
 
@@ -36,25 +28,27 @@ MAX_ENTRY_BYTES: Final = 256 << 10
 MAX_NAMED: Final = 100
 KEY_PREFIX: Final = "ScheduleJob:"
 
-_VARIABLE: Final = object_of(
-    Name=STRING,
-    Value=STRING,
-    SecretRef=object_of(Name=STRING, Key=STRING),
-    ConfigMapRef=object_of(Name=STRING, Key=STRING),
-    FieldRef=object_of(FieldPath=STRING),
-    ResourceFieldRef=object_of(ContainerName=STRING, Resource=STRING, Divisor=STRING),
+_VARIABLE: Final = memory_pack.object_of(
+    Name=memory_pack.STRING,
+    Value=memory_pack.STRING,
+    SecretRef=memory_pack.object_of(Name=memory_pack.STRING, Key=memory_pack.STRING),
+    ConfigMapRef=memory_pack.object_of(Name=memory_pack.STRING, Key=memory_pack.STRING),
+    FieldRef=memory_pack.object_of(FieldPath=memory_pack.STRING),
+    ResourceFieldRef=memory_pack.object_of(
+        ContainerName=memory_pack.STRING, Resource=memory_pack.STRING, Divisor=memory_pack.STRING
+    ),
 )
-_SCHEDULE: Final = object_of(
-    Schedule=STRING,
-    Args=list_of(STRING),
-    Image=STRING,
-    BackoffLimit=INTEGER,
-    TtlSecondsAfterFinished=INTEGER,
-    RestartPolicy=STRING,
-    Resources=object_of(Requests=string_dictionary, Limits=string_dictionary),
-    Environments=list_of(_VARIABLE),
-    DependsOn=list_of(STRING),
-    TimeZone=STRING,
+_SCHEDULE: Final = memory_pack.object_of(
+    Schedule=memory_pack.STRING,
+    Args=memory_pack.list_of(memory_pack.STRING),
+    Image=memory_pack.STRING,
+    BackoffLimit=memory_pack.INTEGER,
+    TtlSecondsAfterFinished=memory_pack.INTEGER,
+    RestartPolicy=memory_pack.STRING,
+    Resources=memory_pack.object_of(Requests=memory_pack.string_dictionary, Limits=memory_pack.string_dictionary),
+    Environments=memory_pack.list_of(_VARIABLE),
+    DependsOn=memory_pack.list_of(memory_pack.STRING),
+    TimeZone=memory_pack.STRING,
 )
 
 _UNSET: Final = {
@@ -103,12 +97,12 @@ def _convert_entry(key: str, guid: str, entry: msgspec.Raw, now_ms: int) -> msgs
     if len(bytes(entry)) > MAX_ENTRY_BYTES:
         raise UnusableBackup(f"it has more than {MAX_ENTRY_BYTES >> 10} KiB")
     try:
-        reader = MemoryPackReader(base64.b64decode(msgspec.json.decode(entry, type=str), validate=True))
+        reader = memory_pack.MemoryPackReader(base64.b64decode(msgspec.json.decode(entry, type=str), validate=True))
         fields = _SCHEDULE(reader)
         reader.end()
     except (msgspec.MsgspecError, ValueError):
         raise UnusableBackup("it is not a string in base64") from None
-    except MemoryPackError as error:
+    except memory_pack.MemoryPackError as error:
         raise UnusableBackup(f"it is not a schedule in MemoryPack: {error}") from None
     if not isinstance(fields, dict):
         raise UnusableBackup("it is null")

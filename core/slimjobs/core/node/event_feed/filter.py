@@ -11,20 +11,11 @@ from typing import NamedTuple, Protocol
 
 from slimjobs.core.decide.runs.trigger import forbid_if_private
 from slimjobs.core.node.event_feed.cursor import EventQuery
+from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.notifications import NotificationDelivered, NotificationGivenUp
 from slimjobs.eventlog.events.record import Event, type_name
-from slimjobs.eventlog.events.runs import (
-    FollowUpEvent,
-    OutputKept,
-    RunBound,
-    RunDeleted,
-    RunEnqueued,
-    RunGone,
-    RunId,
-    RunsExpired,
-)
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.runs.listing import oldest_tombstone, tombstone_of
 from slimjobs.projections.runs.packed_table import PackedTable
@@ -49,7 +40,7 @@ class VisibleEvent(NamedTuple):
 class JobResolver(Protocol):
     """Looks up the job of a run, and what external callers may see."""
 
-    def owner_of(self, run: RunId) -> RunOwner | None:
+    def owner_of(self, run: run_events.RunId) -> RunOwner | None:
         """The job of a run; None if the run is forgotten or never existed."""
 
     def is_public(self, job: str) -> bool:
@@ -70,20 +61,20 @@ class EventFilter:
         query = self._query
         if query.types is not None and type_name(event) not in query.types:
             return None
-        if not query.internal and isinstance(event, FollowUpEvent):  # the target may be private
+        if not query.internal and isinstance(event, run_events.FollowUpEvent):  # the target may be private
             return None
         if query.run is not None:
-            if isinstance(event, RunsExpired) and query.run in event.runs:
-                event = RunsExpired((query.run,))
+            if isinstance(event, run_events.RunsExpired) and query.run in event.runs:
+                event = run_events.RunsExpired((query.run,))
             elif getattr(event, "run", None) != query.run:
                 return None
-        if isinstance(event, RunsExpired) and not query.all_jobs:
+        if isinstance(event, run_events.RunsExpired) and not query.all_jobs:
             # Runs of several jobs leave together. The caller sees only its own.
             runs = tuple(run for run in event.runs if self._matches(self._resolver.owner_of(run)))
-            return VisibleEvent(RunsExpired(runs), query.job) if runs else None
+            return VisibleEvent(run_events.RunsExpired(runs), query.job) if runs else None
         run = getattr(event, "run", None)
         owner = _job_of_event(event) if run is None else self._resolver.owner_of(run)
-        if owner is None and isinstance(event, OutputKept | NotificationDelivered | NotificationGivenUp):
+        if owner is None and isinstance(event, run_events.OutputKept | NotificationDelivered | NotificationGivenUp):
             # These may come after their run has left.
             owner = RunOwner(event.job, private=True)
         if not query.all_jobs and not self._matches(owner):
@@ -118,16 +109,16 @@ class StateResolver:
 
     def __init__(self, state: State) -> None:
         self._state = state
-        self._owners: dict[RunId, RunOwner | None] = {}
+        self._owners: dict[run_events.RunId, RunOwner | None] = {}
         self._public: dict[str, bool] = {}
 
-    def owner_of(self, run: RunId) -> RunOwner | None:
+    def owner_of(self, run: run_events.RunId) -> RunOwner | None:
         """See `JobResolver`."""
         if run not in self._owners:
             self._owners[run] = self._find_owner(run)
         return self._owners[run]
 
-    def _find_owner(self, run: RunId) -> RunOwner | None:
+    def _find_owner(self, run: run_events.RunId) -> RunOwner | None:
         state = self._state
         if (job := state.job_of(run)) is not None:
             return RunOwner(job, is_private_run(state, run))
@@ -162,23 +153,25 @@ class LogResolver:
 
     def __init__(self) -> None:
         self._jobs = PackedTable()
-        self._bound: set[RunId] = set()
-        self._leaving: tuple[RunId, ...] = ()
+        self._bound: set[run_events.RunId] = set()
+        self._leaving: tuple[run_events.RunId, ...] = ()
 
     def observe(self, event: Event) -> None:
         """Process the next event. A run is forgotten one call after its last event, which still needs its job."""
         for run in self._leaving:
             self._jobs.pop(run, None)
             self._bound.discard(run)
-        self._leaving = event.runs if isinstance(event, RunsExpired) else ()
-        if isinstance(event, RunEnqueued):
+        self._leaving = event.runs if isinstance(event, run_events.RunsExpired) else ()
+        if isinstance(event, run_events.RunEnqueued):
             self._jobs[event.run] = event.job.encode()
-        elif isinstance(event, RunBound):
+        elif isinstance(event, run_events.RunBound):
             self._bound.add(event.run)
-        elif isinstance(event, RunGone) or (isinstance(event, RunDeleted) and event.run not in self._bound):
+        elif isinstance(event, run_events.RunGone) or (
+            isinstance(event, run_events.RunDeleted) and event.run not in self._bound
+        ):
             self._leaving = (event.run,)
 
-    def owner_of(self, run: RunId) -> RunOwner | None:
+    def owner_of(self, run: run_events.RunId) -> RunOwner | None:
         """See `JobResolver`."""
         job = self._jobs.get(run)
         return None if job is None else RunOwner(job.decode())

@@ -8,19 +8,8 @@ from typing import Final, NamedTuple, Protocol, TypeVar
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.node.history.rendering import ChangeJson, HistoryRunDetailJson, HistoryRunJson, RecentJson, StatsJson
 from slimjobs.eventlog.events.runs import RunId
+from slimjobs.projections.history import views
 from slimjobs.projections.history.rows import StoredRun
-from slimjobs.projections.history.views import (
-    ChangeFilter,
-    HistoryCondition,
-    HistoryOutput,
-    HistoryResult,
-    JobLoad,
-    RetryCounts,
-    RetrySelection,
-    RetrySkips,
-    RunFilter,
-    StatsFilter,
-)
 
 TOO_SLOW: Final = "The query took too long and was cancelled. Narrow it by job or by time."
 
@@ -66,49 +55,53 @@ class HistoryQueries(Protocol):
     fewer than `limit`, so only `next` says whether more follow.
     """
 
-    def runs(self, where: RunFilter, limit: int, before: int | None = None) -> HistoryResult[list[HistoryRunJson]]:
+    def runs(
+        self, where: views.RunFilter, limit: int, before: int | None = None
+    ) -> views.HistoryResult[list[HistoryRunJson]]:
         """A page of runs."""
 
-    def run(self, run: RunId) -> HistoryResult[HistoryRunDetailJson | None]:
+    def run(self, run: RunId) -> views.HistoryResult[HistoryRunDetailJson | None]:
         """One run, with its events, attempts and waits."""
 
-    def row(self, run: RunId) -> HistoryResult[StoredRun | None]:
+    def row(self, run: RunId) -> views.HistoryResult[StoredRun | None]:
         """One run as it is stored. Nothing in it is redacted."""
 
-    def listed_ids(self, where: RunFilter, limit: int) -> HistoryResult[bytearray]:
+    def listed_ids(self, where: views.RunFilter, limit: int) -> views.HistoryResult[bytearray]:
         """The concatenated ids of the runs that have not expired, oldest first. Raises `HistoryTooLarge`."""
 
-    def retry_counts(self, where: RunFilter, skips: RetrySkips) -> HistoryResult[RetryCounts]:
+    def retry_counts(self, where: views.RunFilter, skips: views.RetrySkips) -> views.HistoryResult[views.RetryCounts]:
         """The counts that `retry_sources` would return, without reading the runs."""
 
     def retry_sources(
-        self, where: RunFilter, skips: RetrySkips, limit: int, max_bytes: int
-    ) -> HistoryResult[RetrySelection]:
+        self, where: views.RunFilter, skips: views.RetrySkips, limit: int, max_bytes: int
+    ) -> views.HistoryResult[views.RetrySelection]:
         """The runs to retry. Raises `HistoryTooLarge`, also if several have `max_bytes` of overrides and paths."""
 
-    def output(self, run: RunId, attempt: int | None = None) -> HistoryResult[HistoryOutput | None]:
+    def output(self, run: RunId, attempt: int | None = None) -> views.HistoryResult[views.HistoryOutput | None]:
         """The kept output of a failed attempt, by default of the last one that has any."""
 
-    def last_ended(self) -> HistoryResult[dict[str, StoredRun]]:
+    def last_ended(self) -> views.HistoryResult[dict[str, StoredRun]]:
         """For each definition, the `row` of its run that succeeded or failed last."""
 
-    def recent(self, limit: int) -> HistoryResult[list[RecentJson]]:
+    def recent(self, limit: int) -> views.HistoryResult[list[RecentJson]]:
         """For each definition, its last runs that succeeded or failed, latest first, without cancelled ones."""
 
-    def loads(self, at: int, job: str | None = None) -> HistoryResult[list[JobLoad]]:
+    def loads(self, at: int, job: str | None = None) -> views.HistoryResult[list[views.JobLoad]]:
         """The jobs that had queued or admitted runs at this time, by name. Raises `HistoryTooLarge`."""
 
-    def stats(self, where: StatsFilter) -> HistoryResult[list[StatsJson]]:
+    def stats(self, where: views.StatsFilter) -> views.HistoryResult[list[StatsJson]]:
         """The steps in which runs ended, by time and job. Raises `HistoryTooLarge`."""
 
-    def changes(self, where: ChangeFilter, limit: int, before: int | None = None) -> HistoryResult[list[ChangeJson]]:
+    def changes(
+        self, where: views.ChangeFilter, limit: int, before: int | None = None
+    ) -> views.HistoryResult[list[ChangeJson]]:
         """A page of changes."""
 
 
 class HistoryHealth(NamedTuple):
     """The condition of a node's history, and the number of gaps between its complete periods."""
 
-    condition: HistoryCondition = HistoryCondition.COMPLETE
+    condition: views.HistoryCondition = views.HistoryCondition.COMPLETE
     gaps: int = 0
 
 

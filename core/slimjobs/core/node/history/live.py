@@ -21,30 +21,11 @@ from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.decide.runs.trigger import is_public
 from slimjobs.core.machine.inputs import HistoryReport
 from slimjobs.core.machine.machine import Machine
-from slimjobs.core.node.history import transfer
-from slimjobs.core.node.history.api import (
-    TOO_SLOW,
-    HistoryDamaged,
-    HistoryError,
-    HistoryHealth,
-    HistoryIncomplete,
-    HistoryQueries,
-    HistoryRefused,
-    HistoryTimeout,
-    HistoryUnavailable,
-)
+from slimjobs.core.node.history import api, schema, transfer
 from slimjobs.core.node.history.conditions import PublicJobs
 from slimjobs.core.node.history.limits import BoundedWriter, NodeState, NoSpace, StoreDisplaced, ballast_of
 from slimjobs.core.node.history.problems import NO_SPACE, Losses, StoreFacts
 from slimjobs.core.node.history.reader import HistoryReader
-from slimjobs.core.node.history.schema import (
-    STORE_NAME,
-    is_damage,
-    open_for_reading,
-    remove_store,
-    set_aside_folders,
-    set_aside_store,
-)
 from slimjobs.core.node.history.writer import LogSource, StoreUnusable
 from slimjobs.eventlog.raft import NodeId
 from slimjobs.eventlog.storage.retention import Retention
@@ -92,7 +73,7 @@ class LiveHistory:
 
     def __init__(self, node: HistoryHost, machine: Machine, log: LogSource, retention: Retention) -> None:
         self._node, self._machine, self._source, self._retention = node, machine, log, retention
-        self._path = Path(log.files.location) / STORE_NAME
+        self._path = Path(log.files.location) / schema.STORE_NAME
         self._writer: BoundedWriter | None = None
         self._writing, self._reading = trio.CapacityLimiter(1), trio.CapacityLimiter(READERS)
         self._external_reading = trio.CapacityLimiter(READERS - 1)
@@ -113,32 +94,32 @@ class LiveHistory:
     # Queries --------------------------------------------------------------------------------------------------------
 
     async def read(
-        self, query: Callable[[HistoryQueries], _T], *, internal: bool, stale: bool = False, wait: bool = True
+        self, query: Callable[[api.HistoryQueries], _T], *, internal: bool, stale: bool = False, wait: bool = True
     ) -> _T:
         """See `HistoryService`."""
-        with suppress(HistoryDamaged):  # a small store is rebuilt within the wait of the second try
+        with suppress(api.HistoryDamaged):  # a small store is rebuilt within the wait of the second try
             return await self._read(query, internal, stale, wait)
         return await self._read(query, internal, stale, wait)
 
     async def _read(self, query: Callable[[HistoryReader], _T], internal: bool, stale: bool, wait: bool) -> _T:
         if not wait and self._is_rebuilding:
-            raise HistoryUnavailable(self._why_behind(self._machine.settled))
+            raise api.HistoryUnavailable(self._why_behind(self._machine.settled))
         index = max(self._machine.settled, 1) if stale else await self._node.read_index()
         if isinstance(index, Refusal):
-            raise HistoryRefused(index)
+            raise api.HistoryRefused(index)
         public = None
         with trio.move_on_after(CATCH_UP_SECONDS if wait else BATCH_SECONDS) as waiting:
             await self._reach(index)
             if not internal:
                 public = await self._committed_public_jobs()
         if waiting.cancelled_caught:
-            raise HistoryUnavailable(self._why_behind(index))
+            raise api.HistoryUnavailable(self._why_behind(index))
         return await self._query(query, public, index)
 
     async def _reach(self, index: int) -> None:
         while self._index < index:
             if self._failure:
-                raise HistoryUnavailable(self._why_behind(index))
+                raise api.HistoryUnavailable(self._why_behind(index))
             self._query_waiting.set()
             await self._advanced.park()
 
@@ -147,9 +128,11 @@ class LiveHistory:
 
         def in_thread() -> _T:
             try:
-                connection = open_for_reading(self._path)
+                connection = schema.open_for_reading(self._path)
             except sqlite3.Error as error:
-                kind = HistoryDamaged if is_damage(error) or not self._path.exists() else HistoryUnavailable
+                kind = (
+                    api.HistoryDamaged if schema.is_damage(error) or not self._path.exists() else api.HistoryUnavailable
+                )
                 raise kind(f"The history cannot be opened: {error}.") from error
             with closing(connection):
                 return query(HistoryReader(connection, public, lambda: is_cancelled[0], index, is_copying))
@@ -158,8 +141,8 @@ class LiveHistory:
             with trio.move_on_after(QUERY_SECONDS):
                 async with nullcontext() if public is None else self._external_reading:
                     return await trio.to_thread.run_sync(in_thread, abandon_on_cancel=True, limiter=self._reading)
-            raise HistoryTimeout(TOO_SLOW)
-        except HistoryDamaged as damage:
+            raise api.HistoryTimeout(api.TOO_SLOW)
+        except api.HistoryDamaged as damage:
             if generation == self._generation:
                 self._damage, self._index, self._is_rebuilding = str(damage.__cause__ or damage), -1, True
                 self._idle.cancel()
@@ -193,7 +176,7 @@ class LiveHistory:
         request = transfer.request_before(first_index) if first_index > 1 else None
         while request is not None:
             if self._is_copying:
-                raise HistoryIncomplete(
+                raise api.HistoryIncomplete(
                     "This node is still copying history from other nodes. Ask another one, or wait."
                 )
             chunk, request = await self._export(request)
@@ -208,7 +191,7 @@ class LiveHistory:
             return reader.transact(lambda: transfer.export_chunk(reader.tables, reader.progress, request))
 
         if self._index < 0:
-            raise HistoryUnavailable(self._why_behind(self._machine.settled))
+            raise api.HistoryUnavailable(self._why_behind(self._machine.settled))
         return await self._query(export, None, 0)
 
     def is_exhausted(self, peer: NodeId) -> bool:
@@ -232,14 +215,14 @@ class LiveHistory:
     async def _with_writer(self, work: Callable[[BoundedWriter], _T]) -> _T:
         def in_thread() -> _T:
             if self._writer is None or self._writer.index < 0 or self._damage:
-                raise HistoryUnavailable(self._why_behind(self._machine.settled))
+                raise api.HistoryUnavailable(self._why_behind(self._machine.settled))
             try:
                 result = work(self._writer)
-            except HistoryError:
+            except api.HistoryError:
                 raise
             except Exception as error:
                 self._close()
-                raise HistoryUnavailable(f"The peer's history cannot be stored: {error}.") from error
+                raise api.HistoryUnavailable(f"The peer's history cannot be stored: {error}.") from error
             self._note_facts(self._writer)
             return result
 
@@ -260,14 +243,14 @@ class LiveHistory:
         return self._is_copying or (self._facts.lacks_space and bool(self._machine.backfill_peers))
 
     @property
-    def health(self) -> HistoryHealth:
+    def health(self) -> api.HistoryHealth:
         """See `HistoryService`."""
         gaps = len(self._facts.inner_gaps)
         if self._failure:
-            return HistoryHealth(HistoryCondition.UNAVAILABLE, gaps)
+            return api.HistoryHealth(HistoryCondition.UNAVAILABLE, gaps)
         if self._is_starting or self._is_rebuilding or self._awaits_rows:
-            return HistoryHealth(HistoryCondition.COPYING, gaps)
-        return HistoryHealth(HistoryCondition.GAPS if gaps else HistoryCondition.COMPLETE, gaps)
+            return api.HistoryHealth(HistoryCondition.COPYING, gaps)
+        return api.HistoryHealth(HistoryCondition.GAPS if gaps else HistoryCondition.COMPLETE, gaps)
 
     def _report(self) -> None:
         """Tell the machine what has changed."""
@@ -358,10 +341,10 @@ class LiveHistory:
         self._copies.clear()
         if self._source.budget is not None:  # a store that cannot be trimmed must not let the log grow
             self._source.budget.store_start = None
-        is_unusable = isinstance(error, StoreUnusable | LookupError) or is_damage(error)
-        dispose = (remove_store if self._is_disposable else set_aside_store) if is_unusable else None
+        is_unusable = isinstance(error, StoreUnusable | LookupError) or schema.is_damage(error)
+        dispose = (schema.remove_store if self._is_disposable else schema.set_aside_store) if is_unusable else None
         if isinstance(error, StoreDisplaced):
-            dispose, self._losses.displaced_at = remove_store, self._node.wall_ms
+            dispose, self._losses.displaced_at = schema.remove_store, self._node.wall_ms
             self._set_failure(NO_SPACE)
         elif is_repeated or not (is_unusable or isinstance(error, FileNotFoundError)):
             self._set_failure(f"The history of this node cannot be written, and is not available: {error}")
@@ -414,7 +397,7 @@ class LiveHistory:
         progress, folders = writer.progress, self._facts.set_aside
         if folders or self._is_rebuilding:
             with suppress(OSError):
-                folders = tuple(set_aside_folders(self._path.parent))
+                folders = tuple(schema.set_aside_folders(self._path.parent))
         self._facts = StoreFacts(
             start=progress.start,
             wanted=tuple(transfer.wanted_gaps(progress, self._max_age_ms)),

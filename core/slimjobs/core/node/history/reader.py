@@ -9,50 +9,16 @@ from typing import Concatenate, Final, ParamSpec, TypeVar
 
 import msgspec
 
-from slimjobs.core.node.history import overview, rendering
-from slimjobs.core.node.history.api import (
-    TOO_SLOW,
-    HistoryDamaged,
-    HistoryIncomplete,
-    HistoryTimeout,
-    HistoryTooLarge,
-    HistoryUnavailable,
-)
-from slimjobs.core.node.history.conditions import (
-    Conditions,
-    PublicJobs,
-    add_caller,
-    bindable,
-    index_for,
-    of_runs,
-    visible,
-)
+from slimjobs.core.node.history import api, overview, rendering
+from slimjobs.core.node.history import conditions as history_conditions
 from slimjobs.core.node.history.details import run_detail
 from slimjobs.core.node.history.schema import NOT_SUCCEEDED, is_damage
 from slimjobs.core.node.history.tables import EACH, Tables, json_array, within
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import CANCELLED, RunId
-from slimjobs.projections.history.rows import (
-    NO_TRIGGER,
-    POSITION_BITS,
-    UNKNOWN_POSITIONS,
-    StoredChange,
-    StoredRun,
-    StoredTrigger,
-)
-from slimjobs.projections.history.views import (
-    ChangeFilter,
-    HistoryOutput,
-    HistoryResult,
-    JobLoad,
-    RetryCounts,
-    RetrySelection,
-    RetrySkips,
-    RetrySource,
-    RunFilter,
-    StatsFilter,
-)
+from slimjobs.projections.history import rows as history_rows
+from slimjobs.projections.history import views
 
 PAGE_BYTES: Final = 512 * 1024
 """A page ends with the row that reaches this size."""
@@ -88,7 +54,7 @@ class HistoryReader:
     def __init__(
         self,
         connection: sqlite3.Connection,
-        public: PublicJobs | None = None,
+        public: history_conditions.PublicJobs | None = None,
         is_cancelled: Callable[[], bool] = bool,
         min_index: int = 0,
         is_copying: bool = False,
@@ -106,34 +72,40 @@ class HistoryReader:
             connection.execute("BEGIN")
             meta = self.tables.meta()
             if meta is None:
-                raise HistoryDamaged("The history is being rebuilt from the log.")
+                raise api.HistoryDamaged("The history is being rebuilt from the log.")
             if meta.seeding is not None or meta.progress.index < self._min_index:
-                raise HistoryUnavailable("The history is catching up with the log.")
+                raise api.HistoryUnavailable("The history is catching up with the log.")
             self.progress = meta.progress
             return query()
         except Exception as error:
             if getattr(error, "sqlite_errorcode", None) == sqlite3.SQLITE_INTERRUPT:
-                raise HistoryTimeout(TOO_SLOW) from None
+                raise api.HistoryTimeout(api.TOO_SLOW) from None
             if is_damage(error):
-                raise HistoryDamaged(f"The history is damaged, and a new one is being built: {error}.") from error
+                raise api.HistoryDamaged(f"The history is damaged, and a new one is being built: {error}.") from error
             if isinstance(error, sqlite3.Error):
-                raise HistoryUnavailable(f"The history cannot be read: {error}.") from error
+                raise api.HistoryUnavailable(f"The history cannot be read: {error}.") from error
             raise
         finally:
             self._definitions.clear()
             connection.rollback()
 
-    def _result(self, value: _T, cursor: int | None = None) -> HistoryResult[_T]:
-        return HistoryResult(value, self.progress.start, self.progress.index, cursor, self.progress.at)
+    def _result(self, value: _T, cursor: int | None = None) -> views.HistoryResult[_T]:
+        return views.HistoryResult(value, self.progress.start, self.progress.index, cursor, self.progress.at)
 
-    def _search(self, selected: RunFilter, before: int | None = None) -> tuple[str, Conditions]:
+    def _search(
+        self, selected: views.RunFilter, before: int | None = None
+    ) -> tuple[str, history_conditions.Conditions]:
         """The INDEXED BY clause and the conditions that find these runs."""
-        return index_for(self.tables, self._public, selected), of_runs(self.tables, self._public, selected, before)
+        return history_conditions.index_for(self.tables, self._public, selected), history_conditions.of_runs(
+            self.tables, self._public, selected, before
+        )
 
-    def _page(self, select: str, where: Conditions, limit: int) -> tuple[list[int], bool]:
+    def _page(self, select: str, where: history_conditions.Conditions, limit: int) -> tuple[list[int], bool]:
         """The `seq` of a page's rows, and whether more follow. `select` gives `seq` and `size`."""
         select = f"{select} WHERE {where.sql} ORDER BY seq DESC LIMIT ?"
-        sizes = self.tables.tuples(tuple[int, int], "seq, size", select, (*where.parameters, bindable(limit + 1)))
+        sizes = self.tables.tuples(
+            tuple[int, int], "seq, size", select, (*where.parameters, history_conditions.bindable(limit + 1))
+        )
         seqs = within(sorted(sizes, reverse=True)[:limit], PAGE_BYTES)
         return seqs, len(seqs) < len(sizes)
 
@@ -141,15 +113,15 @@ class HistoryReader:
 
     @_query
     def runs(
-        self, where: RunFilter, limit: int, before: int | None = None
-    ) -> HistoryResult[list[rendering.HistoryRunJson]]:
+        self, where: views.RunFilter, limit: int, before: int | None = None
+    ) -> views.HistoryResult[list[rendering.HistoryRunJson]]:
         """See `HistoryQueries`."""
         size = """length(body) + coalesce(
             (SELECT length(body) FROM triggers WHERE triggers.seq = runs.seq), 0
         ) + coalesce((SELECT length(args) FROM definitions WHERE number = definition), 0)"""
         index, conditions = self._search(where, before)
         seqs, has_more = self._page(f"SELECT seq, {size} AS size FROM runs {index}", conditions, limit)
-        rows = sorted(self.tables.at(StoredRun, "runs", seqs), key=lambda row: -row.seq)
+        rows = sorted(self.tables.at(history_rows.StoredRun, "runs", seqs), key=lambda row: -row.seq)
         return self._result(self._runs_json(rows), seqs[-1] if has_more else None)
 
     def _definition(self, number: int) -> Definition | None:
@@ -160,15 +132,15 @@ class HistoryReader:
             self._definitions[number] = None if declared is None else declared.definition
         return self._definitions[number]
 
-    def _runs_json(self, rows: list[StoredRun]) -> list[rendering.HistoryRunJson]:
+    def _runs_json(self, rows: list[history_rows.StoredRun]) -> list[rendering.HistoryRunJson]:
         seqs = [row.seq for row in rows]
-        triggers = {each.seq: each for each in self.tables.at(StoredTrigger, "triggers", seqs)}
+        triggers = {each.seq: each for each in self.tables.at(history_rows.StoredTrigger, "triggers", seqs)}
         select = f"SELECT seq FROM runs WHERE seq IN {EACH} AND {_HAS_RETRY}"
         retried = set(self.tables.tuples(tuple[int], "seq", select, (json_array(seqs),)))
         return [
             rendering.run_json(
                 row,
-                triggers.get(row.seq, NO_TRIGGER).overrides,
+                triggers.get(row.seq, history_rows.NO_TRIGGER).overrides,
                 self._definition(row.definition),
                 retried=(row.seq,) in retried,
                 internal=self._public is None,
@@ -176,19 +148,19 @@ class HistoryReader:
             for row in rows
         ]
 
-    def _find(self, run: RunId) -> StoredRun | None:
-        where = visible(self._public)
+    def _find(self, run: RunId) -> history_rows.StoredRun | None:
+        where = history_conditions.visible(self._public)
         where.add("id = ?", run)
         select = f"SELECT body FROM runs INDEXED BY runs_by_id WHERE {where.sql} ORDER BY seq DESC LIMIT 1"
-        return next(iter(self.tables.bodies(StoredRun, select, where.parameters)), None)
+        return next(iter(self.tables.bodies(history_rows.StoredRun, select, where.parameters)), None)
 
     @_query
-    def row(self, run: RunId) -> HistoryResult[StoredRun | None]:
+    def row(self, run: RunId) -> views.HistoryResult[history_rows.StoredRun | None]:
         """See `HistoryQueries`."""
         return self._result(self._find(run))
 
     @_query
-    def run(self, run: RunId) -> HistoryResult[rendering.HistoryRunDetailJson | None]:
+    def run(self, run: RunId) -> views.HistoryResult[rendering.HistoryRunDetailJson | None]:
         """See `HistoryQueries`."""
         if (row := self._find(run)) is None:
             return self._result(None)
@@ -196,19 +168,24 @@ class HistoryReader:
         return self._result(run_detail(self.tables, self._public, row, self._definition(row.definition), summary))
 
     @_query
-    def output(self, run: RunId, attempt: int | None = None) -> HistoryResult[HistoryOutput | None]:
+    def output(self, run: RunId, attempt: int | None = None) -> views.HistoryResult[views.HistoryOutput | None]:
         """See `HistoryQueries`."""
         row = self._find(run)
         if row is None:
             return self._result(None)
         select = """SELECT body FROM outputs WHERE seq = ? AND attempt = coalesce(?, attempt)
             ORDER BY attempt DESC LIMIT 1"""
-        return self._result(next(iter(self.tables.bodies(HistoryOutput, select, (row.seq, bindable(attempt)))), None))
+        return self._result(
+            next(
+                iter(self.tables.bodies(views.HistoryOutput, select, (row.seq, history_conditions.bindable(attempt)))),
+                None,
+            )
+        )
 
     # Selections for cancelling, deleting and retrying ---------------------------------------------------------------
 
     @_query
-    def listed_ids(self, where: RunFilter, limit: int) -> HistoryResult[bytearray]:
+    def listed_ids(self, where: views.RunFilter, limit: int) -> views.HistoryResult[bytearray]:
         """See `HistoryQueries`."""
         if where.caller is not None or where.schedule is not None:
             self._require_details(where)
@@ -221,46 +198,46 @@ class HistoryReader:
         return self._result(ids)
 
     @_query
-    def retry_counts(self, where: RunFilter, skips: RetrySkips) -> HistoryResult[RetryCounts]:
+    def retry_counts(self, where: views.RunFilter, skips: views.RetrySkips) -> views.HistoryResult[views.RetryCounts]:
         """See `HistoryQueries`."""
         self._require_rows(where)
         return self._result(self._retry_counts(where, skips))
 
-    def _retry_counts(self, selected: RunFilter, skips: RetrySkips) -> RetryCounts:
+    def _retry_counts(self, selected: views.RunFilter, skips: views.RetrySkips) -> views.RetryCounts:
         index, where = self._search(selected)
         select = f"SELECT {_skip_reason(skips)} AS skip FROM runs {index} WHERE {where.sql}"
         sums = "total(skip IS NULL), total(skip = 'retried'), total(skip = 'cancelled')"
         counts = self.tables.connection.execute(f"SELECT {sums} FROM ({select})", where.parameters).fetchone()
-        return RetryCounts(*map(int, counts))
+        return views.RetryCounts(*map(int, counts))
 
     @_query
     def retry_sources(
-        self, where: RunFilter, skips: RetrySkips, limit: int, max_bytes: int
-    ) -> HistoryResult[RetrySelection]:
+        self, where: views.RunFilter, skips: views.RetrySkips, limit: int, max_bytes: int
+    ) -> views.HistoryResult[views.RetrySelection]:
         """See `HistoryQueries`."""
         self._require_rows(where)
-        sources: list[RetrySource] = []
+        sources: list[views.RetrySource] = []
         size = 0
         for seqs in self._matches(where, f"{_skip_reason(skips)} IS NULL", limit, 100):
             size += self.tables.number(
                 f"SELECT sum(length(body)) FROM triggers WHERE seq IN {EACH}", (json_array(seqs),)
             )
             if size > max_bytes and len(sources) + len(seqs) > 1:
-                raise HistoryTooLarge(
+                raise api.HistoryTooLarge(
                     f"The overrides and paths of the matching runs have more than {max_bytes} bytes "
                     "(SlimFaas__MaxBatchBytes); nothing was done. Narrow the filter."
                 )
-            triggers = {each.seq: each for each in self.tables.at(StoredTrigger, "triggers", seqs)}
-            for row in sorted(self.tables.at(StoredRun, "runs", seqs), key=lambda row: row.seq):
-                trigger = triggers.get(row.seq, NO_TRIGGER)
+            triggers = {each.seq: each for each in self.tables.at(history_rows.StoredTrigger, "triggers", seqs)}
+            for row in sorted(self.tables.at(history_rows.StoredRun, "runs", seqs), key=lambda row: row.seq):
+                trigger = triggers.get(row.seq, history_rows.NO_TRIGGER)
                 origin = row.instant, row.cause == causes.EXTERNAL, row.trusted, trigger.declared
                 sources.append(
-                    RetrySource(row.id, row.job, row.status, row.reason, trigger.overrides, trigger.path, *origin)
+                    views.RetrySource(row.id, row.job, row.status, row.reason, trigger.overrides, trigger.path, *origin)
                 )
-        return self._result(RetrySelection(sources, self._retry_counts(where, skips)))
+        return self._result(views.RetrySelection(sources, self._retry_counts(where, skips)))
 
     # The end of the period does not matter: a run from before a gap may have ended, or been retried, within it.
-    def _require_rows(self, selected: RunFilter) -> None:
+    def _require_rows(self, selected: views.RunFilter) -> None:
         """Raise `HistoryIncomplete` if the copy may bring further runs, or details, that the filter concerns."""
         if not self._is_copying:
             return
@@ -271,20 +248,20 @@ class HistoryReader:
         else:
             is_known = since > self.progress.start.at
         if not is_known:
-            raise HistoryIncomplete(STILL_COPYING)
+            raise api.HistoryIncomplete(STILL_COPYING)
         self._require_details(selected)
 
-    def _require_details(self, selected: RunFilter) -> None:
+    def _require_details(self, selected: views.RunFilter) -> None:
         """Raise `HistoryIncomplete` if the filter may match a run whose caller and schedule are still to be copied."""
         if not self._is_copying:
             return
         selected = msgspec.structs.replace(selected, caller=None, schedule=None)
-        index, where = self._search(selected, self.progress.start.index << POSITION_BITS)
-        select = f"SELECT 1 FROM runs {index} WHERE {where.sql} AND seq & {UNKNOWN_POSITIONS}"
+        index, where = self._search(selected, self.progress.start.index << history_rows.POSITION_BITS)
+        select = f"SELECT 1 FROM runs {index} WHERE {where.sql} AND seq & {history_rows.UNKNOWN_POSITIONS}"
         if self.tables.value(select, where.parameters):
-            raise HistoryIncomplete(STILL_COPYING)
+            raise api.HistoryIncomplete(STILL_COPYING)
 
-    def _matches(self, selected: RunFilter, condition: str, limit: int, page_rows: int) -> Iterator[list[int]]:
+    def _matches(self, selected: views.RunFilter, condition: str, limit: int, page_rows: int) -> Iterator[list[int]]:
         """The `seq` of all matching runs in pages, oldest first. Raises `HistoryTooLarge` before the first page."""
         index, where = self._search(selected)
         where.add(condition)
@@ -293,7 +270,7 @@ class HistoryReader:
         connection = self.tables.connection
         connection.execute("CREATE TEMP TABLE matches (seq INTEGER PRIMARY KEY)")  # gone with the transaction
         if connection.execute(f"INSERT INTO matches {select}", where.parameters).rowcount > limit:
-            raise HistoryTooLarge(f"More than {limit} runs match; nothing was done. Narrow the filter.")
+            raise api.HistoryTooLarge(f"More than {limit} runs match; nothing was done. Narrow the filter.")
         page, after = "SELECT seq FROM matches WHERE seq > ? ORDER BY seq LIMIT ?", -1
         while seqs := sorted(seq for (seq,) in self.tables.tuples(tuple[int], "seq", page, (after, page_rows))):
             yield seqs
@@ -302,7 +279,7 @@ class HistoryReader:
     # All jobs at once -----------------------------------------------------------------------------------------------
 
     @_query
-    def last_ended(self) -> HistoryResult[dict[str, StoredRun]]:
+    def last_ended(self) -> views.HistoryResult[dict[str, history_rows.StoredRun]]:
         """See `HistoryQueries`."""
         rows = self.tables.runs(self.progress.last_ended.values())
         if (public := self._public) is not None:
@@ -310,17 +287,17 @@ class HistoryReader:
         return self._result({row.queue or row.job: row for row in rows})
 
     @_query
-    def recent(self, limit: int) -> HistoryResult[list[rendering.RecentJson]]:
+    def recent(self, limit: int) -> views.HistoryResult[list[rendering.RecentJson]]:
         """See `HistoryQueries`."""
         return self._result(overview.recent_outcomes(self.tables, self._public, limit))
 
     @_query
-    def loads(self, at: int, job: str | None = None) -> HistoryResult[list[JobLoad]]:
+    def loads(self, at: int, job: str | None = None) -> views.HistoryResult[list[views.JobLoad]]:
         """See `HistoryQueries`."""
         return self._result(overview.loads_at(self.tables, self._public, at, job))
 
     @_query
-    def stats(self, where: StatsFilter) -> HistoryResult[list[rendering.StatsJson]]:
+    def stats(self, where: views.StatsFilter) -> views.HistoryResult[list[rendering.StatsJson]]:
         """See `HistoryQueries`."""
         return self._result(overview.stats(self.tables, self._public, where, self._is_cancelled))
 
@@ -328,10 +305,10 @@ class HistoryReader:
 
     @_query
     def changes(
-        self, where: ChangeFilter, limit: int, before: int | None = None
-    ) -> HistoryResult[list[rendering.ChangeJson]]:
+        self, where: views.ChangeFilter, limit: int, before: int | None = None
+    ) -> views.HistoryResult[list[rendering.ChangeJson]]:
         """See `HistoryQueries`."""
-        conditions, internal = visible(self._public), self._public is None
+        conditions, internal = history_conditions.visible(self._public), self._public is None
         for sql, value in (
             ("job = ?", where.job),
             ("kind = ?", where.kind and where.kind.value),
@@ -342,15 +319,15 @@ class HistoryReader:
             if value is not None:
                 conditions.add(sql, value)
         if where.caller is not None:
-            add_caller(conditions, self._public, where.caller)
+            history_conditions.add_caller(conditions, self._public, where.caller)
         # As fields, a change takes several times the memory of its row.
         seqs, has_more = self._page("SELECT seq, 4 * length(body) AS size FROM changes", conditions, limit)
-        rows = sorted(self.tables.at(StoredChange, "changes", seqs), key=lambda row: -row.seq)
+        rows = sorted(self.tables.at(history_rows.StoredChange, "changes", seqs), key=lambda row: -row.seq)
         changes = [rendering.change_json(row, internal) for row in rows]
         return self._result(changes, seqs[-1] if has_more else None)
 
 
-def _skip_reason(skips: RetrySkips) -> str:
+def _skip_reason(skips: views.RetrySkips) -> str:
     """SQL for why a retry leaves out a row of `runs`: 'cancelled', 'retried', or NULL if it takes it."""
     return f"""CASE WHEN {skips.cancelled:d} AND reason = '{CANCELLED}' THEN 'cancelled'
         WHEN {skips.retried:d} AND {NOT_SUCCEEDED} AND {_HAS_RETRY} THEN 'retried' END"""

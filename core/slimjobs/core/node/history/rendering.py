@@ -17,35 +17,17 @@ from slimjobs.core.node.event_feed.cursor import Cursor
 from slimjobs.core.node.event_feed.redaction import redacted
 from slimjobs.core.node.event_feed.rendering import render_event
 from slimjobs.core.node.history.differences import changed_fields
+from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.record import Record, type_name
-from slimjobs.eventlog.events.runs import (
-    AttemptEnded,
-    AttemptStarted,
-    RunDeleted,
-    RunEnqueued,
-    RunFailed,
-    RunId,
-    RunStopping,
-    job_object_name,
-    run_id_text,
-)
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.raft.types import Index
+from slimjobs.projections.history import views
 from slimjobs.projections.history.gaps import gaps_of
 from slimjobs.projections.history.rows import POSITION_BITS, StoredChange, StoredRun, kind_of_cause
 from slimjobs.projections.history.statistics import Sums, percentiles
-from slimjobs.projections.history.views import (
-    ChangeTopic,
-    HistoryGap,
-    HistoryOutput,
-    HistoryRunEvent,
-    HistoryStart,
-    HistoryStatus,
-    HistoryWait,
-)
 from slimjobs.projections.queues.restrictions import without_note
 from slimjobs.projections.runs.listing import event_detail, or_unset
 from slimjobs.projections.views import FollowUp, WhyKind
@@ -61,7 +43,7 @@ JsonValue: TypeAlias = Any  # msgspec neither decodes nor describes `object`
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _NO_DEFINITION: Final = Definition()
-_REQUESTED: Final = (RunEnqueued, RunStopping, RunFailed, RunDeleted)
+_REQUESTED: Final = (run_events.RunEnqueued, run_events.RunStopping, run_events.RunFailed, run_events.RunDeleted)
 
 
 class CallerJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
@@ -88,7 +70,7 @@ class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
 
     id: str
     name: str
-    status: HistoryStatus
+    status: views.HistoryStatus
     position_in_queue: int
     in_queue_timestamp: int
     start_timestamp: int
@@ -141,7 +123,7 @@ class HistoryRunDetailJson(HistoryRunJson, frozen=True, kw_only=True):
     events: Sequence[HistoryEventJson]
     attempt_list: Sequence[AttemptJson]
     wait_milliseconds: int
-    waits: Sequence[HistoryWait]
+    waits: Sequence[views.HistoryWait]
     log_events: Sequence[Mapping[str, JsonValue]]
     retries: Sequence[str]
     estimated_start_timestamp: int | msgspec.UnsetType = msgspec.UNSET
@@ -188,7 +170,7 @@ class ChangeJson(msgspec.Struct, frozen=True, rename="pascal"):
 
     index: int
     at: int
-    kind: ChangeTopic
+    kind: views.ChangeTopic
     name: str
     job: str
     action: str
@@ -202,7 +184,7 @@ class OutcomeJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
 
     id: str
     job: str
-    status: HistoryStatus
+    status: views.HistoryStatus
     reason: str
     start_timestamp: int
     finish_timestamp: int
@@ -223,8 +205,8 @@ def run_json(
     if args is None:
         args = definition.args if internal or definition.pod_template is None else ()
     return HistoryRunJson(
-        id=run_id_text(row.id),
-        name=job_object_name(row.job, row.id),
+        id=run_events.run_id_text(row.id),
+        name=run_events.job_object_name(row.job, row.id),
         status=row.status,
         position_in_queue=-1,
         in_queue_timestamp=row.enqueued_at,
@@ -239,7 +221,7 @@ def run_json(
         schedule="" if row.schedule is None else schedule_id_text(row.schedule),
         caller=_caller_json(row.actor, row.cause) if internal else None,
         partial=row.lacks_details,
-        retry_of="" if row.retry_of is None else run_id_text(row.retry_of),
+        retry_of="" if row.retry_of is None else run_events.run_id_text(row.retry_of),
         retried=retried,
         priority=or_unset(overrides.priority),
         not_before_timestamp=or_unset(overrides.not_before),
@@ -247,7 +229,7 @@ def run_json(
     )
 
 
-def event_json(each: HistoryRunEvent, internal: bool) -> HistoryEventJson:
+def event_json(each: views.HistoryRunEvent, internal: bool) -> HistoryEventJson:
     """An event of a run, summarised in one line of text."""
     return HistoryEventJson(
         index=each.index,
@@ -260,9 +242,11 @@ def event_json(each: HistoryRunEvent, internal: bool) -> HistoryEventJson:
 
 def attempts_json(row: StoredRun, with_output: Collection[int], internal: bool) -> list[AttemptJson]:
     """The attempts that the events of a run mention. `with_output`: the numbers of those whose output is kept."""
-    events = [each.event for each in row.events if isinstance(each.event, AttemptStarted | AttemptEnded)]
-    starts = {each.attempt: each.started_at_ms for each in events if isinstance(each, AttemptStarted)}
-    ends = {each.attempt: each for each in events if isinstance(each, AttemptEnded)}
+    events = [
+        each.event for each in row.events if isinstance(each.event, run_events.AttemptStarted | run_events.AttemptEnded)
+    ]
+    starts = {each.attempt: each.started_at_ms for each in events if isinstance(each, run_events.AttemptStarted)}
+    ends = {each.attempt: each for each in events if isinstance(each, run_events.AttemptEnded)}
     return [
         AttemptJson(
             number=number,
@@ -283,7 +267,7 @@ def wait_detail(kind: WhyKind, detail: str, internal: bool) -> str:
     return redacted(detail, internal or kind is not WhyKind.RETRY)
 
 
-def log_event_json(each: HistoryRunEvent, job: str, internal: bool) -> Mapping[str, JsonValue]:
+def log_event_json(each: views.HistoryRunEvent, job: str, internal: bool) -> Mapping[str, JsonValue]:
     """An event of a run with all its fields, as in `/events`."""
     record = Record(each.at, each.cause, (), () if each.actor is None else ((0, each.actor),))
     of_job = None if isinstance(each.event, ClockReset) else job
@@ -331,7 +315,7 @@ def iso_time(ms: int) -> str:
     return (_EPOCH + timedelta(milliseconds=ms)).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
-def describe_gaps(gaps: Sequence[HistoryGap]) -> str:
+def describe_gaps(gaps: Sequence[views.HistoryGap]) -> str:
     """These periods in words."""
     return ", ".join(
         f"the time from {iso_time(gap.from_ms)} to {iso_time(gap.to_ms)}"
@@ -341,16 +325,16 @@ def describe_gaps(gaps: Sequence[HistoryGap]) -> str:
     )
 
 
-def why_no_run(run: RunId, start: HistoryStart) -> str:
+def why_no_run(run: run_events.RunId, start: views.HistoryStart) -> str:
     """The error for a run that the history does not have."""
     if start.gaps:
-        return f"The history has no run {run_id_text(run)}. It lacks {describe_gaps(gaps_of(start))}."
+        return f"The history has no run {run_events.run_id_text(run)}. It lacks {describe_gaps(gaps_of(start))}."
     begins = f" It begins at {iso_time(start.at)}; runs that ended before are not kept." if start.at else ""
-    return f"The history has no run {run_id_text(run)}.{begins}"
+    return f"The history has no run {run_events.run_id_text(run)}.{begins}"
 
 
 def why_no_output(
-    run: StoredRun, attempt: int | None, kept: HistoryOutput | None, internal: bool, *, offline: bool = False
+    run: StoredRun, attempt: int | None, kept: views.HistoryOutput | None, internal: bool, *, offline: bool = False
 ) -> str:
     """The error for a run that has no live output, and no kept one or only the reason why it could not be read.
 

@@ -21,16 +21,9 @@ from slimjobs.core.node.history.tables import EACH, RUN_BYTES, Tables, json_arra
 from slimjobs.core.node.history.writer import HistoryWriter
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.levels import added, encode
+from slimjobs.projections.history import rows
 from slimjobs.projections.history.gaps import gaps_of, parts_within, start_after, union
 from slimjobs.projections.history.mapping import NewRows
-from slimjobs.projections.history.rows import (
-    POSITION_BITS,
-    HistoryProgress,
-    StoredChange,
-    StoredDependency,
-    StoredRun,
-    StoredTrigger,
-)
 from slimjobs.projections.history.views import HistoryGap, HistoryOutput, HistoryStart
 
 FORMAT: Final = 9
@@ -79,11 +72,11 @@ class _Chunk(msgspec.Struct):
     request: ChunkCursor
     next: ChunkCursor | None = None
     definitions: list[tuple[DefinitionDeclared, int | None]] = []
-    runs: list[StoredRun] = []
-    triggers: list[StoredTrigger] = []
+    runs: list[rows.StoredRun] = []
+    triggers: list[rows.StoredTrigger] = []
     outputs: list[tuple[int, HistoryOutput]] = []
-    changes: list[StoredChange] = []
-    dependencies: list[StoredDependency] = []
+    changes: list[rows.StoredChange] = []
+    dependencies: list[rows.StoredDependency] = []
     revision: int = NO_REVISION
 
     @property
@@ -97,7 +90,7 @@ class _Chunk(msgspec.Struct):
 # The receiver ---------------------------------------------------------------------------------------------------------
 
 
-def wanted_gaps(progress: HistoryProgress, max_age_ms: int = NO_LIMIT) -> list[HistoryGap]:
+def wanted_gaps(progress: rows.HistoryProgress, max_age_ms: int = NO_LIMIT) -> list[HistoryGap]:
     """The gaps that are within the store's own limits, at least in part."""
     gaps = () if progress.lacks_space else gaps_of(progress.start)
     return [gap for gap in gaps if gap.end > progress.dropped.index and gap.to_ms > progress.at - max_age_ms]
@@ -117,7 +110,7 @@ class PeerCopy:
         self._round_revision: int | None = None
         self._has_rows = self._is_resumed = False
 
-    def first_request(self, progress: HistoryProgress, level: int) -> bytes | None:
+    def first_request(self, progress: rows.HistoryProgress, level: int) -> bytes | None:
         """Begin a round at this event level. None if there is nothing to ask for."""
         self._level, self._round_revision, self._has_rows, self._is_resumed = level, None, False, False
         gap = next(reversed(wanted_gaps(progress, self._max_age_ms)), None)
@@ -141,12 +134,12 @@ class PeerCopy:
         self.is_exhausted = not self._has_rows
         return self.first_request(progress, self._level) if self._has_rows else None
 
-    def _begin_gap(self, progress: HistoryProgress, gap: HistoryGap) -> bytes:
+    def _begin_gap(self, progress: rows.HistoryProgress, gap: HistoryGap) -> bytes:
         cursor = _saved_cursor(progress, gap.end)
         self._is_resumed |= cursor is not None
         return self._request(progress, cursor or ChunkCursor(FORMAT, gap.end, 0))
 
-    def _request(self, progress: HistoryProgress, cursor: ChunkCursor) -> bytes:
+    def _request(self, progress: rows.HistoryProgress, cursor: ChunkCursor) -> bytes:
         request = replace(
             cursor,
             snapshot_index=progress.snapshot_index,
@@ -169,7 +162,7 @@ def _decoded(encoded: bytes) -> _Chunk:
         raise HistoryUnavailable(f"A chunk of history cannot be decoded: {error}.") from None
 
 
-def _saved_cursor(progress: HistoryProgress, end: int) -> ChunkCursor | None:
+def _saved_cursor(progress: rows.HistoryProgress, end: int) -> ChunkCursor | None:
     """Where the unfinished copy of the gap with this end continues."""
     cursor = msgspec.msgpack.decode(progress.backfill, type=ChunkCursor) if progress.backfill else None
     return cursor if cursor is not None and cursor.start == end else None
@@ -185,14 +178,16 @@ def _import(writer: HistoryWriter, chunk: _Chunk) -> None:
         raise HistoryUnavailable("A chunk of history does not continue the store.")
     with writer.transaction() as mapper:
         for declared, replaced in chunk.definitions:
-            if replaced is not None and replaced >> POSITION_BITS <= progress.index:
+            if replaced is not None and replaced >> rows.POSITION_BITS <= progress.index:
                 tables.save(NewRows(definitions={declared.number: declared}, replaced={declared.number: replaced}))
         added_runs = save_peer_runs(tables, mapper, progress, chunk.runs, chunk.triggers, chunk.outputs)
-        known = {each.seq: each for each in tables.at(StoredChange, "changes", (each.seq for each in chunk.changes))}
+        known = {
+            each.seq: each for each in tables.at(rows.StoredChange, "changes", (each.seq for each in chunk.changes))
+        }
         changes = [
             each
             for each in chunk.changes
-            if each.seq >> POSITION_BITS >= progress.dropped.index
+            if each.seq >> rows.POSITION_BITS >= progress.dropped.index
             and (each.seq not in known or known[each.seq].partial > each.partial)
         ]
         tables.save(NewRows(changes=changes, dependencies=chunk.dependencies))
@@ -208,7 +203,7 @@ def _import(writer: HistoryWriter, chunk: _Chunk) -> None:
 
 def _within_gap(cursor: ChunkCursor | None, gap: HistoryGap) -> ChunkCursor | None:
     """The cursor, moved to the next table if the rest of its own is older than all that the gap concerns."""
-    if cursor is None or _TABLES[cursor.table] == "definitions" or cursor.before > gap.oldest_run << POSITION_BITS:
+    if cursor is None or _TABLES[cursor.table] == "definitions" or cursor.before > gap.oldest_run << rows.POSITION_BITS:
         return cursor
     return replace(cursor, table=cursor.table + 1, before=NO_LIMIT) if cursor.table + 1 < len(_TABLES) else None
 
@@ -221,7 +216,7 @@ def request_before(first_index: int) -> bytes:
     return encode(ChunkCursor(FORMAT, first_index, first_index - 1, revision=NO_REVISION))
 
 
-def chunks_before(tables: Tables, progress: HistoryProgress, first_index: int) -> Iterator[bytes]:
+def chunks_before(tables: Tables, progress: rows.HistoryProgress, first_index: int) -> Iterator[bytes]:
     """All chunks for `request_before`. Raises `HistoryUnavailable`."""
     request = request_before(first_index) if first_index > 1 else None
     while request is not None:
@@ -229,7 +224,7 @@ def chunks_before(tables: Tables, progress: HistoryProgress, first_index: int) -
         yield chunk
 
 
-def export_chunk(tables: Tables, progress: HistoryProgress, encoded: bytes) -> tuple[bytes, bytes | None]:
+def export_chunk(tables: Tables, progress: rows.HistoryProgress, encoded: bytes) -> tuple[bytes, bytes | None]:
     """The chunk for a request, and the request for the next one if there is more. Raises `HistoryUnavailable`."""
     try:
         request = msgspec.msgpack.decode(encoded, type=ChunkCursor)
@@ -242,7 +237,8 @@ def export_chunk(tables: Tables, progress: HistoryProgress, encoded: bytes) -> t
     since = min(max(request.dropped_at, progress.at - request.max_age_ms, 0), NO_LIMIT)
     select = "SELECT body FROM runs WHERE ended_at < ? AND NOT listed ORDER BY ended_at DESC LIMIT 1"
     too_old = [
-        HistoryGap(end=row.end_index + 1, to_ms=row.ended_at + 1) for row in tables.bodies(StoredRun, select, (since,))
+        HistoryGap(end=row.end_index + 1, to_ms=row.ended_at + 1)
+        for row in tables.bodies(rows.StoredRun, select, (since,))
     ]
     gaps = union(gaps_of(progress.start), gaps_of(request.complete_from), too_old)
     start = start_after([gap for gap in gaps if gap.first < request.start])
@@ -258,7 +254,7 @@ def export_chunk(tables: Tables, progress: HistoryProgress, encoded: bytes) -> t
 def _add_rows(tables: Tables, chunk: _Chunk, since: int) -> None:
     """Add the next rows to a chunk, without expired runs that ended before `since`."""
     request = chunk.request
-    table, before = _TABLES[request.table], min(request.before, max(request.start, 0) << POSITION_BITS)
+    table, before = _TABLES[request.table], min(request.before, max(request.start, 0) << rows.POSITION_BITS)
     size, condition = (
         (RUN_BYTES, f"(listed OR coalesce(ended_at >= {since}, 1))") if table == "runs" else ("length(body)", "1")
     )
@@ -276,10 +272,13 @@ def _add_rows(tables: Tables, chunk: _Chunk, since: int) -> None:
         found = tables.connection.execute(select, (json_array(seqs),))
         chunk.definitions = [(msgspec.msgpack.decode(body, type=DefinitionDeclared), until) for body, until in found]
     elif table == "runs":
-        chunk.runs, chunk.triggers = tables.at(StoredRun, table, seqs), tables.at(StoredTrigger, "triggers", seqs)
+        chunk.runs, chunk.triggers = (
+            tables.at(rows.StoredRun, table, seqs),
+            tables.at(rows.StoredTrigger, "triggers", seqs),
+        )
         found = tables.connection.execute(f"SELECT seq, body FROM outputs WHERE seq IN {EACH}", (json_array(seqs),))
         chunk.outputs = [(seq, msgspec.msgpack.decode(body, type=HistoryOutput)) for seq, body in found]
     elif table == "changes":
-        chunk.changes = tables.at(StoredChange, table, seqs)
+        chunk.changes = tables.at(rows.StoredChange, table, seqs)
     else:
-        chunk.dependencies = tables.at(StoredDependency, table, seqs)
+        chunk.dependencies = tables.at(rows.StoredDependency, table, seqs)

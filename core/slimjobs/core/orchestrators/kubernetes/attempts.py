@@ -14,14 +14,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.orchestrators.kubernetes.objects import (
-    ContainerState,
-    ContainerStatus,
-    ContainerTerminated,
-    ContainerWaiting,
-    JobObject,
-    PodObject,
-)
+from slimjobs.core.orchestrators.kubernetes import objects
 from slimjobs.core.ports import ObservedAttempt
 
 TERMINAL_PHASES: Final = frozenset({"Succeeded", "Failed"})
@@ -77,7 +70,7 @@ class PodCounts(msgspec.Struct, frozen=True, gc=False):
         return max(0, min(self.ever - seen, self.ended - terminated))
 
 
-def pod_counts(job: JobObject) -> PodCounts:
+def pod_counts(job: objects.JobObject) -> PodCounts:
     """Count the pods of a Job."""
     status = job.status
     uncounted = status.uncounted_terminated_pods
@@ -86,15 +79,15 @@ def pod_counts(job: JobObject) -> PodCounts:
     return PodCounts(ended + status.active + (0 if is_failing(job) else status.terminating), ended)
 
 
-def is_failing(job: JobObject) -> bool:
+def is_failing(job: objects.JobObject) -> bool:
     """Whether a Job is about to fail: it ends its pods and creates no others."""
     return any(condition.type == "FailureTarget" for condition in job.status.conditions)
 
 
-def attempts_of(pod: PodObject) -> PodAttempts:
+def attempts_of(pod: objects.PodObject) -> PodAttempts:
     """The attempts that a pod reports."""
     created = ms(pod.metadata.creation_timestamp) or 0
-    container = _corrected_status(main_container(pod) or ContainerStatus(""))
+    container = _corrected_status(main_container(pod) or objects.ContainerStatus(""))
     main = (*_previous_attempt(pod, container), *_current_attempt(pod, container))
     init_count, failures = init_failures(pod)
     is_failed, count = pod.status.phase == "Failed", init_count + container.restart_count + 1
@@ -110,7 +103,7 @@ def attempts_of(pod: PodObject) -> PodAttempts:
 
 # The Job controller counts these restarts against `backoffLimit`, and deletes the pod at the limit. Their output can
 # only be kept if they are reported while the pod exists.
-def init_failures(pod: PodObject) -> tuple[int, list[InitFailure]]:
+def init_failures(pod: objects.PodObject) -> tuple[int, list[InitFailure]]:
     """How often the init containers of an `OnFailure` pod have failed, and the failures that the pod still reports."""
     count, failures = 0, list[InitFailure]()
     for status in map(_corrected_status, pod.status.init_container_statuses):
@@ -133,25 +126,25 @@ def init_failures(pod: PodObject) -> tuple[int, list[InitFailure]]:
 # The kubelet reports an end for every container of an ended pod, also for one that never started. And it counts a
 # restart when a running container has disappeared, though none may follow (kubernetes, pkg/kubelet: TerminatePod and
 # convertToAPIContainerStatuses).
-def _corrected_status(container: ContainerStatus) -> ContainerStatus:
+def _corrected_status(container: objects.ContainerStatus) -> objects.ContainerStatus:
     """The status without an end or a restart that did not happen. A container that is not found counts as waiting."""
     state, last, restarts = container.state, container.last_state, container.restart_count
     if _is_not_found(state):
         state, last = (
-            ContainerState(waiting=ContainerWaiting()),
+            objects.ContainerState(waiting=objects.ContainerWaiting()),
             state if restarts and last.terminated is None else last,
         )
     if state.waiting is not None and _is_not_found(last):
         restarts = max(0, restarts - 1)
-    return ContainerStatus(container.name, restarts, state, last)
+    return objects.ContainerStatus(container.name, restarts, state, last)
 
 
-def _is_not_found(state: ContainerState) -> bool:
+def _is_not_found(state: objects.ContainerState) -> bool:
     return state.terminated is not None and state.terminated.reason == _NOT_FOUND
 
 
 # A message about a container is never quoted: it may have a variable, or a command in which a secret was expanded.
-def _cause(pod: PodObject, main: ContainerStatus) -> str:
+def _cause(pod: objects.PodObject, main: objects.ContainerStatus) -> str:
     ended = main.state.terminated
     if ended is not None and ended.reason == "StartError":
         return next((reason for reason in _START_ERRORS if reason in ended.message), "")
@@ -161,7 +154,7 @@ def _cause(pod: PodObject, main: ContainerStatus) -> str:
     return pod.status.message.strip() or (f"its init container '{name}' failed" if failure is not None else "")
 
 
-def failed_init_container(pod: PodObject) -> tuple[str, ContainerTerminated | None]:
+def failed_init_container(pod: objects.PodObject) -> tuple[str, objects.ContainerTerminated | None]:
     """The name and the end of the init container that has failed the pod, if one has. Sidecars never do."""
     sidecars = pod.spec.sidecars
     for status in pod.status.init_container_statuses:
@@ -181,18 +174,18 @@ def interrupted_attempts(attempts: PodAttempts, at_ms: int) -> PodAttempts:
 
 
 # By default this is the first container of the template, but an admission webhook may have put a proxy before it.
-def main_container_name(pod: PodObject) -> str:
+def main_container_name(pod: objects.PodObject) -> str:
     """The name of the job's main container; empty for a pod without any."""
     return pod.metadata.annotations.own_container or next((each.name for each in pod.spec.containers), "")
 
 
-def main_container(pod: PodObject) -> ContainerStatus | None:
+def main_container(pod: objects.PodObject) -> objects.ContainerStatus | None:
     """The status of the job's main container. None before the kubelet has reported it."""
     name = main_container_name(pod)
     return next((status for status in pod.status.container_statuses if status.name == name), None)
 
 
-def own_result(pod: PodObject) -> ContainerTerminated | None:
+def own_result(pod: objects.PodObject) -> objects.ContainerTerminated | None:
     """The end of the main container, if it alone decides the attempt (`StopSidecars`) and nothing else has ended it."""
     meta, main = pod.metadata, main_container(pod)
     if meta.annotations.stop_sidecars != "true" or pod.spec.restart_policy != "Never" or main is None:
@@ -201,7 +194,7 @@ def own_result(pod: PodObject) -> ContainerTerminated | None:
     return None if is_interrupted and not meta.annotations.sidecars_stopped else main.state.terminated
 
 
-def termination_reason(pod: PodObject) -> str:
+def termination_reason(pod: objects.PodObject) -> str:
     """Why a pod as a whole was ended, in one word (Evicted, NodeLost, ...). Empty if there is no such reason."""
     if pod.metadata.annotations.sidecars_stopped:
         return ""  # its attempt had ended before
@@ -210,7 +203,7 @@ def termination_reason(pod: PodObject) -> str:
 
 
 # While a container waits for its restart, `restart_count` is still the number of the attempt that ended.
-def _previous_attempt(pod: PodObject, container: ContainerStatus) -> Iterator[ObservedAttempt]:
+def _previous_attempt(pod: objects.PodObject, container: objects.ContainerStatus) -> Iterator[ObservedAttempt]:
     ended = container.last_state.terminated
     number = container.restart_count - (container.state.waiting is None)
     is_interrupted = container.state.waiting is not None and ended is not None and bool(termination_reason(pod))
@@ -222,7 +215,7 @@ def _previous_attempt(pod: PodObject, container: ContainerStatus) -> Iterator[Ob
         yield _ended_attempt(number, ended, ended)
 
 
-def _current_attempt(pod: PodObject, container: ContainerStatus) -> Iterator[ObservedAttempt]:
+def _current_attempt(pod: objects.PodObject, container: objects.ContainerStatus) -> Iterator[ObservedAttempt]:
     number, state, is_terminal = container.restart_count, container.state, pod.status.phase in TERMINAL_PHASES
     if state.terminated is not None and (is_terminal or _has_ended(pod, state.terminated)):
         ended = _ended_attempt(number, state.terminated, _deciding_exit(pod, state.terminated))
@@ -236,12 +229,12 @@ def _current_attempt(pod: PodObject, container: ContainerStatus) -> Iterator[Obs
 
 
 # A container may end before others of its pod. The attempt is the whole pod, unless the container is restarted.
-def _has_ended(pod: PodObject, terminated: ContainerTerminated) -> bool:
+def _has_ended(pod: objects.PodObject, terminated: objects.ContainerTerminated) -> bool:
     is_restarted = pod.spec.restart_policy == "OnFailure" and terminated.exit_code != 0
     return is_restarted or all(status.state.running is None for status in pod.status.container_statuses)
 
 
-def _deciding_exit(pod: PodObject, main: ContainerTerminated) -> ContainerTerminated:
+def _deciding_exit(pod: objects.PodObject, main: objects.ContainerTerminated) -> objects.ContainerTerminated:
     """The container whose end counts for the pod: the main container, or another one that failed."""
     if pod.status.phase != "Failed" or main.exit_code != 0 or own_result(pod) is not None:
         return main
@@ -249,7 +242,9 @@ def _deciding_exit(pod: PodObject, main: ContainerTerminated) -> ContainerTermin
     return next((end for end in ends if end is not None and end.exit_code != 0), main)
 
 
-def _ended_attempt(number: int, times: ContainerTerminated, deciding: ContainerTerminated) -> ObservedAttempt:
+def _ended_attempt(
+    number: int, times: objects.ContainerTerminated, deciding: objects.ContainerTerminated
+) -> ObservedAttempt:
     ended = ms(deciding.finished_at) or ms(times.finished_at) or 0
     started = ms(times.started_at) or ended
     reason = sys.intern(deciding.reason or ("Error" if deciding.exit_code else "Completed"))
@@ -258,7 +253,7 @@ def _ended_attempt(number: int, times: ContainerTerminated, deciding: ContainerT
 
 # The pod was rejected by its node, evicted before its image was there, or failed by an init container. It still counts
 # against `backoffLimit`.
-def _unstarted_attempt(pod: PodObject, created: int) -> ObservedAttempt:
+def _unstarted_attempt(pod: objects.PodObject, created: int) -> ObservedAttempt:
     started, (_, failure) = ms(pod.status.start_time) or created, failed_init_container(pod)
     if failure is not None and not termination_reason(pod):
         reason = sys.intern(f"Init:{failure.reason or 'Error'}")
@@ -266,10 +261,10 @@ def _unstarted_attempt(pod: PodObject, created: int) -> ObservedAttempt:
     return ObservedAttempt(0, started, _ended_at(pod, started), None, termination_reason(pod) or "Error")
 
 
-def _started_at(pod: PodObject) -> int:
+def _started_at(pod: objects.PodObject) -> int:
     return ms(pod.status.start_time) or ms(pod.metadata.creation_timestamp) or 0
 
 
-def _ended_at(pod: PodObject, started: int) -> int:
+def _ended_at(pod: objects.PodObject, started: int) -> int:
     """When a pod ended whose container does not say so: the time of its latest condition."""
     return max([started, *(ms(condition.last_transition_time) or 0 for condition in pod.status.conditions)])

@@ -9,18 +9,11 @@ from typing import Final
 import structlog
 import trio
 
+from slimjobs.core.orchestrators.kubernetes import watch
 from slimjobs.core.orchestrators.kubernetes.api import Api
 from slimjobs.core.orchestrators.kubernetes.namespace_pods import FIELD_SELECTOR, NamespacePods, Pod, namespace_pod
 from slimjobs.core.orchestrators.kubernetes.objects import pods_path
 from slimjobs.core.orchestrators.kubernetes.tokens import TokenReviewer, claims_of
-from slimjobs.core.orchestrators.kubernetes.watch import (
-    FullList,
-    Put,
-    Relisting,
-    Removal,
-    ResourceKind,
-    list_and_watch_reduced,
-)
 from slimjobs.core.ports import UNKNOWN_IDENTITY, CallerIdentity
 
 PAGE_SIZE: Final = 100
@@ -69,25 +62,25 @@ class KubernetesAuthenticator:
 
 async def _watch(api: Api, namespace: str, namespace_pods: NamespacePods) -> None:
     """Keep the pods as the API server reports them, for ever."""
-    pods = ResourceKind(pods_path(namespace), Pod, fields=FIELD_SELECTOR, page=PAGE_SIZE)
+    pods = watch.ResourceKind(pods_path(namespace), Pod, fields=FIELD_SELECTOR, page=PAGE_SIZE)
     list_started_at, are_listed, logged = trio.current_time(), True, ""
     async with aclosing(
-        list_and_watch_reduced(api, pods, namespace_pod, lambda: namespace_pods.confirm(trio.current_time()))
+        watch.list_and_watch_reduced(api, pods, namespace_pod, lambda: namespace_pods.confirm(trio.current_time()))
     ) as events:
         async for event in events:
             match event:
-                case Relisting(detail):
+                case watch.Relisting(detail):
                     if not are_listed and detail != logged:
                         _log.warning("cannot watch pods; callers from pods count as external", reason=detail)
                         logged = detail
                     list_started_at, are_listed = trio.current_time(), False
-                case FullList():
+                case watch.FullList():
                     namespace_pods.replace_all(event.items)
                     namespace_pods.confirm(list_started_at)  # pods may have changed since the list began
                     are_listed, logged = True, ""
-                case Put():
+                case watch.Put():
                     namespace_pods.put(event.item)
-                case Removal():
+                case watch.Removal():
                     namespace_pods.remove(event.item.name)
             del event  # may be a whole list: freed before waiting
 

@@ -13,13 +13,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 import trio
 
-from slimjobs.core.orchestrators.kubernetes.access import (
-    Access,
-    AccessUnusable,
-    authorization_header,
-    connection_target,
-    describe_error,
-)
+from slimjobs.core.orchestrators.kubernetes import access as kubernetes_access
 from slimjobs.core.orchestrators.kubernetes.connection import CONNECTION_ERRORS, ApiConnection, connect
 
 if TYPE_CHECKING:
@@ -74,20 +68,20 @@ class StreamedResponse:
 class _Credentials:
     """The API server's address and the credentials for it. Created in a thread: it reads files and may run a plugin."""
 
-    def __init__(self, access: Access) -> None:
+    def __init__(self, access: kubernetes_access.Access) -> None:
         self._configuration = access.load()
-        self.target = connection_target(self._configuration)
-        self.token = authorization_header(self._configuration)
+        self.target = kubernetes_access.connection_target(self._configuration)
+        self.token = kubernetes_access.authorization_header(self._configuration)
         self.renewed_at = 0.0
 
     def read_token(self) -> str:
-        return authorization_header(self._configuration)
+        return kubernetes_access.authorization_header(self._configuration)
 
 
 class ApiClient:
     """A client of the API server. It runs one credential plugin at a time, even if that hangs."""
 
-    def __init__(self, access: Access) -> None:
+    def __init__(self, access: kubernetes_access.Access) -> None:
         self._access = access
         self._thread = trio.CapacityLimiter(1)
         self._loading = trio.Lock()
@@ -170,7 +164,7 @@ class ApiClient:
     async def _in_thread(self, read: Callable[[], T]) -> T:
         try:
             return await trio.to_thread.run_sync(read, limiter=self._thread, abandon_on_cancel=True)
-        except AccessUnusable as error:
+        except kubernetes_access.AccessUnusable as error:
             raise NoResponse(str(error)) from error
 
     def _invalidate(self, credentials: _Credentials) -> None:
@@ -186,4 +180,4 @@ def _reason(error: BaseException) -> str:
     """The root cause as one line: trio only reports a broken connection, and has the reason as its cause."""
     while error.__cause__ is not None:
         error = error.__cause__
-    return describe_error(error.exceptions[0] if isinstance(error, BaseExceptionGroup) else error)
+    return kubernetes_access.describe_error(error.exceptions[0] if isinstance(error, BaseExceptionGroup) else error)

@@ -11,6 +11,7 @@ from typing import Final, Literal, TypeVar
 
 import trio
 
+from slimjobs.core import ports
 from slimjobs.core.orchestrators.kubernetes.api import MERGE_PATCH, Api, NoResponse, api_error
 from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, cron_jobs_path, found_definition
 from slimjobs.core.orchestrators.kubernetes.outcomes import PERMANENT_STATUSES
@@ -21,22 +22,6 @@ from slimjobs.core.orchestrators.kubernetes.workloads import (
     deployments_path,
     observed_service,
     stateful_sets_path,
-)
-from slimjobs.core.ports import (
-    Accepted,
-    DefinitionsFound,
-    DiscoveryEvent,
-    DiscoveryUnavailable,
-    FoundDefinition,
-    Missing,
-    ObservedService,
-    Outcome,
-    Rejected,
-    Scale,
-    ServiceChanged,
-    ServicesListed,
-    ServiceVanished,
-    Unavailable,
 )
 
 _MISSING_STATUSES: Final = frozenset({404, 409})
@@ -53,11 +38,11 @@ class KubernetesDiscovery:
         self._nursery = nursery
         self._stateful_sets: set[str] = set()
 
-    def watch(self) -> AsyncIterator[DiscoveryEvent]:
+    def watch(self) -> AsyncIterator[ports.DiscoveryEvent]:
         """See the port. Ends with its last reference."""
         return Pump(self._nursery, self._produce)
 
-    async def scale(self, effect: Scale) -> Outcome:
+    async def scale(self, effect: ports.Scale) -> ports.Outcome:
         """See the port."""
         path_of = stateful_sets_path if effect.name in self._stateful_sets else deployments_path
         path = f"{path_of(self._namespace, effect.name)}/scale"
@@ -65,15 +50,15 @@ class KubernetesDiscovery:
         try:
             response = await self._api.call("PATCH", path, body, content_type=MERGE_PATCH)
         except NoResponse as error:
-            return Unavailable(str(error))
+            return ports.Unavailable(str(error))
         if response.status < 300:
-            return Accepted()
+            return ports.Accepted()
         if response.status in _MISSING_STATUSES:
-            return Missing()
+            return ports.Missing()
         message = str(api_error(response))
-        return Rejected(message) if response.status in PERMANENT_STATUSES else Unavailable(message)
+        return ports.Rejected(message) if response.status in PERMANENT_STATUSES else ports.Unavailable(message)
 
-    async def _produce(self, send: Send[DiscoveryEvent]) -> None:
+    async def _produce(self, send: Send[ports.DiscoveryEvent]) -> None:
         combined = _Combined(self._stateful_sets)
         cron_jobs = ResourceKind(cron_jobs_path(self._namespace), CronJob)
         deployments = ResourceKind(deployments_path(self._namespace), Workload)
@@ -87,8 +72,8 @@ class KubernetesDiscovery:
         self,
         kind: ResourceKind[T],
         what: Literal["services", "definitions"],
-        apply: Callable[[FullList[T] | Put[T] | Removal[T]], DiscoveryEvent | None],
-        send: Send[DiscoveryEvent],
+        apply: Callable[[FullList[T] | Put[T] | Removal[T]], ports.DiscoveryEvent | None],
+        send: Send[ports.DiscoveryEvent],
     ) -> None:
         """Watch one kind, and turn its changes into discovery events."""
         reported = ""
@@ -103,17 +88,17 @@ class KubernetesDiscovery:
                     reported = ""
                 elif change.detail and change.detail != reported:
                     reported = change.detail
-                    await send(DiscoveryUnavailable(what, reported))
+                    await send(ports.DiscoveryUnavailable(what, reported))
 
 
 class _Workloads:
     """Deployments or StatefulSets: those that were seen, by name."""
 
-    def __init__(self, changed: Callable[[str | None], DiscoveryEvent | None]) -> None:
-        self.seen: dict[str, ObservedService] | None = None
+    def __init__(self, changed: Callable[[str | None], ports.DiscoveryEvent | None]) -> None:
+        self.seen: dict[str, ports.ObservedService] | None = None
         self._changed = changed
 
-    def apply(self, change: FullList[Workload] | Put[Workload] | Removal[Workload]) -> DiscoveryEvent | None:
+    def apply(self, change: FullList[Workload] | Put[Workload] | Removal[Workload]) -> ports.DiscoveryEvent | None:
         if isinstance(change, FullList):
             self.seen = {each.metadata.name: observed_service(each) for each in change.items}
             return self._changed(None)
@@ -134,9 +119,11 @@ class _Combined:
         self.deployments = _Workloads(self._changed)
         self.stateful_sets = _Workloads(self._changed)
         self._only_stateful_sets = only_stateful_sets
-        self._found: dict[str, FoundDefinition] = {}
+        self._found: dict[str, ports.FoundDefinition] = {}
 
-    def apply_cron_jobs(self, change: FullList[CronJob] | Put[CronJob] | Removal[CronJob]) -> DiscoveryEvent | None:
+    def apply_cron_jobs(
+        self, change: FullList[CronJob] | Put[CronJob] | Removal[CronJob]
+    ) -> ports.DiscoveryEvent | None:
         found = dict(self._found)
         if isinstance(change, FullList):
             found = {each.metadata.name: found_definition(each) for each in change.items if each.declares}
@@ -147,9 +134,9 @@ class _Combined:
         if found == self._found and not isinstance(change, FullList):
             return None
         self._found = found
-        return DefinitionsFound(tuple(found[name] for name in sorted(found)))
+        return ports.DefinitionsFound(tuple(found[name] for name in sorted(found)))
 
-    def _changed(self, name: str | None) -> DiscoveryEvent | None:
+    def _changed(self, name: str | None) -> ports.DiscoveryEvent | None:
         """The event for a changed service, or for a new list (None). None until both kinds were listed."""
         deployments, stateful_sets = self.deployments.seen, self.stateful_sets.seen
         if deployments is None or stateful_sets is None:
@@ -158,8 +145,8 @@ class _Combined:
         self._only_stateful_sets.update(stateful_sets.keys() - deployments.keys())
         services = {**stateful_sets, **deployments}
         if name is None:
-            return ServicesListed(tuple(services[each] for each in sorted(services)))
-        return ServiceChanged(services[name]) if name in services else ServiceVanished(name)
+            return ports.ServicesListed(tuple(services[each] for each in sorted(services)))
+        return ports.ServiceChanged(services[name]) if name in services else ports.ServiceVanished(name)
 
 
 @asynccontextmanager

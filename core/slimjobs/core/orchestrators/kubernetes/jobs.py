@@ -14,20 +14,13 @@ from urllib.parse import urlencode
 import msgspec
 import trio
 
+from slimjobs.core import ports
+from slimjobs.core.orchestrators.kubernetes import objects
 from slimjobs.core.orchestrators.kubernetes.api import MERGE_PATCH, Api, ApiResponse, NoResponse, api_error
 from slimjobs.core.orchestrators.kubernetes.attempts import TERMINAL_PHASES
 from slimjobs.core.orchestrators.kubernetes.fencing import JobFencer
 from slimjobs.core.orchestrators.kubernetes.manifest import TemplateUnusable, manifest
 from slimjobs.core.orchestrators.kubernetes.numbering import NO_STARTS, AttemptLookup, without_log
-from slimjobs.core.orchestrators.kubernetes.objects import (
-    MAX_TTL_SECONDS,
-    OWNER_UID,
-    RELEASED,
-    JobObject,
-    PodList,
-    jobs_path,
-    pods_path,
-)
 from slimjobs.core.orchestrators.kubernetes.observer import Observations
 from slimjobs.core.orchestrators.kubernetes.outcomes import (
     create_outcome,
@@ -38,23 +31,6 @@ from slimjobs.core.orchestrators.kubernetes.outcomes import (
 from slimjobs.core.orchestrators.kubernetes.outputs import MAX_CONCURRENT_STREAMS, OutputRequest, PodOutput
 from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
 from slimjobs.core.orchestrators.kubernetes.sidecars import sidecar_patches
-from slimjobs.core.ports import (
-    Accepted,
-    Create,
-    Delete,
-    Effect,
-    Expire,
-    GiveUp,
-    Job,
-    Missing,
-    Observation,
-    Outcome,
-    Rejected,
-    Release,
-    Stop,
-    StopSidecars,
-    Unavailable,
-)
 from slimjobs.eventlog.events.runs import parse_run_id
 
 GIVE_UP_PATCH: Final = {"activeDeadlineSeconds": 1}
@@ -85,28 +61,30 @@ class KubernetesJobs:
         self._fencer = JobFencer(api, namespace)
         self._output_readers = trio.Semaphore(MAX_CONCURRENT_STREAMS)
 
-    async def carry_out(self, effect: Effect) -> Outcome:
+    async def carry_out(self, effect: ports.Effect) -> ports.Outcome:
         """See the port. The effect is requested only once: `Unavailable` if there is no response."""
         try:
             match effect:
-                case Create(job=job):
+                case ports.Create(job=job):
                     return await self._create(job)
-                case Release():
-                    return await self._patch(effect, {"suspend": False}, annotations={RELEASED: "true"}, **_UNTRACKED)
-                case Expire(ttl_seconds=seconds):
-                    return await self._patch(effect, {"ttlSecondsAfterFinished": min(seconds, MAX_TTL_SECONDS)})
-                case GiveUp():
+                case ports.Release():
+                    return await self._patch(
+                        effect, {"suspend": False}, annotations={objects.RELEASED: "true"}, **_UNTRACKED
+                    )
+                case ports.Expire(ttl_seconds=seconds):
+                    return await self._patch(effect, {"ttlSecondsAfterFinished": min(seconds, objects.MAX_TTL_SECONDS)})
+                case ports.GiveUp():
                     return await self._patch(effect, GIVE_UP_PATCH)
-                case Delete():
+                case ports.Delete():
                     return await self._delete(effect)
-                case Stop(run, name, uid):  # failing the Job instead would also delete its pods and their output
-                    return await self._delete(Delete(run, name, uid))
-                case StopSidecars():
+                case ports.Stop(run, name, uid):  # failing the Job instead would also delete its pods and their output
+                    return await self._delete(ports.Delete(run, name, uid))
+                case ports.StopSidecars():
                     return await self._stop_sidecars(effect)
         except NoResponse as error:
-            return Unavailable(str(error))
+            return ports.Unavailable(str(error))
 
-    def observe(self) -> AsyncIterator[Observation]:
+    def observe(self) -> AsyncIterator[ports.Observation]:
         """See the port. Ends with its last reference."""
         return Observations(self._api, self._namespace, self._nursery, self._ownership(), self._attempt_starts)
 
@@ -119,28 +97,28 @@ class KubernetesJobs:
         request = OutputRequest(name, uid, attempt, tail_lines, follow, starts)
         return PodOutput(self._api, self._namespace, self._nursery, self._output_readers, request)
 
-    async def _create(self, job: Job) -> Outcome:
+    async def _create(self, job: ports.Job) -> ports.Outcome:
         try:
             body = manifest(job, self._ownership().installation)
         except TemplateUnusable as error:
-            return Rejected(str(error))
-        response = await self._api.call("POST", jobs_path(self._namespace), body)
+            return ports.Rejected(str(error))
+        response = await self._api.call("POST", objects.jobs_path(self._namespace), body)
         outcome = create_outcome(job.name, response.status, response.body)
-        if isinstance(outcome, Rejected):
+        if isinstance(outcome, ports.Rejected):
             return rejection_message(outcome, len(msgspec.json.encode(body)))
         if outcome is not None:
             return _with_retry_after(outcome, response)
-        existing = await self._api.get(jobs_path(self._namespace, job.name))
+        existing = await self._api.get(objects.jobs_path(self._namespace, job.name))
         return lookup_outcome(job.name, existing.status, existing.body)
 
     async def _patch(
-        self, effect: Release | Expire | GiveUp, spec: Mapping[str, object], **metadata: object
-    ) -> Outcome:
+        self, effect: ports.Release | ports.Expire | ports.GiveUp, spec: Mapping[str, object], **metadata: object
+    ) -> ports.Outcome:
         body = {"metadata": {"uid": effect.uid, **metadata}, "spec": spec}
-        path = jobs_path(self._namespace, effect.name)
+        path = objects.jobs_path(self._namespace, effect.name)
         return await self._update_outcome(effect, await self._api.call("PATCH", path, body, content_type=MERGE_PATCH))
 
-    async def _delete(self, effect: Delete) -> Outcome:
+    async def _delete(self, effect: ports.Delete) -> ports.Outcome:
         if (unavailable := await self._fencer.fence(effect.name, effect.uid)) is not None:
             return unavailable
         options = {
@@ -149,62 +127,68 @@ class KubernetesJobs:
             "propagationPolicy": "Foreground",
             "preconditions": {"uid": effect.uid},
         }
-        response = await self._api.call("DELETE", jobs_path(self._namespace, effect.name), options)
+        response = await self._api.call("DELETE", objects.jobs_path(self._namespace, effect.name), options)
         return await self._update_outcome(effect, response)
 
     # A Job or pod that has disappeared meanwhile is not reported as this effect's outcome. The watch reports it.
-    async def _stop_sidecars(self, effect: StopSidecars) -> Outcome:
-        query = urlencode({"labelSelector": f"{OWNER_UID}={effect.uid}"})
-        job = await self._api.get(jobs_path(self._namespace, effect.name))
-        pods = await self._api.get(f"{pods_path(self._namespace)}?{query}")
+    async def _stop_sidecars(self, effect: ports.StopSidecars) -> ports.Outcome:
+        query = urlencode({"labelSelector": f"{objects.OWNER_UID}={effect.uid}"})
+        job = await self._api.get(objects.jobs_path(self._namespace, effect.name))
+        pods = await self._api.get(f"{objects.pods_path(self._namespace)}?{query}")
         if failed := next((response for response in (job, pods) if response.status != 200), None):
             return _sidecar_error(failed)
         try:
-            found = msgspec.json.decode(job.body, type=JobObject)
-            items = msgspec.json.decode(pods.body, type=PodList).items
+            found = msgspec.json.decode(job.body, type=objects.JobObject)
+            items = msgspec.json.decode(pods.body, type=objects.PodList).items
         except msgspec.DecodeError as error:
-            return Unavailable(f"the API server's response cannot be read: {error}")
+            return ports.Unavailable(f"the API server's response cannot be read: {error}")
         for path, patch in sidecar_patches(self._namespace, found, items if found.metadata.uid == effect.uid else ()):
             response = await self._api.call("PATCH", path, patch, content_type=MERGE_PATCH)
             if response.status != 200:
                 return _sidecar_error(response)
-        return Accepted()
+        return ports.Accepted()
 
-    async def _update_outcome(self, effect: Release | Expire | GiveUp | Delete, response: ApiResponse) -> Outcome:
+    async def _update_outcome(
+        self, effect: ports.Release | ports.Expire | ports.GiveUp | ports.Delete, response: ApiResponse
+    ) -> ports.Outcome:
         outcome = update_outcome(effect.name, response.status, response.body)
-        if isinstance(outcome, Missing) and not isinstance(effect, Expire):
+        if isinstance(outcome, ports.Missing) and not isinstance(effect, ports.Expire):
             return await self._outcome_without_job(effect)
         return _with_retry_after(outcome, response)
 
     # By default, a Job that is deleted with kubectl is gone before its pods are.
-    async def _outcome_without_job(self, effect: Release | GiveUp | Delete) -> Outcome:
+    async def _outcome_without_job(self, effect: ports.Release | ports.GiveUp | ports.Delete) -> ports.Outcome:
         """The outcome for an object that does not exist: it is `Missing` only if nothing of it runs any more."""
-        query = urlencode({"labelSelector": f"{OWNER_UID}={effect.uid}"})
-        response = await self._api.get(f"{pods_path(self._namespace)}?{query}")
+        query = urlencode({"labelSelector": f"{objects.OWNER_UID}={effect.uid}"})
+        response = await self._api.get(f"{objects.pods_path(self._namespace)}?{query}")
         if response.status != 200:
             return update_outcome(effect.name, response.status, response.body)
         try:
-            pods = msgspec.json.decode(response.body, type=PodList).items
+            pods = msgspec.json.decode(response.body, type=objects.PodList).items
         except msgspec.DecodeError as error:
-            return Unavailable(f"the API server's response cannot be read: {error}")
+            return ports.Unavailable(f"the API server's response cannot be read: {error}")
         running = [pod.metadata for pod in pods if pod.status.phase not in TERMINAL_PHASES]
         if not running:
-            return Missing()
-        if not isinstance(effect, Delete):
-            return Unavailable(f"{effect.name} is gone, but its pods still run")
+            return ports.Missing()
+        if not isinstance(effect, ports.Delete):
+            return ports.Unavailable(f"{effect.name} is gone, but its pods still run")
         # Pods are deleted with their Job, unless that was done with `--cascade=orphan`. We may not delete pods.
         orphans = [pod.name for pod in running if pod.deletion_timestamp is None and not pod.owner_references]
         message = f"{effect.name} was deleted without its pods; delete them by hand: {' and '.join(orphans)}"
-        return Unavailable(message) if orphans else Accepted()
+        return ports.Unavailable(message) if orphans else ports.Accepted()
 
 
-def _sidecar_error(response: ApiResponse) -> Unavailable:
-    return Unavailable(f"cannot stop the sidecars: {api_error(response)}", response.retry_after or 0.0)
+def _sidecar_error(response: ApiResponse) -> ports.Unavailable:
+    return ports.Unavailable(f"cannot stop the sidecars: {api_error(response)}", response.retry_after or 0.0)
 
 
-def _with_retry_after(outcome: Outcome, response: ApiResponse) -> Outcome:
+def _with_retry_after(outcome: ports.Outcome, response: ApiResponse) -> ports.Outcome:
     """The outcome, with the response's `Retry-After` if the failure is transient."""
-    return Unavailable(outcome.detail, response.retry_after or 0.0) if isinstance(outcome, Unavailable) else outcome
+    return (
+        ports.Unavailable(outcome.detail, response.retry_after or 0.0)
+        if isinstance(outcome, ports.Unavailable)
+        else outcome
+    )
 
 
 @asynccontextmanager

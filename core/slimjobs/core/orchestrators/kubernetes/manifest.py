@@ -13,16 +13,7 @@ from typing import Final, TypeVar
 import msgspec
 
 from slimjobs.core.configuration.job_template import KUEUE_QUEUE
-from slimjobs.core.orchestrators.kubernetes.objects import (
-    CLUSTER,
-    INSTALLATION,
-    JOB_NAME,
-    MAX_TTL_SECONDS,
-    OWN_CONTAINER,
-    RUN,
-    STOP_SIDECARS,
-    TRUST,
-)
+from slimjobs.core.orchestrators.kubernetes import objects
 from slimjobs.core.ports import Job
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, RestartPolicy, Visibility
 from slimjobs.eventlog.events.names import object_prefix
@@ -48,7 +39,7 @@ def manifest(job: Job, installation: str = "") -> JsonObject:
         "backoffLimit": definition.backoff_limit,
         # A terminating pod still runs: its replacement waits until it has ended.
         "podReplacementPolicy": "Failed",
-        "ttlSecondsAfterFinished": MAX_TTL_SECONDS,
+        "ttlSecondsAfterFinished": objects.MAX_TTL_SECONDS,
         "template": template,
     }
     if definition.active_deadline_seconds is not None:
@@ -58,7 +49,7 @@ def manifest(job: Job, installation: str = "") -> JsonObject:
     # Admission policies often require labels on every workload, so the Job gets the labels of its pods.
     own = msgspec.json.decode(definition.job_metadata or b"{}", type=dict[str, JsonObject])
     labels = {**labels, **_recommended_labels(job), **own.get("labels", {})}
-    labels = {key: value for key, value in labels.items() if key not in (KUEUE_QUEUE, INSTALLATION)}
+    labels = {key: value for key, value in labels.items() if key not in (KUEUE_QUEUE, objects.INSTALLATION)}
     metadata = {"name": job.name, **own, "labels": {**labels, **_identity_labels(job, installation)}}
     return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec}
 
@@ -66,8 +57,8 @@ def manifest(job: Job, installation: str = "") -> JsonObject:
 # The names of jobs and of objects are valid label values as they are.
 def _identity_labels(job: Job, installation: str) -> dict[str, str]:
     """The labels by which we find the Job and its pods."""
-    labels = {JOB_NAME: job.job, RUN: run_id_text(job.run), CLUSTER: job.cluster}
-    return {**labels, INSTALLATION: installation} if installation else labels
+    labels = {objects.JOB_NAME: job.job, objects.RUN: run_id_text(job.run), objects.CLUSTER: job.cluster}
+    return {**labels, objects.INSTALLATION: installation} if installation else labels
 
 
 def _recommended_labels(job: Job) -> dict[str, str]:
@@ -92,17 +83,17 @@ def _pod_template(job: Job, installation: str) -> tuple[JsonObject, JsonObject]:
     spec["containers"] = [main, *others]
     metadata = _child(template, "metadata", "PodTemplate")
     labels, annotations = (_child(metadata, kind, "PodTemplate.metadata") for kind in ("labels", "annotations"))
-    labels.pop(INSTALLATION, None)  # a template that was copied from another installation's Job has its label
+    labels.pop(objects.INSTALLATION, None)  # a template that was copied from another installation's Job has its label
     metadata["labels"] = labels = {**_recommended_labels(job), **labels, **_identity_labels(job, installation)}
     if job.definition.stop_sidecars:  # restarts within a pod would count against the limit that `sidecars.py` lowers
-        spec["restartPolicy"], annotations[STOP_SIDECARS] = RestartPolicy.NEVER.value, "true"
-    metadata["annotations"] = {**_trust_annotation(job.definition), **annotations, OWN_CONTAINER: main["name"]}
+        spec["restartPolicy"], annotations[objects.STOP_SIDECARS] = RestartPolicy.NEVER.value, "true"
+    metadata["annotations"] = {**_trust_annotation(job.definition), **annotations, objects.OWN_CONTAINER: main["name"]}
     return {**template, "metadata": metadata, "spec": spec}, labels
 
 
 # If external callers can start a job, its pods do not count as internal, unless the template says so.
 def _trust_annotation(definition: Definition) -> JsonObject:
-    return {TRUST: "Untrusted"} if definition.visibility is Visibility.PUBLIC else {}
+    return {objects.TRUST: "Untrusted"} if definition.visibility is Visibility.PUBLIC else {}
 
 
 def _template(definition: Definition) -> JsonObject:

@@ -20,33 +20,14 @@ from typing import Final, NamedTuple, TypeVar
 import structlog
 import trio
 
+from slimjobs.core.orchestrators.kubernetes import objects, watch
 from slimjobs.core.orchestrators.kubernetes.api import Api
 from slimjobs.core.orchestrators.kubernetes.attempts import ms
 from slimjobs.core.orchestrators.kubernetes.numbering import AttemptLookup
 from slimjobs.core.orchestrators.kubernetes.object_cache import ObjectCache, Update
-from slimjobs.core.orchestrators.kubernetes.objects import (
-    CLUSTER,
-    FAILED_CREATE_EVENTS,
-    FAILED_MOUNT_EVENTS,
-    JobObject,
-    PodObject,
-    WarningEvent,
-    events_path,
-    jobs_path,
-    pods_path,
-)
 from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
 from slimjobs.core.orchestrators.kubernetes.phases import JobSummary, PodSummary
 from slimjobs.core.orchestrators.kubernetes.pump import Pump, Send
-from slimjobs.core.orchestrators.kubernetes.watch import (
-    FullList,
-    Put,
-    Relisting,
-    Removal,
-    ResourceKind,
-    list_and_watch,
-    list_and_watch_reduced,
-)
 from slimjobs.core.ports import Changed, Listed, Observation, ObservedJob, Unobserved
 
 INITIAL_BACKOFF_SECONDS: Final = 0.1
@@ -64,7 +45,7 @@ EVENTS_RETRY_SECONDS: Final = 60.0
 T = TypeVar("T")
 S = TypeVar("S")
 _ReducedJob = JobSummary | ObservedJob
-_JobEvent = FullList[_ReducedJob] | Put[_ReducedJob] | Removal[_ReducedJob]
+_JobEvent = watch.FullList[_ReducedJob] | watch.Put[_ReducedJob] | watch.Removal[_ReducedJob]
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kubernetes")
 
@@ -137,41 +118,43 @@ class _Watches:
 
     async def run(self, send: Send[Observation | _WatchLost]) -> None:
         """Report what is observed, until one of the watches is lost."""
-        jobs = ResourceKind(
-            jobs_path(self._namespace), JobObject
+        jobs = watch.ResourceKind(
+            objects.jobs_path(self._namespace), objects.JobObject
         )  # without a selector, since labels may have been removed
-        pods = ResourceKind(pods_path(self._namespace), PodObject, CLUSTER)
-        job_changes: AsyncGenerator[Relisting | _JobEvent, None] = self._changes(jobs, self._reduce_job)
+        pods = watch.ResourceKind(objects.pods_path(self._namespace), objects.PodObject, objects.CLUSTER)
+        job_changes: AsyncGenerator[watch.Relisting | _JobEvent, None] = self._changes(jobs, self._reduce_job)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._watch, job_changes, self._apply_jobs, send)
             nursery.start_soon(self._watch, self._changes(pods, self._reduce_pod), self._apply_pods, send)
-            nursery.start_soon(self._watch_warnings, FAILED_CREATE_EVENTS, self._cache.on_pod_rejected, send)
-            nursery.start_soon(self._watch_warnings, FAILED_MOUNT_EVENTS, self._cache.on_pod_blocked, send)
+            nursery.start_soon(self._watch_warnings, objects.FAILED_CREATE_EVENTS, self._cache.on_pod_rejected, send)
+            nursery.start_soon(self._watch_warnings, objects.FAILED_MOUNT_EVENTS, self._cache.on_pod_blocked, send)
 
-    def _reduce_job(self, job: JobObject) -> _ReducedJob | None:
+    def _reduce_job(self, job: objects.JobObject) -> _ReducedJob | None:
         if JobSummary in self._listed:
             return self._ownership.job(job)
         reduced = self._ownership.listed_job(job)
         return self._cache.deduplicate(reduced) if isinstance(reduced, ObservedJob) else reduced
 
-    def _reduce_pod(self, pod: PodObject) -> PodSummary | None:
+    def _reduce_pod(self, pod: objects.PodObject) -> PodSummary | None:
         return self._ownership.pod(pod) if PodSummary in self._listed else self._ownership.listed_pod(pod)
 
     def _changes(
-        self, kind: ResourceKind[T], reduce: Callable[[T], S | None]
-    ) -> AsyncGenerator[Relisting | FullList[S] | Put[S] | Removal[S], None]:
-        return list_and_watch_reduced(self._api, kind, reduce, gather_seconds=lambda: gather_seconds(self._cache.live))
+        self, kind: watch.ResourceKind[T], reduce: Callable[[T], S | None]
+    ) -> AsyncGenerator[watch.Relisting | watch.FullList[S] | watch.Put[S] | watch.Removal[S], None]:
+        return watch.list_and_watch_reduced(
+            self._api, kind, reduce, gather_seconds=lambda: gather_seconds(self._cache.live)
+        )
 
     async def _watch(
         self,
-        source: AsyncGenerator[Relisting | FullList[S] | Put[S] | Removal[S], None],
-        apply: Callable[[FullList[S] | Put[S] | Removal[S]], Observation | _WatchLost | None],
+        source: AsyncGenerator[watch.Relisting | watch.FullList[S] | watch.Put[S] | watch.Removal[S], None],
+        apply: Callable[[watch.FullList[S] | watch.Put[S] | watch.Removal[S]], Observation | _WatchLost | None],
         send: Send[Observation | _WatchLost],
     ) -> None:
         started = False
         async with aclosing(source) as events:
             async for event in events:
-                if not isinstance(event, Relisting):
+                if not isinstance(event, watch.Relisting):
                     update = apply(event)
                     del event  # may be a whole list: freed before waiting
                     if update is not None:
@@ -186,10 +169,10 @@ class _Watches:
         self, fields: str, apply: Callable[[str, str, int], Changed | None], send: Send[Observation | _WatchLost]
     ) -> None:
         await self._both_were_listed.wait()
-        kind, logged = ResourceKind(events_path(self._namespace), WarningEvent, fields=fields), ""
-        async with aclosing(list_and_watch(self._api, kind)) as events:
+        kind, logged = watch.ResourceKind(objects.events_path(self._namespace), objects.WarningEvent, fields=fields), ""
+        async with aclosing(watch.list_and_watch(self._api, kind)) as events:
             async for event in events:
-                if isinstance(event, Relisting) and event.detail:
+                if isinstance(event, watch.Relisting) and event.detail:
                     if event.detail != logged:
                         _log.info(
                             "cannot watch the events that say why pods are not created, or do not start",
@@ -198,7 +181,11 @@ class _Watches:
                     logged = event.detail
                     await trio.sleep(EVENTS_RETRY_SECONDS)
                 warnings = (
-                    event.items if isinstance(event, FullList) else (event.item,) if isinstance(event, Put) else ()
+                    event.items
+                    if isinstance(event, watch.FullList)
+                    else (event.item,)
+                    if isinstance(event, watch.Put)
+                    else ()
                 )
                 del event  # may be a whole list: freed before waiting
                 for each in warnings:
@@ -209,25 +196,25 @@ class _Watches:
 
     def _apply_jobs(self, event: _JobEvent) -> Observation | _WatchLost | None:
         match event:
-            case FullList(jobs):
+            case watch.FullList(jobs):
                 self._cache.replace_jobs(jobs)
                 return self._both_listed(JobSummary)
-            case Put(JobSummary() as job):
+            case watch.Put(JobSummary() as job):
                 return self._once_listed(self._cache.put_job(job))
-            case Removal(JobSummary() as job):
+            case watch.Removal(JobSummary() as job):
                 return self._once_listed(self._cache.remove_job(job))
         raise AssertionError("only a list has Jobs in their final form")
 
     def _apply_pods(
-        self, event: FullList[PodSummary] | Put[PodSummary] | Removal[PodSummary]
+        self, event: watch.FullList[PodSummary] | watch.Put[PodSummary] | watch.Removal[PodSummary]
     ) -> Observation | _WatchLost | None:
         match event:
-            case FullList(pods):
+            case watch.FullList(pods):
                 self._cache.replace_pods(pods, _now_ms())
                 return self._both_listed(PodSummary)
-            case Put(pod):
+            case watch.Put(pod):
                 return self._once_listed(self._cache.put_pod(pod))
-            case Removal(pod):
+            case watch.Removal(pod):
                 return self._once_listed(self._cache.remove_pod(pod, _now_ms()))
 
     def _both_listed(self, kind: type[JobSummary | PodSummary]) -> Listed | None:

@@ -13,19 +13,10 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core import ports
 from slimjobs.core.orchestrators.kubernetes.objects import JobObject
 from slimjobs.core.orchestrators.kubernetes.phases import observed, summarize_job
 from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
-from slimjobs.core.ports import (
-    Accepted,
-    AlreadyExists,
-    Created,
-    Missing,
-    ObservedJob,
-    Outcome,
-    Rejected,
-    Unavailable,
-)
 
 PERMANENT_STATUSES: Final = frozenset({400, 413, 422})
 LARGE_BYTES: Final = 1 << 20
@@ -56,11 +47,15 @@ _DECODE_STATUS: Final = msgspec.json.Decoder(_Status)
 _DECODE_JOB: Final = msgspec.json.Decoder(JobObject)
 
 
-def create_outcome(name: str, status: int, body: bytes) -> Outcome | None:
+def create_outcome(name: str, status: int, body: bytes) -> ports.Outcome | None:
     """The outcome of a creation. None if the name is taken: then get the existing object."""
     if status in (200, 201, 202):
         job = _decode_job(body)
-        return Unavailable(f"{name} was created, but the response cannot be read") if job is None else Created(job)
+        return (
+            ports.Unavailable(f"{name} was created, but the response cannot be read")
+            if job is None
+            else ports.Created(job)
+        )
     error = _decode_status(body)
     if status == 409 and error.reason == "AlreadyExists":
         return None
@@ -69,32 +64,36 @@ def create_outcome(name: str, status: int, body: bytes) -> Outcome | None:
 
 # etcd stores 1.5 MiB by default. The API server retries a larger write, and then objects to the labels that it has
 # added itself.
-def rejection_message(rejected: Rejected, request_bytes: int) -> Rejected:
+def rejection_message(rejected: ports.Rejected, request_bytes: int) -> ports.Rejected:
     """The rejection of a creation, with a clear message if the Job was too large."""
     if request_bytes < LARGE_BYTES or not any(text in rejected.detail for text in _TOO_LARGE):
         return rejected
-    return Rejected(
+    return ports.Rejected(
         f"its Job is too large: it has {request_bytes >> 10} KiB, and Kubernetes allows 1536 KiB including its own "
         "fields; shorten its arguments, variables or pod template"
     )
 
 
-def lookup_outcome(name: str, status: int, body: bytes) -> Outcome:
+def lookup_outcome(name: str, status: int, body: bytes) -> ports.Outcome:
     """The outcome of a creation whose name was taken, from the response to a GET of the object that has it."""
     if status != 200:
-        return Unavailable(
+        return ports.Unavailable(
             f"{name} already exists, and its owner cannot be determined: {_error_message(status, _decode_status(body))}"
         )
     job = _decode_job(body)
-    return Unavailable(f"{name} already exists and belongs to somebody else") if job is None else AlreadyExists(job)
+    return (
+        ports.Unavailable(f"{name} already exists and belongs to somebody else")
+        if job is None
+        else ports.AlreadyExists(job)
+    )
 
 
-def update_outcome(name: str, status: int, body: bytes) -> Outcome:
+def update_outcome(name: str, status: int, body: bytes) -> ports.Outcome:
     """The outcome of a patch or a deletion that names the object's uid."""
     if status in (200, 201, 202):
-        return Accepted()
+        return ports.Accepted()
     error = _decode_status(body)
-    return Missing() if _is_missing(name, status, error) else _error_outcome(status, error)
+    return ports.Missing() if _is_missing(name, status, error) else _error_outcome(status, error)
 
 
 def _is_missing(name: str, status: int, error: _Status) -> bool:
@@ -109,9 +108,9 @@ def _is_missing(name: str, status: int, error: _Status) -> bool:
     return status == 422 and any(cause.field == "metadata.uid" for cause in error.details.causes)
 
 
-def _error_outcome(status: int, error: _Status) -> Outcome:
+def _error_outcome(status: int, error: _Status) -> ports.Outcome:
     text = _error_message(status, error)
-    return Rejected(text) if status in PERMANENT_STATUSES else Unavailable(text)
+    return ports.Rejected(text) if status in PERMANENT_STATUSES else ports.Unavailable(text)
 
 
 def _error_message(status: int, error: _Status) -> str:
@@ -125,7 +124,7 @@ def _decode_status(body: bytes) -> _Status:
         return _Status()
 
 
-def _decode_job(body: bytes) -> ObservedJob | None:
+def _decode_job(body: bytes) -> ports.ObservedJob | None:
     """The Job in a response, without its pods. None if it is unreadable, or not a run's."""
     try:
         job = summarize_job(_DECODE_JOB.decode(body))

@@ -12,24 +12,10 @@ from urllib.parse import urlencode
 import msgspec
 import trio
 
+from slimjobs.core.orchestrators.kubernetes import attempts as kubernetes_attempts
+from slimjobs.core.orchestrators.kubernetes import objects
 from slimjobs.core.orchestrators.kubernetes.api import Api, ApiError, ApiResponse, NoResponse, api_error
-from slimjobs.core.orchestrators.kubernetes.attempts import (
-    TERMINAL_PHASES,
-    attempts_of,
-    failed_init_container,
-    init_failures,
-    main_container_name,
-    pod_counts,
-)
 from slimjobs.core.orchestrators.kubernetes.numbering import NO_STARTS, AttemptStarts, first_numbers
-from slimjobs.core.orchestrators.kubernetes.objects import (
-    OWNER_UID,
-    JobObject,
-    PodList,
-    PodObject,
-    jobs_path,
-    pods_path,
-)
 from slimjobs.core.orchestrators.kubernetes.pump import Pump, Send
 from slimjobs.core.ports import OutputMissing, OutputUnavailable
 
@@ -133,13 +119,15 @@ class _Source:
 
     async def _find_container(self) -> ContainerRef:
         name, uid, attempt, _, _, starts = self._request
-        response = await self._get(jobs_path(self._namespace, name))
-        job = None if response.status == 404 else _decode(response, JobObject)
+        response = await self._get(objects.jobs_path(self._namespace, name))
+        job = None if response.status == 404 else _decode(response, objects.JobObject)
         if job is None or job.metadata.uid != uid:
             raise OutputMissing(f"{name} is gone, and so is its output")
-        query = urlencode({"labelSelector": f"{OWNER_UID}={uid}"})
-        pods = _decode(await self._get(f"{pods_path(self._namespace)}?{query}"), PodList).items
-        lost = pod_counts(job).lost(len(pods), sum(pod.status.phase in TERMINAL_PHASES for pod in pods))
+        query = urlencode({"labelSelector": f"{objects.OWNER_UID}={uid}"})
+        pods = _decode(await self._get(f"{objects.pods_path(self._namespace)}?{query}"), objects.PodList).items
+        lost = kubernetes_attempts.pod_counts(job).lost(
+            len(pods), sum(pod.status.phase in kubernetes_attempts.TERMINAL_PHASES for pod in pods)
+        )
         return find_container(name, pods, lost, attempt, starts)
 
     async def _get(self, path: str) -> ApiResponse:
@@ -174,11 +162,11 @@ def log_path(namespace: str, ref: ContainerRef, request: OutputRequest) -> str:
         query["follow"] = "true"
     if request.tail_lines is not None:
         query["tailLines"] = request.tail_lines
-    return f"{pods_path(namespace, ref.pod)}/log?{urlencode(query)}"
+    return f"{objects.pods_path(namespace, ref.pod)}/log?{urlencode(query)}"
 
 
 def find_container(
-    name: str, pods: Sequence[PodObject], lost: int, attempt: int | None, starts: AttemptStarts = NO_STARTS
+    name: str, pods: Sequence[objects.PodObject], lost: int, attempt: int | None, starts: AttemptStarts = NO_STARTS
 ) -> ContainerRef:
     """Where the output of this attempt is (None: the latest), numbered as everywhere. Raises `OutputMissing`.
 
@@ -186,12 +174,15 @@ def find_container(
     """
     refs: dict[int, ContainerRef] = {}
     ordered = sorted(pods, key=lambda pod: pod.metadata.creation_timestamp)
-    reported = [attempts_of(pod) for pod in ordered]
+    reported = [kubernetes_attempts.attempts_of(pod) for pod in ordered]
     for pod, attempts, first in zip(ordered, reported, first_numbers(reported, lost, starts), strict=True):
-        container, restarts = failed_init_container(pod)[0] or main_container_name(pod), attempts.count - 1
+        container, restarts = (
+            kubernetes_attempts.failed_init_container(pod)[0] or kubernetes_attempts.main_container_name(pod),
+            attempts.count - 1,
+        )
         for each in attempts.attempts:
             refs[first + each.number] = ContainerRef(pod.metadata.name, container, each.number < restarts)
-        for failure in init_failures(pod)[1]:
+        for failure in kubernetes_attempts.init_failures(pod)[1]:
             refs[first + failure.attempt.number] = ContainerRef(pod.metadata.name, failure.container, failure.previous)
     latest = max((*refs, *starts), default=lost)
     if not latest:

@@ -16,27 +16,9 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.orchestrators.kubernetes.attempts import (
-    TERMINAL_PHASES,
-    PodAttempts,
-    PodCounts,
-    attempts_of,
-    interrupted_attempts,
-    is_failing,
-    main_container,
-    main_container_name,
-    ms,
-    own_result,
-    pod_counts,
-)
+from slimjobs.core.orchestrators.kubernetes import attempts as kubernetes_attempts
+from slimjobs.core.orchestrators.kubernetes import objects
 from slimjobs.core.orchestrators.kubernetes.numbering import NO_STARTS, AttemptStarts, number_attempts
-from slimjobs.core.orchestrators.kubernetes.objects import (
-    MAX_TTL_SECONDS,
-    ContainerStatus,
-    JobObject,
-    PodObject,
-    StatusCondition,
-)
 from slimjobs.core.ports import SIDECARS_TO_STOP, ObservedAttempt, ObservedJob, Phase
 from slimjobs.core.retries import (
     BACKOFF_LIMIT_EXCEEDED,
@@ -98,7 +80,7 @@ class JobSummary(msgspec.Struct, frozen=True):
     ending: bool
     suspended: bool
     end: PhaseStatus | None
-    pods: PodCounts
+    pods: kubernetes_attempts.PodCounts
     retries: int
     blocked_reason: PhaseStatus | None = None
     ttl_seconds: int | None = None
@@ -114,7 +96,7 @@ class PodSummary(msgspec.Struct, frozen=True):
     uid: str
     terminated: bool
     status: PhaseStatus
-    attempts: PodAttempts
+    attempts: kubernetes_attempts.PodAttempts
 
 
 PENDING: Final = PhaseStatus(Phase.PENDING)
@@ -124,21 +106,26 @@ _ONLY_SIDECARS_FAILED: Final = PhaseStatus(Phase.PENDING, SIDECARS_TO_STOP, "its
 
 
 # Any client may remove a Job's labels. Those of its pod template stay, and the Job goes on creating pods.
-def summarize_job(job: JobObject) -> JobSummary | None:
+def summarize_job(job: objects.JobObject) -> JobSummary | None:
     """Reduce a Job to what matters. None if it is not a run's."""
     meta, template_labels = job.metadata, job.spec.template.metadata.labels
     labels = template_labels if template_labels.cluster and template_labels.run else meta.labels
     owner = _owner(meta.name, meta.uid, labels.cluster, labels.run, labels.installation)
     if owner is None:
         return None
-    pods = pod_counts(job)
+    pods = kubernetes_attempts.pod_counts(job)
     suspended = job.spec.suspend and not meta.annotations.released
     blocked = None if suspended else _blocked_status(job)
     final = _final_condition(job.status.conditions)
     end, ending = _final_status(final), meta.deletion_timestamp is not None
-    retries, ttl = 0 if is_failing(job) else job.spec.backoff_limit, job.spec.ttl_seconds_after_finished
-    ttl_if_set = ttl if ttl < MAX_TTL_SECONDS else None
-    ended_at_ms = ms(final.last_transition_time) if final is not None and owner.installation else None
+    retries, ttl = (
+        0 if kubernetes_attempts.is_failing(job) else job.spec.backoff_limit,
+        job.spec.ttl_seconds_after_finished,
+    )
+    ttl_if_set = ttl if ttl < objects.MAX_TTL_SECONDS else None
+    ended_at_ms = (
+        kubernetes_attempts.ms(final.last_transition_time) if final is not None and owner.installation else None
+    )
     return JobSummary(
         owner=owner,
         ending=ending,
@@ -154,20 +141,26 @@ def summarize_job(job: JobObject) -> JobSummary | None:
     )
 
 
-def summarize_pod(pod: PodObject) -> PodSummary | None:
+def summarize_pod(pod: objects.PodObject) -> PodSummary | None:
     """Reduce a pod to what matters. None if it is not a run's."""
     labels = pod.metadata.labels
     owner = _owner(labels.owner_name, labels.owner_uid, labels.cluster, labels.run, labels.installation)
     if owner is None:
         return None
-    return PodSummary(owner, pod.metadata.uid, pod.status.phase in TERMINAL_PHASES, _pod_status(pod), attempts_of(pod))
+    return PodSummary(
+        owner,
+        pod.metadata.uid,
+        pod.status.phase in kubernetes_attempts.TERMINAL_PHASES,
+        _pod_status(pod),
+        kubernetes_attempts.attempts_of(pod),
+    )
 
 
 def removed(pod: PodSummary, at_ms: int) -> PodSummary:
     """The last state of a pod that was removed at this time: nothing of it runs any more."""
     status = pod.status if pod.status.phase is Phase.SUCCEEDED else PENDING
     return msgspec.structs.replace(
-        pod, terminated=True, status=status, attempts=interrupted_attempts(pod.attempts, at_ms)
+        pod, terminated=True, status=status, attempts=kubernetes_attempts.interrupted_attempts(pod.attempts, at_ms)
     )
 
 
@@ -223,11 +216,11 @@ def _owner(name: str, uid: str, cluster: str, run: str, installation: str) -> Ow
     return Owner(name, uid, sys.intern(cluster), run_id, sys.intern(installation))
 
 
-def _final_condition(conditions: Iterable[StatusCondition]) -> StatusCondition | None:
+def _final_condition(conditions: Iterable[objects.StatusCondition]) -> objects.StatusCondition | None:
     return next((each for each in conditions if each.status == "True" and each.type in ("Complete", "Failed")), None)
 
 
-def _final_status(final: StatusCondition | None) -> PhaseStatus | None:
+def _final_status(final: objects.StatusCondition | None) -> PhaseStatus | None:
     if final is None:
         return None
     if final.type == "Complete":
@@ -235,7 +228,7 @@ def _final_status(final: StatusCondition | None) -> PhaseStatus | None:
     return PhaseStatus(Phase.FAILED, sys.intern(final.reason), final.message)
 
 
-def _blocked_status(job: JobObject) -> PhaseStatus | None:
+def _blocked_status(job: objects.JobObject) -> PhaseStatus | None:
     if job.metadata.deletion_timestamp is not None:
         return PhaseStatus(Phase.PENDING, "Deleted", "its Job is being deleted")
     if job.spec.suspend:
@@ -273,17 +266,17 @@ def _combined_status(job: JobSummary | None, pods: Sequence[PodSummary]) -> Phas
     return PhaseStatus(Phase.SUSPENDED) if job is not None and job.suspended and not pods else PENDING
 
 
-def _pod_status(pod: PodObject) -> PhaseStatus:
-    if (result := own_result(pod)) is not None:
+def _pod_status(pod: objects.PodObject) -> PhaseStatus:
+    if (result := kubernetes_attempts.own_result(pod)) is not None:
         if pod.status.phase == "Failed" and result.exit_code == 0:
             return _ONLY_SIDECARS_FAILED
         if has_sidecars_left(pod):
             ended = describe_attempt(result.reason or "Completed", result.exit_code)
             reason = "StoppingSidecars" if pod.metadata.annotations.sidecars_stopped else SIDECARS_TO_STOP
             return PhaseStatus(Phase.RUNNING, reason, f"its own container has ended: {ended}; its sidecars are stopped")
-    if pod.status.phase in TERMINAL_PHASES:
+    if pod.status.phase in kubernetes_attempts.TERMINAL_PHASES:
         return PhaseStatus(Phase.SUCCEEDED) if pod.status.phase == "Succeeded" and _ended_by_itself(pod) else PENDING
-    container = main_container(pod)
+    container = kubernetes_attempts.main_container(pod)
     waiting = list(_waiting_reasons(pod))
     # While the job's main container runs, others may start later. If it does not run, a missing image holds up the pod.
     if container is not None and container.state.running is not None:
@@ -296,14 +289,14 @@ def _pod_status(pod: PodObject) -> PhaseStatus:
     return next((PhaseStatus(Phase.PENDING, reason, message) for reason, message in waiting), PENDING)
 
 
-def has_sidecars_left(pod: PodObject) -> bool:
+def has_sidecars_left(pod: objects.PodObject) -> bool:
     """Whether a container of a pod whose main container has ended still runs, or waits to start."""
-    is_alive = pod.status.phase not in TERMINAL_PHASES
+    is_alive = pod.status.phase not in kubernetes_attempts.TERMINAL_PHASES
     return is_alive and any(status.state.terminated is None for status in pod.status.container_statuses)
 
 
 # A proxy that was injected at admission may never end, and then, without `StopSidecars`, the run never does.
-def _running_status(pod: PodObject, main: ContainerStatus | None) -> PhaseStatus:
+def _running_status(pod: objects.PodObject, main: objects.ContainerStatus | None) -> PhaseStatus:
     """The status of a running pod whose main container has ended, or is unknown yet."""
     others = [f"'{status.name}'" for status in pod.status.container_statuses if status.state.running is not None]
     if main is None or main.state.terminated is None or not others:
@@ -315,8 +308,8 @@ def _running_status(pod: PodObject, main: ContainerStatus | None) -> PhaseStatus
 
 # A container that is stopped by a deletion or a deadline may exit with code 0, although its work is not done. So it
 # must have ended before the deletion, by more than the clock skew. Otherwise the Job's own result decides.
-def _ended_by_itself(pod: PodObject) -> bool:
-    meta, container = pod.metadata, main_container(pod)
+def _ended_by_itself(pod: objects.PodObject) -> bool:
+    meta, container = pod.metadata, kubernetes_attempts.main_container(pod)
     if meta.deletion_timestamp is None:
         return True
     ended = container.state.terminated.finished_at if container is not None and container.state.terminated else None
@@ -324,9 +317,9 @@ def _ended_by_itself(pod: PodObject) -> bool:
     return ended is not None and ended.timestamp() + MAX_CLOCK_SKEW_SECONDS < deleted_at
 
 
-def _waiting_reasons(pod: PodObject) -> Iterator[tuple[str, str]]:
+def _waiting_reasons(pod: objects.PodObject) -> Iterator[tuple[str, str]]:
     """Why a pod does not proceed, each reason with a message: those of its containers, or why it is not scheduled."""
-    status, main = pod.status, main_container_name(pod)
+    status, main = pod.status, kubernetes_attempts.main_container_name(pod)
     for container in (*status.container_statuses, *status.init_container_statuses):
         waiting = container.state.waiting
         if waiting is not None and waiting.reason not in _STARTING_REASONS:

@@ -17,15 +17,7 @@ from urllib.parse import urlencode
 import msgspec
 import trio
 
-from slimjobs.core.orchestrators.kubernetes.api import (
-    MAX_BYTES,
-    READ_SECONDS,
-    Api,
-    ApiError,
-    NoResponse,
-    ResponseTooLarge,
-    api_error,
-)
+from slimjobs.core.orchestrators.kubernetes import api as kubernetes_api
 from slimjobs.core.orchestrators.kubernetes.connection import CHUNK_BYTES
 from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
 
@@ -131,14 +123,14 @@ _VERSIONS: Final = msgspec.json.Decoder(_Versioned)
 
 
 def list_and_watch(
-    api: Api, kind: ResourceKind[T]
+    api: kubernetes_api.Api, kind: ResourceKind[T]
 ) -> AsyncGenerator[Relisting | FullList[T] | Put[T] | Removal[T], None]:
     """All objects of a kind and their changes, until it is closed or the task that iterates is cancelled."""
     return list_and_watch_reduced(api, kind, lambda item: item)
 
 
 async def list_and_watch_reduced(
-    api: Api,
+    api: kubernetes_api.Api,
     kind: ResourceKind[T],
     reduce: Callable[[T], S | None],
     on_message: Callable[[], None] = lambda: None,
@@ -161,16 +153,16 @@ async def list_and_watch_reduced(
                 async for change in changes:
                     backoff.reset()
                     yield change
-        except (_WatchLost, NoResponse, ApiError) as lost:
+        except (_WatchLost, kubernetes_api.NoResponse, kubernetes_api.ApiError) as lost:
             detail, at_least = str(lost), _retry_after(lost)
         if trio.current_time() - started_at > MAX_BACKOFF_SECONDS:
             backoff.reset()
         await backoff.wait(at_least)
 
 
-def _retry_after(lost: _WatchLost | NoResponse | ApiError) -> float:
+def _retry_after(lost: _WatchLost | kubernetes_api.NoResponse | kubernetes_api.ApiError) -> float:
     """The pause that the API server has requested, limited to `MAX_BACKOFF_SECONDS`."""
-    seconds = None if isinstance(lost, NoResponse) else lost.retry_after
+    seconds = None if isinstance(lost, kubernetes_api.NoResponse) else lost.retry_after
     return min(seconds or 0.0, MAX_BACKOFF_SECONDS)
 
 
@@ -192,7 +184,11 @@ class _Watch(Generic[T, S]):
     """The watch of one kind, and the last version that it has seen."""
 
     def __init__(
-        self, api: Api, kind: ResourceKind[T], reduce: Callable[[T], S | None], on_message: Callable[[], None]
+        self,
+        api: kubernetes_api.Api,
+        kind: ResourceKind[T],
+        reduce: Callable[[T], S | None],
+        on_message: Callable[[], None],
     ) -> None:
         self._api = api
         self._kind = kind
@@ -208,17 +204,17 @@ class _Watch(Generic[T, S]):
             query: dict[str, str | int] = {"limit": limit, **self._selector()}
             if token:
                 query["continue"] = token
-            max_bytes = MAX_PAGE_BYTES if limit > 1 else MAX_BYTES
+            max_bytes = MAX_PAGE_BYTES if limit > 1 else kubernetes_api.MAX_BYTES
             try:
                 response = await self._api.get(f"{self._kind.path}?{urlencode(query)}", max_bytes=max_bytes)
-            except ResponseTooLarge:
+            except kubernetes_api.ResponseTooLarge:
                 if limit == 1:
                     raise
                 limit = max(1, limit // 4)
                 continue
             limit = min(2 * limit, self._kind.page)
             if response.status != _OK:
-                raise api_error(response)
+                raise kubernetes_api.api_error(response)
             page = _decoded(_PAGES, response.body)
             items += (item for item in map(self._read, page.items) if item is not None)
             token, self._version = page.metadata.more, page.metadata.resource_version
@@ -245,8 +241,8 @@ class _Watch(Generic[T, S]):
                                 yield change
                     received_at = trio.current_time()
                     self._on_message()
-            except (ApiError, NoResponse) as lost:
-                is_gone = isinstance(lost, ApiError) and lost.status == _GONE
+            except (kubernetes_api.ApiError, kubernetes_api.NoResponse) as lost:
+                is_gone = isinstance(lost, kubernetes_api.ApiError) and lost.status == _GONE
                 if is_gone or trio.current_time() - received_at > RESUME_TIMEOUT_SECONDS:
                     raise _WatchLost(str(lost), _retry_after(lost)) from lost
                 at_least, was_lost = _retry_after(lost), True
@@ -258,9 +254,9 @@ class _Watch(Generic[T, S]):
     async def _check_version(self) -> None:
         """Raises `_WatchLost` if the API server is at an earlier version than the last one that was seen."""
         path = f"{self._kind.path}?{urlencode({'limit': 1, **self._selector()})}"
-        response = await self._api.call("GET", path, timeout_seconds=READ_SECONDS)
+        response = await self._api.call("GET", path, timeout_seconds=kubernetes_api.READ_SECONDS)
         if response.status != _OK:
-            raise api_error(response)
+            raise kubernetes_api.api_error(response)
         versions = _decoded(_PAGES, response.body).metadata.resource_version, self._version
         if all(version.isdecimal() for version in versions) and int(versions[0]) < int(versions[1]):
             raise _WatchLost("the API server is back at an earlier version")
@@ -281,7 +277,7 @@ class _Watch(Generic[T, S]):
         event = _decoded(_EVENTS, line)
         header = _decoded(_VERSIONS, event.object)
         if event.type == "ERROR":
-            raise ApiError(header.code, "", header.message)
+            raise kubernetes_api.ApiError(header.code, "", header.message)
         self._version = header.metadata.resource_version or self._version
         if event.type not in _CHANGES or (item := self._read(event.object)) is None:
             return None

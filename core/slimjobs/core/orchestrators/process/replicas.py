@@ -16,20 +16,13 @@ import structlog
 import trio
 
 from slimjobs.core.configuration.services import Service
+from slimjobs.core.orchestrators.process import services
 from slimjobs.core.orchestrators.process.attempts import Attempt
 from slimjobs.core.orchestrators.process.orphans import SERVICE_OUTPUT, kill_orphans, service_mark
 from slimjobs.core.orchestrators.process.outputs import OutputFile
 from slimjobs.core.orchestrators.process.port_probe import ProbeBackoff, is_listening
 from slimjobs.core.orchestrators.process.programs import base_environment
 from slimjobs.core.orchestrators.process.run_drivers import RunnerContext
-from slimjobs.core.orchestrators.process.services import (
-    ServiceState,
-    blocked,
-    ended,
-    exit_message,
-    same_program,
-    started,
-)
 from slimjobs.core.orchestrators.process.states import KEEPER_LOST, Exit
 from slimjobs.core.retries import MAX_BACKOFF_FACTOR, backoff
 
@@ -37,7 +30,7 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.run
 
 _MAX_LAST_LINE_LENGTH: Final = 200
 
-Step = Callable[[ServiceState], ServiceState]
+Step = Callable[[services.ServiceState], services.ServiceState]
 
 
 class Replica:
@@ -48,7 +41,7 @@ class Replica:
         context: RunnerContext,
         ordinal: int,
         output: Path,
-        state: Callable[[], ServiceState | None],
+        state: Callable[[], services.ServiceState | None],
         change: Callable[[Step], None],
     ) -> None:
         self._context = context
@@ -62,7 +55,7 @@ class Replica:
     def notify(self) -> None:
         """The service has changed: end the process that runs here, unless it is still wanted."""
         desired = self._desired()
-        if self._service is None or desired is None or not same_program(desired, self._service):
+        if self._service is None or desired is None or not services.same_program(desired, self._service):
             self._stopping.set()
 
     async def run(self) -> None:
@@ -96,13 +89,13 @@ class Replica:
             state = self._state()
             if (state is not None and state.running) or not await is_listening(port):
                 break
-            self._report(lambda state: blocked(state, f"port {port} is taken by another process"))
+            self._report(lambda state: services.blocked(state, f"port {port} is taken by another process"))
             await self._pause(backoff.next_seconds())
         return not self._stopping.is_set()
 
     async def _run_process(self, service: Service) -> None:
         """Run one process until nothing of it is left."""
-        self._report(lambda state: started(state, self._ordinal))
+        self._report(lambda state: services.started(state, self._ordinal))
         variables = {**base_environment(os.environ), SERVICE_OUTPUT: os.fspath(self._output)}
         attempt, limit = Attempt(self._ordinal), self._context.outputs.max_bytes
         async with trio.open_nursery() as nursery:
@@ -121,8 +114,8 @@ class Replica:
     async def _report_exit(self, exit: Exit) -> None:
         """Report the unexpected exit of a process."""
         last_line = await trio.to_thread.run_sync(_last_line, self._output)
-        error = exit_message(exit, last_line)
-        self._report(lambda state: ended(state, self._ordinal, error))
+        error = services.exit_message(exit, last_line)
+        self._report(lambda state: services.ended(state, self._ordinal, error))
         _log.warning("a service's process ended", output=str(self._output), reason=error, last_words=last_line)
 
     def _report(self, step: Step) -> None:

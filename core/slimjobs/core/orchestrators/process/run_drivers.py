@@ -20,22 +20,12 @@ import msgspec
 import structlog
 import trio
 
+from slimjobs.core.orchestrators.process import states
 from slimjobs.core.orchestrators.process.attempts import Attempt, Guard
 from slimjobs.core.orchestrators.process.orphans import kill_orphans, run_mark
 from slimjobs.core.orchestrators.process.output_budget import OutputBudget
 from slimjobs.core.orchestrators.process.outputs import Outputs
 from slimjobs.core.orchestrators.process.programs import environment
-from slimjobs.core.orchestrators.process.states import (
-    ACTIVE,
-    KEEPER_LOST,
-    KEPT_ATTEMPTS,
-    NODE_LOST,
-    Exit,
-    RunObject,
-    attempt_ended,
-    attempt_started,
-    deadline_exceeded,
-)
 from slimjobs.core.orchestrators.process.store import ObjectStore, Step
 
 _log = structlog.get_logger(__name__)
@@ -111,54 +101,54 @@ class RunDriver:
                 self.attempt = Attempt(run.last_attempt + 1)
             elif run.running:  # started by a former node
                 await self._kill_orphans(run)
-                await self._record_exit(NODE_LOST)
+                await self._record_exit(states.NODE_LOST)
             elif run.ending:
                 await self._remove()
-            elif run.stage not in ACTIVE:
+            elif run.stage not in states.ACTIVE:
                 return
             elif self._unwritten_stop is not None:
                 await self._persist(self._unwritten_stop)
             elif self._passed(run.deadline_ms):
-                await self._persist(lambda run: deadline_exceeded(run, self._context.now_ms()))
+                await self._persist(lambda run: states.deadline_exceeded(run, self._context.now_ms()))
             elif run.next_attempt_at_ms is not None and not self._passed(run.next_attempt_at_ms):
                 await self._wait(
                     min(run.next_attempt_at_ms, run.deadline_ms or run.next_attempt_at_ms, key=self._due_at)
                 )
             else:
-                await self._persist(lambda run: attempt_started(run, self._context.now_ms()))
+                await self._persist(lambda run: states.attempt_started(run, self._context.now_ms()))
 
-    async def _run_attempt(self, run: RunObject) -> None:
+    async def _run_attempt(self, run: states.RunObject) -> None:
         """Run the process of the attempt that is on the disk as running."""
         context, attempt = self._context, self.attempt
-        if attempt.number > KEPT_ATTEMPTS:
-            await self._remove_output(run.uid, attempt.number - KEPT_ATTEMPTS)
+        if attempt.number > states.KEPT_ATTEMPTS:
+            await self._remove_output(run.uid, attempt.number - states.KEPT_ATTEMPTS)
         output, variables = context.outputs.path(run.uid, attempt.number), environment(run, os.environ)
         self._overdue = False
         async with context.output_budget.allowance() as limit, trio.open_nursery() as nursery:
             nursery.start_soon(self._stop_when_due, attempt, run)
             exit = await attempt.run(context.guard, output, limit, run.program.command, variables)
             nursery.cancel_scope.cancel()
-        if exit is KEEPER_LOST:
+        if exit is states.KEEPER_LOST:
             await self._kill_orphans(run)
         # An attempt that the shutdown interrupted stays on the disk as running, whatever its exit code. The next node
         # counts it as lost, just as after a crash.
-        lost = context.closing.is_set() and (attempt.interrupted or exit is KEEPER_LOST)
+        lost = context.closing.is_set() and (attempt.interrupted or exit is states.KEEPER_LOST)
         if self._overdue or not lost:
             await self._record_exit(exit)
 
-    async def _stop_when_due(self, attempt: Attempt, run: RunObject) -> None:
+    async def _stop_when_due(self, attempt: Attempt, run: states.RunObject) -> None:
         """Stop the attempt when the object is to be stopped or removed, its deadline has passed, or the node closes."""
         await self._wait(run.deadline_ms)
         self._overdue = not self._interrupted.is_set()
         await self._context.terminate(attempt)
 
-    async def _record_exit(self, exit: Exit) -> None:
+    async def _record_exit(self, exit: states.Exit) -> None:
         """Record how the attempt ended, which decides what follows."""
         now_ms, backoff_seconds = self._context.now_ms(), self._context.settings.backoff_seconds
         if self._overdue:
-            await self._persist(lambda run: deadline_exceeded(run, now_ms, exit.code))
+            await self._persist(lambda run: states.deadline_exceeded(run, now_ms, exit.code))
         else:
-            await self._persist(lambda run: attempt_ended(run, exit, now_ms, backoff_seconds))
+            await self._persist(lambda run: states.attempt_ended(run, exit, now_ms, backoff_seconds))
 
     async def _remove(self) -> None:
         try:
@@ -166,7 +156,7 @@ class RunDriver:
         except OSError as error:
             await self._on_disk_error(error)
 
-    async def _kill_orphans(self, run: RunObject) -> None:
+    async def _kill_orphans(self, run: states.RunObject) -> None:
         """Kill whatever is left of a lost attempt, before another one may start."""
         while True:
             try:
@@ -217,7 +207,7 @@ class RunDriver:
     def _passed(self, at_ms: int | None) -> bool:
         return at_ms is not None and trio.current_time() >= self._due_at(at_ms)
 
-    def _restart_future_waits(self, run: RunObject) -> None:
+    def _restart_future_waits(self, run: states.RunObject) -> None:
         """Count a deadline or back-off from now if it began in the future: a former node's clock was ahead."""
         ended_ms = run.attempts[-1].ended_at_ms if run.attempts else None
         for began_ms, until_ms in ((run.released_at_ms, run.deadline_ms), (ended_ms, run.next_attempt_at_ms)):

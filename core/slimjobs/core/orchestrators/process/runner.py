@@ -20,6 +20,8 @@ from typing import Final
 import structlog
 import trio
 
+from slimjobs.core import ports
+from slimjobs.core.orchestrators.process import states
 from slimjobs.core.orchestrators.process.attempts import Guard
 from slimjobs.core.orchestrators.process.collector import Collector
 from slimjobs.core.orchestrators.process.output_budget import OutputBudget
@@ -27,38 +29,7 @@ from slimjobs.core.orchestrators.process.outputs import Outputs, OutputStream
 from slimjobs.core.orchestrators.process.programs import problems, program
 from slimjobs.core.orchestrators.process.run_drivers import RunDriver, RunnerContext, RunnerSettings
 from slimjobs.core.orchestrators.process.service_manager import LocalServiceWatch, ServiceManager, prepare
-from slimjobs.core.orchestrators.process.states import (
-    ACTIVE,
-    RunObject,
-    deleted,
-    expiring,
-    first_attempt_started,
-    observed,
-    released,
-    stopped,
-)
 from slimjobs.core.orchestrators.process.store import Step, open_store
-from slimjobs.core.ports import (
-    Accepted,
-    AlreadyExists,
-    Create,
-    Created,
-    Delete,
-    Effect,
-    Expire,
-    GiveUp,
-    Job,
-    Missing,
-    Observation,
-    Outcome,
-    OutputMissing,
-    Rejected,
-    Release,
-    Scale,
-    Stop,
-    StopSidecars,
-    Unavailable,
-)
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume
 
 _log = structlog.get_logger("slimjobs.runner")
@@ -130,31 +101,34 @@ class ProcessRunner:
 
     # The port ----------------------------------------------------------------------------------------------------
 
-    async def carry_out(self, effect: Effect) -> Outcome:
+    async def carry_out(self, effect: ports.Effect) -> ports.Outcome:
         """See the port. The result is on the disk when this returns."""
         if self._context.closing.is_set():
-            return Unavailable("the runner is closing")
+            return ports.Unavailable("the runner is closing")
         try:
             match effect:
-                case Create(job=job):
+                case ports.Create(job=job):
                     return await self._create(job)
-                case Release():
+                case ports.Release():
                     # One write for both steps.
                     now_ms = self._context.now_ms()
-                    release, start = partial(released, now_ms=now_ms), partial(first_attempt_started, now_ms=now_ms)
+                    release, start = (
+                        partial(states.released, now_ms=now_ms),
+                        partial(states.first_attempt_started, now_ms=now_ms),
+                    )
                     return await self._change(effect, release, start)
-                case Expire(ttl_seconds=ttl_seconds):
-                    return await self._change(effect, lambda run: expiring(run, ttl_seconds))
-                case Delete():
+                case ports.Expire(ttl_seconds=ttl_seconds):
+                    return await self._change(effect, lambda run: states.expiring(run, ttl_seconds))
+                case ports.Delete():
                     return await self._delete(effect)
-                case GiveUp() | Stop():
-                    return await self._stop(effect, lambda run: stopped(run, self._context.now_ms()))
-                case StopSidecars():
-                    return Rejected("a process has no sidecars")
+                case ports.GiveUp() | ports.Stop():
+                    return await self._stop(effect, lambda run: states.stopped(run, self._context.now_ms()))
+                case ports.StopSidecars():
+                    return ports.Rejected("a process has no sidecars")
         except OSError as error:
-            return Unavailable(f"the runner's disk: {error.strerror or error}")
+            return ports.Unavailable(f"the runner's disk: {error.strerror or error}")
 
-    def observe(self) -> AsyncIterator[Observation]:
+    def observe(self) -> AsyncIterator[ports.Observation]:
         """See the port. A watcher that is too slow gets a new list."""
         return self._context.store.watch()
 
@@ -164,12 +138,12 @@ class ProcessRunner:
         """The output of an attempt: head and tail if it is long. Raises `OutputMissing`. See the port."""
         run = self._context.store.get(name, uid)
         if run is None:
-            raise OutputMissing(f"{name} is gone, and so is its output")
+            raise ports.OutputMissing(f"{name} is gone, and so is its output")
         if run.last_attempt == 0:
-            raise OutputMissing(f"no attempt of {name} has started yet")
+            raise ports.OutputMissing(f"no attempt of {name} has started yet")
         number = run.last_attempt if attempt is None else attempt
         if number not in {known.number for known in run.attempts}:
-            raise OutputMissing(
+            raise ports.OutputMissing(
                 f"{name} has no attempt {number} (any more, or yet); available: {run.attempts[0].number} to "
                 f"{run.last_attempt}"
             )
@@ -178,7 +152,7 @@ class ProcessRunner:
         live = driver.attempt if driver and driver.attempt.number == number else None
         return OutputStream(self._context.outputs.path(uid, number), tail_lines, live, follow)
 
-    async def scale(self, effect: Scale) -> Outcome:
+    async def scale(self, effect: ports.Scale) -> ports.Outcome:
         """See the port `Discovery`."""
         return await self._services.scale(effect)
 
@@ -219,10 +193,10 @@ class ProcessRunner:
 
     # Effects -----------------------------------------------------------------------------------------------------
 
-    async def _create(self, job: Job) -> Outcome:
+    async def _create(self, job: ports.Job) -> ports.Outcome:
         if found := list(problems(job)):
-            return Rejected("; ".join(found))
-        new = RunObject(
+            return ports.Rejected("; ".join(found))
+        new = states.RunObject(
             name=job.name,
             uid=str(uuid.uuid4()),
             cluster=job.cluster,
@@ -231,15 +205,15 @@ class ProcessRunner:
             program=program(job),
         )
         run = await self._context.store.add(new)
-        return Created(observed(run)) if run.uid == new.uid else AlreadyExists(observed(run))
+        return ports.Created(states.observed(run)) if run.uid == new.uid else ports.AlreadyExists(states.observed(run))
 
-    async def _delete(self, effect: Delete) -> Outcome:
+    async def _delete(self, effect: ports.Delete) -> ports.Outcome:
         # An idle object is removed at once, even from a full disk. Any other is marked, and removed after its end.
         if await self._context.remove(effect.name, effect.uid):
-            return Accepted()
-        return await self._stop(effect, deleted)
+            return ports.Accepted()
+        return await self._stop(effect, states.deleted)
 
-    async def _stop(self, effect: Delete | GiveUp | Stop, step: Step) -> Outcome:
+    async def _stop(self, effect: ports.Delete | ports.GiveUp | ports.Stop, step: Step) -> ports.Outcome:
         """Apply a step that stops the object. If it cannot be written, stop the object anyway (`run_drivers.py`)."""
         try:
             return await self._change(effect, step)
@@ -249,26 +223,32 @@ class ProcessRunner:
             if driver := self._drivers.get(effect.uid):
                 driver.stop_without_disk(step)
             if await self._context.remove(effect.name, effect.uid, step):
-                return Accepted()
+                return ports.Accepted()
             raise
 
-    async def _change(self, effect: Release | Expire | Delete | GiveUp | Stop, *steps: Step) -> Outcome:
+    async def _change(
+        self, effect: ports.Release | ports.Expire | ports.Delete | ports.GiveUp | ports.Stop, *steps: Step
+    ) -> ports.Outcome:
         if not await self._context.store.change(effect.name, effect.uid, *steps):
-            return Missing()
+            return ports.Missing()
         if run := self._context.store.get(effect.name, effect.uid):
             self._reconcile(run)
-        return Accepted()
+        return ports.Accepted()
 
-    def _reconcile(self, run: RunObject) -> None:
+    def _reconcile(self, run: states.RunObject) -> None:
         """Start or interrupt the object's driver, or schedule its collection, as its state requires."""
-        if (run.stage in ACTIVE or run.ending) and run.uid not in self._drivers and not self._context.closing.is_set():
+        if (
+            (run.stage in states.ACTIVE or run.ending)
+            and run.uid not in self._drivers
+            and not self._context.closing.is_set()
+        ):
             # A running attempt without a driver was written with the release, and has no process yet.
             self._start_driver(run, run.last_attempt if run.running else run.last_attempt + 1)
         if (run.ending or run.stopping) and run.uid in self._drivers:
             self._drivers[run.uid].interrupt()
         self._collector.schedule(run)
 
-    def _start_driver(self, run: RunObject, next_attempt: int) -> None:
+    def _start_driver(self, run: states.RunObject, next_attempt: int) -> None:
         self._drivers[run.uid] = RunDriver(self._context, run.name, run.uid, next_attempt)
         self._nursery.start_soon(self._drive, run.name, run.uid)
 

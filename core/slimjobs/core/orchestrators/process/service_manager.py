@@ -14,6 +14,7 @@ from pathlib import Path
 import structlog
 import trio
 
+from slimjobs.core import ports
 from slimjobs.core.configuration.services import Service
 from slimjobs.core.orchestrators.process.orphans import kill_orphans, services_mark
 from slimjobs.core.orchestrators.process.port_probe import ProbeBackoff, is_listening
@@ -21,18 +22,6 @@ from slimjobs.core.orchestrators.process.replicas import Replica, Step
 from slimjobs.core.orchestrators.process.run_drivers import RunnerContext
 from slimjobs.core.orchestrators.process.services import ServiceState, observed, probed, redeclared, scaled
 from slimjobs.core.orchestrators.process.watch import Watchers
-from slimjobs.core.ports import (
-    Accepted,
-    DefinitionsFound,
-    DiscoveryEvent,
-    Missing,
-    Outcome,
-    Scale,
-    ServiceChanged,
-    ServicesListed,
-    ServiceVanished,
-    Unavailable,
-)
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.runner")
 
@@ -60,7 +49,7 @@ class ServiceManager:
         self._states: dict[str, ServiceState] = {}
         self._replicas: dict[tuple[str, int], Replica] = {}
         self._probing: set[str] = set()
-        self.watchers: Watchers[DiscoveryEvent] = Watchers(DefinitionsFound(()), self._list)
+        self.watchers: Watchers[ports.DiscoveryEvent] = Watchers(ports.DefinitionsFound(()), self._list)
         self._idle = trio.Event()
         # Every version includes this, so that a `Scale` meant for an earlier runner process never matches.
         self._incarnation = uuid.uuid4().hex[:12]
@@ -72,23 +61,23 @@ class ServiceManager:
         """See `ServiceHost`."""
         return LocalServiceWatch(self)
 
-    async def scale(self, effect: Scale) -> Outcome:
+    async def scale(self, effect: ports.Scale) -> ports.Outcome:
         """See the port `Discovery`."""
         if self._context.closing.is_set():
-            return Unavailable("the runner is closing")
+            return ports.Unavailable("the runner is closing")
         state = self._states.get(effect.name)
         if state is None or state.version != effect.version:
-            return Missing()
+            return ports.Missing()
         version = self._next_version()
         self._change(effect.name, lambda state: scaled(state, effect.replicas, version))
         _log.info("scaling a service", service=effect.name, replicas=effect.replicas)
-        return Accepted()
+        return ports.Accepted()
 
     def declare(self, declared: Mapping[str, Service]) -> None:
         """Have exactly these services. Those that are declared as before are not touched."""
         for name in self._states.keys() - declared.keys():
             del self._states[name]
-            self.watchers.publish(ServiceVanished(name))
+            self.watchers.publish(ports.ServiceVanished(name))
             self._reconcile(name)
         for name, service in declared.items():
             if name in self._states:
@@ -117,15 +106,15 @@ class ServiceManager:
         self._states[state.name] = state
         shown = observed(state)
         if before is None or observed(before) != shown:
-            self.watchers.publish(ServiceChanged(shown))
+            self.watchers.publish(ports.ServiceChanged(shown))
         self._reconcile(state.name)
 
     def _next_version(self) -> str:
         self._versions += 1
         return f"{self._incarnation}.{self._versions}"
 
-    def _list(self) -> ServicesListed:
-        return ServicesListed(tuple(map(observed, self._states.values())))
+    def _list(self) -> ports.ServicesListed:
+        return ports.ServicesListed(tuple(map(observed, self._states.values())))
 
     # Reconciliation ----------------------------------------------------------------------------------------------
 
@@ -174,7 +163,7 @@ class LocalServiceWatch:
         self._manager = manager
         self._watch = manager.watchers.watch()
 
-    async def next(self, declared: Mapping[str, Service]) -> DiscoveryEvent:
+    async def next(self, declared: Mapping[str, Service]) -> ports.DiscoveryEvent:
         """See `ServiceWatch`."""
         self._manager.declare(declared)
         return await anext(self._watch)

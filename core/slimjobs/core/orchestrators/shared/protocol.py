@@ -19,17 +19,8 @@ from typing import Final, TypeVar
 
 import msgspec
 
+from slimjobs.core import ports
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.ports import (
-    Changed,
-    DiscoveryEvent,
-    Effect,
-    ObservedJob,
-    Outcome,
-    Scale,
-    Unobserved,
-    Vanished,
-)
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.transport.frames import frame
 
@@ -89,7 +80,7 @@ class EffectRequest(msgspec.Struct, frozen=True, tag="Ask"):
     """Carry out this effect. The node chooses the numbers, which never repeat on a connection."""
 
     number: int
-    effect: Effect | Scale
+    effect: ports.Effect | ports.Scale
 
 
 class Next(msgspec.Struct, frozen=True, tag="Next"):
@@ -119,7 +110,7 @@ class EffectResponse(msgspec.Struct, frozen=True, tag="Answer"):
     """The outcome of an effect."""
 
     number: int
-    outcome: Outcome
+    outcome: ports.Outcome
 
 
 class KeepAlive(msgspec.Struct, frozen=True, tag="Waiting"):
@@ -129,7 +120,7 @@ class KeepAlive(msgspec.Struct, frozen=True, tag="Waiting"):
 class ListPart(msgspec.Struct, frozen=True, tag="ListPart"):
     """A part of `Listed`. If there is `more`, the next part follows without a request."""
 
-    jobs: tuple[ObservedJob, ...]
+    jobs: tuple[ports.ObservedJob, ...]
     more: bool
 
 
@@ -151,9 +142,9 @@ class NoOutput(msgspec.Struct, frozen=True, tag="NoOutput"):
 
 
 Request = RunnerHello | EffectRequest | Next | DeclareServices
-Observed = ListPart | Changed | Vanished | Unobserved
+Observed = ListPart | ports.Changed | ports.Vanished | ports.Unobserved
 Output = OutputChunk | OutputEnd | NoOutput
-Reply = HelloAccepted | HelloRejected | EffectResponse | KeepAlive | Observed | Output | DiscoveryEvent
+Reply = HelloAccepted | HelloRejected | EffectResponse | KeepAlive | Observed | Output | ports.DiscoveryEvent
 
 T = TypeVar("T")
 
@@ -176,9 +167,9 @@ def framed(message: Request | Reply) -> bytes:
     return frame(body)
 
 
-def list_parts(jobs: Sequence[ObservedJob]) -> Iterator[ListPart]:
+def list_parts(jobs: Sequence[ports.ObservedJob]) -> Iterator[ListPart]:
     """Split a list into parts that fit into frames. An empty list is one part."""
-    part: list[ObservedJob] = []
+    part: list[ports.ObservedJob] = []
     size = 0
     for job in jobs:
         job_size = len(encode(job))

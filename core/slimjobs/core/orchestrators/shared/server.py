@@ -10,22 +10,10 @@ from typing import Final
 import structlog
 import trio
 
+from slimjobs.core.orchestrators.shared import protocol
 from slimjobs.core.orchestrators.shared.address import Listening
 from slimjobs.core.orchestrators.shared.connection import CONNECT_SECONDS, ConnectionLost, RunnerConnection
 from slimjobs.core.orchestrators.shared.handlers import serve_effects, serve_observations, serve_output, serve_services
-from slimjobs.core.orchestrators.shared.protocol import (
-    PROTOCOL,
-    ForEffects,
-    ForObservations,
-    ForOutput,
-    ForServices,
-    FrameTooLong,
-    HelloAccepted,
-    HelloRejected,
-    Request,
-    RunnerHello,
-    decode_request,
-)
 from slimjobs.core.ports import Runner
 
 MAX_CONNECTIONS: Final = 320
@@ -56,8 +44,8 @@ class _Server:
         try:
             if self._connections > MAX_CONNECTIONS:
                 raise ConnectionLost(f"{MAX_CONNECTIONS} connections are already open")
-            await self._handshake(RunnerConnection(stream, decode_request, "a node", _MAX_HELLO_BYTES))
-        except* (ConnectionLost, FrameTooLong) as ended:
+            await self._handshake(RunnerConnection(stream, protocol.decode_request, "a node", _MAX_HELLO_BYTES))
+        except* (ConnectionLost, protocol.FrameTooLong) as ended:
             _logger.info("a connection ended", reason=str(_first(ended)))
         except* Exception:  # one faulty connection must not end all jobs
             _logger.exception("serving a connection failed; the runner continues")
@@ -65,34 +53,36 @@ class _Server:
             self._connections -= 1
             stream.socket.close()
 
-    async def _handshake(self, connection: RunnerConnection[Request]) -> None:
+    async def _handshake(self, connection: RunnerConnection[protocol.Request]) -> None:
         hello = await connection.receive(CONNECT_SECONDS)
-        if not isinstance(hello, RunnerHello):
+        if not isinstance(hello, protocol.RunnerHello):
             raise connection.lost("did not start with a handshake")
-        if hello.protocol != PROTOCOL:
-            await connection.send(HelloRejected(f"it speaks protocol {PROTOCOL}, but the node speaks {hello.protocol}"))
+        if hello.protocol != protocol.PROTOCOL:
+            await connection.send(
+                protocol.HelloRejected(f"it speaks protocol {protocol.PROTOCOL}, but the node speaks {hello.protocol}")
+            )
             raise connection.lost(f"speaks protocol {hello.protocol}")
         connection.allow_large_frames()
         match hello.purpose:
-            case ForEffects():
-                await connection.send(HelloAccepted())
+            case protocol.ForEffects():
+                await connection.send(protocol.HelloAccepted())
                 await serve_effects(connection, self._runner)
-            case ForObservations():
-                await connection.send(HelloAccepted())
+            case protocol.ForObservations():
+                await connection.send(protocol.HelloAccepted())
                 await serve_observations(connection, self._runner)
-            case ForServices():
-                await connection.send(HelloAccepted())
+            case protocol.ForServices():
+                await connection.send(protocol.HelloAccepted())
                 await serve_services(connection, self._runner)
-            case ForOutput() as request:
+            case protocol.ForOutput() as request:
                 await self._serve_output(connection, request)
 
-    async def _serve_output(self, connection: RunnerConnection[Request], request: ForOutput) -> None:
+    async def _serve_output(self, connection: RunnerConnection[protocol.Request], request: protocol.ForOutput) -> None:
         if self._outputs >= MAX_OUTPUTS:
-            await connection.send(HelloRejected(f"{MAX_OUTPUTS} outputs are being read already"))
+            await connection.send(protocol.HelloRejected(f"{MAX_OUTPUTS} outputs are being read already"))
             return
         self._outputs += 1
         try:
-            await connection.send(HelloAccepted())
+            await connection.send(protocol.HelloAccepted())
             await serve_output(connection, self._runner, request)
         finally:
             self._outputs -= 1

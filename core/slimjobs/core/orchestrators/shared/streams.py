@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping
 from typing import Final
 
+from slimjobs.core import ports
 from slimjobs.core.configuration.services import Service
 from slimjobs.core.configuration.setting_types import RunnerAddress
 from slimjobs.core.orchestrators.shared.backoff import ReconnectBackoff
@@ -26,27 +27,17 @@ from slimjobs.core.orchestrators.shared.protocol import (
     Reply,
     framed,
 )
-from slimjobs.core.ports import (
-    Changed,
-    DefinitionsFound,
-    DiscoveryEvent,
-    DiscoveryUnavailable,
-    Listed,
-    Observation,
-    ObservedJob,
-    OutputMissing,
-    OutputUnavailable,
-    ServiceChanged,
-    ServicesListed,
-    ServiceVanished,
-    Unobserved,
-    Vanished,
-)
 
 NEXT: Final = Next()
 READ_AHEAD: Final = 128
 """How many changes are requested in advance, at most."""
-DISCOVERY_EVENTS: Final = (ServicesListed, ServiceChanged, ServiceVanished, DefinitionsFound, DiscoveryUnavailable)
+DISCOVERY_EVENTS: Final = (
+    ports.ServicesListed,
+    ports.ServiceChanged,
+    ports.ServiceVanished,
+    ports.DefinitionsFound,
+    ports.DiscoveryUnavailable,
+)
 
 
 async def _receive_reply(connection: ClientConnection) -> Reply:
@@ -56,7 +47,7 @@ async def _receive_reply(connection: ClientConnection) -> Reply:
     return reply
 
 
-class RemoteObservations(AsyncIterator[Observation]):
+class RemoteObservations(AsyncIterator[ports.Observation]):
     """The observations of a runner, for ever. When the connection is lost, `Unobserved` with the reason.
 
     It needs no closing: the connection closes with the last reference.
@@ -70,22 +61,22 @@ class RemoteObservations(AsyncIterator[Observation]):
         self._is_listed = False
         self._error = ""
 
-    async def __anext__(self) -> Observation:
+    async def __anext__(self) -> ports.Observation:
         while True:
             try:
                 return await self._next()
             except ConnectionLost as lost:
                 if str(lost) != self._error:
                     self._error = str(lost)
-                    return Unobserved(self._error)
+                    return ports.Unobserved(self._error)
 
-    async def _next(self) -> Observation:
+    async def _next(self) -> ports.Observation:
         while True:
             observation = await self._receive()
-            if isinstance(observation, Listed):
+            if isinstance(observation, ports.Listed):
                 self._is_listed, self._error = True, ""
                 self._backoff.reset()
-            elif isinstance(observation, Unobserved) and self._is_listed:
+            elif isinstance(observation, ports.Unobserved) and self._is_listed:
                 # A list must begin after the caller has received `Unobserved`, but our read-ahead has already started
                 # it. Reconnect to get a new list.
                 self._close()
@@ -93,7 +84,7 @@ class RemoteObservations(AsyncIterator[Observation]):
                     continue
             return observation
 
-    async def _receive(self) -> Observation:
+    async def _receive(self) -> ports.Observation:
         try:
             if self._connection is None:
                 await self._backoff.wait()
@@ -115,15 +106,15 @@ class RemoteObservations(AsyncIterator[Observation]):
         self._connection, self._requested, self._is_listed = None, 0, False
 
 
-async def _observation(connection: ClientConnection) -> Observation:
-    jobs: list[ObservedJob] = []
+async def _observation(connection: ClientConnection) -> ports.Observation:
+    jobs: list[ports.ObservedJob] = []
     while True:
         match await _receive_reply(connection):
             case ListPart(jobs=part, more=more):
                 jobs += part
                 if not more:
-                    return Listed(tuple(jobs))
-            case Changed() | Vanished() | Unobserved() as observation:
+                    return ports.Listed(tuple(jobs))
+            case ports.Changed() | ports.Vanished() | ports.Unobserved() as observation:
                 return observation
             case _:
                 raise connection.lost("sent a message that is not an observation")
@@ -146,7 +137,7 @@ class RemoteOutput(AsyncIterator[bytes]):
             reply = await self._next()
         except ConnectionLost as lost:
             self._close()
-            raise OutputUnavailable(str(lost)) from lost
+            raise ports.OutputUnavailable(str(lost)) from lost
         if isinstance(reply, OutputChunk):
             return reply.content
         self._close()
@@ -154,9 +145,9 @@ class RemoteOutput(AsyncIterator[bytes]):
             case OutputEnd():
                 raise StopAsyncIteration
             case NoOutput(reason, unknown=False):
-                raise OutputMissing(reason)
+                raise ports.OutputMissing(reason)
             case NoOutput(reason):
-                raise OutputUnavailable(reason)
+                raise ports.OutputUnavailable(reason)
 
     # A response arrives even if the request for it was cancelled, so the request must not be repeated.
     async def _next(self) -> Output:
@@ -189,7 +180,7 @@ class RemoteServiceWatch:
         self._connection: ClientConnection | None = None
         self._error = ""
 
-    async def next(self, declared: Mapping[str, Service]) -> DiscoveryEvent:
+    async def next(self, declared: Mapping[str, Service]) -> ports.DiscoveryEvent:
         """Declare these services, and return the next observation. After a cancellation it begins with a new list."""
         while True:
             try:
@@ -197,9 +188,9 @@ class RemoteServiceWatch:
             except (ConnectionLost, FrameTooLong) as lost:
                 if str(lost) != self._error:
                     self._error = str(lost)
-                    return DiscoveryUnavailable("services", self._error)
+                    return ports.DiscoveryUnavailable("services", self._error)
 
-    async def _next(self, request: DeclareServices) -> DiscoveryEvent:
+    async def _next(self, request: DeclareServices) -> ports.DiscoveryEvent:
         # After an interruption, even by cancellation, the next message on the connection is unknown. So it is reused
         # only after a complete exchange.
         connection, self._connection = self._connection, None
@@ -215,7 +206,7 @@ class RemoteServiceWatch:
             connection.close()
             raise
         self._connection = connection
-        if isinstance(event, ServicesListed):
+        if isinstance(event, ports.ServicesListed):
             self._error = ""
             self._backoff.reset()
         return event

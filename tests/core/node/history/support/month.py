@@ -5,21 +5,12 @@ import time
 import uuid
 from random import Random
 
+from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import ClusterFounded, DefinitionDeclared, LevelRaised, MemberNamed
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.record import Record, encode_record
-from slimjobs.eventlog.events.runs import (
-    AttemptEnded,
-    AttemptStarted,
-    RunAdmitted,
-    RunBound,
-    RunEnqueued,
-    RunFailed,
-    RunsExpired,
-    RunSucceeded,
-)
 from slimjobs.eventlog.raft import Entry, EntryKind, HardState, Membership, encode_membership
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.identity import node_id
@@ -73,14 +64,17 @@ def _records(node, runs, sample, level):
         if number % max(1, runs // 100) == 0:
             sample.append(run)
         actor = Actor(ActorKind.INTERNAL, f"10.0.0.{number % 50}", f"f68e831b-{number}", f"api-{number % 50}")
-        enqueued = RunEnqueued(run, JOBS[job], job + 1, Overrides(args=(f"--customer={number}",)))
-        yield Record(at, "internal", (enqueued, RunAdmitted(run)), ((0, actor),) if level > 1 else ())
-        yield Record(at + 10, "orchestrator", (RunBound(run, str(uuid.UUID(bytes=rng.randbytes(16)))),))
-        yield Record(at + 20, "orchestrator", (AttemptStarted(run, 1, at + 20),))
+        enqueued = run_events.RunEnqueued(run, JOBS[job], job + 1, Overrides(args=(f"--customer={number}",)))
+        yield Record(at, "internal", (enqueued, run_events.RunAdmitted(run)), ((0, actor),) if level > 1 else ())
+        yield Record(at + 10, "orchestrator", (run_events.RunBound(run, str(uuid.UUID(bytes=rng.randbytes(16)))),))
+        yield Record(at + 20, "orchestrator", (run_events.AttemptStarted(run, 1, at + 20),))
         at += rng.randrange(30, min(step, 60_000))
         if rng.random() < FAILING_SHARE:
-            ending = AttemptEnded(run, 1, at, 1, "Error"), RunFailed(run, "BackoffLimitExceeded", "the attempt failed")
+            ending = (
+                run_events.AttemptEnded(run, 1, at, 1, "Error"),
+                run_events.RunFailed(run, "BackoffLimitExceeded", "the attempt failed"),
+            )
         else:
-            ending = AttemptEnded(run, 1, at, 0, "Completed"), RunSucceeded(run)
+            ending = run_events.AttemptEnded(run, 1, at, 0, "Completed"), run_events.RunSucceeded(run)
         yield Record(at, "orchestrator", ending)
-        yield Record(at, "time", (RunsExpired((run,)),))
+        yield Record(at, "time", (run_events.RunsExpired((run,)),))

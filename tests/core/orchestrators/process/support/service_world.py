@@ -11,20 +11,10 @@ from pathlib import Path
 
 import trio
 
+from slimjobs.core import ports
 from slimjobs.core.configuration.services import Service
 from slimjobs.core.node.declared_services import Declaration, DeclaredServices
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
-from slimjobs.core.ports import (
-    Accepted,
-    DiscoveryEvent,
-    ObservedService,
-    Outcome,
-    Runner,
-    Scale,
-    ServiceChanged,
-    ServicesListed,
-    ServiceVanished,
-)
 from tests.core.orchestrators.process.support.world import QUICK, TIMEOUT_SECONDS, until
 from tests.support.processes import free_port
 
@@ -60,23 +50,23 @@ def is_listening(port: int) -> bool:
 class ServiceWorld:
     """A runner, the services that are declared to it, and what was seen of them."""
 
-    def __init__(self, runner: Runner, services: Mapping[str, Service]) -> None:
+    def __init__(self, runner: ports.Runner, services: Mapping[str, Service]) -> None:
         self.runner = runner
         self.declaration = Declaration(services)
         self.discovery = DeclaredServices(runner, self.declaration)
-        self.events: list[DiscoveryEvent] = []
-        self.services: dict[str, ObservedService] = {}
+        self.events: list[ports.DiscoveryEvent] = []
+        self.services: dict[str, ports.ObservedService] = {}
         self._changed = trio.Event()
 
     async def watch(self) -> None:
         async for event in self.discovery.watch():
             self.events.append(event)
             match event:
-                case ServicesListed(services=services):
+                case ports.ServicesListed(services=services):
                     self.services = {service.name: service for service in services}
-                case ServiceChanged(service=service):
+                case ports.ServiceChanged(service=service):
                     self.services[service.name] = service
-                case ServiceVanished(name=name):
+                case ports.ServiceVanished(name=name):
                     del self.services[name]
             self._changed.set()
             self._changed = trio.Event()
@@ -87,31 +77,31 @@ class ServiceWorld:
             while not condition():
                 await self._changed.wait()
 
-    async def scale(self, name: str, replicas: int, version: str | None = None) -> Outcome:
+    async def scale(self, name: str, replicas: int, version: str | None = None) -> ports.Outcome:
         await self.wait_for(lambda: name in self.services)
-        return await self.discovery.scale(Scale(name, version or self.services[name].version, replicas))
+        return await self.discovery.scale(ports.Scale(name, version or self.services[name].version, replicas))
 
-    async def wake(self, name: str = "web", replicas: int = 1) -> ObservedService:
+    async def wake(self, name: str = "web", replicas: int = 1) -> ports.ObservedService:
         """Wake a service, and wait until it is ready."""
-        assert await self.scale(name, replicas) == Accepted()
+        assert await self.scale(name, replicas) == ports.Accepted()
         return await self.ready(name)
 
-    async def ready(self, name: str = "web") -> ObservedService:
+    async def ready(self, name: str = "web") -> ports.ObservedService:
         await self.wait_for(lambda: name in self.services and self.services[name].ready)
         return self.services[name]
 
-    async def asleep(self, name: str = "web") -> ObservedService:
+    async def asleep(self, name: str = "web") -> ports.ObservedService:
         await self.wait_for(lambda: name in self.services and not self.services[name].replicas)
         return self.services[name]
 
-    async def wait_for_reason(self, reason: str, name: str = "web") -> ObservedService:
+    async def wait_for_reason(self, reason: str, name: str = "web") -> ports.ObservedService:
         """Wait until the service is not ready for this reason."""
         await self.wait_for(lambda: name in self.services and self.services[name].reason == reason)
         return self.services[name]
 
     def reported(self, since: int = 0) -> list[str]:
         """The states after the first `since` events: "ready", or why a service is not."""
-        changes = [event.service for event in self.events[since:] if isinstance(event, ServiceChanged)]
+        changes = [event.service for event in self.events[since:] if isinstance(event, ports.ServiceChanged)]
         return ["ready" if service.ready else service.reason for service in changes]
 
 
@@ -125,7 +115,7 @@ async def serving(
 
 
 @asynccontextmanager
-async def watching_services(runner: Runner, services: Mapping[str, Service]) -> AsyncIterator[ServiceWorld]:
+async def watching_services(runner: ports.Runner, services: Mapping[str, Service]) -> AsyncIterator[ServiceWorld]:
     """Declare these services to a runner, and watch them, while the block runs."""
     async with trio.open_nursery() as nursery:
         world = ServiceWorld(runner, services)

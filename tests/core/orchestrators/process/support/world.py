@@ -13,23 +13,8 @@ from pathlib import Path
 
 import trio
 
+from slimjobs.core import ports
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
-from slimjobs.core.ports import (
-    Changed,
-    Create,
-    Created,
-    Delete,
-    Expire,
-    Job,
-    Listed,
-    Observation,
-    ObservedJob,
-    Orchestrator,
-    Outcome,
-    Phase,
-    Release,
-    Vanished,
-)
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
 from tests.timing import HANG_SECONDS
@@ -46,7 +31,7 @@ def make_job(
     deadline_seconds: int | None = None,
     variables: Mapping[str, str] | None = None,
     path: str = "",
-) -> Job:
+) -> ports.Job:
     run = RunId(secrets.token_bytes(10))
     environments = tuple(EnvironmentVariable(name, value) for name, value in (variables or {}).items())
     definition = Definition(
@@ -55,10 +40,10 @@ def make_job(
         active_deadline_seconds=deadline_seconds,
         environments=environments,
     )
-    return Job(job_object_name("test", run), "cluster", run, "test", path, definition)
+    return ports.Job(job_object_name("test", run), "cluster", run, "test", path, definition)
 
 
-def script_job(script: str, backoff_limit: int = 0, deadline_seconds: int | None = None) -> Job:
+def script_job(script: str, backoff_limit: int = 0, deadline_seconds: int | None = None) -> ports.Job:
     return make_job("sh", "-c", script, backoff_limit=backoff_limit, deadline_seconds=deadline_seconds)
 
 
@@ -89,22 +74,22 @@ def _pid(path: Path) -> int:
 class World:
     """A runner, and what was observed of its objects. `last`: vanished objects as they were last seen."""
 
-    def __init__(self, runner: Orchestrator) -> None:
+    def __init__(self, runner: ports.Orchestrator) -> None:
         self.runner = runner
-        self.seen: list[Observation] = []
-        self.jobs: dict[str, ObservedJob] = {}
-        self.last: dict[str, ObservedJob] = {}
+        self.seen: list[ports.Observation] = []
+        self.jobs: dict[str, ports.ObservedJob] = {}
+        self.last: dict[str, ports.ObservedJob] = {}
         self._changed = trio.Event()
 
     async def watch(self) -> None:
         async for observation in self.runner.observe():
             self.seen.append(observation)
             match observation:
-                case Listed(jobs=jobs):
+                case ports.Listed(jobs=jobs):
                     self.jobs = {job.name: job for job in jobs}
-                case Changed(job=job):
+                case ports.Changed(job=job):
                     self.jobs[job.name] = job
-                case Vanished(job=job):
+                case ports.Vanished(job=job):
                     del self.jobs[job.name]
                     self.last[job.name] = job
             self._changed.set()
@@ -118,49 +103,49 @@ class World:
 
     async def listed(self) -> None:
         """Wait for the first list."""
-        await self.wait_for(lambda: any(isinstance(observation, Listed) for observation in self.seen))
+        await self.wait_for(lambda: any(isinstance(observation, ports.Listed) for observation in self.seen))
 
-    async def create(self, job: Job) -> ObservedJob:
-        outcome = await self.runner.carry_out(Create(job))
-        assert isinstance(outcome, Created)
+    async def create(self, job: ports.Job) -> ports.ObservedJob:
+        outcome = await self.runner.carry_out(ports.Create(job))
+        assert isinstance(outcome, ports.Created)
         return outcome.job
 
-    async def start(self, job: Job) -> ObservedJob:
+    async def start(self, job: ports.Job) -> ports.ObservedJob:
         created = await self.create(job)
         await self.release(created)
         return created
 
-    async def release(self, job: ObservedJob, uid: str | None = None) -> Outcome:
-        return await self.runner.carry_out(Release(job.run, job.name, uid or job.uid))
+    async def release(self, job: ports.ObservedJob, uid: str | None = None) -> ports.Outcome:
+        return await self.runner.carry_out(ports.Release(job.run, job.name, uid or job.uid))
 
-    async def expire(self, job: ObservedJob, ttl_seconds: int) -> Outcome:
-        return await self.runner.carry_out(Expire(job.run, job.name, job.uid, ttl_seconds))
+    async def expire(self, job: ports.ObservedJob, ttl_seconds: int) -> ports.Outcome:
+        return await self.runner.carry_out(ports.Expire(job.run, job.name, job.uid, ttl_seconds))
 
-    async def delete(self, job: ObservedJob, uid: str | None = None) -> Outcome:
-        return await self.runner.carry_out(Delete(job.run, job.name, uid or job.uid))
+    async def delete(self, job: ports.ObservedJob, uid: str | None = None) -> ports.Outcome:
+        return await self.runner.carry_out(ports.Delete(job.run, job.name, uid or job.uid))
 
-    async def reached(self, job: ObservedJob, *phases: Phase) -> ObservedJob:
+    async def reached(self, job: ports.ObservedJob, *phases: ports.Phase) -> ports.ObservedJob:
         await self.wait_for(lambda: job.name in self.jobs and self.jobs[job.name].phase in phases)
         return self.jobs[job.name]
 
-    async def ended(self, job: ObservedJob) -> ObservedJob:
-        return await self.reached(job, Phase.SUCCEEDED, Phase.FAILED)
+    async def ended(self, job: ports.ObservedJob) -> ports.ObservedJob:
+        return await self.reached(job, ports.Phase.SUCCEEDED, ports.Phase.FAILED)
 
-    async def gone(self, job: ObservedJob) -> ObservedJob:
+    async def gone(self, job: ports.ObservedJob) -> ports.ObservedJob:
         await self.wait_for(lambda: job.name in self.last)
         return self.last[job.name]
 
-    async def run(self, job: Job) -> ObservedJob:
+    async def run(self, job: ports.Job) -> ports.ObservedJob:
         return await self.ended(await self.start(job))
 
-    async def has_written(self, job: ObservedJob, text: bytes) -> None:
+    async def has_written(self, job: ports.ObservedJob, text: bytes) -> None:
         """Wait until this is the output of a running job."""
         with trio.fail_after(TIMEOUT_SECONDS):
             while await self.output(job) != text:  # noqa: ASYNC110  # what is tested is reading, not following
                 await trio.sleep(0.005)
 
     async def output(
-        self, job: ObservedJob, attempt: int | None = None, tail: int | None = None, follow: bool = False
+        self, job: ports.ObservedJob, attempt: int | None = None, tail: int | None = None, follow: bool = False
     ) -> bytes:
         stream = self.runner.output(job.name, job.uid, attempt, tail, follow)
         return b"".join([chunk async for chunk in stream])
@@ -173,7 +158,7 @@ async def open_world(directory: Path, settings: RunnerSettings = QUICK) -> Async
 
 
 @asynccontextmanager
-async def watched(runner: Orchestrator) -> AsyncIterator[World]:
+async def watched(runner: ports.Orchestrator) -> AsyncIterator[World]:
     """Observe a runner while the block runs."""
     async with trio.open_nursery() as nursery:
         world = World(runner)
@@ -217,6 +202,6 @@ def _is_free(fd: int) -> bool:
     return True
 
 
-async def only_job(world: World) -> ObservedJob:
+async def only_job(world: World) -> ports.ObservedJob:
     await until(lambda: bool(world.jobs))
     return next(iter(world.jobs.values()))

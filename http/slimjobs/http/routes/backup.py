@@ -25,7 +25,7 @@ group: Final = RouteGroup("cluster", external_error="Only internal callers may b
     ResponseSpec(200, "The backup.", {MEDIA_TYPE: ({"type": "string", "format": "binary"}, "slimjobs-backup 1\n")}),
     refusals=READ,
     description="For `slimjobs cluster backup`, which also verifies that the backup is complete. The response is 503 "
-    "while this node sends another backup, or still lacks history that its peers may have.",
+    "while this node sends another backup, or still copies history from its peers.",
 )
 async def back_up(api: ApiContext, context: RequestContext, _: RouteArguments) -> HttpResponse | StreamingResponse:
     reply = api.observe(await api.service.query(ListRuns("", True, limit=1)))  # only for its read index

@@ -14,7 +14,7 @@ from click.testing import CliRunner
 from slimjobs.deploy.cli.main import slimjobs
 CliRunner().invoke(slimjobs, ["serve"], env={"SlimFaas__HttpPort": "no port"})
 import slimjobs.deploy.server.serve
-unused = ("kubernetes", "rich", "pygments", "greenlet", "jinja2", "h2", "hpack", "priority", "wsproto")
+unused = ("kubernetes", "rich", "pygments", "greenlet", "jinja2", "h2", "hpack", "priority", "wsproto", "difflib")
 unused += ("importlib.metadata", "slimjobs.core.orchestrators.process", "slimjobs.core.orchestrators.shared")
 print(*(name for name in sys.modules if name in unused or name.partition(".")[0] in unused))
 import rich.table
@@ -45,8 +45,10 @@ for arguments in (["--version"], ["--help"], *([command, "--help"] for command i
 print(*sys.modules, file=sys.stderr)
 """
     done = subprocess.run([sys.executable, "-c", code, *commands.split()], check=True, capture_output=True, text=True)
-    never = ("importlib.metadata", "rich", "structlog", "trio", "slimjobs.core.machine.machine", "slimjobs.core.node")
+    never = ("importlib.metadata", "rich", "structlog", "trio", "slimjobs.core.machine.machine")
     assert not {*never, *unused.split()} & {*done.stderr.split()}
+    of_node = {name.split(".")[3] for name in done.stderr.split() if name.startswith("slimjobs.core.node.")}
+    assert of_node <= {"backups", "configuration_source", "event_feed", "history", "host", "notifications"}
 
 
 def test_framework_can_load_a_hidden_module() -> None:

@@ -20,6 +20,8 @@ UNUSED_BY_SERVER: Final = (
     "aiofiles",
     "aiofiles.base",
     "aiofiles.threadpool.binary",
+    "code",
+    "difflib",
     "logging.config",
     "multiprocessing.synchronize",
     "quart.testing",
@@ -32,7 +34,7 @@ UNUSED_BY_SERVER: Final = (
 )
 """Imported for templates, WebSockets, sessions, plugins, files, and servers and clients that a node never uses: 8 MiB.
 
-HTTP/2 is loaded by its first connection.
+`code` is for Quart's shell, and `difflib` for the errors of `url_for`. HTTP/2 is loaded by its first connection.
 """
 
 _FRAMEWORK: Final = frozenset({"flask", "hypercorn", "prometheus_client", "quart", "quart_trio", "werkzeug"})

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from difflib import SequenceMatcher
 from typing import Final
 
 from slimjobs.core.configuration.job_fields import ANNOTATION_PREFIX, DEFINITION_FIELDS, JOB_METADATA, JOB_SPEC
@@ -28,8 +27,13 @@ _OFF: Final = ("", "false", "no", "off", "0")
 def is_ours(key: str) -> bool:
     """Whether an annotation has our prefix, or a near miss such as `slimfaas/`, `SlimFass/` or `slimfaas.io/`."""
     prefix = key.lower().partition("/")[0].partition(".")[0]
-    is_similar = prefix.startswith("sl") and SequenceMatcher(None, prefix, "slimfaas").ratio() >= 0.8
-    return "/" in key and (is_similar or prefix == "slimjobs")
+    if "/" not in key or not prefix.startswith("sl"):
+        return False
+    if prefix in ("slimfaas", "slimjobs"):
+        return True
+    import difflib  # only near misses need it, so an idle node saves its memory
+
+    return difflib.SequenceMatcher(None, prefix, "slimfaas").ratio() >= 0.8
 
 
 def _meant(key: str) -> str | None:

@@ -14,7 +14,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "changed-definition-ignores-the-limit",
         "projections/state.py",
         "return (cap if self.operator_limit is None else min(cap, self.operator_limit)) - self.taken",
-        "return slots - self.taken",
+        "return cap - self.taken",
         (f"{RESTRICTIONS}::test_restriction_outlasts_a_changed_definition",),
     ),
     Mutant(

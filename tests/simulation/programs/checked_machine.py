@@ -35,7 +35,7 @@ class CheckedMachine(Machine):
         self,
         start: Start,
         state: State,
-        free_bytes: int,
+        writable_bytes: int,
         founding_id: str,
         settings: MachineSettings,
         blank: bool,
@@ -43,7 +43,7 @@ class CheckedMachine(Machine):
         backup: BackupMark = NO_BACKUP,
         checks_addresses: bool = False,
     ) -> None:
-        super().__init__(start, state, free_bytes, founding_id, settings, blank, cluster, backup, checks_addresses)
+        super().__init__(start, state, writable_bytes, founding_id, settings, blank, cluster, backup, checks_addresses)
         self.id: NodeId = start.id
         self.expected_log = SimulatedDisk(start.id)
         self._timeout_seconds = settings.request_timeout_seconds

@@ -21,7 +21,6 @@ from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded, ScheduleFire
 from slimjobs.projections.fold import apply
 from slimjobs.projections.history import views
 from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS
-from slimjobs.projections.runs import history as run_rules
 from tests.core.decide.support.log_builder import FIB, LogBuilder, WrittenRecord
 from tests.core.node.history.support.logs import ONE_SLOT, LoggedDirectory, finish
 from tests.core.node.history.support.oracle import all_pages, ids_of
@@ -347,8 +346,8 @@ def test_caller_filter_matches_kind_without_actor(log, builder):
 
 
 def test_run_with_dropped_events_is_partial(log, builder, monkeypatch):
-    monkeypatch.setattr(run_rules, "EVENTS_HEAD", 1)
-    monkeypatch.setattr(run_rules, "EVENTS_TAIL", 1)
+    monkeypatch.setattr("slimjobs.projections.history.rows.EVENTS_HEAD", 1)
+    monkeypatch.setattr("slimjobs.projections.history.rows.EVENTS_TAIL", 1)
     long, short = finish(builder, builder.enqueue("fib")), builder.enqueue("fib")
     with log.history() as history:
         assert [history.run(run).value.partial for run in (long, short)] == [True, False]

@@ -17,7 +17,13 @@ import msgspec
 from slimjobs.core.orchestrators.errors import DamagedObject
 from slimjobs.core.orchestrators.process.states import RunObject
 from slimjobs.eventlog.events.levels import canonical
-from slimjobs.eventlog.storage import files
+from slimjobs.eventlog.storage.files import (
+    PRIVATE_DIRECTORY_MODE,
+    PRIVATE_FILE_MODE,
+    TEMPORARY_SUFFIX,
+    make_directory,
+    sync_directory,
+)
 
 FORMAT: Final = 1
 _SUFFIX: Final = ".json"
@@ -38,20 +44,20 @@ class ObjectFiles:
 
     def __init__(self, directory: Path) -> None:
         """Raises OSError if the directory neither exists nor can be created."""
-        files.make_directory(directory, files.PRIVATE_DIRECTORY_MODE)
+        make_directory(directory, PRIVATE_DIRECTORY_MODE)
         self._directory = directory
 
     def recreate_directory(self) -> bool:
         """Create the directory again if it was deleted, and return whether it was. Raises OSError."""
         if self._directory.exists():
             return False
-        files.make_directory(self._directory, files.PRIVATE_DIRECTORY_MODE)
+        make_directory(self._directory, PRIVATE_DIRECTORY_MODE)
         return True
 
     def load(self) -> Iterator[RunObject]:
         """Load every object. Deletes half-written files, which were never acknowledged. Raises `DamagedObject`."""
         for path in sorted(self._directory.iterdir()):
-            if path.suffix == files.TEMPORARY_SUFFIX:
+            if path.suffix == TEMPORARY_SUFFIX:
                 path.unlink()
             elif path.suffix == _SUFFIX:
                 yield _read(path)
@@ -82,11 +88,11 @@ class ObjectFiles:
         for name in errors:
             with suppress(OSError):  # `load` deletes it then
                 Path(self._temporary_path(name)).unlink()
-        files.sync_directory(self._directory)
+        sync_directory(self._directory)
         return errors
 
     def _write_temporary(self, run: RunObject, open_files: ExitStack) -> int:
-        fd = os.open(self._temporary_path(run.name), os.O_WRONLY | os.O_CREAT | os.O_TRUNC, files.PRIVATE_FILE_MODE)
+        fd = os.open(self._temporary_path(run.name), os.O_WRONLY | os.O_CREAT | os.O_TRUNC, PRIVATE_FILE_MODE)
         open_files.callback(os.close, fd)
         content = msgspec.json.encode(canonical(_File(FORMAT, run)))
         while content:
@@ -99,7 +105,7 @@ class ObjectFiles:
         return f"{self._directory}/{name}{_SUFFIX}"
 
     def _temporary_path(self, name: str) -> str:
-        return f"{self._directory}/.{name}{_SUFFIX}{files.TEMPORARY_SUFFIX}"
+        return f"{self._directory}/.{name}{_SUFFIX}{TEMPORARY_SUFFIX}"
 
 
 def _read(path: Path) -> RunObject:

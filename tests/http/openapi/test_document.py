@@ -16,7 +16,7 @@ import pytest
 import trio
 
 from slimjobs.core.configuration import environments, job_fields, resources
-from slimjobs.core.configuration.readers import IntegerReader, read_boolean
+from slimjobs.core.configuration.readers import Field, IntegerReader, read_boolean
 from slimjobs.core.configuration.schedules import STARTING_DEADLINE_SECONDS
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.http import routes
@@ -27,7 +27,7 @@ from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.openapi.refusals import EXAMPLE_DETAILS
 from slimjobs.http.openapi.schemas import schemas_of
 from slimjobs.http.problems import PROBLEM_TYPES
-from slimjobs.http.routes.bodies import BadBody, Body, Field
+from slimjobs.http.routes.bodies import BadBody, Body
 from slimjobs.http.routes.cluster import TRANSFER_BODY
 from slimjobs.http.routes.declaration import RouteGroup
 from slimjobs.http.routes.schedule_body import SCHEDULE_KEYS, read_schedule

@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Mapping
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from enum import StrEnum
-from typing import Final, TypeVar
+from typing import Final, Generic, TypeVar
 
 import msgspec
 
@@ -36,6 +36,7 @@ _KEYS_OF_RUNS: Final = {
 """Hints for keys that are easily put into a definition or a schedule, where they have no meaning."""
 
 T = TypeVar("T")
+_T_co = TypeVar("_T_co", covariant=True)
 E = TypeVar("E", bound=StrEnum)
 Reader = Callable[[JsonLocation], T | None]
 
@@ -81,6 +82,25 @@ class JsonObject:
         if self.is_object:
             self.location.error(f"'{key}' is missing")
         return None
+
+
+class Field(msgspec.Struct, Generic[_T_co], frozen=True):
+    """A key of an object. If it is absent or null, it has the value `default`, or is an error if it is `required`.
+
+    In a request body, its schema follows from `read` if `http.openapi.request_types` knows that reader. Any other needs
+    a `type`. A type with constraints, such as `Annotated[str, Meta(max_length=200)]`, is always used.
+    """
+
+    key: str
+    read: Reader[_T_co]
+    default: _T_co | None = None
+    required: bool = False
+    type: object = None
+
+    def value_in(self, source: JsonObject) -> _T_co | None:
+        """Read this field. An error is recorded in the object's document, not raised."""
+        value = source.require(self.key, self.read) if self.required else source.get(self.key, self.read)
+        return self.default if value is None else value
 
 
 def report_unknown(member: JsonLocation, noun: str, key: str, known: Collection[str]) -> None:

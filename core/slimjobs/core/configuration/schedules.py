@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Annotated, Final
 
 import msgspec
 
@@ -14,11 +14,37 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
 
-KEYS: Final = readers.known_keys(
-    "Schedule", "TimeZone", "ConcurrencyPolicy", "StartingDeadlineSeconds", *(field.key for field in RECURRING_FIELDS)
-)
-
 STARTING_DEADLINE_SECONDS: Final = 200
+
+Cron = Annotated[
+    str,
+    msgspec.Meta(
+        description="A cron expression with five fields, or a macro such as `@hourly`.",
+        extra_json_schema={"format": "cron"},
+    ),
+]
+TimeZone = Annotated[
+    str, msgspec.Meta(description="An IANA time zone, such as Europe/Paris.", extra_json_schema={"format": "time-zone"})
+]
+
+
+def _read_expression(location: JsonLocation) -> CronExpression | None:
+    text = readers.read_string(location)
+    try:
+        return None if text is None else parse_cron(text)
+    except CronError as error:
+        location.error(str(error))
+        return None
+
+
+_EXPRESSION: Final = readers.Field("Schedule", _read_expression, required=True, type=Cron)
+_TIME_ZONE: Final = readers.Field("TimeZone", readers.checked_string(time_zone_complaint), type=TimeZone)
+_POLICY: Final = readers.Field(
+    "ConcurrencyPolicy", readers.one_of(ConcurrencyPolicy), default=ConcurrencyPolicy.ALLOW, type=ConcurrencyPolicy
+)
+_DEADLINE: Final = readers.Field("StartingDeadlineSeconds", readers.IntegerReader(0), default=STARTING_DEADLINE_SECONDS)
+FIELDS: Final = (_EXPRESSION, _TIME_ZONE, _POLICY, _DEADLINE)
+KEYS: Final = readers.known_keys(*(field.key for field in FIELDS), *(field.key for field in RECURRING_FIELDS))
 
 
 @added(2, "catches_up")
@@ -56,23 +82,16 @@ def due_times(expression: CronExpression, time_zone: str) -> object:
 
 def read_schedule(fields: readers.JsonObject) -> DeclaredSchedule | None:
     """The schedule in these members; None if its expression is missing or invalid."""
-    expression = fields.require("Schedule", _read_expression)
-    deadline = fields.get_or("StartingDeadlineSeconds", readers.IntegerReader(0), STARTING_DEADLINE_SECONDS)
-    time_zone = fields.get("TimeZone", readers.checked_string(time_zone_complaint))
+    expression = _EXPRESSION.value_in(fields)
+    deadline = _DEADLINE.value_in(fields)
+    time_zone = _TIME_ZONE.value_in(fields)
     overrides = read_overrides(fields)
-    policy = fields.get_or("ConcurrencyPolicy", readers.one_of(ConcurrencyPolicy), ConcurrencyPolicy.ALLOW)
+    policy = _POLICY.value_in(fields)
+    assert deadline is not None, "it has a default"
+    assert policy is not None, "it has a default"
     return None if expression is None else DeclaredSchedule(expression, overrides, time_zone, policy, deadline)
 
 
 read_schedules: Final = readers.array_of(
     lambda location: read_schedule(readers.JsonObject(location, KEYS)), "schedules"
 )
-
-
-def _read_expression(location: JsonLocation) -> CronExpression | None:
-    text = readers.read_string(location)
-    try:
-        return None if text is None else parse_cron(text)
-    except CronError as error:
-        location.error(str(error))
-        return None

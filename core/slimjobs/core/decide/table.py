@@ -29,6 +29,7 @@ class LeaderContext(msgspec.Struct, frozen=True):
     limits_for_ended_runs: Callable[[], Limits]
     memory_refusal: Callable[[], Refusal | None]
     decide_transfer: Callable[[str], Decision | Refusal]
+    """Also chooses the successor, which is harmless to repeat. Its response does not wait for the commit."""
     decide_removal: Callable[[str], Decision | Refusal]
 
 

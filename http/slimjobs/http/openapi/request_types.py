@@ -15,9 +15,10 @@ from slimjobs.core.configuration import readers
 from slimjobs.core.configuration.environments import REFERENCES, read_environments
 from slimjobs.core.configuration.job_fields import MAX_IMAGE_CHARACTERS, read_dependencies, read_image
 from slimjobs.core.configuration.names import DEPENDENCY_NAME
+from slimjobs.core.configuration.readers import Field
 from slimjobs.core.configuration.resources import read_resources
 from slimjobs.http.responses import schema_name
-from slimjobs.http.routes.bodies import Body, Field
+from slimjobs.http.routes.bodies import Body
 
 WITHOUT_NUL: Final = "^[^\\u0000]*$"
 

@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 import trio
 
-from slimjobs.core.configuration.readers import IntegerReader
+from slimjobs.core.configuration.readers import Field, IntegerReader
 from slimjobs.core.decide.commands import ArchiveUpdated, UpdateArchive
 from slimjobs.core.decide.errors import NoLeader, NotPossible
 from slimjobs.core.machine.requests.queries import ListRuns
@@ -21,7 +21,7 @@ from slimjobs.eventlog.events.archives import ARCHIVE_ID, ArchiveAdvanced, Archi
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
-from slimjobs.http.routes.bodies import Body, Field
+from slimjobs.http.routes.bodies import Body
 from slimjobs.http.routes.declaration import READ, WRITE, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import RouteArguments, bad_request, in_path, integer, switch
 from slimjobs.projections.views import RunPage

@@ -12,11 +12,11 @@ reported together, each with a JSON pointer.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Final, Generic, TypeVar, cast
+from typing import Final, TypeVar, cast
 
 import msgspec
 
-from slimjobs.core.configuration.readers import JsonObject, Reader, known_keys
+from slimjobs.core.configuration.readers import Field, JsonObject, known_keys
 from slimjobs.core.decide.errors import FieldError, Invalid
 from slimjobs.core.json.strict import BodyDocument, JsonSyntaxError, parse_body, type_name, utf8_body
 from slimjobs.core.json.tree import JsonLocation, JsonMembers, JsonValue, printable
@@ -25,7 +25,6 @@ from slimjobs.http.context import BadRequest
 WHITESPACE: Final = b" \t\r\n"
 
 _T = TypeVar("_T")
-_T_co = TypeVar("_T_co", covariant=True)
 
 
 class BadBody(BadRequest):
@@ -42,25 +41,6 @@ class BadBody(BadRequest):
         self.problems = problems
         self.lines = lines
         self.partial = partial
-
-
-class Field(msgspec.Struct, Generic[_T_co], frozen=True):
-    """A key of a body. If it is absent or null, it has the value `default`, or is an error if it is `required`.
-
-    The schema follows from `read` if `openapi.request_types` knows that reader. Any other needs a `type`. A type with
-    constraints, such as `Annotated[str, Meta(max_length=200)]`, is used whatever the reader is.
-    """
-
-    key: str
-    read: Reader[_T_co]
-    default: _T_co | None = None
-    required: bool = False
-    type: object = None
-
-    def value_in(self, source: JsonObject) -> _T_co | None:
-        """Read this field. An error is recorded in the object's document, not raised."""
-        value = source.require(self.key, self.read) if self.required else source.get(self.key, self.read)
-        return self.default if value is None else value
 
 
 class BodyValues(msgspec.Struct, frozen=True):

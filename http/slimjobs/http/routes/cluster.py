@@ -13,7 +13,7 @@ from typing import Annotated, Final
 import msgspec
 import trio
 
-from slimjobs.core.configuration.readers import checked_string
+from slimjobs.core.configuration.readers import Field, checked_string
 from slimjobs.core.configuration.setting_types import NAME, NODE_NAME
 from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import NotPossible, QueueFull
@@ -26,7 +26,7 @@ from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.rendering import cluster_json
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
 from slimjobs.http.routes import examples
-from slimjobs.http.routes.bodies import Body, Field, problems_of_unexpected_body
+from slimjobs.http.routes.bodies import Body, problems_of_unexpected_body
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, WRITE, BodySpec, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import STALE, RouteArguments, bad_request, in_path
 

@@ -7,7 +7,7 @@ from typing import Annotated, Final
 
 import msgspec
 
-from slimjobs.core.configuration.readers import MAX_INTEGER, IntegerReader, checked_string, read_instant
+from slimjobs.core.configuration.readers import MAX_INTEGER, Field, IntegerReader, checked_string, read_instant
 from slimjobs.core.decide.commands import QueueRestricted, RestrictQueue
 from slimjobs.core.decide.errors import NotPossible, UnknownQueue
 from slimjobs.core.json.tree import JsonLocation
@@ -15,7 +15,7 @@ from slimjobs.eventlog.events import queues
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.rendering import QueueLimitJson, QueuePauseJson, limit_json, pause_json
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
-from slimjobs.http.routes.bodies import BadBody, Body, Field, problems_of_unexpected_body
+from slimjobs.http.routes.bodies import BadBody, Body, problems_of_unexpected_body
 from slimjobs.http.routes.declaration import WRITE, RouteGroup, json_spec
 from slimjobs.http.routes.examples import AT
 from slimjobs.http.routes.parameters import JOB, RouteArguments

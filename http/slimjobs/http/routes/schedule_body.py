@@ -1,46 +1,32 @@
-"""The body that adds a schedule.
-
-The configuration has schedules with the same keys, except `Paused`, so `configuration.schedules` reads those. Their
-fields here only give the schema, and a test compares the two.
-"""
+"""The body that adds a schedule. It has the fields of a schedule in the configuration, and `Paused`."""
 
 from __future__ import annotations
 
-from typing import Annotated, Final
+from typing import Final
 
 import msgspec
-from msgspec import Meta
 
 from slimjobs.core.configuration import schedules
 from slimjobs.core.configuration.job_fields import RECURRING_FIELDS
-from slimjobs.core.configuration.readers import IntegerReader, JsonObject, known_keys, one_of, read_boolean, read_string
+from slimjobs.core.configuration.readers import (
+    Field,
+    JsonObject,
+    known_keys,
+    read_boolean,
+)
 from slimjobs.core.json.strict import BodyDocument
 from slimjobs.core.json.tree import JsonLocation, JsonMembers
-from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
+from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.http.routes import bodies
-from slimjobs.http.routes.bodies import Body, Field
+from slimjobs.http.routes.bodies import Body
 from slimjobs.http.routes.trigger_bodies import override_fields
-
-Cron = Annotated[
-    str,
-    Meta(
-        description="A cron expression with five fields, or a macro such as `@hourly`.",
-        extra_json_schema={"format": "cron"},
-    ),
-]
-TimeZone = Annotated[
-    str, Meta(description="An IANA time zone, such as Europe/Paris.", extra_json_schema={"format": "time-zone"})
-]
 
 PAUSED: Final = Field("Paused", read_boolean, default=False)
 SCHEDULE_BODY: Final = Body(
     "ScheduleAsked",
     "When to trigger the job, and overrides of its definition for these runs. "
     "The other keys of a listed schedule, such as `Id`, are ignored.",
-    Field("Schedule", read_string, required=True, type=Cron),
-    Field("TimeZone", read_string, type=TimeZone),
-    Field("ConcurrencyPolicy", one_of(ConcurrencyPolicy), default=ConcurrencyPolicy.ALLOW, type=ConcurrencyPolicy),
-    Field("StartingDeadlineSeconds", IntegerReader(0), default=schedules.STARTING_DEADLINE_SECONDS),
+    *schedules.FIELDS,
     PAUSED,
     inherited=override_fields(RECURRING_FIELDS),
     example={"Schedule": "0 0 * * *", "Args": ["42"]},

@@ -14,7 +14,7 @@ from typing import Annotated, Final
 import msgspec
 
 from slimjobs.core.configuration.job_fields import OVERRIDE_FIELDS, JobField, read_overrides
-from slimjobs.core.configuration.readers import JsonObject, checked_string
+from slimjobs.core.configuration.readers import Field, JsonObject, checked_string
 from slimjobs.core.decide.errors import FieldError
 from slimjobs.core.json.comments import without_comments
 from slimjobs.core.json.strict import JOINED_LINES, BodyDocument, JsonSyntaxError, parse_body
@@ -22,7 +22,7 @@ from slimjobs.core.json.tree import JsonLocation, JsonValue, printable
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
 from slimjobs.http.routes import bodies
-from slimjobs.http.routes.bodies import BadBody, Body, Field
+from slimjobs.http.routes.bodies import BadBody, Body
 from slimjobs.http.routes.parameters import JOB_NAME
 
 MAX_BATCH: Final = 10_000  # a batch is one decision; this many take about 100 ms, in which other requests wait

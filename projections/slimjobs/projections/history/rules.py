@@ -33,7 +33,7 @@ SLICE_EVENTS: Final = 1000
 """The most events that are mapped before the rows are stored. A record may have a hundred times as many."""
 
 CHANGE_WEIGHT: Final = 50
-"""A change counts as this many events, since its row has the previous value too, however large that is."""
+"""An event that is not about a run counts as this many, since its row may have a large previous value too."""
 
 _CHANGES: Final = frozenset(
     kind for kind, rule in RULES.items() if rule is not None and kind not in runs.RULES and not hasattr(kind, "run")

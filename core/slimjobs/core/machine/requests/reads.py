@@ -99,7 +99,7 @@ def _is_private_id(state: State, text: str) -> bool:
     return (run := parse_run_id(text)) is not None and is_private_run(state, run)
 
 
-# The empty name is allowed: the history sends `ListRuns("")` only to get a linearizable read index.
+# The empty name is allowed: `Node.read_index` sends `ListRuns("")` only to get a linearizable read index.
 def _is_undefined(state: State, job: str) -> bool:
     """Whether a name may not fall back to Default, and no definition, CronJob, run or schedule has it."""
     tables = (state.current, state.refused, state.jobs, state.schedules.by_job)

@@ -58,9 +58,9 @@ async def test_status_marks_the_leader(url: str) -> None:
     assert lines == [
         ["cluster", "c1,", "term", "3,", "led", "by", "a"],
         ["NAME", "ROLE", "VOTER", "INDEX", "LAG", "LAST", "CONTACT", "VERSION", "CHECKPOINT", "ADDRESS", "HISTORY"],
-        ["a", "*", "Leader", "yes", "7", "0", "0.1.0", "5", "c0ffee", "a.jobs:3262"],
-        ["b", "Follower", "yes", "7", "0", "20", "ms", "ago", "0.1.0", "5", "c0ffee", "b.jobs:3262"],
-        ["c", "Follower", "yes", "4", "3", "20", "ms", "ago", "0.1.0", "5", "c0ffee", "c.jobs:3262"],
+        ["a", "*", "Leader", "yes", "7", "0", "0.1.0", "5", "c0ffee", "a.jobs:3262", "Complete"],
+        ["b", "Follower", "yes", "7", "0", "20", "ms", "ago", "0.1.0", "5", "c0ffee", "b.jobs:3262", "Complete"],
+        ["c", "Follower", "yes", "4", "3", "20", "ms", "ago", "0.1.0", "5", "c0ffee", "c.jobs:3262", "Complete"],
     ]
 
 
@@ -85,6 +85,22 @@ async def test_status_shows_incomplete_history(
     service.cluster = msgspec.structs.replace(CLUSTER, members=members)
     result = await run_command(url, "cluster", "status")
     assert (result.returncode, message in result.stderr, condition in result.stdout) == (code, True, True)
+
+
+@pytest.mark.parametrize(("level", "code"), [(2, 0), (3, 1)])
+async def test_status_waits_for_the_first_report_of_a_history(service, url, level, code):
+    leader, follower, _ = CLUSTER.members
+    members = (leader, msgspec.structs.replace(follower, history=HistoryCondition.UNKNOWN))
+    service.cluster = msgspec.structs.replace(CLUSTER, members=members, event_level=level)
+    result = await run_command(url, "cluster", "status")
+    assert (result.returncode, "of b is not known yet" in result.stderr) == (code, bool(code))
+
+
+@pytest.mark.parametrize(("condition", "code"), [("Unknown", 0), ("Copying", 0), ("Unavailable", 1)])
+async def test_status_of_a_single_node_waits_for_no_copy(service, url, condition, code):
+    only = msgspec.structs.replace(CLUSTER.members[0], history=HistoryCondition(condition))
+    service.cluster = msgspec.structs.replace(CLUSTER, members=(only,))
+    assert (await run_command(url, "cluster", "status")).returncode == code
 
 
 async def test_status_accepts_a_lagging_learner(service: MemoryService, url: str) -> None:

@@ -74,6 +74,7 @@ def test_replacing_all_volumes_in_turn_loses_no_row(tmp_path):
         copying.start(NEVER_COPYING)
         nodes.until_ready()
         until(lambda: "it is copying the time before" in problems(copying), "the copy is listed")
+        until(lambda: nodes.rows()[copying.name]["History"] == "Copying", "the leader knows of the copy")
 
         status = cluster_status(leader)
         assert (status.returncode, f"the history of {copying.name} is incomplete" in status.stderr) == (1, True)

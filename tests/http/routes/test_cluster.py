@@ -35,7 +35,7 @@ async def test_members_show_replication_progress(internal_client: Client) -> Non
         "Version": "0.1.0",
         "CheckpointIndex": 5,
         "CheckpointHash": "c0ffee",
-        "History": "Unknown",
+        "History": "Complete",
     }
 
 

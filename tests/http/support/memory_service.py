@@ -21,6 +21,7 @@ from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections import views
+from slimjobs.projections.history.views import HistoryCondition
 from slimjobs.projections.metrics.gauges import Gauges
 
 PRIVATE = "private"
@@ -40,7 +41,20 @@ def member(
 ) -> queries.MemberRow:
     """A member of a cluster whose leader is at index 7."""
     address = f"{name}.jobs:3262"
-    return queries.MemberRow(name, address, role, voter, index, index, 7 - index, last_contact_ms, "0.1.0", 5, "c0ffee")
+    return queries.MemberRow(
+        name,
+        address,
+        role,
+        voter,
+        index,
+        index,
+        7 - index,
+        last_contact_ms,
+        "0.1.0",
+        5,
+        "c0ffee",
+        HistoryCondition.COMPLETE,
+    )
 
 
 CLUSTER = queries.ClusterView(

@@ -21,10 +21,8 @@ from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL
 MAX_CONTACT_AGE_MS: Final = 5000
 """A member whose last message is older is out of contact. Equals the time that a request waits for a leader."""
 
-HISTORY_PROBLEMS: Final = {
-    "Copying": "is incomplete: it is still being built or copied; replace no other volume until then",
-    "Unavailable": "cannot be written; 'slimjobs list' against that node says why",
-}
+HISTORY_REPORT_LEVEL: Final = 3
+"""From this event level on, every member reports the condition of its history to the leader."""
 
 COLUMNS: Final = (
     "NAME",
@@ -131,12 +129,26 @@ def _problems(view: Row) -> Iterator[str]:
     if not view["Leader"]:
         yield "there is no leader: requests cannot be accepted"
     for row in view["Members"]:
-        if (problem := HISTORY_PROBLEMS.get(row.get("History", ""))) and not _is_absent(row, view):
-            yield f"the history of {row['Name']} {problem}"
-        if row["Name"] in (view["Leader"], view["ToldBy"]) or _is_absent(row, view):
+        if _is_absent(row, view):
             continue
-        if not 0 <= row["LastContactMs"] <= MAX_CONTACT_AGE_MS:
+        is_remote = row["Name"] not in (view["Leader"], view["ToldBy"])
+        if is_remote and not 0 <= row["LastContactMs"] <= MAX_CONTACT_AGE_MS:
             yield f"{row['Name']} is out of contact; last contact: {_last_contact(row) or 'never'}"
+        elif problem := _history_problem(row.get("History", "Unknown"), view):
+            yield f"the history of {row['Name']} {problem}"
+
+
+def _history_problem(condition: str, view: Row) -> str:
+    if condition == "Unavailable":
+        return "cannot be written; 'slimjobs list' against that node says why"
+    if len(view["Members"]) == 1:  # it only reads its own log, as it does after every start
+        return ""
+    if condition == "Copying":
+        return "is incomplete: it is still being built or copied; replace no other volume until then"
+    # A replaced node can be ready before its report has reached the leader.
+    if condition == "Unknown" and view["Leader"] and view.get("EventLevel", FIRST_LEVEL) >= HISTORY_REPORT_LEVEL:
+        return "is not known yet; replace no other volume until it is complete"
+    return ""
 
 
 @cluster.command("transfer")

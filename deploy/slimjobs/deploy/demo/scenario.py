@@ -169,9 +169,19 @@ class DemoScenario:
             click.echo("All nodes agree, and so do the records that the processes wrote themselves.")
         click.echo("")
         try:
+            await self._until_histories_are_complete()
             await in_thread(show_cluster, self._cluster.url(), False)
         except (CommandError, ClientError) as error:
             self._failures.append(str(error))
+
+    async def _until_histories_are_complete(self) -> None:
+        """A restarted node is ready before it has opened its history. If that takes too long, the status says so."""
+        with trio.move_on_after(10):
+            while True:
+                members = (await request(self._cluster.url(), "GET", "/cluster")).body["Members"]
+                if all(member["History"] == "Complete" for member in members):
+                    return
+                await trio.sleep(POLL_SECONDS)
 
     async def _index(self, name: str) -> int:
         """The last log index of this node."""

@@ -64,5 +64,5 @@ def test_migration_and_copy_fit_the_pod(tmp_path, record_property):
         for name, pod in pods.items():
             record_property(f"MiB of {name} in the copy", pod.take_peak_mib())
             assert pod.oom_kills == 0
-        assert new.logged("fetched older history")
+        until(lambda: new.logged("fetched older history"), "the end of the copy is logged")
         assert read_store(tmp_path / "new", "SELECT count(*) FROM runs") == RUNS + len(triggered)

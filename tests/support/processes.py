@@ -5,13 +5,14 @@ The release tests use this module, so it imports nothing of the product.
 
 from __future__ import annotations
 
+import itertools
 import os
 import random
 import signal
 import socket
 import subprocess
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any, Final, Self
@@ -24,13 +25,23 @@ PORTS: Final = range(15_000, 32_000)
 SETTING_PREFIXES: Final = ("slimfaas__", "slimdata__", "slimjobs", "kube")
 
 
+def _candidate_ports() -> Iterator[int]:
+    """A port stays free until its server has started. So each worker of pytest has its own, and takes them in turn."""
+    worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
+    ports = PORTS[worker :: int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))]
+    return itertools.cycle(random.SystemRandom().sample(ports, len(ports)))
+
+
+_CANDIDATE_PORTS: Final = _candidate_ports()
+
+
 def free_ports(count: int) -> list[int]:
-    ports: set[int] = set()
+    ports: list[int] = []
     while len(ports) < count:
         with socket.socket() as probe, suppress(OSError):
-            probe.bind((LOOPBACK, port := random.SystemRandom().choice(PORTS)))
-            ports.add(port)
-    return list(ports)
+            probe.bind((LOOPBACK, port := next(_CANDIDATE_PORTS)))
+            ports.append(port)
+    return ports
 
 
 def free_port() -> int:

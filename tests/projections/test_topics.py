@@ -13,6 +13,8 @@ from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.declaration import archive_form, public_name
 from slimjobs.eventlog.events.record import Event
 from slimjobs.projections.fold import TOPICS
+from slimjobs.projections.snapshot import snapshot_frames
+from slimjobs.projections.state import State
 
 
 def defined_events():
@@ -52,3 +54,27 @@ def test_snapshot_tables_have_distinct_numbers():
     numbers = [table.number for topic in TOPICS for table in topic.tables]
     assert len(set(numbers)) == len(numbers)
     assert all(1 <= number <= 127 for number in numbers)
+
+
+def test_every_part_of_the_state_is_saved_or_rebuilt():
+    rebuilt = {
+        "awaiting_start",
+        "current",
+        "delaying",
+        "expiries",
+        "jobs",
+        "named",
+        "needed",
+        "queued_bytes",
+        "restored_from",
+        "without_image",
+    }
+    saved = set()
+
+    class WatchedState(State):
+        def __getattribute__(self, name):
+            saved.add(name)
+            return super().__getattribute__(name)
+
+    list(snapshot_frames(WatchedState()))
+    assert vars(State()).keys() - saved == rebuilt, "add a snapshot table to TOPIC in projections/<topic>/folds.py"

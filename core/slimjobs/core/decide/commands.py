@@ -11,7 +11,7 @@ from slimjobs.core.decide.errors import FieldError
 from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.levels import added
-from slimjobs.eventlog.events.queues import QueueEvent
+from slimjobs.eventlog.events.queues import RestrictionEvent
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import BackupExpected, Plan, ScheduleId
 from slimjobs.projections.schedules.backups import Backup
@@ -250,7 +250,7 @@ class ResetClock(Command, frozen=True, tag="ResetClock"):
 class RestrictQueue(Command, frozen=True, tag="RestrictQueue"):
     """Set or end the pause or the limit of a queue, as this event does."""
 
-    change: QueueEvent
+    change: RestrictionEvent
     repeated: bool = False
 
 

@@ -44,4 +44,7 @@ class QueueLimitChanged(msgspec.Struct, frozen=True, array_like=True, tag=62, gc
     note: str = ""
 
 
-QueueEvent = QueuePaused | QueueResumed | QueueLimitChanged
+RestrictionEvent = QueuePaused | QueueResumed | QueueLimitChanged
+
+QueueEvent = RestrictionEvent
+"""All events of this module."""

@@ -129,7 +129,7 @@ async def remove_limit(api: ApiContext, context: RequestContext, arguments: Rout
     return await _restrict(api, context, queues.QueueLimitChanged(arguments[JOB]))
 
 
-async def _restrict(api: ApiContext, context: RequestContext, change: queues.QueueEvent) -> HttpResponse:
+async def _restrict(api: ApiContext, context: RequestContext, change: queues.RestrictionEvent) -> HttpResponse:
     reply = await api.command(RestrictQueue(change), context)
     if isinstance(result := reply.value, QueueRestricted):
         queue = QueueJson(change.job, pause_json(result.pause, internal=True), limit_json(result.limit, internal=True))

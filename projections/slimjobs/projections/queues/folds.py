@@ -16,7 +16,7 @@ from slimjobs.projections.topic import SnapshotTable, Topic
 from slimjobs.projections.views import Restriction
 
 
-def _restricted(state: State, event: queues.QueueEvent) -> None:
+def _restricted(state: State, event: queues.RestrictionEvent) -> None:
     """Sets or ends a restriction. If only its `until` or note changes, it keeps its `since`."""
     restrictions = state.restrictions
     table = restrictions.limits if isinstance(event, queues.QueueLimitChanged) else restrictions.pauses

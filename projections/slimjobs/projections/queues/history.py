@@ -30,7 +30,7 @@ def restriction_name(kind: WhyKind, queue: str) -> str:
     return f"{queue}/{kind}"
 
 
-def as_dependency(event: queues.QueueEvent) -> DependencyChanged:
+def as_dependency(event: queues.RestrictionEvent) -> DependencyChanged:
     """The stored form of a change of a restriction."""
     name, restriction = restriction_name(kind_of(event), event.job), restriction_of(event, 0)
     if restriction is None:
@@ -38,7 +38,7 @@ def as_dependency(event: queues.QueueEvent) -> DependencyChanged:
     return DependencyChanged(name, ready=False, reason=describe_restriction(event.job, restriction))
 
 
-def _restrict(mapper: RowMapper, located: Located, event: queues.QueueEvent) -> None:
+def _restrict(mapper: RowMapper, located: Located, event: queues.RestrictionEvent) -> None:
     index, _, record, _ = located
     topic, job, stored = ChangeTopic.QUEUE, event.job, as_dependency(event)
     add_dependency(mapper, located, stored)

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator
 from datetime import UTC, datetime
 from typing import Final
 
-from slimjobs.eventlog.events.queues import QueueEvent, QueueLimitChanged, QueuePaused, QueueResumed
+from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed, RestrictionEvent
 from slimjobs.projections.runs.tables import count_names
 from slimjobs.projections.state import Queue, State
 from slimjobs.projections.views import Restriction, Why, WhyKind
@@ -18,7 +18,7 @@ NOTE_PREFIX: Final = " Reason: "
 """Separates an operator's note from the rest of a `Why`. Only internal callers see the note."""
 
 
-def restriction_of(event: QueueEvent, since: int) -> Restriction | None:
+def restriction_of(event: RestrictionEvent, since: int) -> Restriction | None:
     """The restriction that an event sets; None if it ends one."""
     if isinstance(event, QueuePaused):
         return Restriction(0, since, event.until_ms, event.note)
@@ -34,7 +34,7 @@ def event_of(job: str, restriction: Restriction) -> QueuePaused | QueueLimitChan
     return QueuePaused(job, restriction.until, restriction.note)
 
 
-def kind_of(event: QueueEvent) -> WhyKind:
+def kind_of(event: RestrictionEvent) -> WhyKind:
     """Whether an event is about the pause or the limit."""
     return WhyKind.LIMIT if isinstance(event, QueueLimitChanged) else WhyKind.PAUSED
 

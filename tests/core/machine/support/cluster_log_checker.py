@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from slimjobs.eventlog.events.queues import QueueEvent
+from slimjobs.eventlog.events.queues import RestrictionEvent
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.runs import RunAdmitted, RunId
 from slimjobs.projections.state import State
@@ -52,7 +52,7 @@ class ClusterLogChecker(LogChecker):
                     assert not waiting, f"{waiting} wait although '{name}' has a free slot"
 
     def _check_restrictions(self, event: Event, record: Record) -> None:
-        if isinstance(event, QueueEvent | RunAdmitted):
+        if isinstance(event, RestrictionEvent | RunAdmitted):
             self._checked.count(Invariant.RESTRICTED)
         super()._check_restrictions(event, record)
 

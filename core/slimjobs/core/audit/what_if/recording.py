@@ -25,7 +25,7 @@ from slimjobs.eventlog.events import causes, cluster, schedules
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
 from slimjobs.eventlog.events.levels import encode
-from slimjobs.eventlog.events.queues import QueueEvent
+from slimjobs.eventlog.events.queues import RestrictionEvent
 from slimjobs.eventlog.events.record import Event, Record, decode_record, encode_record
 from slimjobs.eventlog.events.runs import (
     CANCELLED,
@@ -258,7 +258,7 @@ class Recording:
             case _:
                 return isinstance(
                     event,
-                    QueueEvent
+                    RestrictionEvent
                     | schedules.SchedulePaused
                     | schedules.ScheduleResumed
                     | ForeignJobsChanged

@@ -18,7 +18,7 @@ from slimjobs.core.decide.runs.admission import admit_next
 from slimjobs.core.decide.runs.trigger import REPEATED_WITHIN_MS
 from slimjobs.core.decide.validation import validate_text
 from slimjobs.eventlog.events.names import is_job_name
-from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS, QueueEvent, QueueLimitChanged, QueueResumed
+from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS, QueueLimitChanged, QueueResumed, RestrictionEvent
 from slimjobs.eventlog.events.record import Event
 from slimjobs.projections.queues.restrictions import event_of, restriction_of
 from slimjobs.projections.schedules.backups import RESTRICTIONS_LEVEL
@@ -31,7 +31,7 @@ DEFINITION_WAIT_MS: Final = 600_000
 """How long a restriction from a backup waits for its definition. A new cluster may not have seen its CronJob yet."""
 
 
-def validate_restriction(change: QueueEvent) -> str:
+def validate_restriction(change: RestrictionEvent) -> str:
     """What is wrong with the form of a change that another node has sent; empty if nothing is."""
     if not is_job_name(change.job):
         return "a request with an invalid job name"

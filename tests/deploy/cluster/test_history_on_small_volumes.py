@@ -1,4 +1,4 @@
-"""The history of three real nodes on volumes of 10 MiB."""
+"""The history of three real nodes on small volumes."""
 
 from contextlib import suppress
 
@@ -8,13 +8,16 @@ from slimjobs.client import RequestRefused
 from slimjobs.core.node.history.limits import ballast_of
 from slimjobs.core.node.history.schema import STORE_NAME
 from tests.deploy.cluster.support.machines import NAMES, cluster
-from tests.deploy.support.volumes import VOLUME_BYTES, tmpfs
+from tests.deploy.support.volumes import MIB, tmpfs
 from tests.support.nodes import SLIMJOBS, slimjobs
 from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
 
 JOBS = {"asleep": {"Command": ["/bin/true"], "DependsOn": ["nobody"]}}
+SHORT_LOG = {"SlimData__SnapshotIntervalEntries": "20", "SlimData__RetentionBytes": "0"}
+VOLUME_BYTES = 24 * MIB
+"""Holds a store that is well above the 2 MiB that the log demands. A smaller store could be removed whole."""
 
 
 def add_past_runs(machine, count, size):
@@ -45,18 +48,18 @@ def until_complete(nodes):
 
 
 def test_rows_dropped_for_space_are_refilled_from_peers(tmp_path):
-    with tmpfs(*(tmp_path / name for name in NAMES)) as volumes:
+    with tmpfs(*(tmp_path / name for name in NAMES), size=VOLUME_BYTES) as volumes:
         programs = dict.fromkeys(NAMES, (*volumes.prefix, *SLIMJOBS))
-        with cluster(tmp_path, JOBS, programs=programs, SlimData__SnapshotIntervalEntries="20") as nodes:
+        with cluster(tmp_path, JOBS, programs=programs, **SHORT_LOG) as nodes:
             leader, full = nodes.until_ready(), nodes.followers()[0]
-            runs = set().union(*(add_past_runs(leader, 6, 20_000) for _ in range(4)))
+            runs = set().union(*(add_past_runs(leader, 6, 20_000) for _ in range(11)))
             other = volumes.path(full.directory) / "other"
             until(lambda: runs_of(full) == runs, "the node has all runs")
             until(ballast_of(other.with_name(STORE_NAME)).exists, "the store is prepared")
 
             with pytest.raises(OSError, match="No space left"):
                 other.write_bytes(bytes(VOLUME_BYTES))
-            for _ in range(30):
+            for _ in range(40):
                 runs |= add_past_runs(leader, 1, 20_000)
                 if "dropped its oldest history" in problems(full):
                     break

@@ -52,11 +52,11 @@ class Volumes:
 
 
 @contextmanager
-def tmpfs(*directories):
-    """Mounts a tmpfs of 10 MiB on each directory, in a mount namespace that ends with the block."""
+def tmpfs(*directories, size=VOLUME_BYTES):
+    """Mounts a tmpfs on each directory, in a mount namespace that ends with the block."""
     for directory in directories:
         directory.mkdir()
-    script = f'for each; do mount -t tmpfs -o size={VOLUME_BYTES} tmpfs "$each" || exit; done; echo mounted; read _'
+    script = f'for each; do mount -t tmpfs -o size={size} tmpfs "$each" || exit; done; echo mounted; read _'
     command = ["unshare", "--map-root-user", "--mount", "sh", "-c", script, "sh", *directories]
     pipe = subprocess.PIPE
     with subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=pipe, text=True) as holder:

@@ -3,7 +3,9 @@
 import pytest
 import trio
 
-from slimjobs.core.node.history.limits import BoundedWriter, StoreDisplaced
+from slimjobs.core.node.history import live
+from slimjobs.core.node.history.limits import BoundedWriter, NoSpace, StoreDisplaced
+from slimjobs.core.node.history.problems import NO_SPACE
 from slimjobs.projections.history.views import HistoryCondition
 from tests.bench.callers import running_node, trigger
 from tests.timing import HANG_SECONDS
@@ -31,3 +33,21 @@ async def test_removal_of_the_store_for_space_is_reported_after_a_restart(tmp_pa
     monkeypatch.setattr(BoundedWriter, "step", displace_once)
     assert await reports_loss(tmp_path)
     assert await reports_loss(tmp_path), "the restart forgot it"
+
+
+@pytest.mark.slow
+async def test_lack_of_space_is_listed_only_if_it_lasts(tmp_path, monkeypatch):
+    def refuse(*_):
+        raise NoSpace
+
+    monkeypatch.setattr(BoundedWriter, "step", refuse)
+    monkeypatch.setattr(live, "NO_SPACE_GRACE_SECONDS", HANG_SECONDS)
+    with trio.fail_after(HANG_SECONDS):
+        async with running_node(tmp_path, with_history=True) as node:
+            while node.history.health.condition is not HistoryCondition.UNAVAILABLE:
+                await node.next_turn()
+            await trigger(node)
+            assert NO_SPACE not in node.problems()
+            monkeypatch.setattr(live, "NO_SPACE_GRACE_SECONDS", 1)
+            while NO_SPACE not in node.problems():
+                await node.next_turn()

@@ -50,6 +50,9 @@ FIRST_RETRY_SECONDS, LAST_RETRY_SECONDS = 1.0, 8.0
 SPACE_POLL_SECONDS: Final = 0.5
 STOP_SECONDS: Final = 1.0
 
+NO_SPACE_GRACE_SECONDS: Final = 5.0
+"""On a small volume, the store often pauses while the log compacts. Only a longer pause is listed as a problem."""
+
 _T = TypeVar("_T")
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.history")
@@ -82,6 +85,7 @@ class LiveHistory:
         self._is_disposable = False
         self._generation = 0
         self._damage = self._failure = ""
+        self._failing_since = 0.0
         self._max_age_ms = int(retention.days * DAY_MS)
         self._facts = StoreFacts()
         self._losses = Losses()
@@ -255,13 +259,16 @@ class LiveHistory:
     def _report(self) -> None:
         """Tell the machine what has changed."""
         losses = self._losses.describe(self._facts, self._is_copying, self._node.wall_ms)
-        problems = tuple(filter(None, (self._failure, *losses)))
+        is_brief = self._failure == NO_SPACE and trio.current_time() - self._failing_since < NO_SPACE_GRACE_SECONDS
+        problems = tuple(filter(None, ("" if is_brief else self._failure, *losses)))
         report = HistoryReport(self.health.condition, problems, self._facts.has_rows_to_drop)
         if report != self._reported:
             self._reported = report
             self._node.report_history(report)
 
     def _set_failure(self, failure: str) -> None:
+        if not self._failure:
+            self._failing_since = trio.current_time()
         self._failure = failure
         self._advanced.unpark_all()
         self._report()

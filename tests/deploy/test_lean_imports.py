@@ -15,6 +15,7 @@ from slimjobs.deploy.cli.main import slimjobs
 CliRunner().invoke(slimjobs, ["serve"], env={"SlimFaas__HttpPort": "no port"})
 import slimjobs.deploy.server.serve
 unused = ("kubernetes", "rich", "pygments", "greenlet", "jinja2", "h2", "hpack", "priority", "wsproto", "difflib")
+unused += ("asyncio", "http.cookiejar")
 unused += ("importlib.metadata", "slimjobs.core.orchestrators.process", "slimjobs.core.orchestrators.shared")
 print(*(name for name in sys.modules if name in unused or name.partition(".")[0] in unused))
 import rich.table

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from inspect import iscoroutinefunction
 from types import ModuleType
 from typing import Final, NoReturn
 
@@ -14,12 +15,14 @@ UNUSED_BY_SERVER: Final = (
     "hypercorn.protocol.h2",
     "hypercorn.protocol.ws_stream",
     "hypercorn.trio.run",
+    "http.cookiejar",
     "http.server",
     "importlib.metadata",
     "itsdangerous",
     "aiofiles",
     "aiofiles.base",
     "aiofiles.threadpool.binary",
+    "asyncio",
     "code",
     "difflib",
     "logging.config",
@@ -32,34 +35,56 @@ UNUSED_BY_SERVER: Final = (
     "werkzeug.test",
     "wsgiref.simple_server",
 )
-"""Imported for templates, WebSockets, sessions, plugins, files, and servers and clients that a node never uses: 8 MiB.
+"""Imported for templates, WebSockets, sessions, plugins, files, and servers and clients that a node never uses: 9 MiB.
 
 `code` is for Quart's shell, and `difflib` for the errors of `url_for`. HTTP/2 is loaded by its first connection.
+quart-trio replaces the parts of Quart that call `asyncio`.
 """
 
-_FRAMEWORK: Final = frozenset({"flask", "hypercorn", "prometheus_client", "quart", "quart_trio", "werkzeug"})
+_UNUSED_BY_STRUCTLOG: Final = frozenset({"rich", "greenlet"})
+"""Optional imports of structlog, for coloured tracebacks (3 MiB) and thread-local contexts (1 MiB)."""
+
+_FRAMEWORK: Final = frozenset(
+    {"structlog", "flask", "hypercorn", "prometheus_client", "quart", "quart_trio", "werkzeug"}
+)
 
 
-class _Unavailable:
-    """Stands for any name of a placeholder module. It can be imported and subclassed, but not called."""
+class _Unavailable(BaseException):
+    """Stands for any name of a placeholder module. It can be imported, subclassed and caught, but not called."""
 
     def __new__(cls, *_: object, **__: object) -> NoReturn:
         raise RuntimeError(f"{cls.__module__}.{cls.__name__} is not loaded in a node; see slimjobs.http.lean_imports")
 
 
 class _Placeholder(ModuleType):
-    def __getattr__(self, name: str) -> type:
+    def __getattr__(self, name: str) -> object:
         if name.startswith("__"):
             raise AttributeError(name)
+        if name == "iscoroutinefunction":  # before Python 3.12, Quart takes it from asyncio
+            return iscoroutinefunction
         return type(name, (_Unavailable,), {"__module__": self.__name__})
 
 
+# An entry of None in `sys.modules` makes Python report a module as missing (language reference, "The module cache").
+def import_structlog() -> None:
+    """Import structlog without what is not used here. Commands that print tables can still import rich later."""
+    hidden = _UNUSED_BY_STRUCTLOG - sys.modules.keys()
+    for name in hidden:
+        sys.modules[name] = None  # type: ignore[assignment]  # typeshed knows of modules only
+    try:
+        import structlog  # noqa: F401
+    finally:
+        for name in hidden:
+            del sys.modules[name]
+
+
 def import_web_framework() -> None:
-    """Import Quart, Hypercorn and the Prometheus client with placeholders. Later imports get the real modules."""
+    """Import the libraries of the server with placeholders. Later imports get the real modules."""
     hidden = [name for name in UNUSED_BY_SERVER if name not in sys.modules]
     before = {*sys.modules, *hidden}
     sys.modules.update({name: _Placeholder(name) for name in hidden})
     try:
+        import_structlog()
         import hypercorn.protocol  # noqa: F401
         import prometheus_client  # noqa: F401
         import quart_trio  # noqa: F401

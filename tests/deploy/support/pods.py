@@ -33,9 +33,7 @@ def resolve_in_pod(host, *arguments, **named):
 socket.getaddrinfo = resolve_in_pod
 from slimjobs.deploy.cli.options import load_settings
 from slimjobs.deploy.exits import CommandError
-from slimjobs.deploy.cli.nodes import import_structlog
 from slimjobs.http.lean_imports import import_web_framework
-import_structlog()
 import_web_framework()
 from slimjobs.deploy.server.serve import serve_until_stopped
 try:

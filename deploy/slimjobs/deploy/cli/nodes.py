@@ -2,30 +2,11 @@
 
 from __future__ import annotations
 
-import sys
-from typing import Final
-
 import click
 
 from slimjobs.core.configuration.settings import SETTINGS
 from slimjobs.deploy.cli.options import FileName, load_settings
-from slimjobs.http.lean_imports import import_web_framework
-
-_UNUSED: Final = frozenset({"rich", "greenlet"})
-"""Optional imports of structlog, for coloured tracebacks (3 MiB) and thread-local contexts (1 MiB)."""
-
-
-# An entry of None in `sys.modules` makes Python report a module as missing (language reference, "The module cache").
-def import_structlog() -> None:
-    """Import structlog without what is not used here. Commands that print tables can still import rich later."""
-    hidden = _UNUSED - sys.modules.keys()
-    for name in hidden:
-        sys.modules[name] = None  # type: ignore[assignment]  # typeshed knows of modules only
-    try:
-        import structlog  # noqa: F401
-    finally:
-        for name in hidden:
-            del sys.modules[name]
+from slimjobs.http.lean_imports import import_structlog, import_web_framework
 
 
 def _flags(*fields: str) -> list[click.Parameter]:
@@ -49,7 +30,6 @@ def serve(file: str | None, **flags: str | None) -> None:
         if flags["jobs_configuration_file"] is not None:
             raise click.UsageError("FILE and --jobs-configuration-file are the same setting: give only one.")
         flags["jobs_configuration_file"] = file
-    import_structlog()
     import_web_framework()
     from slimjobs.deploy.server.serve import serve_until_stopped
 

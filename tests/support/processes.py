@@ -22,13 +22,14 @@ from tests.timing import HANG_SECONDS
 LOOPBACK: Final = "127.0.0.1"
 PORTS: Final = range(15_000, 32_000)
 """Below the ports that the kernel assigns, so that no outgoing connection takes one while its server is down."""
+WORKER: Final = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
+WORKERS: Final = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
 SETTING_PREFIXES: Final = ("slimfaas__", "slimdata__", "slimjobs", "kube")
 
 
 def _candidate_ports() -> Iterator[int]:
     """A port stays free until its server has started. So each worker of pytest has its own, and takes them in turn."""
-    worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
-    ports = PORTS[worker :: int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))]
+    ports = PORTS[WORKER::WORKERS]
     return itertools.cycle(random.SystemRandom().sample(ports, len(ports)))
 
 

@@ -17,7 +17,6 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"net"
 	"os"
@@ -41,6 +40,7 @@ type node struct {
 	client   kubernetes.Interface
 	images   map[string][]string
 	logs     string
+	subnet   int             // second octet of its pod IPs
 	port     int             // serves the containers' output
 	lifetime context.Context // cancelled when the node stops
 
@@ -63,6 +63,7 @@ func runNode(args []string) error {
 	name := flags.String("name", "node-0", "node name")
 	images := flags.String("images", "", "JSON file: image -> argv of its entrypoint")
 	logs := flags.String("logs", "", "directory for the containers' output")
+	subnet := flags.Int("subnet", 1, "second octet of the pod IPs")
 	flags.Parse(args)
 
 	client, err := connectToAPI(*kubeconfig)
@@ -74,7 +75,7 @@ func runNode(args []string) error {
 		io.Copy(io.Discard, os.Stdin)
 		cancel()
 	}()
-	n := &node{name: *name, client: client, images: map[string][]string{}, logs: *logs, lifetime: lifetime,
+	n := &node{name: *name, client: client, images: map[string][]string{}, logs: *logs, subnet: *subnet, lifetime: lifetime,
 		pods: map[types.UID]*podWorker{}, writing: map[string]bool{}}
 	if err := n.readImages(*images); err != nil {
 		return err
@@ -204,7 +205,7 @@ func (n *node) onPodChanged(pod *core.Pod) {
 
 // nextAddress allocates a pod IP. The second octet identifies the node.
 func (n *node) nextAddress() string {
-	subnet, count := 1+crc32.ChecksumIEEE([]byte(n.name))%200, n.addresses
+	subnet, count := n.subnet, n.addresses
 	n.addresses++
 	return fmt.Sprintf("127.%d.%d.%d", subnet, count/250%250, count%250+1)
 }

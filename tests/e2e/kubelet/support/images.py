@@ -25,16 +25,16 @@ ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
 def write_archives(directory: Path) -> None:
     """Write the images of a node, of the tests' jobs, and of the container that holds the namespaces of a pod."""
     fibonacci = "a=0 b=1; for _ in $(seq $0); do b=$((a + b)); a=$((b - a)); done; echo $a"
-    _write_busybox(directory / "busybox.tar", "busybox:1", [])
-    _write_busybox(directory / "fibonacci.tar", FIBONACCI, ["sh", "-c", fibonacci])
-    _write_busybox(directory / "pause.tar", PAUSE, ["sh", "-c", "trap exit TERM; sleep 86400 & wait"])
+    write_busybox(directory / "busybox.tar", "busybox:1", [])
+    write_busybox(directory / "fibonacci.tar", FIBONACCI, ["sh", "-c", fibonacci])
+    write_busybox(directory / "pause.tar", PAUSE, ["sh", "-c", "trap exit TERM; sleep 86400 & wait"])
     (directory / "build").mkdir()
     with built_image(directory / "build") as image:
         subprocess.run([*image.podman, "tag", image.name, NODE], check=True)
         subprocess.run([*image.podman, "save", "--quiet", f"--output={directory}/slimjobs.tar", NODE], check=True)
 
 
-def _write_busybox(archive: Path, name: str, entrypoint: list[str]) -> None:
+def write_busybox(archive: Path, name: str, entrypoint: list[str]) -> None:
     """Write an image of this machine's static busybox, in the format of `docker save`."""
     programs = subprocess.run([BUSYBOX, "--list"], capture_output=True, text=True, check=True).stdout.split()
     layer = _tar(

@@ -67,18 +67,23 @@ def run_isolated(command: Sequence[str], namespaces: Sequence[str] = NAMESPACES)
     """Run the command, and return its exit code. Raises AssertionError if the machine is not as before."""
     before = _machine_state()
     try:
-        with _control_groups() as groups:
-            join = "".join(f"echo $$ > '{group}/cgroup.procs' && " for group in groups)
-            unshare = ["setpriv", "--pdeathsig=KILL", "unshare", *namespaces, "--propagation=private"]
-            unshare += ["--mount-proc", "--kill-child"]
-            with subprocess.Popen(["sh", "-c", f'{join}exec "$@"', "sh", *unshare, *command]) as process:
-                try:
-                    return process.wait()
-                finally:
-                    process.kill()
+        with isolating(namespaces) as prefix, subprocess.Popen([*prefix, *command]) as process:
+            try:
+                return process.wait()
+            finally:
+                process.kill()
     finally:
         after = _machine_state()
         assert after == before, f"the machine has changed: {sorted(before - after)} became {sorted(after - before)}"
+
+
+@contextmanager
+def isolating(namespaces: Sequence[str] = NAMESPACES) -> Iterator[list[str]]:
+    """What to put before a command to isolate it. Its process must be killed within the block."""
+    with _control_groups() as groups:
+        join = "".join(f"echo $$ > '{group}/cgroup.procs' && " for group in groups)
+        unshare = ["setpriv", "--pdeathsig=KILL", "unshare", *namespaces, "--propagation=private"]
+        yield ["sh", "-c", f'{join}exec "$@"', "sh", *unshare, "--mount-proc", "--kill-child"]
 
 
 def enter(directory: Path) -> None:
@@ -89,7 +94,7 @@ def enter(directory: Path) -> None:
     subprocess.run(["umount", "--lazy", "/sys"], check=True)
     _mount("--types=sysfs", "sysfs", "/sys")
     _mount("--options=remount,bind,ro", "/sys")
-    _mount("--types=tmpfs", "tmpfs", CGROUPS)
+    _mount("--types=tmpfs" if mounted else "--types=cgroup2", "none", CGROUPS)
     for each in mounted:
         each.mount.mkdir()
         controllers = f"none,{each.controllers}" if each.controllers.startswith("name=") else each.controllers
@@ -121,7 +126,8 @@ def _mount(*arguments: str | Path) -> None:
 @contextmanager
 def _control_groups() -> Iterator[list[Path]]:
     """A new group in each hierarchy, below that of this process, whose limits therefore still apply."""
-    groups = [each.own_group / f"slimjobs-kubelet-{os.getpid()}" for each in hierarchies()]
+    unique = f"slimjobs-test-{os.getpid()}-{os.urandom(2).hex()}"
+    groups = [each.own_group / unique for each in hierarchies()]
     with ExitStack() as restore_handlers, ExitStack() as undo:
         for group in groups:
             group.mkdir()

@@ -21,7 +21,7 @@ from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, 
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added, encode
 from slimjobs.eventlog.events.record import CHAIN_START, Event
-from slimjobs.eventlog.events.runs import CANCELLED, RunDue, RunEnqueued, RunId, RunStopping
+from slimjobs.eventlog.events.runs import CANCELLED, RunDue, RunEnqueued, RunFailed, RunId, RunStopping
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.metrics.counters import Counters, DefinitionCounters
 from slimjobs.projections.notifications.tables import Notifications
@@ -53,6 +53,7 @@ class Version(msgspec.Struct):
 
 @added(2, "retry_of", "due")
 @added(2, "scheduled_at", "declared", optional=True)
+@added(3, "requeues", "debounce_until")
 class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """A queued run, except for the fixed numbers at the start of its packed form.
 
@@ -66,6 +67,8 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     scheduled_at: int | None = None
     due: tuple[int, int] | None = None
     declared: bool = False
+    requeues: int = 0
+    debounce_until: int | None = None
 
     def enqueued(self, run: RunId, definition: int) -> RunEnqueued:
         """The event that enqueued it."""
@@ -78,6 +81,8 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
             retry_of=self.retry_of,
             scheduled_at=self.scheduled_at,
             declared=self.declared,
+            requeues=self.requeues,
+            debounce_until=self.debounce_until,
         )
 
     @property
@@ -199,6 +204,11 @@ class Run(msgspec.Struct, array_like=True):
         """The run that this one repeats."""
         enqueued = self.events[0].event
         return enqueued.retry_of if type(enqueued) is RunEnqueued else None
+
+    @property
+    def requeued_as(self) -> RunId | None:
+        """The next try, if the run has failed and was requeued."""
+        return next((each.event.requeued_as for each in self.events if type(each.event) is RunFailed), None)
 
 
 decode_run = msgspec.msgpack.Decoder(Run).decode

@@ -79,7 +79,7 @@ from slimjobs.core.machine.requests.queries import (
     ShowStatus,
 )
 from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
-from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
+from slimjobs.eventlog.events.definitions import Definition, Overrides, Requeue, Source
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.events.schedules import Author, BackupExpected, BackupRestored, Plan
@@ -214,6 +214,7 @@ BACKUP = Backup(
 )
 
 REQUESTS = {
+    "Trigger/concurrency-key": Trigger((RunRequest(RUN, "fib", Overrides(concurrency_key="acme")),), internal=True),
     "Trigger/order": Trigger((RunRequest(RUN, "fib", Overrides(priority=3, not_before=AT)),), internal=True),
     "Trigger": Trigger(
         runs=(RunRequest(run=RUN, job="fib", overrides=OVERRIDES, path="a/path", pointer="/0"),),
@@ -366,6 +367,9 @@ VIEWS = {
     ),
     "RunPage/retried": RunPage((RunRow("id", "name", RunStatus.FAILED, -1, AT, retried=True),)),
     "RunPage/retry": RunPage((RunRow("id", "name", RunStatus.QUEUED, 1, AT, retry_of="other"),)),
+    "RunDetail/requeue": RunDetail(
+        FAILED, "fib", "", "", Definition(requeue=Requeue(5, 30, (2,)), replace_queued=True), (), ()
+    ),
     "RunDetail/delayed": RunDetail(
         RunRow("id", "name", RunStatus.QUEUED, 1, AT, not_before_timestamp=AT + 1, estimated_start_timestamp=AT + 2),
         "fib",

@@ -55,7 +55,7 @@ from slimjobs.core.ports import (
     Unobserved,
     Vanished,
 )
-from slimjobs.eventlog.events.definitions import Definition, Overrides
+from slimjobs.eventlog.events.definitions import Definition, Overrides, Requeue
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from tests.compatibility.samples.common import (
     AT,
@@ -73,6 +73,8 @@ TARGET = {"run": RUN, "name": "fib-1", "uid": "uid"}
 IDENTITY = {**TARGET, "cluster": "c1"}
 
 JOB_TEMPLATE = Definition(job_metadata=b"{}", pod_failure_policy=b"{}")
+REQUEUING = Definition(requeue=Requeue(5, 30, (2,)), replace_queued=True)
+KEYED = Overrides(concurrency_key="acme")
 EFFECTS = {
     "Create": Create(
         Job(name="fib-1", cluster="c1", run=RUN, job="fib", path="a/path", definition=DEFINITION, chosen=OVERRIDES)
@@ -80,6 +82,7 @@ EFFECTS = {
     "Create/defaults": Create(Job(name="fib-1", cluster="c1", run=RUN, job="fib", path="", definition=Definition())),
     "Create/allowed-overrides": Create(Job("fib-1", "c1", RUN, "fib", "", RESTRICTED)),
     "Create/order": Create(Job("fib-1", "c1", RUN, "fib", "", ORDERED, Overrides(priority=3, not_before=AT))),
+    "Create/requeue": Create(Job("fib-1", "c1", RUN, "fib", "", REQUEUING, KEYED)),
     "Create/kept-output": Create(Job("fib-1", "c1", RUN, "fib", "", WITHOUT_KEPT_OUTPUT)),
     "Create/follow-ups": Create(Job("fib-1", "c1", RUN, "fib", "", CHAINED)),
     "Create/notify": Create(Job("fib-1", "c1", RUN, "fib", "", NOTIFYING)),
@@ -204,6 +207,9 @@ REPLIES = {
                 "fib", ORDERED, (DeclaredSchedule(parse_cron("@daily"), Overrides(priority=3, not_before=AT)),)
             ),
         )
+    ),
+    "DefinitionsFound/requeue": DefinitionsFound(
+        (FoundDefinition("fib", REQUEUING, (DeclaredSchedule(parse_cron("@daily"), KEYED),)),)
     ),
     "DefinitionsFound/kept-output": DefinitionsFound((FoundDefinition("fib", WITHOUT_KEPT_OUTPUT),)),
     "DefinitionsFound/follow-ups": DefinitionsFound((FoundDefinition("fib", CHAINED),)),

@@ -53,6 +53,9 @@ SAMPLES = {
     "MaxDelaySeconds": 60,
     "JobMetadata": {"labels": {"team": "confidential"}},
     "PodFailurePolicy": {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "confidential"}]}]},
+    "Requeue": {"Times": 5, "DelaySeconds": 30, "ExceptExitCodes": [2]},
+    "ReplaceQueued": True,
+    "ConcurrencyKey": "confidential",
     "Priority": -3,
     "NotBefore": 1_800_000_000_000,
 }
@@ -67,7 +70,7 @@ def as_json(rendered):
 
 
 def full_definition():
-    parsed = RelaxedDocument(json.dumps(samples(job_fields.DEFINITION_FIELDS)))
+    parsed = RelaxedDocument(json.dumps(samples(job_fields.DEFINITION_FIELDS) | {"BackoffLimit": None}))  # by Requeue
     definition = read_definition(parsed.root)
     assert parsed.problems == []
     return definition

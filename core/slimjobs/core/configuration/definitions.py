@@ -29,6 +29,12 @@ def read_definition(location: JsonLocation) -> Definition:
         # A trigger can replace or remove only the definition's arguments, so those of the template are moved there.
         values["pod_template"], args = _extract_args(values["pod_template"])
         values.setdefault("args", args)
+    if "requeue" in values:
+        if "backoff_limit" in values:
+            source.members["BackoffLimit"].error(
+                "a job with 'Requeue' cannot have a 'BackoffLimit'; remove one of them"
+            )
+        values["backoff_limit"] = 0
     is_default = location.parent is not None and str(location.path[-1]).lower() == DEFAULT
     definition = msgspec.structs.replace(BUILT_IN_DEFAULT if is_default else Definition(), **values)
     if error := pod_failure_policy_error(definition):

@@ -24,11 +24,13 @@ from slimjobs.core.configuration.resources import read_resources
 from slimjobs.core.configuration.webhooks import read_notify
 from slimjobs.core.json.tree import JsonLocation, JsonMembers, printable, to_builtins
 from slimjobs.eventlog.events.definitions import (
+    MAX_CONCURRENCY_KEY_BYTES,
     MAX_PRIORITY,
     MIN_PRIORITY,
     Definition,
     EnvironmentVariable,
     Overrides,
+    Requeue,
     RestartPolicy,
     Visibility,
 )
@@ -36,6 +38,8 @@ from slimjobs.eventlog.events.definitions import (
 MAX_IMAGE_CHARACTERS: Final = 1024
 MAX_KEPT_OUTPUT_BYTES: Final = 64 << 10
 MAX_DELAY_SECONDS: Final = 366 * 24 * 3600
+MAX_REQUEUES: Final = 1000
+DEFAULT_REQUEUE_DELAY_SECONDS: Final = 10
 ALL_VARIABLES: Final = "Environments"
 VARIABLE_PREFIX: Final = f"{ALL_VARIABLES}/"
 
@@ -129,6 +133,33 @@ def _read_allowed_override(location: JsonLocation) -> str | None:
     return None
 
 
+def concurrency_key_error(key: str) -> str | None:
+    """Why a text cannot be a `ConcurrencyKey`; None if it can."""
+    size = len(key.encode())
+    is_valid = 1 <= size <= MAX_CONCURRENCY_KEY_BYTES
+    return None if is_valid else f"a concurrency key must have 1 to {MAX_CONCURRENCY_KEY_BYTES} bytes, not {size}"
+
+
+def read_concurrency_key(location: JsonLocation) -> str | None:
+    """A concurrency key. A number, such as a customer's id, counts as it was written."""
+    key = readers.read_text(location)
+    if key is not None and (error := concurrency_key_error(key)):
+        location.error(error)
+        return None
+    return key
+
+
+def _read_requeue(location: JsonLocation) -> Requeue | None:
+    if not isinstance(location.value, JsonMembers):
+        location.expected('an object such as {"Times": 5, "DelaySeconds": 30}')
+        return None
+    source = readers.JsonObject(location, readers.known_keys("Times", "DelaySeconds", "ExceptExitCodes"))
+    times = source.require("Times", readers.IntegerReader(1, MAX_REQUEUES))
+    delay = source.get_or("DelaySeconds", readers.IntegerReader(1, MAX_DELAY_SECONDS), DEFAULT_REQUEUE_DELAY_SECONDS)
+    codes = source.get("ExceptExitCodes", readers.array_of(readers.IntegerReader(1, 255))) or ()
+    return None if times is None else Requeue(times, delay, tuple(sorted(set(codes))))
+
+
 def _only_names(variables: tuple[EnvironmentVariable, ...]) -> tuple[EnvironmentVariable, ...]:
     """Keep only the variables' names. Values may be confidential, and a reference reveals a Secret and its key."""
     return tuple(EnvironmentVariable(variable.name) for variable in variables)
@@ -164,8 +195,11 @@ JOB_FIELDS: Final = (
     JobField("MaxDelaySeconds", readers.IntegerReader(0, MAX_DELAY_SECONDS), "SlimFaas/MaxDelaySeconds"),
     JobField("JobMetadata", read_job_metadata, JOB_METADATA, redact=lambda _: None),
     JobField("PodFailurePolicy", read_pod_failure_policy, f"{JOB_SPEC}.podFailurePolicy", redact=lambda _: None),
+    JobField("Requeue", _read_requeue, "SlimFaas/Requeue"),
+    JobField("ReplaceQueued", readers.read_boolean, "SlimFaas/ReplaceQueued"),
     JobField("Priority", readers.IntegerReader(MIN_PRIORITY, MAX_PRIORITY)),
     JobField("NotBefore", readers.read_instant),
+    JobField("ConcurrencyKey", read_concurrency_key, redact=lambda _: None),
 )
 """In the order in which responses show a definition."""
 

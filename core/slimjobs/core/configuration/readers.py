@@ -31,6 +31,7 @@ MAX_INSTANT_MS: Final = 253_402_300_799_999  # the end of the year 9999
 
 _KEYS_OF_RUNS: Final = {
     "notbefore": "; only a trigger takes it, since it delays a single run",
+    "concurrencykey": "; only a trigger or a schedule takes it",
     "priority": "; only a trigger or a schedule takes it",
 }
 """Hints for keys that are easily put into a definition or a schedule, where they have no meaning."""

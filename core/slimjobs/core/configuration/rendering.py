@@ -33,6 +33,14 @@ class SubscriptionJson(msgspec.Struct, frozen=True, rename="pascal"):
     on: Sequence[definitions.NotifyOutcome]
 
 
+class RequeueJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """How often a failed run is enqueued again, the first delay, and the exit codes that make a failure final."""
+
+    times: int
+    delay_seconds: int
+    except_exit_codes: Sequence[int]
+
+
 def render_variable(variable: definitions.EnvironmentVariable) -> VariableJson:
     reference = None if variable.value_from is None else msgspec.Raw(variable.value_from)
     return VariableJson(variable.name, variable.value, reference)
@@ -48,6 +56,7 @@ _CONVERSIONS: Final[Mapping[object, tuple[object, Callable[[Any], object]]]] = {
         Sequence[SubscriptionJson],
         lambda notify: [SubscriptionJson(each.webhook, each.on) for each in notify],
     ),
+    definitions.Requeue: (RequeueJson, lambda requeue: RequeueJson(*msgspec.structs.astuple(requeue))),
     bytes: (msgspec.Raw, msgspec.Raw),
 }
 """For each stored type that is not rendered as it is: the rendered type, and the conversion."""

@@ -10,6 +10,7 @@ from typing import Final
 
 from slimjobs.core.configuration.cron import CronError, is_time_zone, parse_cron
 from slimjobs.core.configuration.cron.instants import LAST_SECOND
+from slimjobs.core.configuration.job_fields import concurrency_key_error
 from slimjobs.core.configuration.names import dependency_name_error
 from slimjobs.core.configuration.quantities import QuantityError, parse_quantity
 from slimjobs.core.decide import commands
@@ -97,6 +98,8 @@ def validate_overrides(overrides: Overrides, refused: bool) -> str:
         return ""
     if (overrides.not_before or 0) < 0:
         return "a run with an invalid instant"
+    if overrides.concurrency_key is not None and concurrency_key_error(overrides.concurrency_key):
+        return "a run with an invalid concurrency key"
     if overrides.depends_on and any(map(dependency_name_error, overrides.depends_on)):
         return "a run with an invalid dependency name"
     names = () if resources is None else (*resources.requests, *resources.limits)

@@ -19,6 +19,7 @@ from slimjobs.eventlog.events.levels import added
 
 MIN_PRIORITY: Final = -9
 MAX_PRIORITY: Final = 9
+MAX_CONCURRENCY_KEY_BYTES: Final = 128
 
 
 class Visibility(enum.StrEnum):
@@ -64,6 +65,15 @@ class Resources(msgspec.Struct, frozen=True, array_like=True):
     limits: Mapping[str, str] = {}
 
 
+@event_part(archive="times delay_seconds except_exit_codes")
+class Requeue(msgspec.Struct, frozen=True, array_like=True):
+    """How often a failed run is enqueued again, the first delay, and the exit codes that make a failure final."""
+
+    times: int
+    delay_seconds: int
+    except_exit_codes: tuple[int, ...] = ()
+
+
 class NotifyOutcome(enum.StrEnum):
     """What a webhook can be notified of."""
 
@@ -86,7 +96,8 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
         "ttl_seconds_after_finished restart_policy args command pod_template:json max_queued_jobs "
         "active_deadline_seconds image_pull_deadline_seconds allow_reference_overrides allowed_overrides "
         "keep_failed_output_bytes on_success on_failure allow_public_parents notify start_deadline_seconds "
-        "stop_sidecars max_priority max_delay_seconds job_metadata:json pod_failure_policy:json"
+        "stop_sidecars max_priority max_delay_seconds job_metadata:json pod_failure_policy:json "
+        "requeue replace_queued"
     )
 )
 @added(2, "allowed_overrides", "keep_failed_output_bytes")
@@ -95,6 +106,7 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
 @added(2, "start_deadline_seconds", "stop_sidecars")
 @added(2, "max_priority", "max_delay_seconds")
 @added(2, "job_metadata", "pod_failure_policy")
+@added(3, "requeue", "replace_queued")
 class Definition(msgspec.Struct, frozen=True, array_like=True):
     """Everything about a job that may be run. It is complete: no default is defined elsewhere.
 
@@ -130,19 +142,24 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     max_delay_seconds: int = 0
     job_metadata: bytes | None = None
     pod_failure_policy: bytes | None = None
+    requeue: Requeue | None = None
+    replace_queued: bool = False
 
 
 @event_part(
     archive=(
         "args image resources environments depends_on backoff_limit ttl_seconds_after_finished restart_policy "
-        "priority not_before"
+        "priority not_before "
+        "concurrency_key:secret"
     )
 )
 @added(2, "priority", "not_before")
+@added(3, "concurrency_key")
 class Overrides(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """What one trigger overrides of its definition; `None` keeps the definition's value.
 
-    `priority` and `not_before` (Unix ms) have no value in a definition: they decide when the run leaves its queue.
+    `priority`, `not_before` (Unix ms) and `concurrency_key` have no value in a definition: they decide when the run
+    leaves its queue.
     """
 
     args: tuple[str, ...] | None = None
@@ -155,3 +172,4 @@ class Overrides(msgspec.Struct, frozen=True, array_like=True, gc=False):
     restart_policy: RestartPolicy | None = None
     priority: int | None = None
     not_before: int | None = None
+    concurrency_key: str | None = None

@@ -78,14 +78,21 @@ def job_object_name(job: str, run: RunId) -> str:
     return f"{object_prefix(job)}-slimfaas-job-{run_id_text(run)}"
 
 
-@event("RunEnqueued", archive="run job version overrides path retry_of>RunRetried scheduled_at declared")
+@event(
+    "RunEnqueued",
+    archive="run job version overrides path retry_of>RunRetried scheduled_at declared requeues debounce_until",
+)
 @added(2, "retry_of", name="retrying a run")
 @added(2, "scheduled_at", "declared", optional=True)
+@added(3, "requeues", "debounce_until")
 class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False):
     """A trigger was accepted. `definition` is the number of the definition version that accepted it.
 
     `scheduled_at`: the instant of a schedule that the run is for (Unix ms). `declared`: the overrides are those of a
     schedule in the configuration or a CronJob, so `$(VAR)` expands in them.
+
+    `requeues`: how many tries have failed before this one, if the definition's `Requeue` enqueued it.
+    `debounce_until` is set if a later run may replace this one, and is the latest `not_before` which that run gets.
     """
 
     run: RunId
@@ -96,6 +103,8 @@ class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False
     retry_of: RunId | None = None
     scheduled_at: int | None = None
     declared: bool = False
+    requeues: int = 0
+    debounce_until: int | None = None
 
 
 @event("RunDue", archive="run")
@@ -197,13 +206,29 @@ class RunSucceeded(msgspec.Struct, frozen=True, array_like=True, tag=26, gc=Fals
     run: RunId
 
 
-@event("RunFailed", archive="run reason detail")
+@event("RunFailed", archive="run reason detail requeued_as>RunIsRequeue replaced_by>RunIsReplacement")
+@added(3, "requeued_as", "replaced_by")
 class RunFailed(msgspec.Struct, frozen=True, array_like=True, tag=27, gc=False):
-    """The run failed and released its slot. `reason` is one CamelCase word, `detail` is text for people."""
+    """The run failed and released its slot. `reason` is one CamelCase word, `detail` is text for people.
+
+    The failure is final unless `requeued_as` names the next try. `replaced_by` is the run for which this one was
+    cancelled in its queue. The same record enqueues either.
+    """
 
     run: RunId
     reason: str
     detail: str = ""
+    requeued_as: RunId | None = None
+    replaced_by: RunId | None = None
+
+
+@event("RequeueDropped", archive="run detail")
+@added(3)
+class RequeueDropped(msgspec.Struct, frozen=True, array_like=True, tag=112, gc=False):
+    """The run has failed in this record, and its next try could not be enqueued. So the failure is final."""
+
+    run: RunId
+    detail: str
 
 
 @event("FollowUpEnqueued", archive="run target follow_up>RunIsFollowUp")
@@ -286,4 +311,5 @@ AnyRunEvent = (
     | KeyUsed
     | FollowUpEnqueued
     | FollowUpDropped
+    | RequeueDropped
 )

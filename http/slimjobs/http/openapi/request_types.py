@@ -13,10 +13,16 @@ from msgspec import Meta
 
 from slimjobs.core.configuration import readers
 from slimjobs.core.configuration.environments import REFERENCES, read_environments
-from slimjobs.core.configuration.job_fields import MAX_IMAGE_CHARACTERS, read_dependencies, read_image
+from slimjobs.core.configuration.job_fields import (
+    MAX_IMAGE_CHARACTERS,
+    read_concurrency_key,
+    read_dependencies,
+    read_image,
+)
 from slimjobs.core.configuration.names import DEPENDENCY_NAME
 from slimjobs.core.configuration.readers import Field
 from slimjobs.core.configuration.resources import read_resources
+from slimjobs.eventlog.events.definitions import MAX_CONCURRENCY_KEY_BYTES
 from slimjobs.http.responses import schema_name
 from slimjobs.http.routes.bodies import Body
 
@@ -33,6 +39,15 @@ Quantity = Annotated[
     str, Meta(description="A Kubernetes quantity, such as `400m`.", extra_json_schema={"format": "quantity"})
 ]
 ResourceName = Annotated[str, Meta(extra_json_schema={"format": "resource-name"})]
+ConcurrencyKey = Annotated[
+    str,
+    Meta(
+        description=f"What the run works on, such as a customer. At most {MAX_CONCURRENCY_KEY_BYTES} bytes of UTF-8.",
+        pattern=WITHOUT_NUL,
+        min_length=1,
+        max_length=MAX_CONCURRENCY_KEY_BYTES,
+    ),
+]
 Instant = (
     Annotated[int, Meta(description="Unix milliseconds.", ge=readers.MIN_INSTANT_MS, le=readers.MAX_INSTANT_MS)]
     | Annotated[str, Meta(description="ISO 8601 with an offset.", extra_json_schema={"format": "date-time"})]
@@ -107,6 +122,7 @@ _READER_TYPES: Final[Mapping[object, object]] = {
     readers.read_string: Text,
     readers.read_arguments: Texts,
     read_image: Image,
+    read_concurrency_key: ConcurrencyKey,
     readers.read_instant: Instant,
     read_resources: ResourcesRequest,
     read_environments: Variables,

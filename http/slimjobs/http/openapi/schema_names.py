@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from slimjobs.core.configuration.rendering import ResourcesJson, SubscriptionJson, VariableJson
+from slimjobs.core.configuration.rendering import RequeueJson, ResourcesJson, SubscriptionJson, VariableJson
 from slimjobs.core.machine.requests.queries import MemberRole, MemberRow
 from slimjobs.core.node.backups.document import BackupHead
 from slimjobs.core.node.event_feed.records import RecordPage, StoredRecord
@@ -46,6 +46,7 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     rendering.RecentJson: "RecentOutcomes",
     RecordPage: "RecordPage",
     StoredRecord: "StoredRecord",
+    RequeueJson: "Requeue",
     ResourcesJson: "Resources",
     RestartPolicy: "RestartPolicy",
     RunEvent: "RunEvent",

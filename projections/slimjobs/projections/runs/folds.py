@@ -44,6 +44,8 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
         retry_of=event.retry_of,
         scheduled_at=event.scheduled_at,
         declared=event.declared,
+        requeues=event.requeues,
+        debounce_until=event.debounce_until,
     )
     version = state.versions[event.definition]
     queue = state.queues[version.name]
@@ -169,6 +171,12 @@ def _failed(state: projection_state.State, event: runs.RunFailed) -> None:
     _end(state, run, RunStatus.FAILED, event.reason, event.detail)
 
 
+def _requeue_dropped(state: projection_state.State, event: runs.RequeueDropped) -> None:
+    run = projection_state.unpack_finished(state.finished[event.run])
+    run.events.append(projection_state.LoggedEvent(state.index, state.at, event))
+    tables.keep_finished(state, run)
+
+
 def _count(counts: dict[str, int], key: str) -> None:
     counts[key] = counts.get(key, 0) + 1
 
@@ -184,7 +192,8 @@ def _end(state: projection_state.State, run: projection_state.Run, status: RunSt
         queue.counters.ran.add(state.at - run.admitted_at)
     failure = reason if is_cancelled or reason in REASONS else OTHER
     _count(queue.counters.outcomes, SUCCEEDED if status is RunStatus.SUCCEEDED else failure)
-    notify_of_end(state, run)
+    if run.requeued_as is None:
+        notify_of_end(state, run)
     state.schedules.finished(run.run)
     tables.enter_finished(state, run)
 
@@ -332,6 +341,7 @@ TOPIC: Final = topic.Topic(
         runs.RunStopping: _stopping,
         runs.RunSucceeded: _succeeded,
         runs.RunFailed: _failed,
+        runs.RequeueDropped: _requeue_dropped,
         runs.FollowUpEnqueued: apply_follow_up,
         runs.FollowUpDropped: apply_follow_up,
         runs.RunDeleted: _deleted,

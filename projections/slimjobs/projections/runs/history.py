@@ -185,6 +185,7 @@ RULES: Final[Rules] = {
     runs.RunStopping: add_to_run,
     runs.RunSucceeded: add_to_run,
     runs.RunFailed: add_to_run,
+    runs.RequeueDropped: add_to_run,
     runs.RunDeleted: add_to_run,
     runs.RunGone: add_to_run,
     runs.FollowUpEnqueued: add_to_run,

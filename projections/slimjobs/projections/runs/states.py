@@ -37,7 +37,9 @@ RUN_STATES: Final[Mapping[RunState, frozenset[type[Event]]]] = {
             runs.RunDeleted,
         },
     ),
-    RunState.ENDED: frozenset({runs.FollowUpEnqueued, runs.FollowUpDropped, runs.RunDeleted, runs.RunsExpired}),
+    RunState.ENDED: frozenset(
+        {runs.FollowUpEnqueued, runs.FollowUpDropped, runs.RequeueDropped, runs.RunDeleted, runs.RunsExpired}
+    ),
     RunState.DELETED: frozenset({runs.RunGone}),
     RunState.LEFT: frozenset(),
 }

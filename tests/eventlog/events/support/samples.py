@@ -9,6 +9,7 @@ from slimjobs.eventlog.events.definitions import (
     EnvironmentVariable,
     NotifyOutcome,
     Overrides,
+    Requeue,
     Resources,
     RestartPolicy,
     Source,
@@ -166,5 +167,12 @@ EVENTS: tuple[Event, ...] = (
     cluster.DefinitionDeclared(13, "fib", Source.CONFIGURATION, Definition(max_priority=5, max_delay_seconds=60)),
     runs.RunEnqueued(RUN, "fib", 7, Overrides(priority=-3, not_before=AT)),
     runs.RunDue(RUN),
+    cluster.DefinitionDeclared(
+        14, "fib", Source.CONFIGURATION, Definition(requeue=Requeue(5, 30, (2,)), replace_queued=True)
+    ),
+    runs.RunEnqueued(RUN, "fib", 7, Overrides(concurrency_key="acme"), requeues=2, debounce_until=AT),
+    runs.RunFailed(RUN, "Error", requeued_as=runs.RunId(b"the-second")),
+    runs.RunFailed(RUN, "Cancelled", replaced_by=runs.RunId(b"the-second")),
+    runs.RequeueDropped(RUN, "the queue is full"),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

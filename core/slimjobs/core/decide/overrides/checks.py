@@ -78,7 +78,9 @@ def check(
     if delay_seconds > MAX_DELAY_SECONDS:
         invalid.append(violations.delay_too_long(f"{pointer}/NotBefore", MAX_DELAY_SECONDS // (24 * 3600)))
     forbidden: tuple[FieldError, ...] = ()
-    if not internal and (overrides.environments or definition.allowed_overrides is not None):
+    if not internal and (
+        overrides.environments or overrides.concurrency_key or definition.allowed_overrides is not None
+    ):
         forbidden = tuple(external_violations(definition, overrides, pointer))
         # No value would make a forbidden key acceptable, so errors in its value are not reported.
         keys = tuple(f"{each.pointer}/" for each in forbidden)

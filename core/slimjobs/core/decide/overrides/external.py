@@ -1,7 +1,7 @@
 """The additional rules for overrides that come from an external caller. `checks` has those for all callers.
 
-If the definition has `AllowedOverrides`, every override must be listed there. With or without the list, a variable is
-refused if it
+If the definition has `AllowedOverrides`, every override must be listed there. `ConcurrencyKey` always must, since it
+holds back or replaces other runs. With or without the list, a variable is refused if it
 
 - replaces one that the definition takes from a reference, or repeats such a reference under another name;
 - adds a confidential reference, unless `AllowReferenceOverrides` is set and the list selects the variable;
@@ -45,6 +45,8 @@ def external_violations(definition: Definition, overrides: Overrides, pointer: s
             is_set = getattr(overrides, field.name) not in _UNCHANGED
             if is_set and field.key != ALL_VARIABLES and field.key not in allowed:
                 yield violations.override_not_listed(f"{pointer}/{field.key}", field.key, allowed)
+    elif overrides.concurrency_key is not None:
+        yield violations.override_not_listed(f"{pointer}/ConcurrencyKey", "ConcurrencyKey", ())
     if not overrides.environments:
         return
     defined, selects = references.defined_variables(definition), _selector(allowed or ())

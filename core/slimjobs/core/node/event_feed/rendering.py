@@ -142,6 +142,8 @@ _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "schedule": _id,
     "retry_of": _id,
     "declared": _if_true,
+    "requeues": _if_true,
+    "replace_queued": _if_true,
     "catches_up": _if_true,
     "range_to_sunday": _if_true,
     "pod_template": _document,

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from typing import Any, Final, get_origin
 from urllib.parse import quote
 
@@ -151,7 +152,7 @@ def found_definition(cron_job: CronJob) -> FoundDefinition:
     adopts = annotations.get(ADOPTS, "false").strip().lower()
     if adopts == "true":
         schedules = adopted_schedules(spec, annotations.get(SCHEDULES, ""), errors, warnings)
-        if values["BackoffLimit"] is None:
+        if values["BackoffLimit"] is None and values["Requeue"] is None:
             values["BackoffLimit"] = KUBERNETES_BACKOFF_LIMIT
         if values["NumberParallelJob"] is None and spec.policy is ConcurrencyPolicy.ALLOW:
             values["NumberParallelJob"] = OVERLAPPING_RUNS
@@ -259,6 +260,9 @@ def _is_annotation(field: JobField) -> bool:
 def _from_annotation(field: JobField, annotations: Mapping[str, str]) -> object:
     """The annotation as a value of the field's type. An invalid one stays text, so that the reader reports it."""
     text = annotations.get(field.cron_job)
+    if text is not None and text.lstrip().startswith("{"):
+        with suppress(msgspec.DecodeError, RecursionError):
+            return msgspec.json.decode(text)
     if text is not None and get_origin(field.type) is tuple:
         return [word.strip() for word in text.split(",") if word.strip()]
     if text is not None and field.type is int and (number := parse_integer(text)) is not None:

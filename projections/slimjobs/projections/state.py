@@ -54,6 +54,7 @@ class Version(msgspec.Struct):
 @added(2, "retry_of", "due")
 @added(2, "scheduled_at", "declared", optional=True)
 @added(3, "requeues", "debounce_until")
+@added(3, "owner", name="roles")
 class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """A queued run, except for the fixed numbers at the start of its packed form.
 
@@ -69,6 +70,7 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     declared: bool = False
     requeues: int = 0
     debounce_until: int | None = None
+    owner: str = ""
 
     def enqueued(self, run: RunId, definition: int) -> RunEnqueued:
         """The event that enqueued it."""
@@ -81,6 +83,7 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
             retry_of=self.retry_of,
             scheduled_at=self.scheduled_at,
             declared=self.declared,
+            owner=self.owner,
             requeues=self.requeues,
             debounce_until=self.debounce_until,
         )
@@ -198,6 +201,12 @@ class Run(msgspec.Struct, array_like=True):
         """Whether its overrides are those of a declared schedule."""
         enqueued = self.events[0].event
         return type(enqueued) is RunEnqueued and enqueued.declared
+
+    @property
+    def owner(self) -> str:
+        """The caller that chose its input (see `roles`)."""
+        enqueued = self.events[0].event
+        return enqueued.owner if type(enqueued) is RunEnqueued else ""
 
     @property
     def retry_of(self) -> RunId | None:

@@ -1,4 +1,4 @@
-"""Commands and their results. A command is self-contained: it carries new ids, and whether its caller is internal."""
+"""Commands and their results. A command is self-contained: it carries new ids, and its caller's rights."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.queues import RestrictionEvent
+from slimjobs.eventlog.events.roles import Grant
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import BackupExpected, Plan, ScheduleId
 from slimjobs.projections.schedules.backups import Backup
@@ -47,11 +48,12 @@ class Result(msgspec.Struct, frozen=True, gc=False):
 
 @added(2, "retry_of", "untrusted", name="retrying a run")
 @added(2, "scheduled_at", "declared", optional=True)
+@added(3, "owner", name="roles")
 class RunRequest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """One run of a trigger. `job` is a valid name; `pointer` is its JSON pointer in the body ("" or "/3").
 
     `untrusted`: the overrides are checked as those of an external caller, who may have written them.
-    `declared`: see `RunEnqueued`.
+    `declared`, `owner`: see `RunEnqueued`.
     """
 
     run: RunId
@@ -63,6 +65,7 @@ class RunRequest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     untrusted: bool = False
     scheduled_at: int | None = None
     declared: bool = False
+    owner: str = ""
 
 
 DIGEST_BYTES: Final = 16
@@ -81,6 +84,7 @@ class IdempotencyKey(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 @added(3, "selected_at", optional=True)
+@added(3, "grant", name="roles")
 class Trigger(Command, frozen=True, tag="Trigger"):
     """Enqueue these runs, all or none. A single trigger over HTTP is a batch of one.
 
@@ -95,6 +99,7 @@ class Trigger(Command, frozen=True, tag="Trigger"):
     problems: tuple[FieldError, ...] = ()
     repeated: bool = False
     selected_at: int | None = None
+    grant: Grant | None = None
 
     def job_names(self) -> Iterable[str]:
         return (each.job for each in self.runs)
@@ -106,6 +111,7 @@ class Trigger(Command, frozen=True, tag="Trigger"):
         return len(self.runs)
 
 
+@added(3, "grant", name="roles")
 class DeleteRun(Command, frozen=True, tag="DeleteRun"):
     """Delete a run, whatever its state: nothing of it may start any more."""
 
@@ -113,15 +119,18 @@ class DeleteRun(Command, frozen=True, tag="DeleteRun"):
     run: RunId
     internal: bool
     repeated: bool = False
+    grant: Grant | None = None
 
 
 @added(2, name="cancelling a run")
+@added(3, "grant", name="roles")
 class CancelRun(Command, frozen=True, tag="CancelRun"):
     """End a run as failed, and keep it in the lists: nothing of it may start any more."""
 
     run: RunId
     internal: bool
     repeated: bool = False
+    grant: Grant | None = None
 
 
 MAX_RUNS_TO_END: Final = 250
@@ -164,6 +173,7 @@ class Configure(Command, frozen=True, tag="Configure"):
         return (*self.definitions, *self.schedules)
 
 
+@added(3, "grant", name="roles")
 class AddSchedule(Command, frozen=True, tag="AddSchedule"):
     """Add a schedule to a job. `problems`: see `Trigger`."""
 
@@ -175,8 +185,10 @@ class AddSchedule(Command, frozen=True, tag="AddSchedule"):
     problems: tuple[FieldError, ...] = ()
     paused: bool = False
     repeated: bool = False
+    grant: Grant | None = None
 
 
+@added(3, "grant", name="roles")
 class RemoveSchedule(Command, frozen=True, tag="RemoveSchedule"):
     """Remove a schedule."""
 
@@ -184,8 +196,10 @@ class RemoveSchedule(Command, frozen=True, tag="RemoveSchedule"):
     schedule: ScheduleId
     internal: bool
     repeated: bool = False
+    grant: Grant | None = None
 
 
+@added(3, "grant", name="roles")
 class PauseSchedule(Command, frozen=True, tag="PauseSchedule"):
     """Make a schedule skip its instants, or fire again."""
 
@@ -194,9 +208,11 @@ class PauseSchedule(Command, frozen=True, tag="PauseSchedule"):
     paused: bool
     internal: bool
     repeated: bool = False
+    grant: Grant | None = None
 
 
 @added(2, "instant", name="making up for an instant")
+@added(3, "grant", name="roles")
 class RunSchedule(Command, frozen=True, tag="RunSchedule"):
     """Trigger the run of a schedule now, in addition to its instants, or to make up for the past `instant`."""
 
@@ -207,6 +223,7 @@ class RunSchedule(Command, frozen=True, tag="RunSchedule"):
     key: IdempotencyKey | None = None
     repeated: bool = False
     instant: int | None = None
+    grant: Grant | None = None
 
     def new_runs(self) -> tuple[RunId, ...]:
         return (self.run,)

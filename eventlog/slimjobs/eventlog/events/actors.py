@@ -13,6 +13,7 @@ import msgspec
 
 from slimjobs.eventlog.events.declaration import event_part
 from slimjobs.eventlog.events.levels import added
+from slimjobs.eventlog.events.roles import Role
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES
 from slimjobs.eventlog.events.schedules import ScheduleId
 
@@ -32,13 +33,15 @@ class ActorKind(enum.StrEnum):
     OFFLINE = "Offline"  # a command that `user` ran on the directory of the stopped `node`
 
 
-@event_part(archive="kind address request_id pod service_account user name node schedule instant")
+@event_part(archive="kind address request_id pod service_account user name node schedule instant role")
 @added(2)
+@added(3, "role", optional=True)
 class Actor(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Who requested a change. Unknown fields are empty.
 
     `user` is the name of an access token, or the one that a trusted proxy sent. `schedule` is also set when a caller
-    runs a schedule by hand, and `instant` (Unix ms) only when the schedule was due.
+    runs a schedule by hand, and `instant` (Unix ms) only when the schedule was due. An administrator has a `role` only
+    if it used a named token.
     """
 
     kind: ActorKind
@@ -51,6 +54,7 @@ class Actor(msgspec.Struct, frozen=True, array_like=True, gc=False):
     node: str = ""
     schedule: ScheduleId | None = None
     instant: int | None = None
+    role: Role | None = None
 
 
 RecordActors = tuple[tuple[int, Actor], ...]

@@ -80,16 +80,17 @@ def job_object_name(job: str, run: RunId) -> str:
 
 @event(
     "RunEnqueued",
-    archive="run job version overrides path retry_of>RunRetried scheduled_at declared requeues debounce_until",
+    archive="run job version overrides path retry_of>RunRetried scheduled_at declared requeues debounce_until owner",
 )
 @added(2, "retry_of", name="retrying a run")
 @added(2, "scheduled_at", "declared", optional=True)
 @added(3, "requeues", "debounce_until")
+@added(3, "owner", name="roles")
 class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False):
     """A trigger was accepted. `definition` is the number of the definition version that accepted it.
 
     `scheduled_at`: the instant of a schedule that the run is for (Unix ms). `declared`: the overrides are those of a
-    schedule in the configuration or a CronJob, so `$(VAR)` expands in them.
+    schedule in the configuration or a CronJob, so `$(VAR)` expands in them. `owner`: see `roles`.
 
     `requeues`: how many tries have failed before this one, if the definition's `Requeue` enqueued it.
     `debounce_until` is set if a later run may replace this one, and is the latest `not_before` which that run gets.
@@ -105,6 +106,7 @@ class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False
     declared: bool = False
     requeues: int = 0
     debounce_until: int | None = None
+    owner: str = ""
 
 
 @event("RunDue", archive="run")

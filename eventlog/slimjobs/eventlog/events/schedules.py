@@ -83,16 +83,18 @@ class Plan(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 @event(
-    "ScheduleAdded", archive="schedule job source plan next_due last_fired paused_since unfinished>RunUnfinished author"
+    "ScheduleAdded",
+    archive="schedule job source plan next_due last_fired paused_since unfinished>RunUnfinished author owner",
 )
 @added(2, "author", optional=True)
+@added(3, "owner", name="roles")
 class ScheduleAdded(msgspec.Struct, frozen=True, array_like=True, tag=40, gc=False):
     """A schedule is in force from here on.
 
     If it comes from a backup, or replaces one that the configuration declared differently, it keeps its progress: what
     is still due, when it last fired, since when it is paused, and which of its runs have not ended.
 
-    `author` is None for a declared schedule, and for one that was added at event level 1.
+    `author` is None for a declared schedule, and for one that was added at event level 1. `owner`: see `roles`.
     """
 
     schedule: ScheduleId
@@ -104,6 +106,7 @@ class ScheduleAdded(msgspec.Struct, frozen=True, array_like=True, tag=40, gc=Fal
     paused_since: int = -1
     unfinished: tuple[RunId, ...] = ()
     author: Author | None = None
+    owner: str = ""
 
 
 @event("ScheduleRemoved", archive="schedule job")

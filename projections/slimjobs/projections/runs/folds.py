@@ -44,6 +44,7 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
         retry_of=event.retry_of,
         scheduled_at=event.scheduled_at,
         declared=event.declared,
+        owner=event.owner,
         requeues=event.requeues,
         debounce_until=event.debounce_until,
     )

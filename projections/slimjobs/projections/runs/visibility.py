@@ -1,7 +1,7 @@
 """Finds the private runs: those that a private definition accepted.
 
 They stay hidden from external callers when their job becomes public. Whether the job is public now is decided in
-`core.decide.runs.trigger`.
+`core.decide.access`.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from itertools import takewhile
 
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.queues.order import ORDINAL_BITS, PlaceSet, QueueOrder
-from slimjobs.projections.state import Queue, State, queued_numbers, unpack_tombstone
+from slimjobs.projections.state import Queue, State, queued_numbers, unpack_queued, unpack_tombstone
 
 
 def is_private_run(state: State, run: RunId) -> bool:
@@ -23,6 +23,14 @@ def is_private_run(state: State, run: RunId) -> bool:
         return state.versions[admitted.definition].is_private
     tombstone = state.tombstones.get(run)
     return run in state.deleted if tombstone is None else unpack_tombstone(tombstone).private
+
+
+def owner_of(state: State, run: RunId) -> str:
+    """The owner of a run in the lists; empty for any other."""
+    if (packed := state.queued.get(run)) is not None:
+        return unpack_queued(packed).owner
+    admitted = state.active_or_finished(run)
+    return "" if admitted is None else admitted.owner
 
 
 # A queue may have tens of thousands of private runs, and a request of an external caller must not visit them all.

@@ -24,6 +24,7 @@ QueueRestriction = QueuePaused | QueueLimitChanged
 
 
 @added(2, "author", optional=True)
+@added(3, "owner", name="roles")
 class BackupSchedule(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A schedule and its progress (Unix ms; -1: never, or not paused). Instants before `next_due` are accounted for."""
 
@@ -34,6 +35,7 @@ class BackupSchedule(msgspec.Struct, frozen=True, array_like=True, gc=False):
     last_fired: int = -1
     paused_since: int = -1
     author: Author | None = None
+    owner: str = ""
 
 
 @added(RESTRICTIONS_LEVEL, "restrictions", name="pauses and limits in a backup")
@@ -63,11 +65,11 @@ def backup_of(state: State) -> Backup:
     return Backup(state.cluster, state.index, state.at, schedules, restrictions)
 
 
-# Only an external author restricts a schedule. Leaving out the others keeps most backups readable by release 0.1.0.
+# An administrator does not restrict its schedule. Leaving it out keeps most backups readable by release 0.1.0.
 def _backup_schedule(schedule: Schedule) -> BackupSchedule:
     progress = schedule.next_due, schedule.last_fired, schedule.paused_since
-    author = Author.EXTERNAL if schedule.author is Author.EXTERNAL else None
-    return BackupSchedule(schedule.schedule, schedule.job, schedule.plan, *progress, author)
+    author = schedule.author if schedule.author is Author.EXTERNAL or schedule.owner else None
+    return BackupSchedule(schedule.schedule, schedule.job, schedule.plan, *progress, author, schedule.owner)
 
 
 def backup_view(state: State) -> BackupView:

@@ -27,6 +27,7 @@ def _added(state: State, event: schedules.ScheduleAdded) -> None:
         paused_since=event.paused_since,
         unfinished=list(event.unfinished),
         author=event.author,
+        owner=event.owner,
     )
     state.schedules.enter(schedule)
 

@@ -70,10 +70,11 @@ _NO_OVERRIDES: Final = Overrides()
 
 @added(2, "author", optional=True)
 @added(2, "needs_retiming")
+@added(3, "owner", name="roles")
 class Schedule(msgspec.Struct, array_like=True, gc=False):
     """A schedule in force. Times are Unix ms; -1: never, or not paused.
 
-    `private`: the definition of its job has been removed, and was private. `author`: see `ScheduleAdded`.
+    `private`: the definition of its job has been removed, and was private. `author`, `owner`: see `ScheduleAdded`.
     `needs_retiming`: after a clock reset, `next_due` is only a lower bound. The next instant needs a calendar, so the
     leader records it when that bound is due.
     """
@@ -91,6 +92,7 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
     private: bool = False
     author: schedules.Author | None = None
     needs_retiming: bool = False
+    owner: str = ""
 
     @property
     def is_paused(self) -> bool:

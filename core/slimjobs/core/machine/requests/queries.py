@@ -8,6 +8,7 @@ import msgspec
 
 from slimjobs.core.decide.commands import Trigger
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added
+from slimjobs.eventlog.events.roles import Grant
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.history.views import HistoryCondition
@@ -16,6 +17,7 @@ from slimjobs.projections.schedules.backups import BackupView
 from slimjobs.projections.views import DryRun, FireList, RunDetail, RunPage, RunStatus, ScheduleList, Status
 
 
+@added(3, "grant", name="roles")
 class ListRuns(msgspec.Struct, frozen=True, array_like=True, tag="ListRuns"):
     """The runs under a name: queued ones in the order of the queue, then the others, newest first."""
 
@@ -24,8 +26,10 @@ class ListRuns(msgspec.Struct, frozen=True, array_like=True, tag="ListRuns"):
     status: RunStatus | None = None
     limit: int = 1000
     cursor: str | None = None
+    grant: Grant | None = None
 
 
+@added(3, "grant", name="roles")
 class ShowRun(msgspec.Struct, frozen=True, array_like=True, tag="ShowRun"):
     """One run. With `wait_seconds`: after its next change of status, or after this time, whichever comes first.
 
@@ -37,6 +41,7 @@ class ShowRun(msgspec.Struct, frozen=True, array_like=True, tag="ShowRun"):
     run: RunId
     internal: bool
     wait_seconds: float = 0.0
+    grant: Grant | None = None
 
 
 @added(2, name="a dry run")
@@ -49,14 +54,21 @@ class CheckTrigger(msgspec.Struct, frozen=True, array_like=True, tag="CheckTrigg
     def internal(self) -> bool:
         return self.trigger.internal
 
+    @property
+    def grant(self) -> Grant | None:
+        return self.trigger.grant
 
+
+@added(3, "grant", name="roles")
 class ListSchedules(msgspec.Struct, frozen=True, array_like=True, tag="ListSchedules"):
     """The schedules of a job."""
 
     job: str
     internal: bool
+    grant: Grant | None = None
 
 
+@added(3, "grant", name="roles")
 class ListFires(msgspec.Struct, frozen=True, array_like=True, tag="ListFires"):
     """What happened to a schedule's instants between two times (Unix ms, both included)."""
 
@@ -66,24 +78,29 @@ class ListFires(msgspec.Struct, frozen=True, array_like=True, tag="ListFires"):
     from_ms: int
     to_ms: int
     limit: int
+    grant: Grant | None = None
 
 
 @added(2, "rows", optional=True)
+@added(3, "grant", name="roles")
 class ShowStatus(msgspec.Struct, frozen=True, array_like=True, tag="ShowStatus"):
     """Every definition that the caller may see, with at most `rows` queued runs and as many active ones."""
 
     internal: bool
     rows: int = 100
+    grant: Grant | None = None
 
 
 class ShowBackup(msgspec.Struct, frozen=True, array_like=True, tag="ShowBackup"):
     """The schedules that callers added, in the form of a backup. Only for this node itself, not for callers."""
 
 
+@added(3, "grant", name="roles")
 class ShowGauges(msgspec.Struct, frozen=True, array_like=True, tag="ShowMeasures"):
     """The gauges that are derived from the log, for monitoring."""
 
     internal: bool
+    grant: Grant | None = None
 
 
 class ShowCluster(msgspec.Struct, frozen=True, array_like=True, tag="ShowCluster"):

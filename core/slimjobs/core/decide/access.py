@@ -1,0 +1,111 @@
+"""Decides which jobs and runs a caller may use. `slimjobs.eventlog.events.roles` describes the kinds of caller.
+
+An external caller has every right to a public job here. What it may not do even then is refused by the route or by the
+decision. A role does not depend on a job's visibility.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Protocol
+
+import msgspec
+
+from slimjobs.core.decide.commands import Trigger
+from slimjobs.core.decide.errors import Forbidden
+from slimjobs.eventlog.events.definitions import Visibility
+from slimjobs.eventlog.events.roles import EXTERNAL_OWNER, Grant, Right
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.projections.runs.listing import tombstone_of
+from slimjobs.projections.runs.visibility import is_private_run, owner_of
+from slimjobs.projections.state import DEFAULT_DEFINITION, State
+
+
+class Rights(Protocol):
+    """A command or query, as far as it describes its caller."""
+
+    @property
+    def internal(self) -> bool: ...
+
+    @property
+    def grant(self) -> Grant | None: ...
+
+
+def is_external(caller: Rights) -> bool:
+    return not caller.internal and caller.grant is None
+
+
+# A name whose definition was removed falls back to Default. Runs and schedules accepted as private stay private.
+def is_public(state: State, job: str) -> bool:
+    """Whether external callers may use this job, and learn that it exists."""
+    version = state.definition_for(job)
+    if version is None or version.definition.visibility is not Visibility.PUBLIC:
+        return False
+    return job in state.current or not (
+        job in state.refused
+        or any(each.definition.visibility is Visibility.PRIVATE for each in state.versions.values() if each.name == job)
+        or state.schedules.has_private(job)
+    )
+
+
+def may_use_job(state: State, caller: Rights, right: Right, job: str) -> bool:
+    if caller.grant is not None:
+        return caller.grant.allows(right, job)
+    return caller.internal or is_public(state, job)
+
+
+def may_use_run(state: State, caller: Rights, right: Right, run: RunId) -> bool:
+    """Whether the caller has this right to a run. If not, it must get the same response as for an unknown one."""
+    if caller.internal:
+        return True
+    job = state.job_of(run)
+    if job is None and (left := tombstone_of(state, run) or state.deleted.get(run)) is not None:
+        job = left.job
+    if job is None or not may_use_job(state, caller, right, job):
+        return False
+    if caller.grant is None:
+        return not is_private_run(state, run)
+    return caller.grant.only_owner is None or caller.grant.only_owner == owner_of(state, run)
+
+
+def forbid_job(state: State, caller: Rights, right: Right, job: str) -> Forbidden | None:
+    """Refuse a caller that lacks this right to a job, whether or not the job exists."""
+    if may_use_job(state, caller, right, job):
+        return None
+    if caller.grant is not None:
+        return missing_right(caller.grant, right, job)
+    return Forbidden(f"Job '{job}' is private: only internal callers may use it.")
+
+
+def forbid_default(state: State, grant: Grant | None, job: str) -> Forbidden | None:
+    """Refuse a role new runs under an undefined name, unless it covers Default, whose program they would run."""
+    if grant is None or job in state.current or grant.covers(DEFAULT_DEFINITION):
+        return None
+    return Forbidden(f"'{job}' is not defined. {missing_right(grant, Right.TRIGGER, DEFAULT_DEFINITION).detail}")
+
+
+def missing_right(grant: Grant, right: Right, job: str = "") -> Forbidden:
+    """The refusal that names the right that a caller lacks, and what it has."""
+    needed = f"'{right.value[0]}'" + (" or 'trigger'" if right is Right.SEE else "")
+    target = f" for job '{job}'" if job else ""
+    patterns = f" for {', '.join(grant.jobs)}" if grant.jobs else ""
+    return Forbidden(f"This needs the right {needed}{target}. The caller has the role '{grant.role}'{patterns}.")
+
+
+def known_names(state: State, caller: Rights) -> Collection[str]:
+    """The definitions that an error may suggest to this caller."""
+    if caller.grant is not None:
+        return [name for name in state.current if caller.grant.covers(name)]
+    return state.current if caller.internal else ()
+
+
+def with_owners(command: Trigger) -> Trigger:
+    """The trigger with its caller as the owner of its runs. An administrator's runs keep the owners that they have."""
+    if command.internal:
+        return command
+    owner = EXTERNAL_OWNER if command.grant is None else command.grant.owner
+    runs = [
+        msgspec.structs.replace(each, owner=owner) if command.grant or each.overrides.concurrency_key else each
+        for each in command.runs
+    ]
+    return msgspec.structs.replace(command, runs=tuple(runs))

@@ -24,6 +24,7 @@ from slimjobs.eventlog.events.record import CHAIN_START, Event
 from slimjobs.eventlog.events.runs import CANCELLED, RunDue, RunEnqueued, RunFailed, RunId, RunStopping
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.metrics.counters import Counters, DefinitionCounters
+from slimjobs.projections.notifications.health import HealthTable
 from slimjobs.projections.notifications.tables import Notifications
 from slimjobs.projections.queues.delays import Delays
 from slimjobs.projections.queues.order import PlaceSet, QueueOrder
@@ -475,6 +476,7 @@ class State:
         self.expiries: list[tuple[int, RunId]] = []
         self.schedules = Schedules()
         self.notifications = Notifications()
+        self.health = HealthTable()
         self.counters = Counters()
         self.restored_from = Index(0), b""
 

@@ -178,11 +178,13 @@ class Restriction(msgspec.Struct, frozen=True, array_like=True):
 
 
 @added(2, "pause", "limit", "first_queued_at", optional=True)
+@added(3, "last_success", "overdue_since", optional=True)
 class DefinitionStatus(msgspec.Struct, frozen=True):
     """A definition with its queued and active runs. `queue` and `active` have the first 100 of them.
 
     `is_removed`: it is no longer in force, but has runs that have not ended. `last_ended` is the run that ended last,
     as long as it is in the lists. `first_queued_at` is when the longest wait of a due run began.
+    `overdue_since` is when its `ExpectSuccessSeconds` ran out.
     """
 
     name: str
@@ -198,6 +200,8 @@ class DefinitionStatus(msgspec.Struct, frozen=True):
     pause: Restriction | None = None
     limit: Restriction | None = None
     first_queued_at: int = -1
+    last_success: int = -1
+    overdue_since: int = -1
 
 
 class Status(msgspec.Struct, frozen=True, tag="Status"):

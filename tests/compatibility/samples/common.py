@@ -55,7 +55,10 @@ RESTRICTED = Definition(allowed_overrides=("Args", "Environments/A_*"))
 ORDERED = Definition(max_priority=5, max_delay_seconds=60)
 WITHOUT_KEPT_OUTPUT = Definition(keep_failed_output_bytes=0)
 CHAINED = Definition(on_success=("aaa",), on_failure=("bbb",), allow_public_parents=True)
-NOTIFYING = Definition(notify=(Subscription("ops", tuple(NotifyOutcome)),))
+NOTIFYING = Definition(
+    notify=(Subscription("ops", (NotifyOutcome.FAILED, NotifyOutcome.SUCCEEDED, NotifyOutcome.SCHEDULE_SKIPPED)),)
+)
+ALERTING = Definition(notify=(Subscription("ops", tuple(NotifyOutcome), 20),), expect_success_seconds=1)
 ACTORS = (
     Actor(ActorKind.INTERNAL, "10.0.0.7", "r-1", "web-0", "jobs/web", "ada", "token", "node-1", SCHEDULE, AT),
     *(Actor(kind) for kind in ActorKind if kind is not ActorKind.INTERNAL),

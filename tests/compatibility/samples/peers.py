@@ -128,6 +128,7 @@ from slimjobs.projections.views import (
 )
 from tests.compatibility.samples.common import (
     ACTORS,
+    ALERTING,
     AT,
     CHAINED,
     DAILY,
@@ -252,6 +253,7 @@ REQUESTS = {
     ),
     "Configure/allowed-overrides": Configure({"fib": DeclaredDefinition(RESTRICTED, Source.CONFIGURATION)}),
     "Configure/kept-output": Configure({"fib": DeclaredDefinition(WITHOUT_KEPT_OUTPUT, Source.CONFIGURATION)}),
+    "Configure/alerts": Configure({"fib": DeclaredDefinition(ALERTING, Source.CONFIGURATION)}),
     "Configure/notify": Configure({"fib": DeclaredDefinition(NOTIFYING, Source.CONFIGURATION)}),
     "TransferLeadership": TransferLeadership("node-2"),
     "RemoveMember": RemoveMember("node-2"),
@@ -420,6 +422,12 @@ VIEWS = {
     ),
     "Measures/restrictions": Gauges(
         (DefinitionGauges("fib", TALLY, paused=1, withheld_slots=3),), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10
+    ),
+    "Status/overdue": Status(
+        (DefinitionStatus("fib", Source.API, DEFINITION, 0, 0, (), (), last_success=AT, overdue_since=AT),), ()
+    ),
+    "Measures/overdue": Gauges(
+        (DefinitionGauges("fib", TALLY, last_success=AT, overdue=1),), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10
     ),
     "Status/oldest": Status((DefinitionStatus("fib", Source.API, DEFINITION, 1, 0, (), (), first_queued_at=AT),), ()),
     "ScheduleList": ScheduleList((SCHEDULE_ROW,)),

@@ -58,6 +58,7 @@ from slimjobs.core.ports import (
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Requeue
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from tests.compatibility.samples.common import (
+    ALERTING,
     AT,
     CHAINED,
     DEFINITION,
@@ -85,6 +86,7 @@ EFFECTS = {
     "Create/requeue": Create(Job("fib-1", "c1", RUN, "fib", "", REQUEUING, KEYED)),
     "Create/kept-output": Create(Job("fib-1", "c1", RUN, "fib", "", WITHOUT_KEPT_OUTPUT)),
     "Create/follow-ups": Create(Job("fib-1", "c1", RUN, "fib", "", CHAINED)),
+    "Create/alerts": Create(Job("fib-1", "c1", RUN, "fib", "", ALERTING)),
     "Create/notify": Create(Job("fib-1", "c1", RUN, "fib", "", NOTIFYING)),
     "Release": Release(**TARGET),
     "Expire": Expire(**TARGET, ttl_seconds=60),
@@ -220,6 +222,7 @@ REPLIES = {
             ),
         )
     ),
+    "DefinitionsFound/alerts": DefinitionsFound((FoundDefinition("fib", ALERTING),)),
     "DefinitionsFound/notify": DefinitionsFound((FoundDefinition("fib", NOTIFYING),)),
     "DefinitionsFound/start-deadline": DefinitionsFound(
         (FoundDefinition("fib", Definition(start_deadline_seconds=60, stop_sidecars=True)),)

@@ -25,6 +25,8 @@ from slimjobs.eventlog.events.definitions import Definition, NotifyOutcome, Over
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster, ForeignJobsChanged, HeldSlots
 from slimjobs.eventlog.events.notifications import (
     GiveUpReason,
+    JobOverdue,
+    JobRecovered,
     NotificationDelivered,
     NotificationGivenUp,
     NotificationReleased,
@@ -74,6 +76,7 @@ from slimjobs.eventlog.storage.requests import SnapshotHeader
 from slimjobs.projections.fold import apply
 from slimjobs.projections.state import State
 from tests.compatibility.samples.common import (
+    ALERTING,
     AT,
     DAILY,
     DEFINITION,
@@ -241,6 +244,17 @@ def notifications_log():
 
 SMALL_LOGS = {
     "notifications": notifications_log(),
+    "overdue": [
+        *FOUNDING,
+        [LevelRaised(3), DefinitionDeclared(3, "fib", Source.CONFIGURATION, ALERTING)],
+        *started(1, definition=3),
+        [JobOverdue("fib", AT + 2100, 1)],
+        [RunSucceeded(run(1))],
+        [JobRecovered("fib", AT + 3100)],
+        *started(2, definition=3),
+        [JobOverdue("fib", AT + 5600, 1)],
+        [RunFailed(run(2), "BackoffLimitExceeded")],
+    ],
     "foreign-jobs": FOREIGN_JOBS,
     "archive": [*FOUNDING, [ArchiveAdvanced("9f86d081884c7d65", 3, 1, 2)]],
     "history-dropped": [*FOUNDING, [HistoryDropped("node-1", 1, DropReason.AGE)]],

@@ -47,6 +47,7 @@ SAMPLES = {
     "OnFailure": ["confidential"],
     "AllowPublicParents": True,
     "Notify": [{"Webhook": "ops", "On": ["Failed", "ScheduleSkipped"]}],
+    "ExpectSuccessSeconds": 90_000,
     "StartDeadlineSeconds": 120,
     "StopSidecars": True,
     "MaxPriority": 5,

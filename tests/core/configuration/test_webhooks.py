@@ -11,7 +11,7 @@ from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, found_defi
 from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
 from slimjobs.eventlog.events.levels import blocking, encode
 
-FAILED, SUCCEEDED, SKIPPED = NotifyOutcome
+FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED = NotifyOutcome
 HIDDEN = "S3CRET"
 URL = f"https://localhost/{HIDDEN}"
 KEY = HIDDEN * 6

@@ -27,11 +27,11 @@ from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import logged
 
 SECOND = 10**9
-FAILED, SUCCEEDED, SKIPPED = NotifyOutcome
+FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED = NotifyOutcome
 NUMBERS = count()
 
 
-def notifying(*webhooks, on=tuple(NotifyOutcome), **settings):
+def notifying(*webhooks, on=(FAILED, SUCCEEDED, SKIPPED), **settings):
     notify = tuple(Subscription(name, on) for name in webhooks or ["ops"])
     job = msgspec.structs.replace(definition(1), notify=notify, keep_failed_output_bytes=0)
     world = World({"job": job}, MachineSettings(**settings))

@@ -197,6 +197,7 @@ JOB_FIELDS: Final = (
     JobField("PodFailurePolicy", read_pod_failure_policy, f"{JOB_SPEC}.podFailurePolicy", redact=lambda _: None),
     JobField("Requeue", _read_requeue, "SlimFaas/Requeue"),
     JobField("ReplaceQueued", readers.read_boolean, "SlimFaas/ReplaceQueued"),
+    JobField("ExpectSuccessSeconds", readers.IntegerReader(1), "SlimFaas/ExpectSuccessSeconds"),
     JobField("Priority", readers.IntegerReader(MIN_PRIORITY, MAX_PRIORITY)),
     JobField("NotBefore", readers.read_instant),
     JobField("ConcurrencyKey", read_concurrency_key, redact=lambda _: None),

@@ -74,20 +74,26 @@ class Requeue(msgspec.Struct, frozen=True, array_like=True):
     except_exit_codes: tuple[int, ...] = ()
 
 
+@added(3, "FIRST_FAILURE", "OVERDUE", "RECOVERED")
 class NotifyOutcome(enum.StrEnum):
     """What a webhook can be notified of."""
 
     FAILED = "Failed"
     SUCCEEDED = "Succeeded"
     SCHEDULE_SKIPPED = "ScheduleSkipped"
+    FIRST_FAILURE = "FirstFailure"
+    OVERDUE = "Overdue"
+    RECOVERED = "Recovered"
 
 
-@event_part(archive="webhook on")
+@event_part(archive="webhook on output_lines")
+@added(3, "output_lines")
 class Subscription(msgspec.Struct, frozen=True, array_like=True):
-    """An entry of `Notify`: the name of a webhook, and the outcomes that it wants."""
+    """An entry of `Notify`: the name of a webhook, the outcomes that it wants, and how many lines of output."""
 
     webhook: str
     on: tuple[NotifyOutcome, ...]
+    output_lines: int | None = None
 
 
 @event_part(
@@ -97,7 +103,8 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
         "active_deadline_seconds image_pull_deadline_seconds allow_reference_overrides allowed_overrides "
         "keep_failed_output_bytes on_success on_failure allow_public_parents notify start_deadline_seconds "
         "stop_sidecars max_priority max_delay_seconds job_metadata:json pod_failure_policy:json "
-        "requeue replace_queued"
+        "requeue replace_queued "
+        "expect_success_seconds"
     )
 )
 @added(2, "allowed_overrides", "keep_failed_output_bytes")
@@ -107,6 +114,7 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
 @added(2, "max_priority", "max_delay_seconds")
 @added(2, "job_metadata", "pod_failure_policy")
 @added(3, "requeue", "replace_queued")
+@added(3, "expect_success_seconds")
 class Definition(msgspec.Struct, frozen=True, array_like=True):
     """Everything about a job that may be run. It is complete: no default is defined elsewhere.
 
@@ -144,6 +152,7 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     pod_failure_policy: bytes | None = None
     requeue: Requeue | None = None
     replace_queued: bool = False
+    expect_success_seconds: int | None = None
 
 
 @event_part(

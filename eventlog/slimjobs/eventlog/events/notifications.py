@@ -1,8 +1,8 @@
-"""Events of a notification, which tells a webhook that a run has ended or that a schedule did not fire.
+"""Events of overdue jobs, and of the notifications that tell webhooks about runs, schedules and overdue jobs.
 
-No event creates a notification: it follows from `RunSucceeded`, `RunFailed` or `ScheduleSkipped`, and the definition's
-`Notify`. It ends with exactly one `NotificationDelivered` or `NotificationGivenUp`. The log knows only the name of a
-webhook; its URL and secret stay in the configuration of each node.
+No event creates a notification: it follows from `RunSucceeded`, `RunFailed`, `ScheduleSkipped` or `JobOverdue`, and the
+definition's `Notify`. It ends with exactly one `NotificationDelivered` or `NotificationGivenUp`. The log knows only the
+name of a webhook; its URL and secret stay in the configuration of each node.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ class GiveUpReason(enum.StrEnum):
 @event("NotificationDelivered", archive="run job notification webhook outcome")
 @added(2)
 class NotificationDelivered(msgspec.Struct, frozen=True, array_like=True, tag=66, gc=False):
-    """The receiver responded with 2xx. `run` is None for skipped instants. It may have expired by now."""
+    """The receiver responded with 2xx. `run` is the run that it was about, if any. It may have expired by now."""
 
     run: RunId | None
     job: str
@@ -73,4 +73,25 @@ class WebhookFailing(msgspec.Struct, frozen=True, array_like=True, tag=69, gc=Fa
     error: str
 
 
-NotificationEvent = NotificationDelivered | NotificationGivenUp | NotificationReleased | WebhookFailing
+@event("JobOverdue", archive="job no_success_since expect_success_seconds")
+@added(3)
+class JobOverdue(msgspec.Struct, frozen=True, array_like=True, tag=122, gc=False):
+    """The definition `job` has not succeeded in time, counted from its last success or from when it got the key."""
+
+    job: str
+    no_success_since: int
+    expect_success_seconds: int
+
+
+@event("JobRecovered", archive="job overdue_since")
+@added(3)
+class JobRecovered(msgspec.Struct, frozen=True, array_like=True, tag=123, gc=False):
+    """A run of an overdue definition has succeeded. `overdue_since` is the deadline that it had missed."""
+
+    job: str
+    overdue_since: int
+
+
+NotificationEvent = (
+    NotificationDelivered | NotificationGivenUp | NotificationReleased | WebhookFailing | JobOverdue | JobRecovered
+)

@@ -22,6 +22,7 @@ def _declared(state: State, event: cluster.DefinitionDeclared) -> None:
     state.versions[event.number] = Version(event.number, event.name, event.source, event.definition)
     state.next_version = event.number + 1
     state.configured = True
+    state.health.expect(event.name, event.definition.expect_success_seconds, state.at)
     queue = state.queues.get(event.name)
     if queue is None:
         state.counters.begin(event.name)
@@ -48,6 +49,7 @@ def _removed(state: State, event: cluster.DefinitionRemoved) -> None:
     number = state.current.pop(event.name)
     definition = state.versions[number].definition
     count_names(state.named, definition.depends_on, -1)
+    state.health.remove(event.name)
     state.schedules.hide(event.name, definition.visibility is Visibility.PRIVATE)
     _set_visibility(state, state.queues[event.name], is_public=False)
     drop_version_if_unused(state, number)

@@ -27,6 +27,7 @@ HOLDERS: Final = (RunStatus.PENDING, RunStatus.RUNNING, RunStatus.IMAGE_PULL_BAC
 
 
 @added(2, "paused", "withheld_slots", "delayed", optional=True)
+@added(3, "last_success", "overdue", optional=True)
 class DefinitionGauges(msgspec.Struct, array_like=True):
     """The gauges and counters of one definition, or of several together.
 
@@ -34,6 +35,7 @@ class DefinitionGauges(msgspec.Struct, array_like=True):
     `first_queued_at` is when the longest wait of a due run began (Unix ms; -1: none). `holders` counts the runs that
     hold a slot by status. `paused` counts paused queues, `withheld_slots` the slots that pauses and limits take away,
     and `delayed` the queued runs that are not due.
+    `overdue` counts overdue definitions. Only a row of one definition can have a `last_success` (Unix ms).
     """
 
     definition: str
@@ -48,6 +50,8 @@ class DefinitionGauges(msgspec.Struct, array_like=True):
     paused: int = 0
     withheld_slots: int = 0
     delayed: int = 0
+    last_success: int = -1
+    overdue: int = 0
 
 
 @added(2, "most_keys", "webhooks", optional=True)
@@ -113,6 +117,9 @@ def _add_queue(row: DefinitionGauges, state: State, queue: Queue) -> None:
     row.queued += queue.order.length
     row.slots += queue.cap
     row.paused += queue.is_paused
+    row.overdue += queue.name in state.health.overdue
+    if row.definition == queue.name:
+        row.last_success = state.health.of(queue.name).last_success
     row.withheld_slots += queue.cap - queue.effective_cap
     blocked = sum(len(lane) for names, lane in queue.lanes.items() if not_ready(state, names, state.dependencies))
     delayed = len(queue.delays)

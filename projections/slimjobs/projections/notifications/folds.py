@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from typing import Final
 
+from msgspec.structs import replace
+
 from slimjobs.eventlog.events.definitions import NotifyOutcome
 from slimjobs.eventlog.events.notifications import (
+    JobOverdue,
+    JobRecovered,
     NotificationDelivered,
     NotificationGivenUp,
     NotificationReleased,
@@ -14,26 +18,51 @@ from slimjobs.eventlog.events.notifications import (
 from slimjobs.eventlog.events.runs import CANCELLED, AttemptEnded
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
 from slimjobs.projections.notifications import tables
+from slimjobs.projections.notifications.health import HEALTH_LEVEL, JobHealth
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.topic import SnapshotTable, Topic, one_per_block
 from slimjobs.projections.views import RunStatus
 
 
 def notify_of_end(state: State, run: Run) -> None:
-    """Notify the webhooks of the definition that accepted this run, which has just ended, unless it was cancelled."""
-    subscriptions = state.versions[run.definition].definition.notify
-    if not subscriptions or run.reason == CANCELLED:
+    """Note a run's final outcome, and notify the webhooks of the definition that accepted it, unless cancelled."""
+    if run.reason == CANCELLED:
         return
-    outcome = NotifyOutcome.SUCCEEDED if run.status is RunStatus.SUCCEEDED else NotifyOutcome.FAILED
+    version = state.versions[run.definition]
+    before = state.health.of(version.name)
+    if state.level >= HEALTH_LEVEL and version.name in state.current:
+        if run.status is RunStatus.SUCCEEDED:
+            state.health.succeed(version.name, run.job, state.at)
+        else:
+            state.health.fail(version.name, run.job)
+    for subscription in version.definition.notify:
+        if (outcome := _outcome(run, before, subscription.on)) in subscription.on:
+            reason, lines = run.reason[: tables.MAX_REASON_LENGTH], subscription.output_lines or 0
+            notification = tables.Notification(run.job, outcome, reason, state.at, _ending(run), output_lines=lines)
+            state.notifications.add(subscription.webhook, notification, state.cluster, state.index, state.at)
+
+
+def _outcome(run: Run, before: JobHealth, wanted: tuple[NotifyOutcome, ...]) -> NotifyOutcome:
+    """The one outcome that this run has for an entry of `Notify`: the specific one if it is wanted."""
+    was_failing = run.job in before.failing
+    if run.status is not RunStatus.SUCCEEDED:
+        is_first = NotifyOutcome.FIRST_FAILURE in wanted and not was_failing
+        return NotifyOutcome.FIRST_FAILURE if is_first else NotifyOutcome.FAILED
+    # An entry that reports only failures, or only lapses, gets no recovery from the other.
+    reports_failures = NotifyOutcome.FAILED in wanted or NotifyOutcome.FIRST_FAILURE in wanted
+    if reports_failures == (NotifyOutcome.OVERDUE in wanted):
+        has_recovered = was_failing or before.is_overdue
+    else:
+        has_recovered = was_failing if reports_failures else before.is_overdue
+    return NotifyOutcome.RECOVERED if has_recovered and NotifyOutcome.RECOVERED in wanted else NotifyOutcome.SUCCEEDED
+
+
+def _ending(run: Run) -> tables.RunEnding:
     attempt_reason, exit_code = "", None
     for each in run.events:
         if isinstance(each.event, AttemptEnded) and each.event.attempt == run.attempt:
             attempt_reason, exit_code = each.event.reason[: tables.MAX_REASON_LENGTH], each.event.exit_code
-    ending = tables.RunEnding(run.run, run.enqueued_at, run.admitted_at, run.attempt, attempt_reason, exit_code)
-    notification = tables.Notification(run.job, outcome, run.reason[: tables.MAX_REASON_LENGTH], state.at, ending)
-    for subscription in subscriptions:
-        if outcome in subscription.on:
-            state.notifications.add(subscription.webhook, notification, state.cluster, state.index, state.at)
+    return tables.RunEnding(run.run, run.enqueued_at, run.admitted_at, run.attempt, attempt_reason, exit_code)
 
 
 def notify_of_skip(state: State, event: ScheduleSkipped) -> None:
@@ -59,12 +88,32 @@ def _released(state: State, event: NotificationReleased) -> None:
     state.notifications.release(event, state.cluster, state.index, state.at)
 
 
+def _overdue(state: State, event: JobOverdue) -> None:
+    health = state.health.by_name[event.job]
+    state.health.put(event.job, replace(health, overdue_since=health.deadline))
+    notification = tables.Notification(event.job, NotifyOutcome.OVERDUE, "", state.at, event)
+    for each in state.versions[state.current[event.job]].definition.notify:
+        if notification.outcome in each.on:
+            state.notifications.add(each.webhook, notification, state.cluster, state.index, state.at)
+
+
+def _recovered(state: State, event: JobRecovered) -> None:
+    state.health.put(event.job, replace(state.health.by_name[event.job], recovering_from=-1))
+
+
+def _reset_clock(state: State, at: int) -> None:
+    state.notifications.rebase(at)
+    state.health.rebase(at)
+
+
 TOPIC: Final = Topic(
     folds={
         NotificationDelivered: lambda state, event: state.notifications.end(event, state.at),
         NotificationGivenUp: lambda state, event: state.notifications.end(event, state.at),
         NotificationReleased: _released,
         WebhookFailing: lambda state, event: state.notifications.fail(event, state.at),
+        JobOverdue: _overdue,
+        JobRecovered: _recovered,
     },
     tables=(
         SnapshotTable(
@@ -80,6 +129,12 @@ TOPIC: Final = Topic(
             save=lambda state: state.notifications.pending_rows(),
             restore=lambda state, row: state.notifications.restore_pending(row),
         ),
+        SnapshotTable(
+            122,
+            tuple[str, JobHealth],
+            save=lambda state: sorted(state.health.by_name.items()),
+            restore=lambda state, row: state.health.put(*row),
+        ),
     ),
-    reset_clock=lambda state, at: state.notifications.rebase(at),
+    reset_clock=_reset_clock,
 )

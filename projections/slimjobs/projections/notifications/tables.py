@@ -1,9 +1,9 @@
 """The notifications that are not delivered yet, by webhook, and the folds of their events.
 
-    a run ends, or an instant is skipped ------------------------------> pending --> delivered | given up
+    a run ends, a job is overdue, or an instant is skipped ------------> pending --> delivered | given up
     another instant is skipped within `SKIP_WINDOW_MS` --> held --> released --^
 
-A pending notification never changes, so every request with its id has the same body. A held one collects the skipped
+A pending notification never changes, so every request with its id reports the same. A held one collects the skipped
 instants of one definition, which limits them to one message per window. A notification has no free text, since an
 orchestrator's message may quote the value of a variable. Its size is therefore bounded, and the leader bounds their
 number.
@@ -53,16 +53,21 @@ class SkippedInstants(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=Fa
 
 
 @added(2)
+@added(3, "output_lines")
 class Notification(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """What happened at the time `at`. It is pending since the record of `index`, whose time was `pending_since`."""
+    """What happened at the time `at`. It is pending since the record of `index`, whose time was `pending_since`.
+
+    `output_lines`: how many lines of the run's kept output the sender adds.
+    """
 
     job: str
     outcome: NotifyOutcome
     reason: str
     at: int
-    details: RunEnding | SkippedInstants
+    details: RunEnding | SkippedInstants | notifications.JobOverdue
     index: int = 0
     pending_since: int = 0
+    output_lines: int = 0
 
     @property
     def run(self) -> RunId | None:

@@ -149,7 +149,14 @@ EVENTS: tuple[Event, ...] = (
     runs.OutputKept(RUN, "fib", 2, b"", error="the pod is gone"),
     cluster.DefinitionDeclared(12, "fib", Source.CONFIGURATION, Definition(keep_failed_output_bytes=0)),
     cluster.DefinitionDeclared(
-        13, "fib", Source.CONFIGURATION, Definition(notify=(Subscription("ops", tuple(NotifyOutcome)),))
+        13,
+        "fib",
+        Source.CONFIGURATION,
+        Definition(
+            notify=(
+                Subscription("ops", (NotifyOutcome.FAILED, NotifyOutcome.SUCCEEDED, NotifyOutcome.SCHEDULE_SKIPPED)),
+            )
+        ),
     ),
     notifications.NotificationDelivered(
         RUN, "fib", notifications.NotificationId(b"n" * 10), "ops", NotifyOutcome.FAILED
@@ -174,5 +181,13 @@ EVENTS: tuple[Event, ...] = (
     runs.RunFailed(RUN, "Error", requeued_as=runs.RunId(b"the-second")),
     runs.RunFailed(RUN, "Cancelled", replaced_by=runs.RunId(b"the-second")),
     runs.RequeueDropped(RUN, "the queue is full"),
+    cluster.DefinitionDeclared(
+        14,
+        "fib",
+        Source.CONFIGURATION,
+        Definition(notify=(Subscription("ops", tuple(NotifyOutcome), 20),), expect_success_seconds=60),
+    ),
+    notifications.JobOverdue("fib", AT, 60),
+    notifications.JobRecovered("fib", AT),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

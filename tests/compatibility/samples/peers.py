@@ -372,6 +372,9 @@ VIEWS = {
     "RunDetail/requeue": RunDetail(
         FAILED, "fib", "", "", Definition(requeue=Requeue(5, 30, (2,)), replace_queued=True), (), ()
     ),
+    "RunDetail/container": RunDetail(
+        FAILED, "fib", "", "", Definition(working_directory="/w", container=b"{}"), (), ()
+    ),
     "RunDetail/delayed": RunDetail(
         RunRow("id", "name", RunStatus.QUEUED, 1, AT, not_before_timestamp=AT + 1, estimated_start_timestamp=AT + 2),
         "fib",

@@ -76,6 +76,7 @@ IDENTITY = {**TARGET, "cluster": "c1"}
 JOB_TEMPLATE = Definition(job_metadata=b"{}", pod_failure_policy=b"{}")
 REQUEUING = Definition(requeue=Requeue(5, 30, (2,)), replace_queued=True)
 KEYED = Overrides(concurrency_key="acme")
+IN_CONTAINER = Definition(working_directory="/w", container=b"{}")
 EFFECTS = {
     "Create": Create(
         Job(name="fib-1", cluster="c1", run=RUN, job="fib", path="a/path", definition=DEFINITION, chosen=OVERRIDES)
@@ -84,6 +85,7 @@ EFFECTS = {
     "Create/allowed-overrides": Create(Job("fib-1", "c1", RUN, "fib", "", RESTRICTED)),
     "Create/order": Create(Job("fib-1", "c1", RUN, "fib", "", ORDERED, Overrides(priority=3, not_before=AT))),
     "Create/requeue": Create(Job("fib-1", "c1", RUN, "fib", "", REQUEUING, KEYED)),
+    "Create/container": Create(Job("fib-1", "c1", RUN, "fib", "", IN_CONTAINER)),
     "Create/kept-output": Create(Job("fib-1", "c1", RUN, "fib", "", WITHOUT_KEPT_OUTPUT)),
     "Create/follow-ups": Create(Job("fib-1", "c1", RUN, "fib", "", CHAINED)),
     "Create/alerts": Create(Job("fib-1", "c1", RUN, "fib", "", ALERTING)),
@@ -213,6 +215,7 @@ REPLIES = {
     "DefinitionsFound/requeue": DefinitionsFound(
         (FoundDefinition("fib", REQUEUING, (DeclaredSchedule(parse_cron("@daily"), KEYED),)),)
     ),
+    "DefinitionsFound/container": DefinitionsFound((FoundDefinition("fib", IN_CONTAINER),)),
     "DefinitionsFound/kept-output": DefinitionsFound((FoundDefinition("fib", WITHOUT_KEPT_OUTPUT),)),
     "DefinitionsFound/follow-ups": DefinitionsFound((FoundDefinition("fib", CHAINED),)),
     "DefinitionsFound/adopted": DefinitionsFound(

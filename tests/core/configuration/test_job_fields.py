@@ -57,6 +57,8 @@ SAMPLES = {
     "Requeue": {"Times": 5, "DelaySeconds": 30, "ExceptExitCodes": [2]},
     "ReplaceQueued": True,
     "ConcurrencyKey": "confidential",
+    "WorkingDirectory": "/confidential",
+    "Container": {"Mounts": ["confidential:/data:ro"], "Network": "none", "User": "1000:1000"},
     "Priority": -3,
     "NotBefore": 1_800_000_000_000,
 }
@@ -114,6 +116,7 @@ def test_definition_round_trips():
 def test_definition_is_redacted_for_external_callers():
     hidden = {"Args": [], "PodTemplate": None, "Environments": [{"name": "A"}, {"name": "B"}]}
     hidden |= {"OnSuccess": [], "OnFailure": [], "JobMetadata": None, "PodFailurePolicy": None}
+    hidden |= {"WorkingDirectory": None, "Container": None}
     rendered = as_json(render_definition(full_definition(), internal=False))
     assert rendered == samples(job_fields.DEFINITION_FIELDS) | hidden
     assert "confidential" not in json.dumps(rendered)

@@ -109,6 +109,12 @@ def _read_pod_template(location: JsonLocation) -> bytes | None:
     return msgspec.json.encode(to_builtins(location.value), order="sorted")
 
 
+def _read_container(location: JsonLocation) -> bytes | None:
+    from slimjobs.core.configuration.container_options import read_container  # most nodes do not need it
+
+    return read_container(location)
+
+
 def _read_allowed_override(location: JsonLocation) -> str | None:
     """An entry of `AllowedOverrides` in canonical form. Keys are case-insensitive; the names of variables are not."""
     entry = readers.read_string(location)
@@ -198,6 +204,8 @@ JOB_FIELDS: Final = (
     JobField("Requeue", _read_requeue, "SlimFaas/Requeue"),
     JobField("ReplaceQueued", readers.read_boolean, "SlimFaas/ReplaceQueued"),
     JobField("ExpectSuccessSeconds", readers.IntegerReader(1), "SlimFaas/ExpectSuccessSeconds"),
+    JobField("WorkingDirectory", readers.matching_string("/.*", "an absolute path"), redact=lambda _: None),
+    JobField("Container", _read_container, redact=lambda _: None),
     JobField("Priority", readers.IntegerReader(MIN_PRIORITY, MAX_PRIORITY)),
     JobField("NotBefore", readers.read_instant),
     JobField("ConcurrencyKey", read_concurrency_key, redact=lambda _: None),

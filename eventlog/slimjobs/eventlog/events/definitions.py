@@ -104,7 +104,8 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
         "keep_failed_output_bytes on_success on_failure allow_public_parents notify start_deadline_seconds "
         "stop_sidecars max_priority max_delay_seconds job_metadata:json pod_failure_policy:json "
         "requeue replace_queued "
-        "expect_success_seconds"
+        "expect_success_seconds "
+        "working_directory container:json"
     )
 )
 @added(2, "allowed_overrides", "keep_failed_output_bytes")
@@ -115,6 +116,7 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
 @added(2, "job_metadata", "pod_failure_policy")
 @added(3, "requeue", "replace_queued")
 @added(3, "expect_success_seconds")
+@added(3, "working_directory", "container")
 class Definition(msgspec.Struct, frozen=True, array_like=True):
     """Everything about a job that may be run. It is complete: no default is defined elsewhere.
 
@@ -153,6 +155,8 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     requeue: Requeue | None = None
     replace_queued: bool = False
     expect_success_seconds: int | None = None
+    working_directory: str | None = None
+    container: bytes | None = None
 
 
 @event_part(

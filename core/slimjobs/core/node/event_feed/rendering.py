@@ -148,6 +148,7 @@ _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "range_to_sunday": _if_true,
     "pod_template": _document,
     "job_metadata": _document,
+    "container": _document,
     "pod_failure_policy": _document,
     "detail": redacted,
     "error": redacted,

@@ -59,6 +59,7 @@ def test_snapshot_tables_have_distinct_numbers():
 def test_every_part_of_the_state_is_saved_or_rebuilt():
     rebuilt = {
         "awaiting_start",
+        "changed_queues",
         "current",
         "delaying",
         "expiries",

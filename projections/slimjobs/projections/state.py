@@ -37,6 +37,9 @@ from slimjobs.projections.views import Restriction, RunStatus
 DEFAULT_DEFINITION = "default"
 """The definition for jobs without one of their own. Names are lower case."""
 
+EVERY_QUEUE: Final = "*"
+"""In `State.changed_queues`, this stands for all names."""
+
 
 class Version(msgspec.Struct):
     """One version of a definition. `runs` counts the runs in the lists that were accepted with it."""
@@ -50,6 +53,10 @@ class Version(msgspec.Struct):
     @property
     def is_private(self) -> bool:
         return self.definition.visibility is Visibility.PRIVATE
+
+    @property
+    def takes_pool_slot(self) -> bool:
+        return True
 
 
 @added(2, "retry_of", "due")
@@ -339,10 +346,11 @@ class Queue:
 
     - `cap`, `max_queued`, `is_public`: the latest `NumberParallelJob`, `MaxQueuedJobs` and visibility of the definition
     - `operator_limit`: the number of slots that a pause (0) or a limit leaves; a copy from `State.restrictions`
-    - `holders`: the runs that hold a slot
+    - `holders`: the runs that hold a slot, with their concurrency keys; `unpooled`: those that hold none of a pool
     - `predecessors`: the number of slots that running Jobs of earlier clusters of this installation hold
     - `lanes`: the places of the due runs, grouped by their list of dependencies
     - `delayed_lanes`: the same for the runs that are not due yet, which `delays` sorts by `NotBefore`
+    - `held`: the places of the runs that are kept from admission; `held_lanes` has the due ones among them
     """
 
     __slots__ = (
@@ -352,6 +360,8 @@ class Queue:
         "delays",
         "finished",
         "finished_bytes",
+        "held",
+        "held_lanes",
         "holders",
         "is_public",
         "lanes",
@@ -360,6 +370,7 @@ class Queue:
         "operator_limit",
         "order",
         "predecessors",
+        "unpooled",
     )
 
     def __init__(self, name: str, counters: DefinitionCounters) -> None:
@@ -372,7 +383,10 @@ class Queue:
         self.lanes: dict[tuple[str, ...], PlaceSet] = {}
         self.delayed_lanes: dict[tuple[str, ...], PlaceSet] = {}
         self.delays = Delays()
-        self.holders: dict[RunId, None] = {}
+        self.held = PlaceSet()
+        self.held_lanes: dict[tuple[str, ...], PlaceSet] = {}
+        self.holders: dict[RunId, str | None] = {}
+        self.unpooled: dict[RunId, None] = {}
         self.finished: dict[RunId, None] = {}
         self.finished_bytes = 0
         self.is_public = False
@@ -396,10 +410,6 @@ class Queue:
     @property
     def is_paused(self) -> bool:
         return self.operator_limit == 0
-
-    def free_with(self, cap: int) -> int:
-        """What `free` would be with another cap."""
-        return (cap if self.operator_limit is None else min(cap, self.operator_limit)) - self.taken
 
 
 class JobIndex:
@@ -432,6 +442,7 @@ class State:
     - `named`: for each dependency, the number of definitions in force that name it
     - `without_image`: since when runs wait for their images, except those that were given up
     - `awaiting_start`: the runs with a start deadline of which no attempt runs, since their `awaits_start_since`
+    - `changed_queues`: those in which a run may have become able to start. Folds only add to it; admission empties it
     - `restored_from`: the index and the hash of the snapshot that this copy began with. No fold may depend on it
     """
 
@@ -460,6 +471,7 @@ class State:
         self.needed: dict[str, int] = {}
         self.named: dict[str, int] = {}
         self.queues: dict[str, Queue] = {}
+        self.changed_queues: set[str] = set()
         self.delaying: set[str] = set()
         self.jobs: dict[str, JobIndex] = {}
         self.restrictions = Restrictions()

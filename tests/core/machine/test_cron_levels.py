@@ -48,7 +48,7 @@ def test_range_to_sunday_needs_level_3(weekdays):
     for command in (add, Configure({}, {"fib": (plan,)}), restore):
         assert needed in world.request(command).detail
     found = FoundDefinition("weekend", Definition(image="a"), (schedule,))
-    [refused] = decide_discovery(world.machine.state, [found], (), TimetableCache(), "UTC", world.now.wall_ms)
+    [refused] = decide_discovery(world.machine.state, [found], TimetableCache(), "UTC", world.now.wall_ms)
     assert needed in refused.problems[0]
     assert world_at(3).request(add) == ScheduleCreated(ID)
 

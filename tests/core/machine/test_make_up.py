@@ -136,7 +136,7 @@ def test_level_1_refuses_make_ups_and_calendar_days():
     ):
         assert "level 2 is required for L and # in a schedule" in world.request(command).detail
     found = FoundDefinition("monthly", Definition(image="a"), (declared,))
-    [refused] = decide_discovery(world.machine.state, [found], (), TimetableCache(), "UTC", world.now.wall_ms)
+    [refused] = decide_discovery(world.machine.state, [found], TimetableCache(), "UTC", world.now.wall_ms)
     assert "level 2 is required for L and # in a schedule" in refused.problems[0]
 
 

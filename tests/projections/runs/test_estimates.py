@@ -39,7 +39,7 @@ def real_starts(builder, seconds):
     starts = {}
     while builder.state.queued:
         builder.wait(1)
-        builder.append(end_due_restrictions(builder.state, (), builder.now))
+        builder.append(end_due_restrictions(builder.state, builder.now))
         for run in list(builder.state.active.values()):
             if builder.now - run.admitted_at >= 1000 * seconds:
                 builder.observe(run.run, Phase.SUCCEEDED)

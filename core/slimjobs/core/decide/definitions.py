@@ -19,7 +19,6 @@ from slimjobs.core.configuration.job_fields import JOB_METADATA
 from slimjobs.core.configuration.schedules import due_times
 from slimjobs.core.decide.commands import Configure, Configured
 from slimjobs.core.decide.decision import Decision
-from slimjobs.core.decide.runs.admission import admit_next
 from slimjobs.core.decide.schedules.management import Calendar, decide_declared
 from slimjobs.core.ports import NOTE_SUFFIX, FoundDefinition
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved, DiscoveryRefused
@@ -39,10 +38,8 @@ HIDDEN: Final = (
 )
 
 
-def decide_configuration(
-    state: State, command: Configure, observed: Collection[str], calendar: Calendar, wall_ms: int
-) -> Decision:
-    """Declare what is new or changed, remove what is gone, and admit runs where a cap rose. No events if unchanged."""
+def decide_configuration(state: State, command: Configure, calendar: Calendar, wall_ms: int) -> Decision:
+    """Declare what is new or changed, and remove what is gone. No events if unchanged."""
     # A node that was started without a configuration must not remove the jobs of the whole cluster.
     if command.only_first and state.configured:
         return Decision(Configured(False))
@@ -56,8 +53,6 @@ def decide_configuration(
             continue
         events.append(DefinitionDeclared(next_number, name, proposed.source, proposed.definition))
         next_number += 1
-        if (queue := state.queues.get(name)) is not None:
-            events += admit_next(state, queue, observed, queue.free_with(proposed.definition.number_parallel_job))
     absent = sorted(state.current.keys() - command.definitions.keys())
     events += (DefinitionRemoved(name) for name in absent if _source(state, name) is not Source.ANNOTATION)
     events += decide_declared(state, Source.CONFIGURATION, command.schedules, calendar, wall_ms)
@@ -67,7 +62,6 @@ def decide_configuration(
 def decide_discovery(
     state: State,
     found: Sequence[FoundDefinition],
-    observed: Collection[str],
     calendar: Calendar,
     time_zone: str,
     wall_ms: int,
@@ -79,7 +73,7 @@ def decide_discovery(
     }
     _refuse_invalid_follow_ups(state, discovered)
     valid = {name: each.definition for name, each in discovered.items() if each.definition is not None}
-    events: list[Event] = [*_definitions(state, valid, discovered.keys(), observed)]
+    events: list[Event] = [*_definitions(state, valid, discovered.keys())]
     every = {each.name: each for each in usable} | discovered
     events += _refusals(state, every)
     events += decide_declared(state, Source.ANNOTATION, _plans(state, every, time_zone), calendar, wall_ms)
@@ -127,9 +121,7 @@ def _source(state: State, name: str) -> Source | None:
     return None if number is None else state.versions[number].source
 
 
-def _definitions(
-    state: State, valid: Mapping[str, Definition], found: Collection[str], observed: Collection[str]
-) -> Iterator[Event]:
+def _definitions(state: State, valid: Mapping[str, Definition], found: Collection[str]) -> Iterator[Event]:
     number = state.next_version
     for name in sorted({*valid, *(each for each in state.current if _source(state, each) is Source.ANNOTATION)}):
         if name not in found and name != DEFAULT_DEFINITION:
@@ -141,8 +133,6 @@ def _definitions(
             continue
         yield DefinitionDeclared(number, name, source, definition)
         number += 1
-        if (queue := state.queues.get(name)) is not None:
-            yield from admit_next(state, queue, observed, queue.free_with(definition.number_parallel_job))
 
 
 def _is_in_force(state: State, name: str, source: Source, definition: Definition) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import operator
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Iterable
 from functools import reduce
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
@@ -34,11 +34,10 @@ class LeaderContext(msgspec.Struct, frozen=True):
 
 
 class DecisionContext(msgspec.Struct, frozen=True, gc=False):
-    """What a decision may depend on. `observed`: the dependencies whose readiness this leader has seen itself."""
+    """What a decision may depend on."""
 
     state: State
     limits: Limits
-    observed: Collection[str]
     wall_ms: int
     leader: LeaderContext
 
@@ -63,9 +62,7 @@ def _decide_trigger(
 ) -> Decision | Refusal:
     if command.selected_at is not None and ctx.leader.is_selection_outdated(command):
         return trigger.previous_outcome(ctx.state, command, max(ctx.state.at, ctx.wall_ms)) or SELECTION_OUTDATED
-    return trigger.decide_trigger(
-        ctx.state, command, ctx.limits, ctx.observed, ctx.leader.image_required, ctx.wall_ms, author=author
-    )
+    return trigger.decide_trigger(ctx.state, command, ctx.limits, ctx.leader.image_required, ctx.wall_ms, author=author)
 
 
 def _decide_schedule_run(command: commands.RunSchedule, ctx: DecisionContext) -> Decision | Refusal:
@@ -99,7 +96,7 @@ _ROWS: Final = (
     CommandSpec(
         commands.DeleteRun,
         commands.Deleted,
-        decide=lambda command, ctx: deletion.decide_deletion(ctx.state, command, ctx.observed),
+        decide=lambda command, ctx: deletion.decide_deletion(ctx.state, command),
         validate=lambda command: validation.validate_run_id(command.job, command.run),
         is_repeatable=True,
         is_new_work=False,
@@ -108,7 +105,7 @@ _ROWS: Final = (
         commands.CancelRun,
         commands.Deleted,
         decide=lambda command, ctx: cancellation.decide_cancellation(
-            ctx.state, command, ctx.observed, ctx.leader.limits_for_ended_runs()
+            ctx.state, command, ctx.leader.limits_for_ended_runs()
         ),
         validate=validation.validate_cancellation,
         is_repeatable=True,
@@ -117,9 +114,7 @@ _ROWS: Final = (
     CommandSpec(
         commands.EndRuns,
         commands.RunsEnded,
-        decide=lambda command, ctx: cancellation.decide_ending(
-            ctx.state, command, ctx.observed, ctx.leader.limits_for_ended_runs()
-        ),
+        decide=lambda command, ctx: cancellation.decide_ending(ctx.state, command, ctx.leader.limits_for_ended_runs()),
         validate=validation.validate_ending,
         is_repeatable=True,
         is_new_work=False,
@@ -127,7 +122,7 @@ _ROWS: Final = (
     CommandSpec(
         commands.RestrictQueue,
         commands.QueueRestricted,
-        decide=lambda command, ctx: restrictions.decide_restriction(ctx.state, command, ctx.observed, ctx.wall_ms),
+        decide=lambda command, ctx: restrictions.decide_restriction(ctx.state, command, ctx.wall_ms),
         validate=lambda command: restrictions.validate_restriction(command.change),
         is_repeatable=True,
         is_new_work=False,
@@ -136,7 +131,7 @@ _ROWS: Final = (
         commands.Configure,
         commands.Configured,
         decide=lambda command, ctx: definitions.decide_configuration(
-            ctx.state, command, ctx.observed, ctx.leader.calendar, ctx.wall_ms
+            ctx.state, command, ctx.leader.calendar, ctx.wall_ms
         ),
         validate=None,
         is_repeatable=False,

@@ -143,6 +143,11 @@ class DiskGauge:
             self.preallocation_demand.add(size + headroom)
         return self._fits(size, headroom)
 
+    @property
+    def spare_bytes(self) -> int:
+        """The writable bytes that are left for records other than new work."""
+        return self.writable_bytes - self._requested_bytes - self.decided_bytes - self._headroom // FLOOR_SHARE
+
     def _fits(self, size: int, headroom: int) -> bool:
         return self.writable_bytes - self._requested_bytes - self.decided_bytes - size >= headroom
 

@@ -5,8 +5,9 @@
 The state runs ahead of what is committed, so each decision sees those that still wait for the disk. A record is applied
 only if `disk` has space for it.
 
-A decision is always in one record. Decisions that only queue runs share one if they are consecutive and have the same
-cause, even with different actors. With many callers, this saves a quarter of all nodes' processor time.
+A decision is always in one record, which ends with the admissions that it makes possible. Decisions that only queue
+runs share one if they are consecutive and have the same cause, even with different actors. With many callers, this
+saves a quarter of all nodes' processor time.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from collections.abc import Sequence
 
 import msgspec
 
+from slimjobs.core.decide.runs import admission
 from slimjobs.core.machine.disk_gauge import DiskGauge
 from slimjobs.eventlog.events import cluster
 from slimjobs.eventlog.events.actors import Actor, RecordActors
@@ -28,7 +30,7 @@ from slimjobs.eventlog.raft import Raft
 from slimjobs.eventlog.raft.types import Entry, EntryKind, Index, Term
 from slimjobs.eventlog.storage.batch import footprint
 from slimjobs.projections.fold import apply, apply_events, begin_record, end_record
-from slimjobs.projections.state import State
+from slimjobs.projections.state import EVERY_QUEUE, State
 
 MEMBER_EVENTS = frozenset({cluster.ClusterFounded, cluster.MemberNamed, cluster.MemberDropped})
 
@@ -37,6 +39,9 @@ MAX_SHARED_RECORD_BYTES = 64 << 10
 
 ENQUEUE_EVENTS = frozenset[type[Event]]({RunEnqueued, KeyUsed})
 """These events only add a run to a queue, so their commit needs no further work."""
+
+ADMISSION_BYTES = 16
+"""The most that a `RunAdmitted` adds to a record."""
 
 TIMED_CHECKPOINTS = 3
 """After this many checkpoints, `retention` can remove the segment of a record."""
@@ -62,7 +67,8 @@ class Journal:
     the disks has space for new work. `committed_level`: the highest event level that is known to be committed;
     `state.level` may be ahead of it. `checkpoints_needed`: how many more checkpoints it takes until the last record can
     age out; the next one is due one retention step after `step_start_ms`. `index_to_archive`: the last record that is
-    not an archiver's own report.
+    not an archiver's own report. `observed`: the dependencies whose readiness this leader has checked itself.
+    `is_admission_due`: runs may be able to start in any queue, because the leader is new or the disk lacked space.
     """
 
     def __init__(self, state: State, raft: Raft, disk: DiskGauge) -> None:
@@ -81,6 +87,8 @@ class Journal:
         self.committed_level = state.level
         self.member_change_index = Index(0)
         self.quorum_lacks_space = False
+        self.observed: set[str] = set()
+        self.is_admission_due = False
         self.entries_since_checkpoint = 0
         self.bytes_since_checkpoint = 0
         self._restart_timed_checkpoints()
@@ -187,7 +195,13 @@ class Journal:
         enqueue_only = _is_enqueue_only(events)
         if not (enqueue_only and self._can_share_record(decided, size)):
             begin_record(self.state, Index(self.seal() + 1), decided.at)
+        self.state.changed_queues.clear()
         apply_events(self.state, events)
+        if self.state.changed_queues and (admitted := self._admit(size)):
+            events, enqueue_only = (*events, *admitted), False
+            decided = msgspec.structs.replace(decided, events=events)
+            payload = encode_record(decided)
+            size = footprint(len(payload), 1)
         self._open.append(decided)
         self._payload = payload
         self._open_bytes += size
@@ -203,6 +217,23 @@ class Journal:
     def record(self, events: Sequence[Event], cause: str, wall_ms: int, actors: RecordActors = ()) -> bool:
         """Append events that are not new work, and may use the headroom. False if there is no space for them."""
         return not events or self.append(events, cause, wall_ms, new_work=False, actors=actors) is not None
+
+    def admit_waiting(self, cause: str, wall_ms: int) -> bool:
+        """Admit the runs of all queues that can start, in a record of their own. False if space lacks for any."""
+        first = admission.first_admission(self.state, self.observed)
+        self.is_admission_due = first is not None
+        if first is not None:
+            self.record((first,), cause, wall_ms)
+        return not self.is_admission_due
+
+    def _admit(self, size: int) -> tuple[Event, ...]:
+        """Apply as many admissions as the disk takes besides a record of this size."""
+        if self.is_admission_due:
+            self.state.changed_queues.add(EVERY_QUEUE)
+        at_most = max(self.disk.spare_bytes - size - footprint(0, 1), 0) // ADMISSION_BYTES
+        admitted = admission.admit(self.state, self.observed, at_most)
+        self.is_admission_due = len(admitted) == at_most
+        return admitted
 
     # In a record with actors, a decision without one would be attributed to the actor before it.
     def _can_share_record(self, decided: Record, size: int) -> bool:

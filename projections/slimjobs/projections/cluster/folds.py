@@ -10,6 +10,7 @@ from slimjobs.eventlog.events import cluster
 from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster, ForeignJobsChanged
 from slimjobs.eventlog.events.retention import HistoryDropped
+from slimjobs.projections.queues.slots import set_predecessors
 from slimjobs.projections.runs.tables import keep_finished
 from slimjobs.projections.state import EFFECTS, ClockState, Condition, State, unpack_finished
 from slimjobs.projections.topic import SnapshotTable, Topic, UnexpectedEvent, mapping_table, no_change
@@ -70,9 +71,9 @@ def _effects_failing(state: State, event: cluster.EffectsFailing) -> None:
 def _foreign_jobs_changed(state: State, event: ForeignJobsChanged) -> None:
     state.foreign_clusters = event.clusters
     for queue in state.queues.values():
-        queue.predecessors = 0
+        set_predecessors(state, queue, 0)
     for held in event.held:
-        state.queues[held.definition].predecessors = held.slots
+        set_predecessors(state, state.queues[held.definition], held.slots)
 
 
 def _reset_clock(state: State, at: int) -> None:
@@ -93,7 +94,7 @@ def _restore_foreign_cluster(state: State, row: ForeignCluster) -> None:
 
 
 def _restore_held_slots(state: State, row: tuple[str, int]) -> None:
-    state.queues[row[0]].predecessors = row[1]
+    set_predecessors(state, state.queues[row[0]], row[1])
 
 
 TOPIC: Final = Topic(

@@ -15,6 +15,7 @@ from array import array
 from bisect import bisect_left, insort
 from collections.abc import Iterator
 from itertools import accumulate, islice
+from typing import TypeVar
 
 from slimjobs.eventlog.events.definitions import MAX_PRIORITY, MIN_PRIORITY, Overrides
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
@@ -28,6 +29,8 @@ _ORDINAL = (1 << ORDINAL_BITS) - 1
 
 DEFAULT_BAND = MAX_PRIORITY
 """The band of priority 0. Bands are numbered from 0, which has the highest priority."""
+
+_Key = TypeVar("_Key")
 
 
 def band_of(overrides: Overrides) -> int:
@@ -61,6 +64,18 @@ class PlaceSet:
 
     def __len__(self) -> int:
         return self.before(1 << 2 * ORDINAL_BITS)
+
+    def __contains__(self, place: int) -> bool:
+        if self._first <= place < self._next:
+            return True
+        return bool(self._masks and self._masks.get(place >> CHUNK_BITS, 0) >> (place & _OFFSET) & 1)
+
+    def lowest(self) -> int:
+        """The first place of a set that is not empty."""
+        if not self._chunks:
+            return self._first
+        place = next(_ordinals(self._chunks[0], self._masks[self._chunks[0]]))
+        return min(place, self._first) if self._first < self._next else place
 
     def add(self, place: int) -> None:
         """Adds a place, which must not be in the set."""
@@ -112,6 +127,24 @@ class PlaceSet:
             if chunk == start:
                 mask &= ~((2 << (place & _OFFSET)) - 1)
             yield from _ordinals(chunk, mask)
+
+
+def add_place(sets: dict[_Key, PlaceSet], key: _Key, place: int) -> bool:
+    """Adds a place to the set under this key. Returns True if it had to create that set."""
+    if is_new := key not in sets:
+        sets[key] = PlaceSet()
+    sets[key].add(place)
+    return is_new
+
+
+def remove_place(sets: dict[_Key, PlaceSet], key: _Key, place: int) -> bool:
+    """Removes a place from the set under this key. Drops the set, and returns True, if it is then empty."""
+    places = sets[key]
+    places.remove(place)
+    if places:
+        return False
+    del sets[key]
+    return True
 
 
 class QueueOrder:

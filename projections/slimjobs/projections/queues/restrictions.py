@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed, RestrictionEvent
-from slimjobs.projections.runs.tables import count_names
+from slimjobs.projections.queues.lanes import count_names
 from slimjobs.projections.state import Queue, State
 from slimjobs.projections.views import Restriction, Why, WhyKind
 
@@ -44,6 +44,7 @@ def update_operator_limit(state: State, name: str) -> None:
     if (queue := state.queues.get(name)) is not None:
         strictest = state.restrictions.pauses.get(name) or state.restrictions.limits.get(name)
         queue.operator_limit = None if strictest is None else strictest.slots
+        state.changed_queues.add(name)
 
 
 def needed_now(state: State) -> Collection[str]:

@@ -79,6 +79,8 @@ class StartEstimates:
         if not_ready(state, state.depends_on(numbers.definition, queued.overrides), state.dependencies):
             return None
         place = place_of(numbers.ordinal, queued.overrides)
+        if queue.held.before(place + 1):  # nothing tells when these are released
+            return None
         delayed = sum(lane.before(place) for lane in queue.delayed_lanes.values())
         ahead = position - 1 - delayed - sum(lane.before(place) for lane in self._blocked)
         start = self._start_after(ahead, mean)

@@ -17,6 +17,7 @@ from slimjobs.projections import topic
 from slimjobs.projections.metrics.counters import DELETED, OTHER, REASONS, SUCCEEDED
 from slimjobs.projections.notifications.folds import notify_of_end
 from slimjobs.projections.queues.order import band_of
+from slimjobs.projections.queues.slots import release_slot
 from slimjobs.projections.runs import tables
 from slimjobs.projections.runs.follow_ups import apply_follow_up
 from slimjobs.projections.runs.idempotency_keys import ChunkRow, Key
@@ -187,7 +188,7 @@ def _end(state: projection_state.State, run: projection_state.Run, status: RunSt
     queue = state.queue_of(run.definition)
     if run.run in state.active:
         tables.leave_active(state, run)
-        del queue.holders[run.run]
+        release_slot(state, queue, run.run)
     is_cancelled = reason == CANCELLED and state.level > FIRST_LEVEL
     if not is_cancelled:
         queue.counters.ran.add(state.at - run.admitted_at)
@@ -220,7 +221,7 @@ def _deleted(state: projection_state.State, event: runs.RunDeleted) -> None:
     if run.uid:
         tables.enter_deleted(state, projection_state.DeletedRun(run.run, run.job, queue.name, run.uid, held_slot))
     elif held_slot:
-        del queue.holders[run.run]
+        release_slot(state, queue, run.run)
     tables.leave_lists(state, run, deleted=True)
 
 

@@ -9,16 +9,14 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterable
-from typing import TypeVar
 
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.projections.queues.order import PlaceSet, place_of
+from slimjobs.projections.queues import lanes, slots
+from slimjobs.projections.queues.order import add_place, place_of, remove_place
 from slimjobs.projections.state import (
     DeletedRun,
     JobIndex,
-    Queue,
     QueuedNumbers,
     QueuedRun,
     Run,
@@ -38,25 +36,23 @@ TOMBSTONES_KEPT = 10_000
 MIN_LISTED_SECONDS = 10
 """The minimum time that an ended run stays in the lists, so that clients see how it ended even with a TTL of 0."""
 
-_K = TypeVar("_K")
-
 
 # Queued -------------------------------------------------------------------------------------------------------------
 
 
-def enter_queue(state: State, run: RunId, ordinal: int, version: Version, queued: QueuedRun, packed: bytes) -> None:
-    """Adds a run to the queue of its version, at this ordinal."""
+def enter_queue(
+    state: State, run: RunId, ordinal: int, version: Version, queued: QueuedRun, packed: bytes, *, held: bool = False
+) -> None:
+    """Adds a run to the queue of its version, at this ordinal. `held`: see `lanes.set_held`."""
     version.runs += 1
     queue = state.queues[version.name]
     queue.order.join(place := place_of(ordinal, queued.overrides), run)
     state.queued.append(run, packed)
     state.queued_bytes += caller_bytes(queued.overrides, queued.path)
-    _start_waiting(state, queue, place, version.number, queued)
-    job = _index_of(state, queued.job)
-    places = job.queued.get(version.name)
-    if places is None:
-        places = job.queued[version.name] = PlaceSet()
-    places.add(place)
+    if held:
+        queue.held.add(place)
+    lanes.enter_lane(state, queue, place, version.number, queued)
+    add_place(_index_of(state, queued.job).queued, version.name, place)
 
 
 def _index_of(state: State, job: str) -> JobIndex:
@@ -73,64 +69,20 @@ def leave_queue(state: State, run: RunId) -> tuple[QueuedNumbers, QueuedRun]:
     queue = state.queue_of(numbers.definition)
     queue.order.remove(place := place_of(numbers.ordinal, queued.overrides))
     state.queued_bytes -= caller_bytes(queued.overrides, queued.path)
-    _stop_waiting(state, queue, place, numbers.definition, queued)
-    _remove_place(state.jobs[queued.job].queued, queue.name, place)
+    lanes.leave_lane(state, queue, place, numbers.definition, queued)
+    if place in queue.held:
+        queue.held.remove(place)
+    remove_place(state.jobs[queued.job].queued, queue.name, place)
     return numbers, queued
 
 
 def set_due(state: State, run: RunId, numbers: QueuedNumbers, queued: QueuedRun, due: tuple[int, int] | None) -> None:
     """Stores a queued run with these numbers and another `due`. It keeps its place."""
     queue, place = state.queue_of(numbers.definition), place_of(numbers.ordinal, queued.overrides)
-    _stop_waiting(state, queue, place, numbers.definition, queued)
+    lanes.leave_lane(state, queue, place, numbers.definition, queued)
     queued.due = due
-    _start_waiting(state, queue, place, numbers.definition, queued)
+    lanes.enter_lane(state, queue, place, numbers.definition, queued)
     state.queued[run] = pack_queued(numbers.ordinal, numbers.at, numbers.index, numbers.definition, queued)
-
-
-# Only the lanes of due runs count as `needed`, so a delayed run wakes no dependency.
-def _start_waiting(state: State, queue: Queue, place: int, definition: int, queued: QueuedRun) -> None:
-    lanes, names = queue.lanes, state.depends_on(definition, queued.overrides)
-    if (instant := queued.overrides.not_before) is not None and queued.due is None:
-        lanes = queue.delayed_lanes
-        queue.delays.add(instant, place)
-        state.delaying.add(queue.name)
-    elif names not in lanes:
-        count_names(state.needed, names, 1)
-    lane = lanes.get(names)
-    if lane is None:
-        lane = lanes[names] = PlaceSet()
-    lane.add(place)
-
-
-def _stop_waiting(state: State, queue: Queue, place: int, definition: int, queued: QueuedRun) -> None:
-    names = state.depends_on(definition, queued.overrides)
-    if (instant := queued.overrides.not_before) is not None and queued.due is None:
-        _remove_place(queue.delayed_lanes, names, place)
-        queue.delays.remove(instant, place)
-        if not queue.delays:
-            state.delaying.remove(queue.name)
-    elif _remove_place(queue.lanes, names, place):
-        count_names(state.needed, names, -1)
-
-
-def _remove_place(sets: dict[_K, PlaceSet], key: _K, place: int) -> bool:
-    """Removes a place from the set under this key. Drops the set, and returns True, if it is then empty."""
-    places = sets[key]
-    places.remove(place)
-    if places:
-        return False
-    del sets[key]
-    return True
-
-
-def count_names(counts: dict[str, int], names: Iterable[str], delta: int) -> None:
-    """Adds `delta` to the count of each name, and removes names whose count becomes zero."""
-    for name in names:
-        count = counts.get(name, 0) + delta
-        if count:
-            counts[name] = count
-        else:
-            del counts[name]
 
 
 # Active -------------------------------------------------------------------------------------------------------------
@@ -140,8 +92,9 @@ def enter_active(state: State, run: Run) -> None:
     """Gives a run its slot. The caller counts the runs of its version."""
     state.active[run.run] = run
     _index_of(state, run.job).admitted[run.admission] = run.run
-    state.queue_of(run.definition).holders[run.run] = None
-    count_names(state.needed, state.depends_on(run.definition, run.overrides), 1)
+    version = state.versions[run.definition]
+    slots.take_slot(state, state.queues[version.name], run.run, None, pooled=version.takes_pool_slot)
+    lanes.count_names(state.needed, state.depends_on(run.definition, run.overrides), 1)
     if run.without_image_since >= 0 and not run.given_up:
         state.without_image[run.run] = run.without_image_since
     if run.awaits_start_since >= 0:
@@ -157,7 +110,7 @@ def await_start(state: State, run: Run) -> None:
 def leave_active(state: State, run: Run) -> None:
     """Removes a run that ended or was deleted. The caller releases the slot, which a deleted run may keep."""
     del state.active[run.run]
-    count_names(state.needed, state.depends_on(run.definition, run.overrides), -1)
+    lanes.count_names(state.needed, state.depends_on(run.definition, run.overrides), -1)
     state.without_image.pop(run.run, None)
     state.awaiting_start.pop(run.run, None)
     run.awaits_start_since = -1
@@ -232,14 +185,14 @@ def enter_deleted(state: State, deleted: DeletedRun) -> None:
     """Keeps a deleted run until its object is gone."""
     state.deleted[deleted.run] = deleted
     if deleted.holds_slot:
-        state.queues[deleted.queue].holders[deleted.run] = None
+        slots.take_slot(state, state.queues[deleted.queue], deleted.run, None)
 
 
 def leave_deleted(state: State, run: RunId) -> None:
     """Removes a deleted run whose object is gone, and releases its slot if it still had one."""
     deleted = state.deleted.pop(run)
     if deleted.holds_slot:
-        del state.queues[deleted.queue].holders[run]
+        slots.release_slot(state, state.queues[deleted.queue], run)
     _drop_queue_if_unused(state, deleted.queue)
 
 
@@ -260,4 +213,5 @@ def _drop_queue_if_unused(state: State, name: str) -> None:
     if queue is None or name in state.current or queue.order.length or queue.holders or queue.finished:
         return
     del state.queues[name]
+    state.changed_queues.discard(name)
     state.counters.end(name, is_public=queue.is_public)

@@ -61,7 +61,7 @@ def _dependency_reason(state: State, name: str, enqueued_at: int, observed: bool
 
 def _ahead_reason(state: State, queue: Queue, place: int, at: int, observed: Collection[str]) -> list[Why]:
     startable = [lane for names, lane in queue.lanes.items() if not not_ready(state, names, observed)]
-    if len(startable) == len(queue.lanes) and not queue.delays:
+    if len(startable) == len(queue.lanes) and not queue.delays and not queue.held:
         count, ahead = queue.order.position(place) - 1, queue.order.after(-1)
     else:
         count, ahead = sum(lane.before(place) for lane in startable), merge(*(lane.after(-1) for lane in startable))

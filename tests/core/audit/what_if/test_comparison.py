@@ -53,7 +53,7 @@ class Log:
         self.configure(0, configuration)
 
     def configure(self, at, configuration):
-        self.add(at, *decide_configuration(self.state, configuration, (), TimetableCache(), ms(at)).events)
+        self.add(at, *decide_configuration(self.state, configuration, TimetableCache(), ms(at)).events)
 
     def add(self, at, *events, cause="internal"):
         self.records.append((next(self._indices), Record(ms(at), cause, events)))

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from slimjobs.core.decide.runs.admission import with_consequences
+from slimjobs.core.decide.runs.eviction import with_evictions
 from slimjobs.core.decide.runs.follow_ups import decide_follow_ups
 from slimjobs.core.decide.runs.trigger import decide_trigger
 from slimjobs.eventlog.events.cluster import LevelRaised
@@ -15,10 +15,10 @@ from tests.core.decide.support.log_builder import FIB, LogBuilder
 
 def fail_together(builder, runs):
     def decide(trigger, _):
-        return decide_trigger(builder.state, trigger, builder.limits, (), False, builder.now)
+        return decide_trigger(builder.state, trigger, builder.limits, False, builder.now)
 
-    events = with_consequences(builder.state, tuple(RunFailed(run, "Error") for run in runs), (), builder.limits)
-    events += decide_follow_ups(builder.state, events, (), decide)
+    events = with_evictions(builder.state, tuple(RunFailed(run, "Error") for run in runs), builder.limits)
+    events += decide_follow_ups(builder.state, events, decide)
     builder.append(events)
     return events
 

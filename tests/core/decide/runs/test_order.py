@@ -74,7 +74,7 @@ def test_higher_priority_first_then_fifo(builder):
 def test_urgent_items_of_a_batch_get_the_free_slots():
     builder = builder_with(number_parallel_job=2)
     runs = tuple(RunRequest(run_of(at), "fib", Overrides(priority=each)) for at, each in enumerate((0, 0, -1, 5)))
-    decision = decide_trigger(builder.state, Trigger(runs, True), builder.limits, (), False, builder.now)
+    decision = decide_trigger(builder.state, Trigger(runs, True), builder.limits, False, builder.now)
     builder.append(decision.events)
     assert decision.result.runs == tuple(each.run for each in runs)
     assert admitted(builder) == [run_of(3), run_of(0)]
@@ -193,7 +193,7 @@ def test_limits_depend_on_the_caller(priority, delay_ms, internal, outcome):
 @pytest.mark.parametrize(("author", "outcome"), [(Author.INTERNAL, Decision), (Author.EXTERNAL, Forbidden)])
 def test_priority_of_a_schedule_needs_its_authors_rights(builder, author, outcome):
     command = Trigger((RunRequest(run_of(1), "fib", Overrides(priority=1)),), internal=author is Author.EXTERNAL)
-    assert type(decide_trigger(builder.state, command, Limits(), (), False, builder.now, author=author)) is outcome
+    assert type(decide_trigger(builder.state, command, Limits(), False, builder.now, author=author)) is outcome
 
 
 def test_log_that_is_ahead_makes_no_run_due(builder):

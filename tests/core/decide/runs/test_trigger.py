@@ -46,11 +46,11 @@ def test_repeated_trigger_may_have_unknown_outcome(monkeypatch: pytest.MonkeyPat
     again = Trigger((RunRequest(runs[0], "fib", Overrides()),), True, repeated=True)
     assert decide(builder, again) == errors.OutcomeUnknown((runs[0],))
     builder.now += trigger.REPEATED_WITHIN_MS + 1
-    assert kinds(decide(builder, again)) == ["RunEnqueued", "RunAdmitted"]
+    assert kinds(decide(builder, again)) == ["RunEnqueued"]
 
 
 def decide(builder: LogBuilder, command: Trigger) -> Decision | errors.Refusal:
-    return trigger.decide_trigger(builder.state, command, builder.limits, (), False, builder.now)
+    return trigger.decide_trigger(builder.state, command, builder.limits, False, builder.now)
 
 
 # Admission ----------------------------------------------------------------------------------------------------------
@@ -68,7 +68,7 @@ def test_free_slot_admits_in_same_record() -> None:
 def test_batch_fills_free_slots_in_order() -> None:
     builder = builder_of()
     decided = builder.trigger("fib", "fib", "fib")
-    assert kinds(decided) == ["RunEnqueued", "RunAdmitted", "RunEnqueued", "RunAdmitted", "RunEnqueued"]
+    assert kinds(decided) == ["RunEnqueued"] * 3 + ["RunAdmitted"] * 2
     assert isinstance(decided, Decision)
     assert decided.result == RunsAccepted((run_of(1), run_of(2), run_of(3)))
 
@@ -95,7 +95,7 @@ def test_new_run_does_not_overtake_startable_run() -> None:
     builder.enqueue("fib", Overrides(depends_on=("db",)))
     builder.append(record_readiness(builder.state, "db", ready=True, reason=""))
     builder.observed.add("db")  # as if the disk had space for this record, but not for the admission that follows
-    assert kinds(builder.trigger("fib")) == ["RunEnqueued"]
+    assert builder.trigger("fib").events[1:] == tuple(RunAdmitted(run) for _, run in builder.runs)
 
 
 def test_undefined_names_share_default_queue() -> None:
@@ -198,7 +198,7 @@ def test_same_key_with_other_body_is_refused() -> None:
 def test_key_is_recorded_only_on_acceptance() -> None:
     builder = builder_of()
     builder.trigger("fib", overrides=Overrides(image="evil"), key=key("a"))
-    assert kinds(builder.trigger("fib", key=key("a", "other"))) == ["RunEnqueued", "RunAdmitted", "KeyUsed"]
+    assert kinds(builder.trigger("fib", key=key("a", "other"))) == ["RunEnqueued", "KeyUsed", "RunAdmitted"]
 
 
 def test_key_replays_after_run_is_deleted() -> None:

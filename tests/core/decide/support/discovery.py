@@ -27,13 +27,12 @@ class Cluster:
         command = Configure(
             {"default": DeclaredDefinition(BUILT_IN_DEFAULT, Source.BUILT_IN)} | declared, schedules or {}
         )
-        decision = decide_configuration(self.log.state, command, self.log.observed, TimetableCache(), self.log.now)
+        decision = decide_configuration(self.log.state, command, TimetableCache(), self.log.now)
         self.log.append(decision.events)
 
     def find(self, *found: FoundDefinition) -> tuple[Event, ...]:
-        events = decide_discovery(self.log.state, found, self.log.observed, TimetableCache(), "UTC", self.log.now)
-        self.log.append(events)
-        return events
+        events = decide_discovery(self.log.state, found, TimetableCache(), "UTC", self.log.now)
+        return self.log.append(events)
 
     def in_force(self, name: str) -> tuple[Source, Definition] | None:
         number = self.log.state.current.get(name)

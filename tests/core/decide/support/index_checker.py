@@ -38,6 +38,7 @@ def check_indexes(state: State) -> None:
 
     for name, queue in state.queues.items():
         lanes = [(names, place, False) for names, lane in queue.lanes.items() for place in lane.after(-1)]
+        lanes += [(names, place, False) for names, lane in queue.held_lanes.items() for place in lane.after(-1)]
         lanes += [(names, place, True) for names, lane in queue.delayed_lanes.items() for place in lane.after(-1)]
         assert sorted(place for _, place in queue.delays) == sorted(place for _, place, delayed in lanes if delayed)
         assert (name in state.delaying) == bool(queue.delays)

@@ -14,7 +14,7 @@ from slimjobs.core.decide import commands
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.definitions import decide_configuration
 from slimjobs.core.decide.errors import Refusal
-from slimjobs.core.decide.runs import admission
+from slimjobs.core.decide.runs import admission, eviction
 from slimjobs.core.decide.runs.cancellation import decide_cancellation, decide_ending
 from slimjobs.core.decide.runs.deadlines import expire_due
 from slimjobs.core.decide.runs.delays import end_delays
@@ -28,8 +28,8 @@ from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, 
 from slimjobs.eventlog.events.record import Event, Record, encode_record
 from slimjobs.eventlog.events.runs import RunFailed, RunId, job_object_name
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.projections.fold import apply
-from slimjobs.projections.state import State
+from slimjobs.projections.fold import apply_events, begin_record, end_record
+from slimjobs.projections.state import EVERY_QUEUE, State
 from tests.core.decide.support.log_checker import LogChecker
 
 CLUSTER = "c1"
@@ -67,20 +67,27 @@ class LogBuilder:
         self.runs: list[tuple[str, RunId]] = []
         self.append((ClusterFounded(CLUSTER),))
 
-    def append(self, events: tuple[Event, ...]) -> None:
-        """Write and apply a record, unless there are no events."""
+    def append(self, events: tuple[Event, ...]) -> tuple[Event, ...]:
+        """Write and apply a record with its admissions, unless there are no events. Returns all its events."""
         if not events:
-            return
-        record = Record(max(self.now, self.state.at), "test", events)
-        written = WrittenRecord(Index(self.state.index + 1), encode_record(record), record)
-        apply(self.state, written.index, written.payload, record)
+            return ()
+        begin_record(self.state, Index(self.state.index + 1), max(self.now, self.state.at))
+        apply_events(self.state, events)
+        record = Record(self.state.at, "test", (*events, *admission.admit(self.state, self.observed)))
+        written = WrittenRecord(self.state.index, encode_record(record), record)
+        end_record(self.state, written.payload)
         self.log.append(written)
         self.log_checker.read(record, self.observed)
+        return record.events
+
+    def admit_waiting(self) -> None:
+        """Admit what can start in any queue."""
+        if (first := admission.first_admission(self.state, self.observed)) is not None:
+            self.state.changed_queues.add(EVERY_QUEUE)
+            self.append((first,))
 
     def _append_decision(self, decided: Decision | Refusal) -> Decision | Refusal:
-        if isinstance(decided, Decision):
-            self.append(decided.events)
-        return decided
+        return Decision(decided.result, self.append(decided.events)) if isinstance(decided, Decision) else decided
 
     # Commands -------------------------------------------------------------------------------------------------------
 
@@ -90,7 +97,7 @@ class LogBuilder:
         command = commands.Configure(
             {name: commands.DeclaredDefinition(each, Source.CONFIGURATION) for name, each in everything.items()}
         )
-        decision = decide_configuration(self.state, command, self.observed, TimetableCache(), self.now)
+        decision = decide_configuration(self.state, command, TimetableCache(), self.now)
         self.append(decision.events)
         assert isinstance(decision.result, commands.Configured)
         return decision.result
@@ -110,7 +117,7 @@ class LogBuilder:
         )
         self.runs += [(each.job, each.run) for each in requests]
         command = commands.Trigger(requests, internal, key)
-        return self._append_decision(decide_trigger(self.state, command, self.limits, self.observed, False, self.now))
+        return self._append_decision(decide_trigger(self.state, command, self.limits, False, self.now))
 
     def enqueue(self, job: str, overrides: Overrides = NO_OVERRIDES) -> RunId:
         """Trigger one run, which must be accepted. Returns its id."""
@@ -119,16 +126,16 @@ class LogBuilder:
 
     def delete(self, job: str, run: RunId, *, internal: bool = True) -> Decision | Refusal:
         """Delete a run."""
-        return self._append_decision(decide_deletion(self.state, commands.DeleteRun(job, run, internal), self.observed))
+        return self._append_decision(decide_deletion(self.state, commands.DeleteRun(job, run, internal)))
 
     def cancel(self, run: RunId, *, internal: bool = True, repeated: bool = False) -> Decision | Refusal:
         """Cancel a run. Needs event level 2."""
         command = commands.CancelRun(run, internal, repeated)
-        return self._append_decision(decide_cancellation(self.state, command, self.observed, self.limits))
+        return self._append_decision(decide_cancellation(self.state, command, self.limits))
 
     def end_runs(self, command: commands.EndRuns) -> Decision | Refusal:
         """Cancel or delete a batch. Needs event level 2."""
-        return self._append_decision(decide_ending(self.state, command, self.observed, self.limits))
+        return self._append_decision(decide_ending(self.state, command, self.limits))
 
     # Observations ---------------------------------------------------------------------------------------------------
 
@@ -144,30 +151,30 @@ class LogBuilder:
 
     def _record_observation(self, run: RunId, observed: ObjectState) -> None:
         while events := events_for_observation(self.state, run, observed):
-            self.append(admission.with_consequences(self.state, events, self.observed, self.limits))
+            self.append(eviction.with_evictions(self.state, events, self.limits))
 
     def reject(self, run: RunId) -> None:
         """Let the orchestrator refuse the run's object permanently."""
         events = (RunFailed(run, "CreateRejected", "no such thing"),)
-        self.append(admission.with_consequences(self.state, events, self.observed, self.limits))
+        self.append(eviction.with_evictions(self.state, events, self.limits))
 
     def depend(self, name: str, ready: bool) -> None:
         """Observe a dependency."""
         self.append(admission.record_readiness(self.state, name, ready, "" if ready else "0 of 1 replicas"))
         self.observed.add(name)
         if ready:
-            self.append(admission.admit_waiting_for(self.state, name, self.observed))
+            self.admit_waiting()
 
     def new_leader(self) -> None:
         """Change the leader. The new one has not observed anything yet."""
         self.observed.clear()
-        self.append(admission.admit_all(self.state, self.observed))
-        self.append(admission.expire_surplus(self.state, self.limits))
+        self.admit_waiting()
+        self.append(eviction.expire_surplus(self.state, self.limits))
 
     def wait(self, seconds: float) -> None:
         """Let time pass, end the delays that are over, and remove the ended runs that are due."""
         self.now += int(seconds * 1000)
-        while events := end_delays(self.state, self.observed, self.now):
+        while events := end_delays(self.state, self.now):
             self.append(events)
         self.append(expire_due(self.state, self.now))
 

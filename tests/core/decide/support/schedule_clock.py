@@ -72,7 +72,7 @@ class Clock:
 
     def trigger(self, requested: RunRequest) -> Decision | Refusal:
         trigger = Trigger((requested,), internal=True)
-        return decide_trigger(self.log.state, trigger, self.log.limits, self.log.observed, False, self.log.now)
+        return decide_trigger(self.log.state, trigger, self.log.limits, False, self.log.now)
 
     def fire(self) -> Sequence[ScheduleFired | ScheduleSkipped]:
         """Decide whatever is due, as the leader does. Returns what was recorded about the instants."""

@@ -110,8 +110,8 @@ def test_restore_omits_restrictions_that_are_over():
 def test_restored_pause_waits_for_its_definition():
     state = cluster()
     restore(state, Backup("old", 7, AT, (), (QueuePaused("discovered"), QueuePaused("gone"))))
-    assert end_due_restrictions(state, (), AT + DEFINITION_WAIT_MS - 1) == ()
+    assert end_due_restrictions(state, AT + DEFINITION_WAIT_MS - 1) == ()
     write(state, declared(3, "discovered"))
     assert state.queues["discovered"].is_paused
     assert next_restriction_end(state) == AT + DEFINITION_WAIT_MS
-    assert end_due_restrictions(state, (), AT + DEFINITION_WAIT_MS) == (QueueResumed("gone"),)
+    assert end_due_restrictions(state, AT + DEFINITION_WAIT_MS) == (QueueResumed("gone"),)

@@ -26,9 +26,10 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.definitions import decide_configuration
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.decide.recovery import recover
-from slimjobs.core.decide.runs.admission import admit_all, admit_next, admit_waiting_for, with_consequences
+from slimjobs.core.decide.runs.admission import admit
 from slimjobs.core.decide.runs.cancellation import decide_ending
 from slimjobs.core.decide.runs.delays import end_delays, next_delay_end
+from slimjobs.core.decide.runs.eviction import with_evictions
 from slimjobs.core.decide.runs.follow_ups import decide_follow_ups, due_follow_ups
 from slimjobs.core.decide.runs.trigger import decide_trigger
 from slimjobs.core.decide.schedules.management import decide_declared, decide_pause, decide_remove_schedule
@@ -57,7 +58,7 @@ from slimjobs.eventlog.events.schedules import (
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.fold import apply_events, begin_record
 from slimjobs.projections.schedules.tables import LATE_MS
-from slimjobs.projections.state import Run, State
+from slimjobs.projections.state import EVERY_QUEUE, Run, State
 
 UNKNOWN_DURATION_MS: Final = 60_000
 """The assumed duration of a run if the log has no duration for any run of its job."""
@@ -136,6 +137,7 @@ class WhatIfSimulation:
         """Simulate the period. `report` gets the index that it has reached."""
         state, recording = self.state, self._recording
         begin_record(state, state.index, max(state.at, from_ms) if state.index else 0)
+        state.changed_queues.clear()
         self._apply((cluster_events.LevelRaised(EVENT_LEVEL),))
         self._scheduler.on_elected(self._now())
         for active in list(state.active.values()):
@@ -213,19 +215,20 @@ class WhatIfSimulation:
     def _run_timer(self, kind: what_if_recording.TimerKind, wall_ms: int) -> None:
         del self._timers[kind]
         if kind is what_if_recording.TimerKind.DELAY:
-            self._apply(end_delays(self.state, self._observed, wall_ms))
+            self._apply(end_delays(self.state, wall_ms))
             return
         due = self.state.schedules.next_due()
         if due is not None and self.state.at - due[0] > LATE_MS:
             self._scheduler.on_elected(self._now())
-        self._scheduler.fire(self._observed, self._now())
+        self._scheduler.fire(self._now())
 
     # Runs that hold slots -------------------------------------------------------------------------------------------
 
     def _apply(self, events: Sequence[Event]) -> None:
-        """Fold decided events, and react to them as an orchestrator would."""
+        """Fold decided events, admit what can start, and react to them as an orchestrator would."""
         state = self.state
         apply_events(state, events)
+        events = (*events, *admit(state, self._observed))
         self.meter.read(events, state.at)
         if self._listener is not None:
             self._listener(events)
@@ -236,6 +239,10 @@ class WhatIfSimulation:
                 self._stop(event.run)
             elif type(event) is runs.RunSucceeded or isinstance(event, runs.RunFailed | runs.RunDeleted | runs.RunGone):
                 self._holders.pop(event.run, None)
+
+    def _admit_waiting(self) -> None:
+        self.state.changed_queues.add(EVERY_QUEUE)
+        self._apply(())
 
     def _start(self, run: Run) -> None:
         facts = self._recording.run(run.run, run.job, run.scheduled_at)
@@ -282,18 +289,18 @@ class WhatIfSimulation:
         else:
             end = runs.RunFailed(run, runs.CANCELLED)
             self.cut_short[self.meter.name_of(state.active[run].job)] += 1
-        events = with_consequences(state, (end,), self._observed, self._limits)
+        events = with_evictions(state, (end,), self._limits)
         if due_follow_ups(state, (end,)):
-            events += decide_follow_ups(state, events, self._observed, self._decide_follow_up)
+            events += decide_follow_ups(state, events, self._decide_follow_up)
         self._apply(events)
 
     def _decide_follow_up(self, trigger: commands.Trigger, internal: bool) -> Decision | Refusal:
-        return decide_trigger(self.state, trigger, self._limits.of(internal), self._observed, False, self.state.at)
+        return decide_trigger(self.state, trigger, self._limits.of(internal), False, self.state.at)
 
     # Inputs ---------------------------------------------------------------------------------------------------------
 
     def _play(self, record: Record) -> None:
-        state, observed, events = self.state, self._observed, record.events
+        state, events = self.state, record.events
         due = {event.run for event in events if type(event) is runs.RunDue}
         withdrawn: list[runs.RunId] = []
         has_declared_schedules = False
@@ -304,16 +311,14 @@ class WhatIfSimulation:
                 case runs.RunDeleted(run) | runs.RunStopping(run) | runs.RunFailed(run):
                     withdrawn.append(run)
                 case runs.RunAdmitted() if event is events[-1]:  # a leader has observed a dependency, or caught up
-                    self._apply(admit_all(state, observed))
-                case cluster_events.DependencyChanged(name):
+                    self._admit_waiting()
+                case cluster_events.DependencyChanged():
                     self._apply((event,))
-                    self._apply(admit_waiting_for(state, name, observed))
-                case QueuePaused(job) | QueueResumed(job) | QueueLimitChanged(job):
+                    self._admit_waiting()
+                case QueuePaused() | QueueResumed() | QueueLimitChanged():
                     self._apply((event,))
-                    self._admit(job)
                 case ForeignJobsChanged(clusters, held):
                     self._apply((ForeignJobsChanged(clusters, tuple(e for e in held if e.definition in state.queues)),))
-                    self._apply(admit_all(state, observed))
                 case cluster_events.DefinitionDeclared() | cluster_events.DefinitionRemoved():
                     self._declare(event)
                 case ScheduleAdded() | ScheduleRemoved() | SchedulePaused() | ScheduleResumed():
@@ -323,12 +328,12 @@ class WhatIfSimulation:
                         self._apply((event,))
                 case cluster_events.ClusterFounded(cluster):
                     self._apply(recover(state, cluster, "simulated", NodeId(1)))
-                    self._apply(admit_all(state, observed))
+                    self._admit_waiting()
                 case cluster_events.ClockReset():
                     self._reset_clock(event)
         while withdrawn:
             command = commands.EndRuns(tuple(withdrawn), delete=type(events[0]) is runs.RunDeleted, keep_slots=False)
-            decision = decide_ending(state, command, observed, self._limits)
+            decision = decide_ending(state, command, self._limits)
             self._apply(decision.events)
             assert isinstance(decision.result, commands.RunsEnded)
             withdrawn = list(decision.result.rest)
@@ -343,18 +348,12 @@ class WhatIfSimulation:
             event.run, event.job, event.overrides, event.path, scheduled_at=event.scheduled_at
         )
         trigger = commands.Trigger((request,), internal)
-        decision = decide_trigger(
-            self.state, trigger, self._limits, self._observed, False, wall_ms, author=Author.INTERNAL
-        )
+        decision = decide_trigger(self.state, trigger, self._limits, False, wall_ms, author=Author.INTERNAL)
         if isinstance(decision, Decision):
             self._apply(decision.events)
         else:
             self.meter.count_refusal(event.job)
             self.refusals.setdefault(self.meter.name_of(event.job), decision.detail)
-
-    def _admit(self, name: str) -> None:
-        if (queue := self.state.queues.get(name)) is not None:
-            self._apply(admit_next(self.state, queue, self._observed, queue.free))
 
     def _reset_clock(self, event: cluster_events.ClockReset) -> None:
         self._apply((event,))
@@ -378,7 +377,7 @@ class WhatIfSimulation:
         self.assumed_ready = sorted(name for name in names if watched_from.get(name, _NEVER) > state.index)
         self._apply([cluster_events.DependencyChanged(name, True) for name in self.assumed_ready])
         command = commands.Configure(definitions, given.schedules)
-        self._apply(decide_configuration(state, command, self._observed, self._timetables, state.at).events)
+        self._apply(decide_configuration(state, command, self._timetables, state.at).events)
 
     def _declare(self, event: cluster_events.DefinitionDeclared | cluster_events.DefinitionRemoved) -> None:
         """Follow the CronJobs. The given configuration replaces every recorded one, and wins over a CronJob."""
@@ -393,7 +392,6 @@ class WhatIfSimulation:
         elif Source.CONFIGURATION not in (source, event.source):
             definition = _without_notify(event.definition)
             self._apply((cluster_events.DefinitionDeclared(state.next_version, event.name, event.source, definition),))
-            self._admit(event.name)
 
     def _change_schedule(self, event: ScheduleAdded | ScheduleRemoved | SchedulePaused | ScheduleResumed) -> bool:
         """Follow what callers did to schedules. Returns True, and does nothing, if a CronJob may have changed one."""

@@ -6,6 +6,6 @@ A record that frees a slot also admits the next run, so nothing polls the queues
 queued, `cancellation` and `deletion` end them early, and `follow_ups` enqueues others when one ends. `idempotency`
 recognises a trigger that its caller has sent before.
 
-The parameter `observed` names the dependencies whose readiness the present leader has checked itself. No run is
+Admission's parameter `observed` names the dependencies whose readiness the present leader has checked itself. No run is
 admitted because of a readiness that only an earlier leader recorded.
 """

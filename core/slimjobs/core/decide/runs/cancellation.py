@@ -7,15 +7,14 @@ even if it exits with 0.
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from itertools import chain, islice
 from typing import Final
 
 from slimjobs.core.decide.commands import CancelRun, Deleted, EndRuns, RunsEnded
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import Refusal, UnknownRun, WrongState
-from slimjobs.core.decide.runs.admission import admit_next, over_byte_limit
+from slimjobs.core.decide.runs.eviction import over_byte_limit
 from slimjobs.core.decide.runs.trigger import is_public
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunFailed, RunId, RunsExpired, RunStopping
@@ -30,9 +29,7 @@ MAX_BYTES_TO_END: Final = 256 * 1024
 `Limits.finished_bytes` only from the next record on."""
 
 
-def decide_cancellation(
-    state: State, command: CancelRun, observed: Collection[str], limits: Limits
-) -> Decision | Refusal:
+def decide_cancellation(state: State, command: CancelRun, limits: Limits) -> Decision | Refusal:
     """Cancel a run. `promised` is false while the orchestrator has yet to stop its object."""
     run, job = command.run, state.job_of(command.run)
     if job is None or not (command.internal or (is_public(state, job) and not is_private_run(state, run))):
@@ -42,10 +39,10 @@ def decide_cancellation(
         if command.repeated and known.reason == CANCELLED:
             return Decision(Deleted(promised=True))
         return WrongState(run, known.status, known.reason, CANCEL_RULE)
-    return Decision(Deleted(promised=known is None or not known.uid), _cancel(state, [run], observed, limits))
+    return Decision(Deleted(promised=known is None or not known.uid), _cancel(state, [run], limits))
 
 
-def decide_ending(state: State, command: EndRuns, observed: Collection[str], limits: Limits) -> Decision:
+def decide_ending(state: State, command: EndRuns, limits: Limits) -> Decision:
     """Cancel or delete those runs of a batch to which that applies."""
     runs, holders, rest, done, size = list[RunId](), list[RunId](), list[RunId](), 0, 0
     for run in dict.fromkeys(command.runs):
@@ -60,10 +57,7 @@ def decide_ending(state: State, command: EndRuns, observed: Collection[str], lim
             runs.append(run)
         elif command.repeated:
             done += _was_ended(state, run, command.delete)
-    if command.delete:
-        events = (*map(RunDeleted, runs), *_admissions(state, runs, observed))
-    else:
-        events = _cancel(state, runs, observed, limits)
+    events = tuple(map(RunDeleted, runs)) if command.delete else _cancel(state, runs, limits)
     return Decision(RunsEnded(len(runs) + done, tuple(holders), tuple(rest)), events)
 
 
@@ -75,7 +69,7 @@ def _was_ended(state: State, run: RunId, deleted: bool) -> bool:
     return tombstone is not None and tombstone.deleted == deleted
 
 
-def _cancel(state: State, runs: Sequence[RunId], observed: Collection[str], limits: Limits) -> tuple[Event, ...]:
+def _cancel(state: State, runs: Sequence[RunId], limits: Limits) -> tuple[Event, ...]:
     """The events that cancel these queued or active runs."""
     events: list[Event] = []
     ending: dict[str, list[RunId]] = {}
@@ -87,7 +81,6 @@ def _cancel(state: State, runs: Sequence[RunId], observed: Collection[str], limi
             ending.setdefault(state.versions[version].name, []).append(run)
         elif not active.is_cancelled:
             events.append(RunStopping(run, CANCELLED))
-    events += _admissions(state, runs, observed)
     # A batch may be longer than a list of ended runs, so some of its own runs may have to leave.
     expired: list[RunId] = []
     for name, ended in ending.items():
@@ -96,15 +89,3 @@ def _cancel(state: State, runs: Sequence[RunId], observed: Collection[str], limi
     if ending:
         expired += over_byte_limit(state, limits, [run for run in expired if run in state.finished])
     return (*events, RunsExpired(tuple(expired))) if expired else tuple(events)
-
-
-def _admissions(state: State, runs: Sequence[RunId], observed: Collection[str]) -> list[Event]:
-    """Give the slots of the unbound ones among these runs to others."""
-    unbound = (active for run in runs if (active := state.active.get(run)) is not None and not active.uid)
-    events: list[Event] = []
-    for name, freed in Counter(state.versions[run.definition].name for run in unbound).items():
-        queue, leaving = state.queues[name], {run for run in runs if run in state.queued}
-        free = max(0, queue.free + freed)
-        candidates = admit_next(state, queue, observed, free + len(leaving))
-        events += islice((each for each in candidates if each.run not in leaving), free)
-    return events

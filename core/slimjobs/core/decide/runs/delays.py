@@ -1,20 +1,16 @@
-"""Ends the delay of runs whose `NotBefore` has come, and admits those that find a free slot.
+"""Ends the delay of runs whose `NotBefore` has come.
 
 The leader's clock decides, not the log's time: after some clock was wrongly ahead, the log's time is too.
 """
 
 from __future__ import annotations
 
-import heapq
-from collections.abc import Collection
 from itertools import islice, takewhile
 from typing import Final
 
-from slimjobs.core.decide.runs.admission import startable
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import RunAdmitted, RunDue
-from slimjobs.projections.runs.why import not_ready
-from slimjobs.projections.state import Queue, State, queued_numbers, unpack_queued
+from slimjobs.eventlog.events.runs import RunDue
+from slimjobs.projections.state import State
 
 MAX_DUE_PER_RECORD: Final = 1000
 
@@ -24,7 +20,7 @@ def next_delay_end(state: State) -> int | None:
     return min(state.queues[name].delays.first_instant for name in state.delaying) if state.delaying else None
 
 
-def end_delays(state: State, observed: Collection[str], wall_ms: int) -> tuple[Event, ...]:
+def end_delays(state: State, wall_ms: int) -> tuple[Event, ...]:
     """The events for the runs that are due at this time, at most `MAX_DUE_PER_RECORD`, earliest first in each queue.
 
     Short backlogs come first, so that many runs of one job do not delay those of another.
@@ -36,13 +32,4 @@ def end_delays(state: State, observed: Collection[str], wall_ms: int) -> tuple[E
         due = [place for _, place in islice(takewhile(lambda delay: delay[0] <= wall_ms, queue.delays), room)]
         room -= len(due)
         events += (RunDue(queue.order.run_at(place)) for place in due)
-        ready = (place for place in sorted(due) if _has_dependencies_ready(state, queue, place, observed))
-        admitted = islice(heapq.merge(startable(state, queue, observed), ready), max(queue.free, 0))
-        events += (RunAdmitted(queue.order.run_at(place)) for place in admitted)
     return tuple(events)
-
-
-def _has_dependencies_ready(state: State, queue: Queue, place: int, observed: Collection[str]) -> bool:
-    packed = state.queued[queue.order.run_at(place)]
-    names = state.depends_on(queued_numbers(packed).definition, unpack_queued(packed).overrides)
-    return not not_ready(state, names, observed)

@@ -2,22 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
 from datetime import UTC, datetime
 
 from slimjobs.core.decide.commands import Deleted, DeleteRun
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import Refusal, UnknownRun
-from slimjobs.core.decide.runs.admission import admit_next
 from slimjobs.core.decide.runs.trigger import forbid_if_private
-from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunDeleted, RunId
 from slimjobs.projections.runs.listing import tombstone_of
 from slimjobs.projections.runs.visibility import is_private_run
 from slimjobs.projections.state import State
 
 
-def decide_deletion(state: State, command: DeleteRun, observed: Collection[str]) -> Decision | Refusal:
+def decide_deletion(state: State, command: DeleteRun) -> Decision | Refusal:
     """Delete a run. `promised` is false while its bound object has yet to be deleted by the orchestrator."""
     if (forbidden := forbid_if_private(state, command.job, command.internal)) is not None:
         return forbidden
@@ -29,13 +26,8 @@ def decide_deletion(state: State, command: DeleteRun, observed: Collection[str])
         if tombstone is not None and tombstone.job == command.job and tombstone.deleted:
             return Decision(Deleted(promised=command.run not in state.deleted))
         return unknown_run(state, command.job, command.run)
-    events: tuple[Event, ...] = (RunDeleted(command.run),)
-    active = state.active.get(command.run)
-    if active is not None and not active.uid:
-        queue = state.queue_of(active.definition)
-        events += admit_next(state, queue, observed, queue.free + 1)
     admitted = state.active_or_finished(command.run)
-    return Decision(Deleted(promised=admitted is None or not admitted.uid), events)
+    return Decision(Deleted(promised=admitted is None or not admitted.uid), (RunDeleted(command.run),))
 
 
 def unknown_run(state: State, job: str, run: RunId) -> UnknownRun:

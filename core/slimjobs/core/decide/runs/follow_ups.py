@@ -1,8 +1,8 @@
 """Decides the follow-ups of the runs that end in a record: each is enqueued in that record, or recorded as dropped.
 
-    RunSucceeded | RunFailed, RunAdmitted ...      the runs that were waiting get the freed slots first
-    RunEnqueued, FollowUpEnqueued, [RunAdmitted]   for each follow-up that is accepted
-    FollowUpDropped                                for each of the others
+    RunSucceeded | RunFailed
+    RunEnqueued, FollowUpEnqueued   for each follow-up that is accepted
+    FollowUpDropped                 for each of the others
 
 A run ends once, so its follow-ups are decided once. Their names come from the definition that accepted the parent, and
 the targets are checked as they are now.
@@ -10,19 +10,17 @@ the targets are checked as they are now.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from slimjobs.core.configuration.follow_ups import visibility_error
 from slimjobs.core.decide.commands import RunRequest, Trigger
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import Refusal
-from slimjobs.core.decide.runs.admission import freed_slots, startable
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Visibility
 from slimjobs.eventlog.events.record import Event
 from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE, follow_up_id
-from slimjobs.projections.runs.why import not_ready
 from slimjobs.projections.state import State
 
 MAX_DETAIL_LENGTH: Final = 300
@@ -50,13 +48,10 @@ def due_follow_ups(state: State, events: Sequence[Event]) -> list[DueFollowUp]:
     return due
 
 
-def decide_follow_ups(
-    state: State, events: Sequence[Event], observed: Collection[str], decide: TriggerDecider
-) -> tuple[Event, ...]:
-    """What to append to a record that ends runs. `events` are not applied yet, and include their admissions."""
+def decide_follow_ups(state: State, events: Sequence[Event], decide: TriggerDecider) -> tuple[Event, ...]:
+    """What to append to a record that ends runs. `events` are not applied yet."""
     decided: list[Event] = []
     accepted: list[RunRequest] = []
-    freed = freed_slots(state, events)
     for due in due_follow_ups(state, events):
         overrides = Overrides(environments=(EnvironmentVariable(PARENT_VARIABLE, runs.run_id_text(due.parent)),))
         request = RunRequest(follow_up_id(state.cluster, due.parent, due.target), due.target, overrides)
@@ -64,15 +59,9 @@ def decide_follow_ups(
             decided.append(runs.FollowUpDropped(due.parent, due.target, error[:MAX_DETAIL_LENGTH]))
             continue
         accepted.append(request)
-        number, queue = state.current[due.target], state.queues[due.target]
+        number = state.current[due.target]
         decided.append(runs.RunEnqueued(request.run, due.target, number, overrides))
         decided.append(runs.FollowUpEnqueued(due.parent, due.target, request.run))
-        if queue.free + freed[queue.name] <= 0 or not_ready(state, state.depends_on(number, overrides), observed):
-            continue
-        # Never overtake. If this record has freed slots of the queue and left one free, no startable run remains.
-        if queue.name in freed or next(startable(state, queue, observed), None) is None:
-            decided.append(runs.RunAdmitted(request.run))
-            freed[queue.name] -= 1
     return tuple(decided)
 
 

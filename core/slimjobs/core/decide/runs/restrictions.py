@@ -1,11 +1,7 @@
-"""Decides about the pauses and limits of queues: an operator's requests, and their end by the leader.
-
-The record that loosens a restriction also admits the runs that it held back.
-"""
+"""Decides about the pauses and limits of queues: an operator's requests, and their end by the leader."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
 from typing import Final
 
 import msgspec
@@ -14,7 +10,6 @@ from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.decide.commands import QueueRestricted, RestrictQueue
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import FieldError, Invalid, OutcomeUnknown, Refusal, UnknownQueue
-from slimjobs.core.decide.runs.admission import admit_next
 from slimjobs.core.decide.runs.trigger import REPEATED_WITHIN_MS
 from slimjobs.core.decide.validation import validate_text
 from slimjobs.eventlog.events.names import is_job_name
@@ -38,9 +33,7 @@ def validate_restriction(change: RestrictionEvent) -> str:
     return validate_text(getattr(change, "note", ""), "reason", MAX_NOTE_CHARACTERS)
 
 
-def decide_restriction(
-    state: State, command: RestrictQueue, observed: Collection[str], wall_ms: int
-) -> Decision | Refusal:
+def decide_restriction(state: State, command: RestrictQueue, wall_ms: int) -> Decision | Refusal:
     """Set or end a pause or limit. No events if the queue is as requested."""
     change, at = command.change, max(state.at, wall_ms)
     if (queue := _restrictable(state, change.job)) is None:
@@ -59,23 +52,19 @@ def decide_restriction(
     if before is not None and after is not None and before.slots == after.slots:
         after = msgspec.structs.replace(after, since=before.since)
     result = QueueRestricted(current.pause, after) if is_limit else QueueRestricted(after, current.limit)
-    return Decision(result, (change, *_admissions(state, queue, result, observed)))
+    return Decision(result, (change,))
 
 
-def end_due_restrictions(state: State, observed: Collection[str], wall_ms: int) -> tuple[Event, ...]:
+def end_due_restrictions(state: State, wall_ms: int) -> tuple[Event, ...]:
     """End the restrictions whose time is over, and those of removed definitions that have no queued run left."""
     events: list[Event] = []
     for name in sorted({*state.restrictions.pauses, *state.restrictions.limits}):
-        queue, current = _restrictable(state, name), _restrictions_of(state, name)
+        current = _restrictions_of(state, name)
         pause, limit = current.pause, current.limit
         if pause is not None and _is_over(state, name, pause, wall_ms):
             events.append(QueueResumed(name))
-            pause = None
         if limit is not None and _is_over(state, name, limit, wall_ms):
             events.append(QueueLimitChanged(name))
-            limit = None
-        if queue is not None and (left := QueueRestricted(pause, limit)) != current:
-            events += _admissions(state, queue, left, observed)
     return tuple(events)
 
 
@@ -122,9 +111,3 @@ def _problems(queue: Queue, restriction: Restriction, wall_ms: int, *, is_limit:
     if restriction.until is not None and not 0 < restriction.until - wall_ms <= MAX_UNTIL_DAYS * 86_400_000:
         problems.append(FieldError("/Until", f"must be in the future, at most {MAX_UNTIL_DAYS} days ahead"))
     return tuple(problems)
-
-
-def _admissions(state: State, queue: Queue, left: QueueRestricted, observed: Collection[str]) -> tuple[Event, ...]:
-    """Admit the runs that find a slot once the queue has only these restrictions."""
-    cap = min([queue.cap, *(each.slots for each in (left.pause, left.limit) if each is not None)])
-    return admit_next(state, queue, observed, cap - queue.taken)

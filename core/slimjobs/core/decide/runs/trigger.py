@@ -14,16 +14,14 @@ from slimjobs.core.decide import errors
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, check
-from slimjobs.core.decide.runs.admission import startable
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.names import BASIC_NAME_RULE, is_basic_name
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import RunAdmitted, RunDue, RunEnqueued, pack_ids, unpack_ids
+from slimjobs.eventlog.events.runs import RunDue, RunEnqueued, pack_ids, unpack_ids
 from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.queues.order import band_of
 from slimjobs.projections.runs.listing import oldest_tombstone
-from slimjobs.projections.runs.why import not_ready
 from slimjobs.projections.state import DEFAULT_DEFINITION, State, Version, caller_bytes
 
 ResolvedRequest = Sequence[tuple[RunRequest, Version]]
@@ -46,13 +44,12 @@ def decide_trigger(
     state: State,
     command: Trigger,
     limits: Limits,
-    observed: Collection[str],
     image_required: bool,
     wall_ms: int,
     *,
     author: Author | None = None,
 ) -> Decision | errors.Refusal:
-    """Enqueue the requested runs, and admit those that find a free slot. `wall_ms`: the leader's clock, in Unix ms.
+    """Enqueue the requested runs. `wall_ms`: the leader's clock, in Unix ms.
 
     `author` is who wrote the overrides, if that was not the caller. They are checked with the author's rights.
     """
@@ -71,7 +68,7 @@ def decide_trigger(
     )
     if refused is not None:
         return refused
-    events = _enqueue(state, resolved, observed, wall_ms)
+    events = _enqueue(state, resolved, wall_ms)
     if command.key is not None:
         packed = pack_ids([requested.run for requested in command.runs])
         events.append(key_used(state, command.key, packed, _key_owner(resolved), limits))
@@ -226,7 +223,7 @@ def _over_limits(
             full = _limit_message(usage, queue.max_queued, "MaxQueuedJobs of its definition")
             return errors.QueueFull(full, limit=errors.QueueLimit.RUNS_OF_DEFINITION)
     for name, lanes in new_lanes.items():
-        lanes.update(state.queues[name].lanes, state.queues[name].delayed_lanes)
+        lanes.update(state.queues[name].lanes, state.queues[name].delayed_lanes, state.queues[name].held_lanes)
         if len(lanes) > MAX_LANES or sum(map(len, lanes)) > MAX_LANE_NAMES:
             usage = (
                 f"The runs queued for '{name}' and the new ones have more than {MAX_LANES} different DependsOn lists"
@@ -252,12 +249,11 @@ def _limit_message(usage: str, limit: int, setting: str) -> str:
     return f"{usage}; the limit is {limit} ({setting}). Nothing was enqueued; try again once some have started."
 
 
-# The urgent runs of a batch are enqueued first, so that they get the free slots. The sort is stable.
-def _enqueue(state: State, resolved: ResolvedRequest, observed: Collection[str], wall_ms: int) -> list[Event]:
+# The urgent runs of a batch are enqueued first, in the order in which they will start. The sort is stable.
+def _enqueue(state: State, resolved: ResolvedRequest, wall_ms: int) -> list[Event]:
     if len(resolved) > 1:
         resolved = sorted(resolved, key=lambda each: band_of(each[0].overrides))
     events: list[Event] = []
-    admitted: dict[str, int] = {}
     for requested, version in resolved:
         events.append(
             RunEnqueued(
@@ -271,15 +267,6 @@ def _enqueue(state: State, resolved: ResolvedRequest, observed: Collection[str],
                 declared=requested.declared,
             )
         )
-        if (not_before := requested.overrides.not_before) is not None:
-            if not_before > wall_ms:
-                continue
+        if (not_before := requested.overrides.not_before) is not None and not_before <= wall_ms:
             events.append(RunDue(requested.run))
-        queue = state.queues[version.name]
-        taken = admitted.get(version.name, 0)
-        if queue.free <= taken or not_ready(state, state.depends_on(version.number, requested.overrides), observed):
-            continue
-        if not queue.order.length or next(startable(state, queue, observed), None) is None:  # never overtake
-            events.append(RunAdmitted(requested.run))
-            admitted[version.name] = taken + 1
     return events

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 
 from slimjobs.core.decide.definitions import HIDDEN, decide_discovery
 from slimjobs.core.machine.inputs import Now
@@ -57,18 +57,18 @@ class DefinitionDiscovery:
         """Whether the found definitions, the state's definitions or the event level changed since `decide`."""
         return self._found is not None and self._journal.state.configured and self._cache_key != self._decided_key
 
-    def decide(self, observed: Collection[str], now: Now) -> None:
+    def decide(self, now: Now) -> None:
         """Record the changes of the definitions. Without disk space, a later call tries again."""
         assert self._found is not None
         state, zone = self._journal.state, self._settings.default_time_zone
-        events = decide_discovery(state, self._found, observed, self._timetables, zone, now.wall_ms)
+        events = decide_discovery(state, self._found, self._timetables, zone, now.wall_ms)
         if self._journal.record(events, causes.DISCOVERY, now.wall_ms, _cron_job_actors(events)):
             self._hidden = [name for name, problems in state.refused.items() if HIDDEN in problems]
             self._decided_key = self._cache_key
 
 
 def _cron_job_actors(events: Sequence[Event]) -> RecordActors:
-    """The CronJob that caused each event. It has the name of the job; an admission follows from the event before it."""
+    """The CronJob that caused each event. It has the name of the job."""
     actors: list[tuple[int, Actor]] = []
     for position, event in enumerate(events):
         name = actor_text(getattr(event, "name", "") or getattr(event, "job", ""))

@@ -6,8 +6,6 @@ dropped.
 
 from __future__ import annotations
 
-from collections.abc import Collection
-
 from slimjobs.core.decide.commands import Trigger
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import Refusal
@@ -31,7 +29,7 @@ class FollowUpRecorder:
         self._image_required = settings.image_required
         self._waiting_since_ns: dict[RunId, int] = {}
 
-    def record(self, events: tuple[Event, ...], cause: str, dependencies_seen: Collection[str], now: Now) -> bool:
+    def record(self, events: tuple[Event, ...], cause: str, now: Now) -> bool:
         """Record the events with the follow-ups of the runs that they end. False: no space yet, try again."""
         journal, state = self._journal, self._journal.state
         due = due_follow_ups(state, events)
@@ -40,12 +38,10 @@ class FollowUpRecorder:
 
         def decide(trigger: Trigger, internal: bool) -> Decision | Refusal:
             return self._memory.decide_new_work(
-                lambda limits: decide_trigger(
-                    state, trigger, limits.of(internal), dependencies_seen, self._image_required, now.wall_ms
-                )
+                lambda limits: decide_trigger(state, trigger, limits.of(internal), self._image_required, now.wall_ms)
             )
 
-        follow_ups = decide_follow_ups(state, events, dependencies_seen, decide)
+        follow_ups = decide_follow_ups(state, events, decide)
         new_work = any(type(event) is RunEnqueued for event in follow_ups)
         if journal.append(events + follow_ups, cause, now.wall_ms, new_work=new_work) is not None:
             return True

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
-from slimjobs.core.decide.runs.admission import admit_all, expire_surplus
 from slimjobs.core.decide.runs.deadlines import expire_due, give_up_overdue_pulls, next_expiry, next_pull_deadline
 from slimjobs.core.decide.runs.delays import end_delays, next_delay_end
+from slimjobs.core.decide.runs.eviction import expire_surplus
 from slimjobs.core.decide.runs.restrictions import end_due_restrictions, next_restriction_end
 from slimjobs.core.machine.cluster.checkpoints import Checkpoints
 from slimjobs.core.machine.cluster.compaction import Compaction
@@ -151,7 +151,7 @@ class Leader:
         """Start to lead."""
         self._term = self._raft.term
         self._elected_ns = now.monotonic_ns
-        self._needs_catch_up = True
+        self._needs_catch_up = self._journal.is_admission_due = True
         self._watching = self._is_clock_trusted = False
         self.services.on_elected()
         self.discovery.on_elected()
@@ -192,7 +192,7 @@ class Leader:
             self._raise_level(now)
         self._start_watch()
         self._serve_requests(now)
-        self._reconciler.reconcile(self.services.observed, now)
+        self._reconciler.reconcile(now)
         if is_full_pass:
             self._run_timers(now)
             self._check_cluster(now)
@@ -211,13 +211,13 @@ class Leader:
     def _serve_requests(self, now: Now) -> None:
         """Record the runs that became due and the changes of dependencies and CronJobs, then serve the requests."""
         if self._journal.state.delaying:  # first, or runs that are behind the due ones would take the free slots
-            due = end_delays(self._journal.state, self.services.observed, now.wall_ms)
+            due = end_delays(self._journal.state, now.wall_ms)
             self._journal.record(due, causes.TIME, now.wall_ms)
         if self.services.has_changes:
             self.services.reconcile(now)
         if self.discovery.has_changes:
-            self.discovery.decide(self.services.observed, now)
-        if self._needs_catch_up:
+            self.discovery.decide(now)
+        if self._needs_catch_up or self._journal.is_admission_due:
             self._catch_up(now)
         if self._has_enough_voters:
             self._dispatcher.serve(self.services.observed, now)
@@ -228,14 +228,14 @@ class Leader:
 
     def _run_timers(self, now: Now) -> None:
         """Do what is due by the clock: expiries, deadlines, schedules, scaling and notifications."""
-        journal, observed, wall_ms = self._journal, self.services.observed, now.wall_ms
+        journal, wall_ms = self._journal, now.wall_ms
         journal.record(expire_due(journal.state, wall_ms), causes.TIME, wall_ms)
-        journal.record(end_due_restrictions(journal.state, observed, wall_ms), causes.TIME, wall_ms)
-        self._reconciler.fail_overdue_starts(observed, now)
+        journal.record(end_due_restrictions(journal.state, wall_ms), causes.TIME, wall_ms)
+        self._reconciler.fail_overdue_starts(now)
         if self._reconciler.is_synced:  # otherwise an image may have been pulled unnoticed
             journal.record(give_up_overdue_pulls(journal.state, wall_ms), causes.TIME, wall_ms)
         if self._has_enough_voters and not self._awaits_backup(now):
-            self._scheduler.fire(observed, now)
+            self._scheduler.fire(now)
         self.services.scale(now)
         self.notifier.run(now)
 
@@ -263,7 +263,7 @@ class Leader:
     # skipped for lack of disk space.
     def _catch_up(self, now: Now) -> None:
         state = self._journal.state
-        recorded = self._journal.record(admit_all(state, self.services.observed), causes.LEADER, now.wall_ms)
+        recorded = self._journal.admit_waiting(causes.LEADER, now.wall_ms)
         recorded &= self._journal.record(expire_surplus(state, self._settings.limits), causes.LEADER, now.wall_ms)
         self._needs_catch_up = not recorded
 

@@ -10,10 +10,9 @@ run stays pending, and its own Job is created only once the cap allows it.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Mapping
 from typing import Final
 
-from slimjobs.core.decide.runs.admission import admit_next, without_slot
+from slimjobs.core.decide.runs.admission import without_slot
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.outbox import Outbox
@@ -24,10 +23,8 @@ from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged, HeldSlots
 from slimjobs.eventlog.events.levels import blocking
 from slimjobs.eventlog.events.names import object_prefix
-from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.runs.why import why_held_back
-from slimjobs.projections.state import State
 from slimjobs.projections.views import Why
 
 RECORD_INTERVAL_NS: Final = 10_000_000_000
@@ -45,8 +42,8 @@ class Predecessors:
         self._next_record_ns = 0
         self._is_record_due = False
 
-    def reconcile(self, dependencies_seen: Collection[str], now: Now) -> None:
-        """Record what has changed, admit runs to the slots that became free, and expire abandoned Jobs."""
+    def reconcile(self, now: Now) -> None:
+        """Record what has changed, and expire abandoned Jobs."""
         supervisor, state = self._supervisor, self._journal.state
         self._is_record_due = False
         self._problems.of_foreign_jobs = ()
@@ -63,8 +60,7 @@ class Predecessors:
         elif held != state.held_slots() or (
             event.clusters != state.foreign_clusters and now.monotonic_ns >= self._next_record_ns
         ):
-            events = (event, *_admissions(state, held, dependencies_seen))
-            self._is_record_due = not self._journal.record(events, causes.ORCHESTRATOR, now.wall_ms)
+            self._is_record_due = not self._journal.record((event,), causes.ORCHESTRATOR, now.wall_ms)
             self._next_record_ns = now.monotonic_ns + RECORD_INTERVAL_NS
         else:
             self._is_record_due = event.clusters != state.foreign_clusters
@@ -96,14 +92,3 @@ class Predecessors:
     def next_due_ns(self) -> int | None:
         """When a change that is not in the log yet is to be recorded, on the monotonic clock."""
         return self._next_record_ns if self._is_record_due else None
-
-
-def _admissions(state: State, held: Mapping[str, int], dependencies_seen: Collection[str]) -> list[Event]:
-    """Admit the runs that find a slot once predecessors hold only these."""
-    return [
-        admitted
-        for queue in state.waiting_queues()
-        for admitted in admit_next(
-            state, queue, dependencies_seen, queue.free + queue.predecessors - held.get(queue.name, 0)
-        )
-    ]

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 
-from slimjobs.core.decide.runs.admission import with_consequences
 from slimjobs.core.decide.runs.deadlines import fail_start, start_deadline
+from slimjobs.core.decide.runs.eviction import with_evictions
 from slimjobs.core.decide.runs.observation import events_for_observation
 from slimjobs.core.job_context import Variables, run_context
 from slimjobs.core.machine.inputs import Now
@@ -57,9 +57,9 @@ class RunReconciler:
         self._output_recorder = OutputRecorder(journal, supervisor, outbox)
         self._orphans: dict[RunId, int] = {}
 
-    def reconcile(self, dependencies_seen: Collection[str], now: Now) -> None:
+    def reconcile(self, now: Now) -> None:
         """Reconcile every run that is due."""
-        self._predecessors.reconcile(dependencies_seen, now)
+        self._predecessors.reconcile(now)
         self._output_recorder.record_results(now)
         # An unknown Job may belong to a run that a newer leader admitted. So it is deleted only after a quorum read,
         # begun after the Job was observed, confirms that its run does not need it.
@@ -68,7 +68,7 @@ class RunReconciler:
             if self._supervisor.step(run, now.monotonic_ns) is Step.CHECK_ORPHAN:
                 self._start(run, Step.DELETE, now)
         for run in self._supervisor.due(now.monotonic_ns):
-            self._record(run, dependencies_seen, now)
+            self._record(run, now)
             self._output_recorder.reconcile(run, now)
             step = self._supervisor.step(run, now.monotonic_ns)
             if step is Step.CHECK_ORPHAN:
@@ -84,10 +84,10 @@ class RunReconciler:
             if self._supervisor.step(run, now.monotonic_ns) is Step.EXPIRE:
                 self._start(run, Step.EXPIRE, now)
 
-    def fail_overdue_starts(self, dependencies_seen: Collection[str], now: Now) -> None:
+    def fail_overdue_starts(self, now: Now) -> None:
         """End the runs whose start deadline has passed."""
         for run in sorted(run for deadline, run in self.start_deadlines() if deadline <= now.wall_ms):
-            self._record(run, dependencies_seen, now)
+            self._record(run, now)
 
     def start_deadlines(self) -> Iterator[tuple[int, RunId]]:
         """The start deadlines that apply now (Unix ms), each with its run."""
@@ -159,13 +159,13 @@ class RunReconciler:
             return run if self._responses.is_confirmed(barrier) else None
         return None
 
-    def _record(self, run: RunId, dependencies_seen: Collection[str], now: Now) -> None:
+    def _record(self, run: RunId, now: Now) -> None:
         state = self._journal.state
         events = self._events(state, run) or self._start_failure(state, run, now)
         if not events:
             return
-        all_events = with_consequences(state, events, dependencies_seen, self._memory.limits_for_ended_runs())
-        if not self._follow_ups.record(all_events, causes.ORCHESTRATOR, dependencies_seen, now):
+        all_events = with_evictions(state, events, self._memory.limits_for_ended_runs())
+        if not self._follow_ups.record(all_events, causes.ORCHESTRATOR, now):
             self._supervisor.requeue(run)
 
     def _events(self, state: State, run: RunId) -> tuple[Event, ...]:

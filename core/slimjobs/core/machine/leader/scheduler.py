@@ -8,7 +8,7 @@ cannot compute the next instant, so the schedule stays due for the next leader.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
 from slimjobs.core.configuration.cron import is_time_zone
@@ -84,14 +84,14 @@ class Scheduler:
         due = self._journal.state.schedules.next_due()
         return None if due is None else due[0]
 
-    def fire(self, dependencies_seen: Collection[str], now: Now) -> None:
+    def fire(self, now: Now) -> None:
         """Fire or skip everything that is due, up to a limit. If that is reached, it `has_more`."""
         state = self._journal.state
         record_ms = max(state.at, now.wall_ms)
         self._leader_since_ms = min(self._leader_since_ms, record_ms)  # the clock may have been reset
         context = firing.FiringContext(state.cluster, record_ms, self._leader_since_ms, state.clock.resets)
         self._recheck_time_zones(context.at, now)
-        self._catch_up(context, dependencies_seen, now)
+        self._catch_up(context, now)
         self.has_more = bool(self._to_recheck)
         for _ in range(MAX_FIRES_PER_BATCH):
             due = state.schedules.next_due()
@@ -100,7 +100,7 @@ class Scheduler:
             schedule = state.schedules.by_id[due[1]]
             if not is_time_zone(schedule.plan.time_zone):
                 state.schedules.ignore_next_due()
-            elif not self._fire(schedule, context, dependencies_seen, now):
+            elif not self._fire(schedule, context, now):
                 return
         self.has_more = True
 
@@ -112,14 +112,12 @@ class Scheduler:
                 events = correct_next_due(schedule, self._timetables(schedule.plan), at)
                 self._journal.record(events, causes.TIME_ZONES, now.wall_ms)
 
-    def _catch_up(self, context: firing.FiringContext, seen: Collection[str], now: Now) -> None:
+    def _catch_up(self, context: firing.FiringContext, now: Now) -> None:
         """Make up for the instants that waited for a run which has ended. Without disk space they stay skipped."""
         for each in self._unblocked():
             del self._blocked[each]
             schedule = self._journal.state.schedules.by_id.get(each)
-            if schedule and (
-                events := firing.decide_catch_up(schedule, context, self._run_factory(schedule, seen, now))
-            ):
+            if schedule and (events := firing.decide_catch_up(schedule, context, self._run_factory(schedule, now))):
                 actors = sole_actor(
                     Actor(ActorKind.SCHEDULE, schedule=each, instant=firing.blocked_instant(schedule) or 0)
                 )
@@ -130,19 +128,19 @@ class Scheduler:
         schedules = self._journal.state.schedules.by_id
         return [each for each in self._blocked if each not in schedules or not schedules[each].unfinished]
 
-    def _run_factory(self, schedule: Schedule, seen: Collection[str], now: Now) -> firing.RunFactory:
+    def _run_factory(self, schedule: Schedule, now: Now) -> firing.RunFactory:
         def decide(requested: RunRequest, limits: Limits) -> Decision | Refusal:
             trigger = Trigger((requested,), internal=schedule.author is not Author.EXTERNAL)
             state, settings = self._journal.state, self._settings
             # No schedule from the API gets the reserved tenth. `decide_trigger` deducts it for an external trigger.
             limits = limits.of(schedule.source is not Source.API) if trigger.internal else limits
-            return decide_trigger(state, trigger, limits, seen, settings.image_required, now.wall_ms)
+            return decide_trigger(state, trigger, limits, settings.image_required, now.wall_ms)
 
         return lambda requested: self._memory.decide_new_work(lambda limits: decide(requested, limits))
 
-    def _fire(self, schedule: Schedule, context: firing.FiringContext, seen: Collection[str], now: Now) -> bool:
+    def _fire(self, schedule: Schedule, context: firing.FiringContext, now: Now) -> bool:
         """Record the outcome of a schedule that is due. Returns whether that was possible."""
-        decide_run = self._run_factory(schedule, seen, now)
+        decide_run = self._run_factory(schedule, now)
         timetable = self._timetables(schedule.plan)
         if schedule.needs_retiming:
             return self._journal.record((retiming(schedule, timetable),), causes.CLOCK_RESET, now.wall_ms)
@@ -150,13 +148,13 @@ class Scheduler:
         cause = causes.SCHEDULE_PREFIX + schedule_id_text(schedule.schedule)
         instant = timetable.latest(context.at, schedule.next_due)
         actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=schedule.schedule, instant=instant))
-        if not all(self._delete(schedule.job, run, seen, cause, actors, now) for run in replaced):
+        if not all(self._delete(schedule.job, run, cause, actors, now) for run in replaced):
             return False
         if schedule.plan.catches_up and schedule.unfinished:
             self._blocked[schedule.schedule] = None
         events = firing.decide_due(schedule, timetable, context, decide_run, replaced)
         return self._journal.append(events, cause, now.wall_ms, new_work=True, actors=actors) is not None
 
-    def _delete(self, job: str, run: RunId, seen: Collection[str], cause: str, actors: RecordActors, now: Now) -> bool:
-        decision = decide_deletion(self._journal.state, DeleteRun(job, run, internal=True), seen)
+    def _delete(self, job: str, run: RunId, cause: str, actors: RecordActors, now: Now) -> bool:
+        decision = decide_deletion(self._journal.state, DeleteRun(job, run, internal=True))
         return not isinstance(decision, Decision) or self._journal.record(decision.events, cause, now.wall_ms, actors)

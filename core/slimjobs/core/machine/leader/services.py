@@ -6,7 +6,7 @@ services, and most are of no interest. A new name is looked up in the cache at o
 
 from __future__ import annotations
 
-from slimjobs.core.decide.runs.admission import admit_waiting_for, record_readiness
+from slimjobs.core.decide.runs.admission import record_readiness
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.outbox import Outbox
@@ -24,7 +24,7 @@ class ServiceTracker:
     """The leader's view of services. `observed`: those whose readiness was checked and recorded in this term."""
 
     def __init__(self, journal: Journal, outbox: Outbox, owns_services: bool) -> None:
-        self.observed: set[str] = set()
+        self.observed = journal.observed
         self._journal = journal
         self._outbox = outbox
         self._cache = ServiceCache()
@@ -86,9 +86,8 @@ class ServiceTracker:
                 continue
             is_new = name not in self.observed
             self.observed.add(name)
-            if ready and (is_new or self._is_dirty):
-                admitted = admit_waiting_for(state, name, self.observed)
-                recorded &= self._journal.record(admitted, causes.SURROUNDINGS, now.wall_ms)
+            if ready and name in state.needed and (is_new or self._is_dirty):
+                recorded &= self._journal.admit_waiting(causes.SURROUNDINGS, now.wall_ms)
         self._is_dirty = not recorded
 
     def _readiness(self, name: str) -> tuple[bool, str]:

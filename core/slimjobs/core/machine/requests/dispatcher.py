@@ -100,7 +100,7 @@ class RequestDispatcher:
             request = self.waiting[0]
             message = request.message
             if isinstance(message, CommandRequest):
-                if not self._executor.execute(request, message, dependencies_seen, now):
+                if not self._executor.execute(request, message, now):
                     return
                 runs += message.command.batch_size()
             else:

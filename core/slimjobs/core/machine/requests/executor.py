@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
-
 import msgspec
 
 from slimjobs.core.decide.commands import CancelRun, Command, Deleted, DeleteRun, RunSchedule, Transferred, Trigger
@@ -81,13 +79,11 @@ class CommandExecutor:
         """Start to lead, with a state that has all earlier records."""
         self._retries.reset(self._journal.state.index)
 
-    def execute(
-        self, request: PendingRequest, message: CommandRequest, dependencies_seen: Collection[str], now: Now
-    ) -> bool:
+    def execute(self, request: PendingRequest, message: CommandRequest, now: Now) -> bool:
         """Execute a command. Returns False if it must wait for the disk, and be executed again later."""
         command, journal = message.command, self._journal
         level = journal.state.level
-        decision = self._gate.refusal(command, level) or self._decide(command, dependencies_seen, now)
+        decision = self._gate.refusal(command, level) or self._decide(command, now)
         if isinstance(decision, Decision):
             decision = self._gate.refusal(command, level, decision.events) or decision
         if not isinstance(decision, Decision):
@@ -105,20 +101,20 @@ class CommandExecutor:
             self._hold(request, decision.result)
         return True
 
-    def dry_run(self, query: CheckTrigger, dependencies_seen: Collection[str], now: Now) -> Value:
+    def dry_run(self, query: CheckTrigger, now: Now) -> Value:
         """Decide a trigger without appending anything."""
         journal = self._journal
-        decision = self._gate.refusal(query, journal.state.level) or self._decide(query.trigger, dependencies_seen, now)
+        decision = self._gate.refusal(query, journal.state.level) or self._decide(query.trigger, now)
         if not isinstance(decision, Decision):
             return decision
         if decision.events and (journal.disk.is_full or journal.quorum_lacks_space):
             return DiskFull()
-        return dry_run_of(journal.state, query.trigger, decision)
+        return dry_run_of(journal.state, query.trigger, decision, journal.observed, now.wall_ms)
 
-    def _decide(self, command: Command, dependencies_seen: Collection[str], now: Now) -> Decision | Refusal:
+    def _decide(self, command: Command, now: Now) -> Decision | Refusal:
         decide, state = COMMANDS[type(command)].decide, self._journal.state
         return self._memory.decide_new_work(
-            lambda limits: decide(command, DecisionContext(state, limits, dependencies_seen, now.wall_ms, self._leader))
+            lambda limits: decide(command, DecisionContext(state, limits, now.wall_ms, self._leader))
         )
 
     def _append(self, request: PendingRequest, message: CommandRequest, decision: Decision, now: Now) -> bool:

@@ -66,7 +66,7 @@ class QueryServer:
         """Compute the view and hold it until it may be sent, or begin a long poll."""
         query, stale = message.query, message.stale
         if isinstance(query, CheckTrigger):
-            self._hold_view(request, self._executor.dry_run(query, dependencies_seen, now), now, stale=stale)
+            self._hold_view(request, self._executor.dry_run(query, now), now, stale=stale)
             return
         view = self._view(query, dependencies_seen, now)
         if isinstance(query, ShowRun) and query.wait_seconds > 0 and isinstance(view, RunDetail):

@@ -99,6 +99,7 @@ class Application:
             settings.local_token,
             settings.user_header,
             settings.access_tokens,
+            settings.internal_role,
         )
         budget_bytes = max(BODY_BUDGET_BYTES, self._framework.max_body_bytes)
         memory = api.metrics.memory
@@ -133,7 +134,9 @@ class Application:
                 with tokens.until_revoked(token) as revocation:
                     await self._dispatch(scope, headers, context, receive, responder)
                 if revocation.cancelled_caught and not responder.status:
-                    await responder.send_response(refusal_response(Forbidden("The token was revoked."), context.path))
+                    await responder.send_response(
+                        refusal_response(Forbidden("The token was revoked or changed."), context.path)
+                    )
         finally:
             route, seconds = route_of(scope["method"], context.path), trio.current_time() - started
             self._api.metrics.count_response(route, scope["method"], responder.status, seconds)
@@ -154,7 +157,7 @@ class Application:
         if refusal is not None:
             await responder.send_response(refusal)
             return
-        budget = self._internal_bodies if context.caller.internal else self._external_bodies
+        budget = self._internal_bodies if context.caller.has_role else self._external_bodies
         body = BufferedBody(receive, budget if scope["method"] in WITH_BODY else None)
         self._in_progress += 1
         try:
@@ -191,7 +194,7 @@ class Application:
 
     def _check_rate(self, context: RequestContext) -> HttpResponse | None:
         """The 429 for an external caller above its rate; None if the request may go on."""
-        if self._rate is None or context.caller.internal or context.path in PROBES:
+        if self._rate is None or context.caller.has_role or context.path in PROBES:
             return None
         rate = self._file_rate if context.path.startswith(FILES_PREFIX) else self._rate
         if rate.try_acquire(host_of(context.caller.address)):

@@ -14,13 +14,16 @@ import trio
 
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.configuration.stateful_set import parse_pod_name
+from slimjobs.core.decide import access
 from slimjobs.core.decide.commands import Command
 from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, OutcomeUnknown, Refusal
 from slimjobs.core.json.tree import printable
 from slimjobs.core.machine.requests.queries import CheckTrigger, ListFires, ListRuns, ListSchedules, ShowRun, ShowStatus
 from slimjobs.core.node.backups.api import BackupService, NoBackups
+from slimjobs.core.node.history.api import HistoryQueries
 from slimjobs.core.node.service import NodeService, Reply
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
+from slimjobs.eventlog.events.roles import Right, Role
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, ids_of_batch
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.metrics.process import ProcessMetrics
@@ -61,6 +64,7 @@ class ApiSettings(msgspec.Struct, frozen=True):
     service_account_tokens: bool = False
     cors_origins: tuple[str, ...] = ()
     orchestrator: OrchestratorKind | None = None
+    internal_role: Role = Role.ADMIN
 
 
 def api_settings(
@@ -81,6 +85,7 @@ def api_settings(
         local_token=local_token,
         user_header=settings.trusted_proxy_user_header,
         access_tokens=access_tokens,
+        internal_role=settings.internal_role,
         cors_origins=settings.cors_allow_origin,
         orchestrator=settings.orchestrator,
         service_account_tokens=settings.orchestrator is OrchestratorKind.KUBERNETES,
@@ -100,11 +105,15 @@ def service_names(settings: Settings) -> Iterator[str]:
 
 
 class RequestContext(msgspec.Struct, frozen=True):
-    """What every route needs of a request: its caller, its path, and its ids for tracing."""
+    """What every route needs of a request: its caller, its path, and its ids for tracing.
+
+    `right` is the one that the route needs. It is set only for a caller with a grant.
+    """
 
     caller: Caller
     path: str
     trace: Trace
+    right: Right = Right.ADMIN
 
 
 @asynccontextmanager
@@ -171,10 +180,19 @@ class ApiContext:
     # queue behind reads that wait for a leader.
     async def view(self, query: View, stale: bool) -> Reply:
         """Run a query with a potentially large result, once fewer than `MAX_CONCURRENT_VIEWS` others run."""
-        async with acquire_slot(self._views[query.internal, stale], QUEUE_TIMEOUT_SECONDS) as acquired:
+        async with acquire_slot(self._views[access.is_external(query), stale], QUEUE_TIMEOUT_SECONDS) as acquired:
             if not acquired:
                 return Reply(Index(self.newest_index), NoLeader("too many large responses are being sent"))
             return self.observe(await self.service.query(query, stale))
+
+    async def read_history(
+        self, context: RequestContext, query: Callable[[HistoryQueries], _T], *, stale: bool = False, wait: bool = True
+    ) -> _T:
+        """Run a query on the part of the history that the caller may see. Raises `HistoryError`."""
+        caller = context.caller
+        return await self.service.history.read(
+            query, internal=caller.internal, grant=caller.grant, stale=stale, wait=wait
+        )
 
     async def wait_for_change(self, query: ShowRun, stale: bool) -> Reply:
         """The state of a run after waiting for a change of its status.
@@ -225,7 +243,9 @@ class ApiContext:
 
         Call it before rejecting a request locally: an external caller must learn nothing else about a private job.
         """
-        if context.caller.internal:
+        if (grant := context.caller.grant) is not None and not grant.covers(job):
+            return refusal_response(access.missing_right(grant, context.right, job), context.path)
+        if context.caller.has_role:
             return None
         reply = self.observe(await self.service.query(ListRuns(job, internal=False, limit=1), stale))
         return self.refusal(reply, context) if isinstance(reply.value, Refusal) else None

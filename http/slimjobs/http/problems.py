@@ -130,16 +130,22 @@ def history_problem(error: HistoryError, instance: str) -> HttpResponse:
     return plain_problem(503, str(error), instance, ((b"retry-after", b"5"),))
 
 
+def with_reason(response: HttpResponse | StreamingResponse, reason: str) -> HttpResponse | StreamingResponse:
+    """Append a sentence to the `detail` of a 403. Other responses stay as they are."""
+    if not isinstance(response, HttpResponse) or response.status != 403:
+        return response
+    document = msgspec.json.decode(response.body)
+    if reason not in document["detail"]:
+        document["detail"] += f" {reason}"
+    return msgspec.structs.replace(response, body=msgspec.json.encode(document))
+
+
 def with_token_error(response: HttpResponse | StreamingResponse, reason: str) -> HttpResponse | StreamingResponse:
     """The response for a caller that is external although it sent a token. A 403 gets the reason in its `detail`.
 
     The status does not become 401: the token may be meant for a gateway, and public jobs need none.
     """
-    if isinstance(response, HttpResponse) and response.status == 403:
-        document = msgspec.json.decode(response.body)
-        if reason not in document["detail"]:
-            document["detail"] += f" {reason}"
-        response = msgspec.structs.replace(response, body=msgspec.json.encode(document))
+    response = with_reason(response, reason)
     challenge = (b"www-authenticate", b'Bearer error="invalid_token"')  # any status may have it (RFC 9110 §11.6.1)
     return msgspec.structs.replace(response, headers=(*response.headers, challenge))
 

@@ -21,6 +21,7 @@ from slimjobs.core.configuration.nearest import nearest
 from slimjobs.core.configuration.setting_types import Network, Peer, RunnerAddress, SettingType, T
 from slimjobs.core.json.characters import visible
 from slimjobs.core.json.relaxed import shortened
+from slimjobs.eventlog.events.roles import Role
 
 RECORD_BYTES: Final = 4 << 20
 """One request becomes one record, which must fit into half a segment of the log."""
@@ -175,7 +176,13 @@ class Settings:
         "SlimFaas__AccessTokenFile",
         kinds.optional(kinds.PATH),
         "",
-        "file with one name:token per line; such a bearer token makes its caller internal; reloaded when it changes",
+        "file of bearer tokens: on each line name:token, then optionally a role and jobs; reloaded when it changes",
+    )
+    internal_role: Role = setting(
+        "SlimFaas__InternalRole",
+        kinds.one_of(Role),
+        "admin",
+        "role of callers that are trusted by their address or service account",
     )
     trusted_networks: tuple[Network, ...] = setting(
         "SlimFaas__TrustedNetworks",

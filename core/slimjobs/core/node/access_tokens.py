@@ -1,4 +1,4 @@
-"""Named access tokens: the file of `SlimFaas__AccessTokenFile`, with one `name:token` per line.
+"""Named access tokens: the file of `SlimFaas__AccessTokenFile`, with one `name:token [role [job ...]]` per line.
 
 No error quotes the file, since any part of a wrong line may be a secret. Only digests of the tokens are kept.
 """
@@ -17,26 +17,32 @@ import structlog
 import trio
 
 from slimjobs.core.json.characters import EncodingError, to_utf8, visible
+from slimjobs.eventlog.events.names import MAX_JOB_NAME
+from slimjobs.eventlog.events.roles import Grant, Role
 
 SETTING: Final = "SlimFaas__AccessTokenFile"
 POLL_SECONDS: Final = 1.0
 MAX_FILE_BYTES: Final = 64 * 1024
 MAX_PROBLEMS: Final = 10
+MAX_PATTERNS: Final = 100
 MIN_CHARACTERS, MAX_CHARACTERS = 32, 512
 MIN_DISTINCT_CHARACTERS: Final = 8
 """32 random hexadecimal digits have fewer with a probability of 4 in 100 million."""
 
 _NAME: Final = re.compile(rb"[A-Za-z0-9][A-Za-z0-9._@+-]{0,63}")
+_PATTERN: Final = re.compile(rb"[a-z0-9*][a-z0-9._*-]{0,%d}" % (MAX_JOB_NAME - 1))
+_ROLES: Final = {role.encode(): role for role in Role}
 _TOKEN: Final = re.compile(rb"[A-Za-z0-9._~+/-]+=*")  # what a header can carry (RFC 6750 §2.1)
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.configuration")
 
 
 class NamedToken(NamedTuple):
-    """A token that is in force. One name may have several."""
+    """A token that is in force. One name may have several. Without a `grant`, it is an administrator's."""
 
     name: str
     digest: bytes
+    grant: Grant | None = None
 
 
 class AccessTokens:
@@ -61,7 +67,7 @@ class AccessTokens:
 
     @contextmanager
     def until_revoked(self, token: NamedToken) -> Iterator[trio.CancelScope]:
-        """Cancel the block when this token is revoked: a stream of events or output would otherwise outlive it."""
+        """Cancel the block when the token is revoked or gets other rights: a stream would keep the old ones."""
         with trio.CancelScope() as scope:
             self._in_use[scope] = token
             try:
@@ -78,7 +84,7 @@ class AccessTokens:
             _log.info("read the changed access tokens", tokens=len(self._by_digest), problems=len(self.problems))
             report(self.problems)
             for scope, token in self._in_use.items():
-                if token.digest not in self._by_digest:
+                if self._by_digest.get(token.digest) != token:
                     scope.cancel()
 
     def _digest(self, secret: bytes) -> bytes:
@@ -109,14 +115,19 @@ class AccessTokens:
         for number, line in enumerate(content.splitlines(), start=1):
             if not line.strip() or line.lstrip().startswith(b"#"):
                 continue
-            name, colon, token = (part.strip() for part in line.partition(b":"))
+            name, colon, rest = (part.strip() for part in line.partition(b":"))
+            token, *rights = rest.split() or [b""]
+            role, *patterns = [each.lower() for each in rights] or [b"admin"]
             digest = self._digest(token)
             error = _line_error(name, token) if colon else "expected a name, a colon and a token"
+            error = error or _role_error(role, patterns)
             if error or digest in self._by_digest:
                 error = _stray_character(line) or error or "an earlier line has the same token"
                 problems.append(f"{SETTING}: line {number} of {self._file} is not accepted: {error}")
             else:
-                self._by_digest[digest] = NamedToken(name.decode(), digest)
+                jobs = () if b"*" in patterns else tuple(each.decode() for each in patterns)
+                grant = None if role == b"admin" else Grant(_ROLES[role], name.decode(), jobs)
+                self._by_digest[digest] = NamedToken(name.decode(), digest, grant)
         if len(problems) > MAX_PROBLEMS:
             problems[MAX_PROBLEMS:] = [f"{SETTING}: {len(problems) - MAX_PROBLEMS} further lines are not accepted"]
         self.problems = tuple(problems)
@@ -138,4 +149,17 @@ def _line_error(name: bytes, token: bytes) -> str:
         return "the token may contain only letters, digits and '._~+/-', and '=' at its end"
     if len(set(token)) < MIN_DISTINCT_CHARACTERS or token[:16] in token[1:]:
         return "the token repeats itself, so it is easy to guess; use 'openssl rand -hex 32'"
+    return ""
+
+
+def _role_error(role: bytes, patterns: list[bytes]) -> str:
+    if role not in _ROLES:
+        return f"the word after the token must be a role: {', '.join(Role)}"
+    if patterns and _ROLES[role] in (Role.ADMIN, Role.BACKUP):
+        return f"the role '{_ROLES[role]}' cannot be limited to some jobs"
+    if len(patterns) > MAX_PATTERNS:
+        return f"a token may have at most {MAX_PATTERNS} job patterns"
+    for number, pattern in enumerate(patterns, start=1):
+        if not _PATTERN.fullmatch(pattern):
+            return f"job pattern {number} must be a job's name, with '*' for any characters; separate them by spaces"
     return ""

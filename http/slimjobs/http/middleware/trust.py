@@ -15,9 +15,11 @@ The first rule that applies decides:
 
 The caller's address is the peer's. Behind trusted proxies, it is the address that the outermost of them saw. In any
 doubt, the caller is external. The orchestrator's `Authenticator` knows the trusted addresses and tokens.
-`core.decide.runs.trigger.is_public` decides which jobs external callers may use.
 
-The caller's pod, service account and user decide nothing. They are recorded in the log, as the actor of its commands.
+An internal caller has the role of its named token. Without one, it has `SlimFaas__InternalRole`, or with the local
+token `admin`. `core.decide.access` decides which jobs and runs a caller may use.
+
+The caller's pod, service account and user give no rights. They are recorded in the log, as the actor of its commands.
 """
 
 from __future__ import annotations
@@ -35,6 +37,7 @@ import structlog
 from slimjobs.core.addresses import IpAddress, parse_address
 from slimjobs.core.ports import UNKNOWN_IDENTITY, Authenticator, CallerIdentity
 from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
+from slimjobs.eventlog.events.roles import ACCOUNT_OWNER, NETWORK_OWNER, Grant, Role
 from slimjobs.http.middleware.origins import is_cross_origin
 from slimjobs.http.middleware.sidecars import LOCAL_TOKEN_HEADER, may_be_sidecar
 
@@ -82,8 +85,9 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.htt
 
 
 class Caller(msgspec.Struct, frozen=True):
-    """The sender of a request: its address, whether the caller is internal, and what else is known of it.
+    """The sender of a request: its address, its rights, and what else is known of it.
 
+    - `internal`, `grant`: it is an administrator, or has another role (see `roles`)
     - `reason`: why it is external, as a sentence
     - `cross_origin`: a web page of another origin sent the request, or may have done so by DNS rebinding
     - `token`: its named token
@@ -98,11 +102,23 @@ class Caller(msgspec.Struct, frozen=True):
     cross_origin: bool = False
     token: NamedToken | None = None
     token_refused: bool = False
+    grant: Grant | None = None
+
+    @property
+    def role(self) -> Role | None:
+        """None for an external caller."""
+        return Role.ADMIN if self.internal else None if self.grant is None else self.grant.role
+
+    @property
+    def has_role(self) -> bool:
+        """Whether it is not external. All such callers share the resources that are reserved for internal ones."""
+        return self.internal or self.grant is not None
 
     def actor(self, request_id: str) -> Actor:
         """The caller as the log records it."""
-        kind = ActorKind.INTERNAL if self.internal else ActorKind.EXTERNAL
-        actor = Actor(kind, actor_text(self.address), request_id, user=self.user)
+        kind = ActorKind.INTERNAL if self.has_role else ActorKind.EXTERNAL
+        role = self.role if self.grant or self.token else None
+        actor = Actor(kind, actor_text(self.address), request_id, user=self.user, role=role)
         if self.identity is UNKNOWN_IDENTITY:
             return actor
         pod, account = actor_text(self.identity.pod), actor_text(self.identity.service_account)
@@ -125,7 +141,9 @@ class TrustPolicy:
         local_token: str | None = None,
         user_header: str | None = None,
         access_tokens: AccessTokens | None = None,
+        internal_role: Role = Role.ADMIN,
     ) -> None:
+        self._internal_role = internal_role
         self._access_tokens = access_tokens
         self._networks = trusted_networks
         self._proxies = trusted_proxies
@@ -162,13 +180,19 @@ class TrustPolicy:
                 pod = self._authenticator.workload_at(caller.address)
                 if pod is not UNKNOWN_IDENTITY and caller.identity is UNKNOWN_IDENTITY:
                     caller = msgspec.structs.replace(caller, identity=pod)
+            if caller.internal and self._internal_role is not Role.ADMIN:
+                account = caller.identity.service_account
+                grant = Grant(self._internal_role, ACCOUNT_OWNER.format(account) if account else NETWORK_OWNER)
+                caller = msgspec.structs.replace(caller, internal=False, grant=grant)
             if self._user_header is not None and self._user_header in headers and self._is_proxy(peer):
                 user = actor_text(headers[self._user_header].decode(errors="replace"))
                 caller = msgspec.structs.replace(caller, user=user)
         if named is not None:
-            return Caller(caller.address, True, caller.identity, named.name, token=named)
+            return Caller(
+                caller.address, named.grant is None, caller.identity, named.name, token=named, grant=named.grant
+            )
         # An internal pod's token is not reviewed, so it is not known to be wrong.
-        if authorization[:7].lower() == b"bearer " and not (caller.internal and caller.identity.service_account):
+        if authorization[:7].lower() == b"bearer " and not (caller.has_role and caller.identity.service_account):
             reason = _WITH_REFUSED_TOKEN.get(caller.reason, caller.reason)
             return msgspec.structs.replace(caller, reason=reason, token_refused=True)
         return caller

@@ -159,6 +159,7 @@ def _types(route: Route) -> Iterator[Any]:
 
 def _operation(route: Route, schemas: Iterator[Schema], responses: dict[str, Schema]) -> Schema:
     operation: Schema = {"operationId": route.name, "summary": route.summary, "tags": [route.tag]}
+    operation["x-roles"] = list(route.right.value)
     if route.description:
         operation["description"] = route.description
     if route.parameters:

@@ -16,6 +16,7 @@ from slimjobs.core.node.event_feed.records import RecordPage, StoredRecord
 from slimjobs.core.node.history import rendering
 from slimjobs.eventlog.events.actors import ActorKind
 from slimjobs.eventlog.events.definitions import NotifyOutcome, RestartPolicy, Source, Visibility
+from slimjobs.eventlog.events.roles import Role
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.projections.history.views import ChangeTopic, HistoryCondition, HistoryStatus, HistoryWait, JobLoad
 from slimjobs.projections.views import Fire, FireOutcome, FollowUp, RunEvent, RunRow, RunStatus, Why, WhyKind
@@ -49,6 +50,7 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     RequeueJson: "Requeue",
     ResourcesJson: "Resources",
     RestartPolicy: "RestartPolicy",
+    Role: "Role",
     RunEvent: "RunEvent",
     RunRow: "RunRow",
     RunStatus: "RunStatus",

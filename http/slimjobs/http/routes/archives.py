@@ -18,6 +18,7 @@ from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.node.event_feed.records import RecordPage
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.archives import ARCHIVE_ID, ArchiveAdvanced, ArchiveForgotten, is_archive_id
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
@@ -54,7 +55,7 @@ class ArchiveJson(msgspec.Struct, frozen=True, rename="pascal"):
     through: int
 
 
-group: Final = RouteGroup("archives", external_error="Only internal callers may archive the log.")
+group: Final = RouteGroup("archives", right=Right.BACKUP, external_error="Only internal callers may archive the log.")
 
 
 @group.add(
@@ -100,6 +101,7 @@ async def report_archive(api: ApiContext, context: RequestContext, arguments: Ro
     "forgetArchive",
     "Stop keeping the log for an archive",
     json_spec(200, "The archive is unknown, until its archiver reports again.", ArchiveJson("9f86d081884c7d65", 1)),
+    right=Right.ADMIN,
     refusals=(*WRITE, NotPossible),
     parameters=(ARCHIVE,),
 )

@@ -6,6 +6,7 @@ from typing import Final
 
 from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.node.backups.api import BackupUnavailable
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import plain_problem
 from slimjobs.http.responses import HttpResponse, StreamingResponse
@@ -15,7 +16,9 @@ from slimjobs.projections.views import RunPage
 
 MEDIA_TYPE: Final = "application/octet-stream"
 
-group: Final = RouteGroup("cluster", external_error="Only internal callers may back up the cluster.")
+group: Final = RouteGroup(
+    "cluster", right=Right.BACKUP, external_error="Only internal callers may back up the cluster."
+)
 
 
 @group.add(

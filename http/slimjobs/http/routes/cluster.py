@@ -22,6 +22,7 @@ from slimjobs.core.machine.requests.queries import ClusterView, ShowCluster
 from slimjobs.core.node.backups.document import BackupHead, UnusableBackup, errors_of, read
 from slimjobs.core.node.backups.reading import read_any
 from slimjobs.core.node.backups.slimfaas_cron import warnings_of
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.rendering import cluster_json
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
@@ -49,7 +50,9 @@ TRANSFER_BODY: Final = Body(
     example={"To": "b"},
 )
 
-group: Final = RouteGroup("cluster", external_error="Only internal callers may see or change the cluster.")
+group: Final = RouteGroup(
+    "cluster", right=Right.ADMIN, external_error="Only internal callers may see or change the cluster."
+)
 
 
 @schema_name("TransferTold")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.dashboard import files
 from slimjobs.http.problems import DETAILS, plain_problem
@@ -11,7 +12,7 @@ from slimjobs.http.responses import NOT_MODIFIED, HttpResponse
 from slimjobs.http.routes.declaration import ResponseSpec, RouteGroup
 from slimjobs.http.routes.parameters import Parameter, RouteArguments, in_path
 
-group: Final = RouteGroup("node", ignores_query=True)
+group: Final = RouteGroup("node", right=Right.NONE, ignores_query=True)
 
 FILES_PREFIX: Final = "/static/"
 

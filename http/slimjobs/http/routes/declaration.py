@@ -8,12 +8,14 @@ from typing import Any, Final
 import msgspec
 
 from slimjobs.core.decide import errors
+from slimjobs.core.decide.access import missing_right
 from slimjobs.core.node.history.api import HistoryError
 from slimjobs.eventlog.events.names import job_name
+from slimjobs.eventlog.events.roles import Grant, Right
 from slimjobs.http.context import ApiContext, ApiSettings, BadRequest, RequestContext
 from slimjobs.http.middleware.negotiation import not_acceptable
 from slimjobs.http.middleware.origins import OPEN_TO_OTHER_ORIGINS
-from slimjobs.http.problems import history_problem, refusal_response, with_token_error
+from slimjobs.http.problems import history_problem, refusal_response, with_reason, with_token_error
 from slimjobs.http.responses import JSON, NDJSON, HttpResponse, StreamingResponse
 from slimjobs.http.routes.bodies import Body
 from slimjobs.http.routes.parameters import JOB, Parameter, RawRequest, RouteArguments
@@ -73,6 +75,7 @@ class Route(msgspec.Struct, frozen=True):
     """One method of one path. `name` is the operation's name in generated clients.
 
     Undeclared query parameters are refused, so that a misspelt one is noticed, unless the route `ignores_query`.
+    An internal caller needs the `right`, also to the job in the path.
     `external_error` is the text of the 403 that external callers get; empty if they may use the route.
     """
 
@@ -90,6 +93,7 @@ class Route(msgspec.Struct, frozen=True):
     description: str
     ignores_query: bool
     external_error: str
+    right: Right
 
     def body_limit(self, settings: ApiSettings) -> int:
         """The largest request body that the route takes, in bytes."""
@@ -99,16 +103,31 @@ class Route(msgspec.Struct, frozen=True):
         self, api: ApiContext, context: RequestContext, request: RawRequest
     ) -> HttpResponse | StreamingResponse:
         """Check a request against this declaration, and call the handler."""
-        response = await self._respond(api, context, request)
         caller = context.caller
+        if caller.grant is not None:
+            return await self._respond_to_role(api, context, request, caller.grant)
+        response = await self._respond(api, context, request)
         return with_token_error(response, caller.reason) if caller.token_refused and not caller.internal else response
+
+    async def _respond_to_role(
+        self, api: ApiContext, context: RequestContext, request: RawRequest, grant: Grant
+    ) -> HttpResponse | StreamingResponse:
+        job = job_name(request.path_values["name"]) if JOB in self.parameters else None
+        if grant.has(self.right) and (job is None or grant.covers(job)):
+            return await self._respond(api, msgspec.structs.replace(context, right=self.right), request)
+        refusal = missing_right(grant, self.right, job or "")
+        if context.caller.token is not None or self.external_error:
+            return refusal_response(refusal, context.path)
+        # A caller can leave out its token, but not its address. So it keeps what any external caller may do.
+        external = msgspec.structs.replace(context, caller=msgspec.structs.replace(context.caller, grant=None))
+        return with_reason(await self._respond(api, external, request), refusal.detail)
 
     async def _respond(
         self, api: ApiContext, context: RequestContext, request: RawRequest
     ) -> HttpResponse | StreamingResponse:
         if (rejection := not_acceptable(request.headers.get(b"accept"), self.media, context.path)) is not None:
             return rejection
-        if self.external_error and not context.caller.internal:
+        if self.external_error and not context.caller.has_role:
             return refusal_response(errors.Forbidden(self.external_error), context.path)
         if (
             context.caller.cross_origin
@@ -131,10 +150,16 @@ class Route(msgspec.Struct, frozen=True):
 
 
 class RouteGroup:
-    """The routes of one module. `tag` is their tag in the OpenAPI document; for the other options see `Route`."""
+    """The routes of one module. `tag` is their tag in the OpenAPI document; for the other options see `Route`.
 
-    def __init__(self, tag: str, *, ignores_query: bool = False, external_error: str = "") -> None:
+    A route that declares no `right`, itself or through its group, is for administrators only.
+    """
+
+    def __init__(
+        self, tag: str, *, right: Right = Right.ADMIN, ignores_query: bool = False, external_error: str = ""
+    ) -> None:
         self.routes: list[Route] = []
+        self._right = right
         self._tag, self._ignores_query, self._external_error = tag, ignores_query, external_error
 
     def add(
@@ -143,6 +168,7 @@ class RouteGroup:
         name: str,
         summary: str,
         *responses: ResponseSpec,
+        right: Right | None = None,
         refusals: tuple[RefusalKind, ...] = (),
         parameters: tuple[Parameter[object], ...] = (),
         body: Body | BodySpec | None = None,
@@ -151,6 +177,9 @@ class RouteGroup:
     ) -> Callable[[Handler], Handler]:
         """Declare the decorated function as the handler of an operation such as `GET /job/{name}`."""
         method, path = operation.split()
+        needed, external_error = right or self._right, self._external_error
+        if needed in (Right.ADMIN, Right.BACKUP) and not external_error:
+            external_error = "Only internal callers may do this."
         media = tuple(dict.fromkeys(media for spec in responses for media in spec.media))
         if isinstance(body, Body):
             body = BodySpec({JSON_TYPE: (body, body.example)}, required=any(field.required for field in body.fields))
@@ -170,7 +199,8 @@ class RouteGroup:
                 body=body,
                 description=description,
                 ignores_query=ignores_query or self._ignores_query,
-                external_error=self._external_error,
+                external_error=external_error,
+                right=needed,
             )
             self.routes.append(route)
             return handler

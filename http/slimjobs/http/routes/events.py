@@ -19,6 +19,7 @@ from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.node.event_feed import cursor as event_feed_cursor
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.record import TYPE_NAMES
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext
@@ -96,7 +97,7 @@ LAST_EVENT: Final[parameters.Parameter[str | None]] = parameters.Parameter(
     None,
 )
 
-group: Final = RouteGroup("events")
+group: Final = RouteGroup("events", right=Right.READ)
 
 
 class EventStreamer:

@@ -17,6 +17,7 @@ from slimjobs.core.node.history import filters, rendering
 from slimjobs.core.node.history.api import HistoryQueries
 from slimjobs.core.node.history.csv_export import change_csv, run_csv
 from slimjobs.core.ports import OutputMissing, OutputUnavailable
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import RunId, job_object_name, parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.http.context import ApiContext, RequestContext
@@ -136,7 +137,7 @@ RUN_FILTERS: Final = (
 START_HEADERS: Final = (rendering.HISTORY_FROM, rendering.HISTORY_GAPS, rendering.HISTORY_PARTIAL)
 REFUSALS: Final = (*READ, 503)
 
-group: Final = RouteGroup("history")
+group: Final = RouteGroup("history", right=Right.SEE)
 
 
 def _list_response(description: str, items: object, example: msgspec.Struct, csv: bytes) -> ResponseSpec:
@@ -272,6 +273,7 @@ async def show_output(
         {JSON_TYPE: (Sequence[rendering.StatsJson], [examples.STATS])},
         START_HEADERS,
     ),
+    right=Right.READ,
     refusals=REFUSALS,
     parameters=(JOB_FILTER, FROM, TO, STEP, parameters.STALE),
     description="By default, the period begins 24 hours before `to` or now. It is widened to whole steps, which are "
@@ -305,6 +307,7 @@ async def show_stats(api: ApiContext, context: RequestContext, arguments: parame
         examples.CHANGE,
         change_csv([examples.CHANGE], True),
     ),
+    right=Right.READ,
     refusals=REFUSALS,
     parameters=(JOB_FILTER, KIND, FROM, TO, CALLER, *LIST_PARAMETERS),
     description="External callers see only changes of public jobs, without `Caller` and without values of variables.",

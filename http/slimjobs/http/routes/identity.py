@@ -7,12 +7,13 @@ from typing import Final, Literal
 
 import msgspec
 
+from slimjobs.eventlog.events.roles import Right, Role
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
 from slimjobs.http.routes.declaration import RouteGroup, json_spec
 from slimjobs.http.routes.parameters import RouteArguments
 
-group: Final = RouteGroup("node", ignores_query=True)
+group: Final = RouteGroup("node", right=Right.NONE, ignores_query=True)
 
 TokenKind = Literal["Named", "ServiceAccount"]
 
@@ -22,6 +23,7 @@ class WhoAmIJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The caller. `Name` is its token's, user's or service account's, if any; `Reason` says why it is external.
 
     `SignIn`: the node accepts tokens, of the `TokenKinds`. `TokenRefused`: the request has one that does not count.
+    `Role` is null for an external caller. `Jobs` are the patterns that it is limited to; empty if it covers all jobs.
     """
 
     internal: bool
@@ -31,13 +33,15 @@ class WhoAmIJson(msgspec.Struct, frozen=True, rename="pascal"):
     token_kinds: Sequence[TokenKind]
     token_refused: bool
     reason: str
+    role: Role | None = None
+    jobs: Sequence[str] = ()
 
 
 @group.add(
     "GET /whoami",
     "showCaller",
-    "Show whether the caller is internal, and under which name",
-    json_spec(200, "The caller.", WhoAmIJson(True, "alice", "10.42.0.17", True, ["Named"], False, "")),
+    "Show whether the caller is internal, with its name and role",
+    json_spec(200, "The caller.", WhoAmIJson(True, "alice", "10.42.0.17", True, ["Named"], False, "", Role.READ)),
     refusals=(429,),
 )
 async def show_caller(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
@@ -47,6 +51,16 @@ async def show_caller(api: ApiContext, context: RequestContext, arguments: Route
         kinds.append("Named")
     if api.settings.service_account_tokens:
         kinds.append("ServiceAccount")
-    name = caller.user or (caller.identity.service_account if caller.internal else "")
-    shown = WhoAmIJson(caller.internal, name, caller.address, bool(kinds), kinds, caller.token_refused, caller.reason)
+    name = caller.user or (caller.identity.service_account if caller.has_role else "")
+    shown = WhoAmIJson(
+        internal=caller.has_role,
+        name=name,
+        address=caller.address,
+        sign_in=bool(kinds),
+        token_kinds=kinds,
+        token_refused=caller.token_refused,
+        reason=caller.reason,
+        role=caller.role,
+        jobs=() if caller.grant is None else caller.grant.jobs,
+    )
     return json_response(200, shown, api.newest_index, ((b"cache-control", b"no-store"),))

@@ -6,6 +6,8 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.decide.errors import Forbidden
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.metrics import page
 from slimjobs.http.problems import plain_problem
@@ -13,7 +15,7 @@ from slimjobs.http.responses import HttpResponse, json_response, schema_name
 from slimjobs.http.routes.declaration import JSON_TYPE, TEXT, ResponseSpec, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import RouteArguments
 
-group: Final = RouteGroup("node", ignores_query=True)
+group: Final = RouteGroup("node", right=Right.NONE, ignores_query=True)
 
 
 @schema_name("Alive")
@@ -52,7 +54,8 @@ async def ready(api: ApiContext, context: RequestContext, arguments: RouteArgume
     ResponseSpec(
         200, "The metrics in Prometheus' text format.", {TEXT: ({"type": "string"}, "slimfaas_jobs_ready 1.0\n")}
     ),
-    refusals=(429,),
+    right=Right.READ,
+    refusals=(Forbidden, 429),
     description="Each node reports only its own metrics. External callers see all private definitions as one.",
 )
 async def show_metrics(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:

@@ -10,6 +10,7 @@ import msgspec
 from slimjobs.core.node.history.api import HistoryQueries
 from slimjobs.core.node.history.filters import TIME_FORMS
 from slimjobs.core.node.history.rendering import OutcomeJson, RecentJson
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.responses import HttpResponse, json_response
 from slimjobs.http.routes import examples
@@ -22,7 +23,7 @@ from slimjobs.projections.history.views import HistoryStatus, JobLoad
 LIMIT: Final = integer("limit", 1, 100, 20, 20, "The most runs for each definition.")
 TIME: Final = msgspec.structs.replace(instant("time", "The moment."), required=True)
 
-group: Final = RouteGroup("history")
+group: Final = RouteGroup("history", right=Right.READ)
 
 
 _EXAMPLE: Final = OutcomeJson(examples.ID, "fibonacci", HistoryStatus.SUCCEEDED, "", examples.AT, examples.AT + 900)

@@ -12,6 +12,7 @@ from slimjobs.core.decide.commands import QueueRestricted, RestrictQueue
 from slimjobs.core.decide.errors import NotPossible, UnknownQueue
 from slimjobs.core.json.tree import JsonLocation
 from slimjobs.eventlog.events import queues
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.rendering import QueueLimitJson, QueuePauseJson, limit_json, pause_json
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
@@ -69,7 +70,9 @@ class QueueJson(msgspec.Struct, frozen=True, rename="pascal"):
 REFUSALS: Final = (*WRITE, UnknownQueue, NotPossible)
 UNRESTRICTED: Final = QueueJson("fibonacci", None, None)
 
-group: Final = RouteGroup("queues", external_error="Only internal callers may pause or limit a queue.")
+group: Final = RouteGroup(
+    "queues", right=Right.OPERATE, external_error="Only internal callers may pause or limit a queue."
+)
 
 
 @group.add(

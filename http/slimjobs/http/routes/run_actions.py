@@ -30,6 +30,7 @@ from slimjobs.core.decide.commands import (
 from slimjobs.core.decide.runs.cancellation import CANCEL_RULE
 from slimjobs.core.node.history.api import HistoryTooLarge, HistoryUnavailable
 from slimjobs.core.node.service import Reply, SelectedRuns
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import CANCELLED, RUN_ID_BYTES, RunId, parse_run_id, run_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, BadRequest, RequestContext, acquire_slot, new_run_ids
@@ -84,8 +85,10 @@ _FILTERED: Final = "For internal callers. It needs at least one of the filters o
 _SPARED: Final = "Unfinished runs that were triggered before `from` are left alone."
 _IN_BATCHES: Final = "An error midway has the `Count` so far; repeat the request for the rest."
 
-group: Final = RouteGroup("runs")
-bulk_group: Final = RouteGroup("runs", external_error="Only internal callers may act on many runs at once.")
+group: Final = RouteGroup("runs", right=Right.OPERATE)
+bulk_group: Final = RouteGroup(
+    "runs", right=Right.OPERATE, external_error="Only internal callers may act on many runs at once."
+)
 
 
 @group.add(
@@ -130,6 +133,7 @@ async def retry_run(api: ApiContext, context: RequestContext, arguments: RouteAr
     json_spec(
         202, "The cancellation is recorded, but not confirmed by the orchestrator yet.", CreatedJson(examples.ID)
     ),
+    right=Right.TRIGGER,
     refusals=(*WRITE, errors.UnknownRun, errors.WrongState, errors.NotPossible, 503),
     parameters=(RUN,),
     description="The run ends as `Failed` with the reason `Cancelled`. For an external caller, a run of a private job "

@@ -23,6 +23,7 @@ from slimjobs.core.node.history.rendering import OUTPUT_SOURCE, last_lines
 from slimjobs.core.node.service import Reply
 from slimjobs.core.ports import OutputMissing, OutputUnavailable
 from slimjobs.eventlog.events.record import TYPE_NAMES
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import CANCELLED, RunFailed, job_object_name, parse_run_id, run_id_text
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import PROBLEM_TYPES, plain_problem, problem, unknown_outcome
@@ -74,7 +75,7 @@ PLAIN_TEXT: Final = b"text/plain; charset=utf-8"
 NO_SNIFFING: Final[Header] = (b"x-content-type-options", b"nosniff")
 """Output can be anything, so browsers must not interpret it as a page."""
 
-group: Final = RouteGroup("runs")
+group: Final = RouteGroup("runs", right=Right.SEE)
 
 
 @group.add(
@@ -128,6 +129,7 @@ async def show_run(api: ApiContext, context: RequestContext, arguments: paramete
     "Delete a run in any state",
     json_spec(200, "The run is deleted and can never start.", CreatedJson(examples.ID)),
     json_spec(202, "The deletion is recorded, but not confirmed by the orchestrator yet.", CreatedJson(examples.ID)),
+    right=Right.OPERATE,
     refusals=(*WRITE, UnknownRun),
     parameters=(parameters.JOB, parameters.RUN),
 )

@@ -12,6 +12,7 @@ import trio
 from slimjobs.core.configuration.cron import CronError, CronExpression, Timetable, parse_cron, time_zone_complaint
 from slimjobs.core.configuration.cron.instants import LAST_SECOND
 from slimjobs.core.decide.errors import FieldError, Invalid
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.http.context import ApiContext, BadRequest, RequestContext
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
 from slimjobs.http.routes import examples
@@ -43,7 +44,7 @@ TIME_ZONE: Final[Parameter[str | None]] = Parameter(
 COUNT: Final = integer("count", 1, 20, 5, 5, "The number of instants.")
 AFTER: Final = instant("from", "Only instants after this time; by default now.")
 
-group: Final = RouteGroup("schedules")
+group: Final = RouteGroup("schedules", right=Right.NONE)
 
 
 @schema_name("SchedulePreview")

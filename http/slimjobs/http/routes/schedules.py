@@ -14,6 +14,7 @@ from slimjobs.core.decide.errors import DeclaredElsewhere, Invalid, KeyReused, Q
 from slimjobs.core.json.tree import printable
 from slimjobs.core.machine.requests.queries import ListFires, ListSchedules
 from slimjobs.core.node.service import Reply
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.http.context import ApiContext, RequestContext, new_run_ids
@@ -46,7 +47,7 @@ _WHO_MAY: Final = (
     "schedules that were added externally."
 )
 
-group: Final = RouteGroup("schedules")
+group: Final = RouteGroup("schedules", right=Right.OPERATE)
 
 
 @schema_name("Paused")
@@ -114,6 +115,7 @@ async def add(api: ApiContext, context: RequestContext, arguments: RouteArgument
     "listSchedules",
     "List the schedules of a job",
     ResponseSpec(200, "The schedules, oldest first.", {JSON_TYPE: (Sequence[ScheduleJson], [examples.SCHEDULE])}),
+    right=Right.READ,
     refusals=READ,
     parameters=(JOB, STALE),
 )
@@ -131,6 +133,7 @@ async def list_schedules(
     "showSchedule",
     "Show a schedule",
     json_spec(200, "The schedule, as in the list.", examples.SCHEDULE),
+    right=Right.READ,
     refusals=(*READ, UnknownSchedule),
     parameters=(JOB, SCHEDULE, STALE),
 )
@@ -152,6 +155,7 @@ async def show(api: ApiContext, context: RequestContext, arguments: RouteArgumen
     "listFires",
     "List the past scheduled times of a schedule and their outcomes",
     json_spec(200, "The outcomes, latest first.", FiresJson([examples.FIRE], -1)),
+    right=Right.READ,
     refusals=(*READ, UnknownSchedule),
     parameters=(JOB, SCHEDULE, FROM, TO, LIMIT, STALE),
 )

@@ -11,13 +11,14 @@ from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.configuration.rendering import ResourcesJson, redact
 from slimjobs.core.machine.requests.queries import ShowStatus
 from slimjobs.eventlog.events.definitions import Resources, Visibility
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, ResponseSpec, RouteGroup
 from slimjobs.http.routes.parameters import STALE, RouteArguments
 from slimjobs.projections.views import DefinitionStatus, RunStatus, ScheduleRow, Status
 
-group: Final = RouteGroup("runs")
+group: Final = RouteGroup("runs", right=Right.READ)
 
 
 @schema_name("SlimFaasRun")

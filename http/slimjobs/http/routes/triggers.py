@@ -18,6 +18,7 @@ from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, OutcomeUn
 from slimjobs.core.machine.requests.queries import CheckTrigger
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext, acquire_slot, new_run_ids
@@ -58,7 +59,7 @@ URL_RULES: Final = (
 )
 """The paths that `match` accepts, in Quart's notation."""
 
-group: Final = declaration.RouteGroup("runs", ignores_query=True)
+group: Final = declaration.RouteGroup("runs", right=Right.TRIGGER, ignores_query=True)
 
 
 @schema_name("DryRun")

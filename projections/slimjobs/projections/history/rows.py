@@ -67,7 +67,7 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
     - `private`: its definition was private, or is unknown
     - `ahead`, `taken`: the queued runs and the held slots of its definition when it was enqueued; -1 if unknown.
       `ahead` counts due runs of at least its priority, and becomes -1 at the end of a delay
-    - `trusted`: its overrides are known not to be written by an external caller
+    - `trusted`: its overrides are known not to be written by an external caller; `owner`: see `roles`
     - `delay_ms`: the time until its `RunDue`; `is_delayed`: that has not come yet
     - `overtaken`: how many runs of a higher priority were admitted while it was due. While it is still queued, this is
       the queue's count of such admissions when it became due; its own admission replaces that by the difference
@@ -108,6 +108,7 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
     retry_of: RunId | None = None
     trusted: bool = False
     parent: RunId | None = None
+    owner: str = ""
 
     @property
     def index(self) -> int:

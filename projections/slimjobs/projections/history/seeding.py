@@ -40,7 +40,9 @@ def rows_of_state(state: State, first_index: int) -> Iterator[NewRows]:
             rows.replaced[version.number] = state.index << POSITION_BITS
         yield rows
     for each in state.schedules.by_id.values():
-        added = ScheduleAdded(each.schedule, each.job, each.source, each.plan, each.next_due, author=each.author)
+        added = ScheduleAdded(
+            each.schedule, each.job, each.source, each.plan, each.next_due, author=each.author, owner=each.owner
+        )
         key = value_key(ChangeTopic.SCHEDULE, schedule_id_text(each.schedule))
         number = state.current.get(each.job, state.current.get(DEFAULT_DEFINITION))
         private = number is None or state.versions[number].definition.visibility is not Visibility.PUBLIC

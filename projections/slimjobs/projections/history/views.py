@@ -118,7 +118,7 @@ class RunFilter(msgspec.Struct, frozen=True):
 class RetrySource(msgspec.Struct, frozen=True, gc=False):
     """What a retry needs of a run. `external`: an external caller is known to have triggered it.
 
-    `trusted`: its overrides are known not to be written by an external caller. `declared`: see `RunEnqueued`.
+    `trusted`: its overrides are known not to be written by an external caller. `declared`, `owner`: see `RunEnqueued`.
     """
 
     id: RunId
@@ -131,6 +131,7 @@ class RetrySource(msgspec.Struct, frozen=True, gc=False):
     external: bool
     trusted: bool
     declared: bool = False
+    owner: str = ""
 
 
 class RetrySkips(msgspec.Struct, frozen=True):

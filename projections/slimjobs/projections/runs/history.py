@@ -44,6 +44,7 @@ def _enqueue(mapper: RowMapper, located: Located, event: runs.RunEnqueued) -> No
         ahead=-1 if is_seeded else _count_from(load.due, priority),
         taken=-1 if is_seeded else load.taken,
         enqueued_at=record.at,
+        owner=event.owner,
     )
     load.queued += 1
     row.priority, row.is_delayed = priority, event.overrides.not_before is not None

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple, Protocol, TypeVar
 
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.node.history.rendering import ChangeJson, HistoryRunDetailJson, HistoryRunJson, RecentJson, StatsJson
+from slimjobs.eventlog.events.roles import Grant
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history import views
 from slimjobs.projections.history.rows import StoredRun
@@ -116,7 +117,13 @@ class HistoryService(Protocol):
         """The history before this index in chunks, for a log that begins there. Raises `HistoryError`."""
 
     async def read(
-        self, query: Callable[[HistoryQueries], _T], *, internal: bool, stale: bool = False, wait: bool = True
+        self,
+        query: Callable[[HistoryQueries], _T],
+        *,
+        internal: bool,
+        grant: Grant | None = None,
+        stale: bool = False,
+        wait: bool = True,
     ) -> _T:
         """Run `query` in a thread, for a limited time. Raises `HistoryError`.
 
@@ -135,7 +142,13 @@ class NoHistory:
         raise HistoryUnavailable("This node keeps no history.")
 
     async def read(
-        self, query: Callable[[HistoryQueries], _T], *, internal: bool, stale: bool = False, wait: bool = True
+        self,
+        query: Callable[[HistoryQueries], _T],
+        *,
+        internal: bool,
+        grant: Grant | None = None,
+        stale: bool = False,
+        wait: bool = True,
     ) -> _T:
         """See `HistoryService`."""
         raise HistoryUnavailable("This node keeps no history.")

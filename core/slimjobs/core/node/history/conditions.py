@@ -1,6 +1,6 @@
 """Turns filters and a caller's rights into SQL conditions. Users' values are always bound parameters.
 
-`public` is None for an internal caller, who sees all rows.
+`public` is None for an administrator, who sees all rows.
 """
 
 from __future__ import annotations
@@ -8,7 +8,9 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from slimjobs.core.node.history.schema import NOT_SUCCEEDED, PERIOD_MS, STATUS_CODES
-from slimjobs.core.node.history.tables import EACH, LAST_SEQ, Tables, Value, json_array
+from slimjobs.core.node.history.tables import EACH, LAST_SEQ, OWNER_PREFIX, Tables, Value, json_array
+from slimjobs.eventlog.events.roles import Grant
+from slimjobs.projections.history.rows import StoredRun
 from slimjobs.projections.history.views import HistoryStatus, RunFilter
 
 LAST_MS: Final = 10**17
@@ -18,13 +20,21 @@ MAX_INDEXED_CALLERS: Final = 32
 
 
 class PublicJobs(NamedTuple):
-    """The jobs that external callers may see: these `names`, or with `inverted` all others."""
+    """The rows that a caller may see: those that its `grant` covers.
 
-    names: frozenset[str]
-    inverted: bool
+    An external caller has none. It sees the public rows of these `names`, or with `inverted` of all other jobs.
+    """
+
+    names: frozenset[str] = frozenset()
+    inverted: bool = False
+    grant: Grant | None = None
 
     def includes(self, job: str) -> bool:
-        return (job in self.names) != self.inverted
+        return (job in self.names) != self.inverted if self.grant is None else self.grant.covers(job)
+
+    def includes_run(self, row: StoredRun) -> bool:
+        is_shown = not row.private if self.grant is None else self.grant.only_owner in (None, row.owner)
+        return is_shown and self.includes(row.job)
 
 
 class Conditions:
@@ -42,14 +52,19 @@ class Conditions:
 def visible(public: PublicJobs | None) -> Conditions:
     """Selects the rows that a caller may see. A row of a private job stays hidden when the job becomes public."""
     where = Conditions()
-    if public is not None:
+    if public is not None and (grant := public.grant) is not None:
+        patterns = grant.jobs or ("?*",)  # changes of the cluster have no job
+        where.add(f"({' OR '.join(['+job GLOB ?'] * len(patterns))})", *patterns)
+        if grant.only_owner is not None:
+            where.add("+caller IN (SELECT caller FROM callers WHERE name = ?)", OWNER_PREFIX + grant.only_owner)
+    elif public is not None:
         among = "NOT IN" if public.inverted else "IN"
         where.add(f"NOT private AND +job {among} {EACH}", json_array(public.names))
     return where
 
 
 def add_caller(where: Conditions, public: PublicJobs | None, name: str) -> None:
-    """Select the rows that this name requested. For an external caller, that matches none."""
+    """Select the rows that this name requested. For any caller but an administrator, that matches none."""
     if public is None:
         where.add("caller IN (SELECT caller FROM callers WHERE name = ?)", name.casefold())
     else:

@@ -17,8 +17,8 @@ from typing import Final, Protocol, TypeVar
 import structlog
 import trio
 
+from slimjobs.core.decide.access import is_public
 from slimjobs.core.decide.errors import Refusal
-from slimjobs.core.decide.runs.trigger import is_public
 from slimjobs.core.machine.inputs import HistoryReport
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.node.history import api, schema, transfer
@@ -27,6 +27,7 @@ from slimjobs.core.node.history.limits import BoundedWriter, NodeState, NoSpace,
 from slimjobs.core.node.history.problems import NO_SPACE, Losses, StoreFacts
 from slimjobs.core.node.history.reader import HistoryReader
 from slimjobs.core.node.history.writer import LogSource, StoreUnusable
+from slimjobs.eventlog.events.roles import Grant
 from slimjobs.eventlog.raft import NodeId
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.projections.history.statistics import DAY_MS
@@ -98,23 +99,31 @@ class LiveHistory:
     # Queries --------------------------------------------------------------------------------------------------------
 
     async def read(
-        self, query: Callable[[api.HistoryQueries], _T], *, internal: bool, stale: bool = False, wait: bool = True
+        self,
+        query: Callable[[api.HistoryQueries], _T],
+        *,
+        internal: bool,
+        grant: Grant | None = None,
+        stale: bool = False,
+        wait: bool = True,
     ) -> _T:
         """See `HistoryService`."""
         with suppress(api.HistoryDamaged):  # a small store is rebuilt within the wait of the second try
-            return await self._read(query, internal, stale, wait)
-        return await self._read(query, internal, stale, wait)
+            return await self._read(query, internal, grant, stale, wait)
+        return await self._read(query, internal, grant, stale, wait)
 
-    async def _read(self, query: Callable[[HistoryReader], _T], internal: bool, stale: bool, wait: bool) -> _T:
+    async def _read(
+        self, query: Callable[[HistoryReader], _T], internal: bool, grant: Grant | None, stale: bool, wait: bool
+    ) -> _T:
         if not wait and self._is_rebuilding:
             raise api.HistoryUnavailable(self._why_behind(self._machine.settled))
         index = max(self._machine.settled, 1) if stale else await self._node.read_index()
         if isinstance(index, Refusal):
             raise api.HistoryRefused(index)
-        public = None
+        public = None if grant is None else PublicJobs(grant=grant)
         with trio.move_on_after(CATCH_UP_SECONDS if wait else BATCH_SECONDS) as waiting:
             await self._reach(index)
-            if not internal:
+            if not internal and grant is None:
                 public = await self._committed_public_jobs()
         if waiting.cancelled_caught:
             raise api.HistoryUnavailable(self._why_behind(index))
@@ -143,7 +152,7 @@ class LiveHistory:
 
         try:
             with trio.move_on_after(QUERY_SECONDS):
-                async with nullcontext() if public is None else self._external_reading:
+                async with nullcontext() if public is None or public.grant else self._external_reading:
                     return await trio.to_thread.run_sync(in_thread, abandon_on_cancel=True, limiter=self._reading)
             raise api.HistoryTimeout(api.TOO_SLOW)
         except api.HistoryDamaged as damage:

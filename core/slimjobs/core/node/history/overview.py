@@ -46,7 +46,7 @@ def recent_outcomes(tables: Tables, public: PublicJobs | None, limit: int) -> li
             tuple[int, int, str, str, int, str, int],
             "ended_at, seq, hex(id), job, status, coalesce(reason, ''), coalesce(admitted_at, -1)",
             _OUTCOMES,
-            (name, public is None, limit),
+            (name, public is None or public.grant is not None, limit),
         )
         if outcomes := [
             OutcomeJson(run_id_text(RunId(bytes.fromhex(run))), job, _STATUSES[status], reason, admitted_at, ended_at)

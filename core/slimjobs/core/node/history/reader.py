@@ -45,7 +45,7 @@ def _query(method: Callable[Concatenate[HistoryReader, _P], _T]) -> Callable[Con
 
 
 class HistoryReader:
-    """The queries of one caller, who is internal unless `public` is given.
+    """The queries of one caller, who is an administrator unless `public` is given.
 
     A query is interrupted once `is_cancelled` says so, and refused while the store is before `min_index`. While
     the store `is_copying`, a selection of runs for an action is refused if the copy may still change it.
@@ -230,7 +230,7 @@ class HistoryReader:
             triggers = {each.seq: each for each in self.tables.at(history_rows.StoredTrigger, "triggers", seqs)}
             for row in sorted(self.tables.at(history_rows.StoredRun, "runs", seqs), key=lambda row: row.seq):
                 trigger = triggers.get(row.seq, history_rows.NO_TRIGGER)
-                origin = row.instant, row.cause == causes.EXTERNAL, row.trusted, trigger.declared
+                origin = row.instant, row.cause == causes.EXTERNAL, row.trusted, trigger.declared, row.owner
                 sources.append(
                     views.RetrySource(row.id, row.job, row.status, row.reason, trigger.overrides, trigger.path, *origin)
                 )
@@ -283,7 +283,7 @@ class HistoryReader:
         """See `HistoryQueries`."""
         rows = self.tables.runs(self.progress.last_ended.values())
         if (public := self._public) is not None:
-            rows = [row for row in rows if public.includes(row.job) and not row.private]
+            rows = [row for row in rows if public.includes_run(row)]
         return self._result({row.queue or row.job: row for row in rows})
 
     @_query

@@ -22,6 +22,7 @@ from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.record import Record, type_name
+from slimjobs.eventlog.events.roles import Role
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.history import views
@@ -59,6 +60,7 @@ class CallerJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=Tru
     node: str | None = None
     schedule: str | None = None
     instant: int | None = None
+    role: Role | None = None
 
 
 class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -379,4 +381,5 @@ def _caller_json(actor: Actor | None, cause: str) -> CallerJson | None:
         node=actor.node or None,
         schedule=None if actor.schedule is None else schedule_id_text(actor.schedule),
         instant=actor.instant,
+        role=actor.role,
     )

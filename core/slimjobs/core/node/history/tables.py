@@ -167,7 +167,7 @@ class Tables:
                 bytearray(row.id),
                 row.job,
                 row.definition,
-                "" if (caller := callers.number_of(row.actor, row.cause)) is None else caller,
+                "" if (caller := callers.number_of(row.actor, row.cause, row.owner)) is None else caller,
                 row.schedule or "",
                 STATUS_CODES[row.status],
                 row.reason,
@@ -254,23 +254,29 @@ class _Callers:
     """Numbers the callers of some rows by a hash of their names."""
 
     def __init__(self) -> None:
-        self._numbers: dict[tuple[str, ...], int] = {}
+        self._numbers: dict[tuple[tuple[str, ...], str], int] = {}
 
-    def number_of(self, actor: Actor | None, cause: str) -> int | None:
+    def number_of(self, actor: Actor | None, cause: str, owner: str = "") -> int | None:
+        names: tuple[str, ...] = ()
         if actor is not None:
             names = actor.kind, actor.address, actor.pod, actor.service_account, actor.user, actor.name
         elif (kind := kind_of_cause(cause)) is not None:
             names = kind, "", "", "", "", ""
-        else:
+        elif not owner:
             return None
-        if (number := self._numbers.get(names)) is None:
-            digest = hashlib.blake2b(_encode(names), digest_size=6).digest()
-            number = self._numbers[names] = int.from_bytes(digest, signed=True)
+        if (number := self._numbers.get((names, owner))) is None:
+            digest = hashlib.blake2b(_encode((*names, owner) if owner else names), digest_size=6).digest()
+            number = self._numbers[names, owner] = int.from_bytes(digest, signed=True)
         return number
 
     def rows(self) -> list[tuple[str, int]]:
         """Their rows of `callers`."""
-        return [(name.casefold(), number) for names, number in self._numbers.items() for name in names if name]
+        rows = [(name.casefold(), number) for (names, _), number in self._numbers.items() for name in names if name]
+        return rows + [(OWNER_PREFIX + owner, number) for (_, owner), number in self._numbers.items() if owner]
+
+
+OWNER_PREFIX: Final = "Owner "
+"""Marks the owner of a run among the names of its caller. The other names are in lower case, so none can equal it."""
 
 
 EACH: Final = "(SELECT value FROM json_each(?))"

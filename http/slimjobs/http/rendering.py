@@ -79,6 +79,8 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
     retried: bool | msgspec.UnsetType = msgspec.UNSET
     parent: str = ""
     follow_ups: Sequence[views.FollowUp] = ()
+    group: str | msgspec.UnsetType = msgspec.UNSET
+    progress: views.Progress | msgspec.UnsetType = msgspec.UNSET
 
 
 @schema_name("Schedule")

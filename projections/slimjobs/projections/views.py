@@ -25,14 +25,27 @@ class RunStatus(enum.StrEnum):
     IMAGE_PULL_BACK_OFF = "ImagePullBackOff"
 
 
+@added(3)
+class Progress(msgspec.Struct, frozen=True, rename="pascal", gc=False):
+    """The items of a group. `Running` ones hold a slot. `Failed` includes cancelled and deleted ones."""
+
+    total: int
+    queued: int
+    running: int
+    succeeded: int
+    failed: int
+
+
 @added(3, "retried", optional=True)
 @added(2, "priority", "not_before_timestamp", "estimated_start_timestamp", "retry_of", optional=True)
+@added(3, "group", "progress", optional=True)
 class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
     """One run in a list. `Name` is that of its Kubernetes Job; `PositionInQueue` starts at 1, -1 once admitted.
 
     `Priority` and `NotBeforeTimestamp` are absent unless the trigger had them. `EstimatedStartTimestamp` is absent
     unless the run is queued and its start can be estimated, and `RetryOf` unless it repeats another run.
     `Retried` is absent unless another run repeats this one.
+    Only a group has `Progress`, and only its items have `Group`.
     """
 
     id: str
@@ -49,6 +62,8 @@ class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
     estimated_start_timestamp: int | msgspec.UnsetType = msgspec.UNSET
     retry_of: str | msgspec.UnsetType = msgspec.UNSET
     retried: bool | msgspec.UnsetType = msgspec.UNSET
+    group: str | msgspec.UnsetType = msgspec.UNSET
+    progress: Progress | msgspec.UnsetType = msgspec.UNSET
 
 
 class RunPage(msgspec.Struct, frozen=True, tag="RunPage"):
@@ -59,6 +74,7 @@ class RunPage(msgspec.Struct, frozen=True, tag="RunPage"):
 
 
 @added(2, "PAUSED", "LIMIT", "STOPPING", "NOT_BEFORE")
+@added(3, "GROUP")
 class WhyKind(enum.StrEnum):
     """Why a run has not started yet."""
 
@@ -71,6 +87,7 @@ class WhyKind(enum.StrEnum):
     LIMIT = "Limit"
     STOPPING = "Stopping"
     NOT_BEFORE = "NotBefore"
+    GROUP = "Group"
 
 
 class Why(msgspec.Struct, frozen=True, rename="pascal"):

@@ -14,6 +14,7 @@ from slimjobs.core.decide.commands import (
     DeleteRun,
     EndRuns,
     IdempotencyKey,
+    ItemRequest,
     PauseSchedule,
     QueueRestricted,
     Removed,
@@ -114,6 +115,7 @@ from slimjobs.projections.views import (
     FireList,
     FireOutcome,
     FollowUp,
+    Progress,
     Restriction,
     RunDetail,
     RunEvent,
@@ -261,6 +263,8 @@ REQUESTS = {
     "EndRuns": EndRuns((RUN,), delete=True, keep_slots=True, repeated=True),
     "Trigger/retry": Trigger((RunRequest(RUN, "fib", retry_of=RUN, untrusted=True),), internal=True),
     "Trigger/selected": Trigger((RunRequest(RUN, "fib", retry_of=RUN),), internal=True, selected_at=9),
+    "Trigger/items": Trigger((RunRequest(RUN, "all", items=(ItemRequest("fib", Overrides(("1",)), RUN),)),), True),
+    "Configure/group": Configure({"all": DeclaredDefinition(Definition(group_of=("fib",)), Source.CONFIGURATION)}),
     "ResetClock": ResetClock(),
     "RunSchedule/for": RunSchedule("fib", SCHEDULE, RUN, internal=True, instant=AT),
     "Trigger/declared": Trigger((RunRequest(RUN, "fib", declared=True),), internal=True),
@@ -368,6 +372,11 @@ VIEWS = {
         next_cursor="q7",
     ),
     "RunPage/retried": RunPage((RunRow("id", "name", RunStatus.FAILED, -1, AT, retried=True),)),
+    "RunDetail/group": RunDetail(
+        RunRow("id", "name", RunStatus.QUEUED, 1, AT, group="other", progress=Progress(10, 1, 2, 3, 4)),
+        *("fib", "", "", Definition(), ()),
+        why=(Why(WhyKind.GROUP, "detail"),),
+    ),
     "RunPage/retry": RunPage((RunRow("id", "name", RunStatus.QUEUED, 1, AT, retry_of="other"),)),
     "RunDetail/requeue": RunDetail(
         FAILED, "fib", "", "", Definition(requeue=Requeue(5, 30, (2,)), replace_queued=True), (), ()

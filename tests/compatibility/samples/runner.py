@@ -85,6 +85,7 @@ EFFECTS = {
     "Create/allowed-overrides": Create(Job("fib-1", "c1", RUN, "fib", "", RESTRICTED)),
     "Create/order": Create(Job("fib-1", "c1", RUN, "fib", "", ORDERED, Overrides(priority=3, not_before=AT))),
     "Create/requeue": Create(Job("fib-1", "c1", RUN, "fib", "", REQUEUING, KEYED)),
+    "Create/group": Create(Job("fib-1", "c1", RUN, "fib", "", Definition(group_of=("a",)))),
     "Create/container": Create(Job("fib-1", "c1", RUN, "fib", "", IN_CONTAINER)),
     "Create/kept-output": Create(Job("fib-1", "c1", RUN, "fib", "", WITHOUT_KEPT_OUTPUT)),
     "Create/follow-ups": Create(Job("fib-1", "c1", RUN, "fib", "", CHAINED)),
@@ -215,6 +216,7 @@ REPLIES = {
     "DefinitionsFound/requeue": DefinitionsFound(
         (FoundDefinition("fib", REQUEUING, (DeclaredSchedule(parse_cron("@daily"), KEYED),)),)
     ),
+    "DefinitionsFound/group": DefinitionsFound((FoundDefinition("fib", Definition(group_of=("a",))),)),
     "DefinitionsFound/container": DefinitionsFound((FoundDefinition("fib", IN_CONTAINER),)),
     "DefinitionsFound/kept-output": DefinitionsFound((FoundDefinition("fib", WITHOUT_KEPT_OUTPUT),)),
     "DefinitionsFound/follow-ups": DefinitionsFound((FoundDefinition("fib", CHAINED),)),

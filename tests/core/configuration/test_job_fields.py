@@ -59,6 +59,7 @@ SAMPLES = {
     "ConcurrencyKey": "confidential",
     "WorkingDirectory": "/confidential",
     "Container": {"Mounts": ["confidential:/data:ro"], "Network": "none", "User": "1000:1000"},
+    "GroupOf": ["confidential"],
     "Priority": -3,
     "NotBefore": 1_800_000_000_000,
 }
@@ -115,7 +116,7 @@ def test_definition_round_trips():
 
 def test_definition_is_redacted_for_external_callers():
     hidden = {"Args": [], "PodTemplate": None, "Environments": [{"name": "A"}, {"name": "B"}]}
-    hidden |= {"OnSuccess": [], "OnFailure": [], "JobMetadata": None, "PodFailurePolicy": None}
+    hidden |= {"OnSuccess": [], "OnFailure": [], "GroupOf": [], "JobMetadata": None, "PodFailurePolicy": None}
     hidden |= {"WorkingDirectory": None, "Container": None}
     rendered = as_json(render_definition(full_definition(), internal=False))
     assert rendered == samples(job_fields.DEFINITION_FIELDS) | hidden

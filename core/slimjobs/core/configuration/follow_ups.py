@@ -1,9 +1,10 @@
-"""Reads `OnSuccess` and `OnFailure`, and checks them across definitions."""
+"""Reads the keys that name other jobs to start (`OnSuccess`, `OnFailure`, `GroupOf`), and checks these links."""
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
+from itertools import chain
 from typing import Final, NamedTuple
 
 from slimjobs.core.configuration.nearest import did_you_mean
@@ -14,6 +15,8 @@ from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
 
 MAX_FOLLOW_UPS: Final = 10
 """Per list. The record that ends a run must stay small, since it is written even when the disk is nearly full."""
+
+MAX_GROUP_JOBS: Final = 100
 
 _read_target: Final = checked_string(
     lambda name: None if job_name(name) else f"'{printable(name)}' is not a valid job name: {JOB_NAME_RULE}"
@@ -30,9 +33,18 @@ class FollowUpError(NamedTuple):
 
 def read_follow_ups(location: JsonLocation) -> tuple[str, ...] | None:
     """Names of jobs in lower case, each once."""
+    return _read_names(location, MAX_FOLLOW_UPS, f"a job has at most {MAX_FOLLOW_UPS} follow-ups per outcome")
+
+
+def read_group_of(location: JsonLocation) -> tuple[str, ...] | None:
+    """Names of jobs in lower case, each once."""
+    return _read_names(location, MAX_GROUP_JOBS, f"a group names at most {MAX_GROUP_JOBS} jobs")
+
+
+def _read_names(location: JsonLocation, limit: int, too_many: str) -> tuple[str, ...] | None:
     names = tuple(name.lower() for name in read_array(location, _read_target) or ())
-    if len(names) > MAX_FOLLOW_UPS:
-        location.error(f"a job has at most {MAX_FOLLOW_UPS} follow-ups per outcome")
+    if len(names) > limit:
+        location.error(too_many)
     elif (twice := next((name for name in names if names.count(name) > 1), None)) is not None:
         location.error(f"'{twice}' is given twice (names are not case-sensitive)")
     else:
@@ -44,14 +56,19 @@ def follow_up_errors(definitions: Mapping[str, Definition], jobs: Iterable[str])
     """The errors in the follow-ups of these jobs. `definitions` has them and all possible targets."""
     for job in jobs:
         parent = definitions[job]
-        for key, targets in (("OnSuccess", parent.on_success), ("OnFailure", parent.on_failure)):
+        for key, targets in _links(parent).items():
             for target in targets:
                 if target not in definitions:
                     yield FollowUpError(job, key, f"'{target}' is not defined{did_you_mean(target, definitions)}")
                 elif path := _path(definitions, target, job):
-                    yield FollowUpError(job, key, f"follow-ups must not form a cycle: {' -> '.join((job, *path))}")
+                    links = "groups and follow-ups" if key == "GroupOf" else "follow-ups"
+                    yield FollowUpError(job, key, f"{links} must not form a cycle: {' -> '.join((job, *path))}")
                 elif error := visibility_error(parent, target, definitions[target]):
                     yield FollowUpError(job, key, error)
+
+
+def _links(definition: Definition) -> dict[str, tuple[str, ...]]:
+    return {"OnSuccess": definition.on_success, "OnFailure": definition.on_failure, "GroupOf": definition.group_of}
 
 
 def visibility_error(parent: Definition, name: str, target: Definition) -> str:
@@ -65,11 +82,11 @@ def visibility_error(parent: Definition, name: str, target: Definition) -> str:
 
 
 def _path(definitions: Mapping[str, Definition], start: str, end: str) -> list[str]:
-    """A shortest chain of follow-ups from one job to another, including both ends; empty if there is none."""
+    """A shortest chain of links from one job to another, including both ends; empty if there is none."""
     parents, pending = {start: ""}, deque([start])
     while pending and end not in parents:
         job = pending.popleft()
-        for target in (*definitions[job].on_success, *definitions[job].on_failure):
+        for target in chain(*_links(definitions[job]).values()):
             if target in definitions and target not in parents:
                 parents[target] = job
                 pending.append(target)

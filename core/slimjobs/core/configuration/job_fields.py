@@ -16,7 +16,7 @@ import msgspec
 
 from slimjobs.core.configuration import readers
 from slimjobs.core.configuration.environments import read_environments
-from slimjobs.core.configuration.follow_ups import read_follow_ups
+from slimjobs.core.configuration.follow_ups import read_follow_ups, read_group_of
 from slimjobs.core.configuration.job_template import read_job_metadata, read_pod_failure_policy
 from slimjobs.core.configuration.names import DEPENDENCY_NAME, DEPENDENCY_NAME_RULE
 from slimjobs.core.configuration.nearest import did_you_mean
@@ -206,6 +206,7 @@ JOB_FIELDS: Final = (
     JobField("ExpectSuccessSeconds", readers.IntegerReader(1), "SlimFaas/ExpectSuccessSeconds"),
     JobField("WorkingDirectory", readers.matching_string("/.*", "an absolute path"), redact=lambda _: None),
     JobField("Container", _read_container, redact=lambda _: None),
+    JobField("GroupOf", read_group_of, redact=lambda _: ()),
     JobField("Priority", readers.IntegerReader(MIN_PRIORITY, MAX_PRIORITY)),
     JobField("NotBefore", readers.read_instant),
     JobField("ConcurrencyKey", read_concurrency_key, redact=lambda _: None),

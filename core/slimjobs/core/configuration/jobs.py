@@ -9,6 +9,7 @@ import msgspec
 
 from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT, read_definition
 from slimjobs.core.configuration.follow_ups import follow_up_errors
+from slimjobs.core.configuration.groups import group_errors
 from slimjobs.core.configuration.names import DEFAULT, dependency_name_error, job_name_error
 from slimjobs.core.configuration.readers import JsonObject, Reader, known_keys
 from slimjobs.core.configuration.schedules import DeclaredSchedule, read_schedules
@@ -86,8 +87,10 @@ def read_configuration(source: str | bytes) -> ConfigurationResult:
 # silently run Default.
 def _check_follow_ups(section: JsonLocation, definitions: Mapping[str, Definition]) -> None:
     locations = {lower_case(name): member for name, member in reversed(list(section.members()))}
-    for job, key, text in follow_up_errors(definitions, definitions):
-        next(each for name, each in locations[job].members() if name.casefold() == key.lower()).error(text)
+    for job, key, text in (*follow_up_errors(definitions, definitions), *group_errors(definitions)):
+        for name, member in locations[job].members():
+            if name.casefold() == key.lower():
+                member.error(text)
 
 
 def _by_name(reader: Reader[T], name_error: Callable[[str], str | None]) -> Reader[dict[str, T]]:

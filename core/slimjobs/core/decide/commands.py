@@ -46,9 +46,19 @@ class Result(msgspec.Struct, frozen=True, gc=False):
     """The response to a command that was not refused."""
 
 
+@added(3, name="Items")
+class ItemRequest(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """One item of a group. An empty `job` stands for the only one in `GroupOf`. The leader derives its id."""
+
+    job: str = ""
+    overrides: Overrides = Overrides()
+    retry_of: RunId | None = None
+
+
 @added(2, "retry_of", "untrusted", name="retrying a run")
 @added(2, "scheduled_at", "declared", optional=True)
 @added(3, "owner", name="roles")
+@added(3, "items")
 class RunRequest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """One run of a trigger. `job` is a valid name; `pointer` is its JSON pointer in the body ("" or "/3").
 
@@ -66,6 +76,7 @@ class RunRequest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     scheduled_at: int | None = None
     declared: bool = False
     owner: str = ""
+    items: tuple[ItemRequest, ...] = ()
 
 
 DIGEST_BYTES: Final = 16
@@ -108,7 +119,7 @@ class Trigger(Command, frozen=True, tag="Trigger"):
         return tuple(each.run for each in self.runs)
 
     def batch_size(self) -> int:
-        return len(self.runs)
+        return sum([1 + len(each.items) for each in self.runs])
 
 
 @added(3, "grant", name="roles")

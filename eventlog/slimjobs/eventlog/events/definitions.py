@@ -105,7 +105,7 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
         "stop_sidecars max_priority max_delay_seconds job_metadata:json pod_failure_policy:json "
         "requeue replace_queued "
         "expect_success_seconds "
-        "working_directory container:json"
+        "working_directory container:json group_of"
     )
 )
 @added(2, "allowed_overrides", "keep_failed_output_bytes")
@@ -117,6 +117,7 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
 @added(3, "requeue", "replace_queued")
 @added(3, "expect_success_seconds")
 @added(3, "working_directory", "container")
+@added(3, "group_of")
 class Definition(msgspec.Struct, frozen=True, array_like=True):
     """Everything about a job that may be run. It is complete: no default is defined elsewhere.
 
@@ -157,6 +158,7 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     expect_success_seconds: int | None = None
     working_directory: str | None = None
     container: bytes | None = None
+    group_of: tuple[str, ...] = ()
 
 
 @event_part(

@@ -19,7 +19,7 @@ from slimjobs.eventlog.events.definitions import NotifyOutcome, RestartPolicy, S
 from slimjobs.eventlog.events.roles import Role
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.projections.history.views import ChangeTopic, HistoryCondition, HistoryStatus, HistoryWait, JobLoad
-from slimjobs.projections.views import Fire, FireOutcome, FollowUp, RunEvent, RunRow, RunStatus, Why, WhyKind
+from slimjobs.projections.views import Fire, FireOutcome, FollowUp, Progress, RunEvent, RunRow, RunStatus, Why, WhyKind
 
 SCHEMA_NAMES: Final[Mapping[type, str]] = {
     rendering.AttemptJson: "Attempt",
@@ -32,6 +32,7 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     Fire: "Fire",
     FireOutcome: "FireOutcome",
     FollowUp: "FollowUp",
+    Progress: "Progress",
     BackupHead: "Head",
     rendering.HistoryEventJson: "HistoryEvent",
     rendering.HistoryRunJson: "HistoryRun",

@@ -26,11 +26,12 @@ class ResourcesJson(msgspec.Struct, frozen=True, rename="pascal"):
     limits: Mapping[str, str]
 
 
-class SubscriptionJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """The name of a webhook, and the outcomes that it is notified of."""
+class SubscriptionJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
+    """The name of a webhook, the outcomes that it is notified of, and how many lines of output it gets."""
 
     webhook: str
     on: Sequence[definitions.NotifyOutcome]
+    output_lines: int = 0
 
 
 class RequeueJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -54,7 +55,7 @@ _CONVERSIONS: Final[Mapping[object, tuple[object, Callable[[Any], object]]]] = {
     ),
     tuple[definitions.Subscription, ...]: (
         Sequence[SubscriptionJson],
-        lambda notify: [SubscriptionJson(each.webhook, each.on) for each in notify],
+        lambda notify: [SubscriptionJson(each.webhook, each.on, each.output_lines or 0) for each in notify],
     ),
     definitions.Requeue: (RequeueJson, lambda requeue: RequeueJson(*msgspec.structs.astuple(requeue))),
     bytes: (msgspec.Raw, msgspec.Raw),

@@ -128,6 +128,9 @@ def optional(kind: SettingType[T]) -> SettingType[T | None]:
 
 _URL: Final = r"https?://[^\s,/]+(/[^\s,]*)?"
 URLS: Final = matching(f"{_URL}(,{_URL})*", "a URL with http or https, or several with commas")
+BASE_URL: Final = matching(
+    r"(?=[!-~]{1,500}$)https?://[^/?#@]+(/[^?#]*)?", "a URL such as https://jobs.example.com, without user, '?' or '#'"
+)
 
 
 def _boolean(text: str) -> bool:

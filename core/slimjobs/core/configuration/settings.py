@@ -148,6 +148,12 @@ class Settings:
         "",
         "`SLIMJOBS_URL` of jobs; empty: the address of this node, or on Kubernetes of its Service",
     )
+    public_url: str | None = setting(
+        "SlimFaas__PublicUrl",
+        kinds.optional(kinds.BASE_URL),
+        "",
+        "the address at which people open the dashboard, for the links in notifications; empty: no links",
+    )
     http_keep_alive_seconds: int = setting(
         "SlimFaas__HttpKeepAliveSeconds",
         kinds.integer(1, 86_400, unit="seconds"),

@@ -23,12 +23,13 @@ from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
 MAX_WEBHOOKS: Final = 16
 MAX_URL_CHARACTERS: Final = 4096
 MAX_SECRETS: Final = 4
+MAX_OUTPUT_LINES: Final = 100
 SECRET_PREFIX: Final = "whsec_"
 
 _NAME: Final = r"[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?"
 _NAME_RULE: Final = "a webhook's name has at most 40 lower-case letters, digits and '-'"
 _KEYS: Final = readers.known_keys("Url", "UrlFile", "UrlVariable", "Secret", "SecretFile", "SecretVariable", "Format")
-_NOTIFY_KEYS: Final = readers.known_keys("Webhook", "On")
+_NOTIFY_KEYS: Final = readers.known_keys("Webhook", "On", "OutputLines")
 _OUTCOMES: Final = [outcome.value for outcome in NotifyOutcome]
 
 
@@ -131,11 +132,12 @@ def _read_credential(
 
 
 def read_notify(location: JsonLocation) -> tuple[Subscription, ...] | None:
-    """The webhooks of a definition. Each is `{"Webhook", "On"}`, or as in an annotation `name:Failed+Succeeded`."""
+    """The webhooks of a definition. Each is an object, or as in an annotation `name:Failed+OutputLines=20`."""
     if not isinstance(location.value, list):
         location.error('expected an array such as [{"Webhook": "ops", "On": ["Failed"]}]')
         return None
-    subscriptions = readers.read_array(location, _read_subscription) or ()
+    default = _default_outcomes(location.parent)
+    subscriptions = readers.read_array(location, lambda entry: _read_subscription(entry, default)) or ()
     if len({each.webhook for each in subscriptions}) < len(subscriptions):
         location.error("a webhook is given twice")
     if len(subscriptions) > MAX_WEBHOOKS:
@@ -143,22 +145,38 @@ def read_notify(location: JsonLocation) -> tuple[Subscription, ...] | None:
     return subscriptions
 
 
-def _read_subscription(location: JsonLocation) -> Subscription | None:
+def _default_outcomes(definition: JsonLocation | None) -> list[NotifyOutcome]:
+    """The outcomes of an entry that names none. Whoever sets `ExpectSuccessSeconds` wants to hear of a lapse."""
+    members = () if definition is None else definition.members()
+    expects_success = any(key.casefold() == "expectsuccessseconds" and each.value is not None for key, each in members)
+    return [NotifyOutcome.FAILED, NotifyOutcome.OVERDUE] if expects_success else [NotifyOutcome.FAILED]
+
+
+def _read_subscription(location: JsonLocation, default: list[NotifyOutcome]) -> Subscription | None:
     name: object = location.value
-    wanted: object = [NotifyOutcome.FAILED]
+    wanted: object = default
+    lines: object = None
     if isinstance(location.value, JsonMembers):
         members = readers.JsonObject(location, _NOTIFY_KEYS).members
         name = members["Webhook"].value if "Webhook" in members else None
         wanted = members["On"].value if "On" in members and members["On"].value is not None else wanted
+        lines = members["OutputLines"].value if "OutputLines" in members else None
     elif isinstance(name, str) and ":" in name and "://" not in name:
         name, _, outcomes = name.partition(":")
-        wanted = [word.strip() for word in outcomes.split("+")]
+        words = [word.strip() for word in outcomes.split("+")]
+        if option := next((word for word in words if word.startswith("OutputLines")), None):
+            words.remove(option)
+            lines = option.removeprefix("OutputLines=")
+        wanted = words or default
     if type(name) is not str or not re.fullmatch(_NAME, name):
         location.error(f"expected the name of one of the configuration's 'Webhooks', never a URL; {_NAME_RULE}")
     elif not isinstance(wanted, list) or not wanted or any(each not in _OUTCOMES for each in wanted):
         location.error(f"expected a list of outcomes, each of them {readers.alternatives(_OUTCOMES)}")
+    elif lines is not None and lines not in map(str, range(MAX_OUTPUT_LINES + 1)):
+        location.error(f"expected a whole number from 0 to {MAX_OUTPUT_LINES} for 'OutputLines'")
     else:
-        return Subscription(name, tuple(outcome for outcome in NotifyOutcome if outcome in wanted))
+        on = tuple(outcome for outcome in NotifyOutcome if outcome in wanted)
+        return Subscription(name, on, int(str(lines or 0)) or None)
     return None
 
 

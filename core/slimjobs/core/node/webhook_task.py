@@ -22,9 +22,10 @@ POLL_SECONDS: Final = 1.0
 class WebhookTask:
     """Every node has its own webhooks, since they are not in the log. Only the leader's are used."""
 
-    def __init__(self, node: Node, source: ConfigurationSource) -> None:
+    def __init__(self, node: Node, source: ConfigurationSource, public_url: str | None) -> None:
         self._node = node
         self._source = source
+        self._public_url = public_url
         self._sender: WebhookSender | None = None
         self._loaded: Mapping[str, Webhook] | None = None
         self._reported: WebhooksLoaded | None = None
@@ -60,7 +61,7 @@ class WebhookTask:
             if webhooks and self._sender is None:
                 from slimjobs.core.node.notifications.sender import WebhookSender  # most nodes never need it
 
-                self._sender = WebhookSender()
+                self._sender = WebhookSender(self._node.history, self._public_url)
             problems = () if self._sender is None else await self._sender.reload(webhooks)
             self._loaded = webhooks
             slack = frozenset(name for name, each in webhooks.items() if each.format is WebhookFormat.SLACK)

@@ -134,7 +134,7 @@ async def run_node(
             transport = create_transport(node, settings, backend.authenticator if watches_peers else None)
             await nursery.start(transport.run, peer_listeners)
             _start_peer_tasks(nursery, node, opened.machine, history, transport, stateful_set)
-        await _start_node(nursery, node, history, source)
+        await _start_node(nursery, node, history, WebhookTask(node, source, settings.public_url))
         _start_periodic_tasks(
             nursery, node, settings, source=source, declaration=declaration, folder=folder, tokens=tokens
         )
@@ -170,9 +170,8 @@ def _start_peer_tasks(
         nursery.start_soon(stateful_set.watch, partial(update_peers, node, transport))
 
 
-async def _start_node(nursery: trio.Nursery, node: Node, history: LiveHistory, source: ConfigurationSource) -> None:
+async def _start_node(nursery: trio.Nursery, node: Node, history: LiveHistory, webhooks: WebhookTask) -> None:
     """Start the sender of notifications, the machine and the history. Afterwards the node takes requests."""
-    webhooks = WebhookTask(node, source)
     node.send_notification = webhooks.send
     nursery.start_soon(webhooks.run)
     await nursery.start(node.run)

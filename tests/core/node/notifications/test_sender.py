@@ -12,6 +12,7 @@ from standardwebhooks import WebhookVerificationError
 
 from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.machine.outputs import StartDelivery
+from slimjobs.core.node.history.api import NoHistory
 from slimjobs.core.node.notifications import connection
 from slimjobs.core.node.notifications import sender as sender_module
 from slimjobs.core.node.notifications.retry_after import retry_after_seconds
@@ -32,6 +33,9 @@ SKIPPED = Notification(
 
 
 class Sender(WebhookSender):
+    def __init__(self, public_url=None):
+        super().__init__(NoHistory(), public_url)
+
     async def configure(self, **webhook):
         return await self.configure_all({"ops": webhook})
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hmac
+import re
 from base64 import b64encode
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -12,29 +13,50 @@ import msgspec
 
 from slimjobs.core.configuration.webhooks import WebhookFormat
 from slimjobs.eventlog.events.definitions import NotifyOutcome
-from slimjobs.eventlog.events.notifications import NotificationId
+from slimjobs.eventlog.events.notifications import JobOverdue, NotificationId
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
-from slimjobs.projections.notifications.tables import Notification, SkippedInstants
+from slimjobs.projections.notifications.tables import Notification, RunEnding, SkippedInstants
 
 _TYPES: Final = {
     NotifyOutcome.FAILED: "run.failed",
     NotifyOutcome.SUCCEEDED: "run.succeeded",
     NotifyOutcome.SCHEDULE_SKIPPED: "schedule.skipped",
+    NotifyOutcome.FIRST_FAILURE: "run.failed",
+    NotifyOutcome.RECOVERED: "run.succeeded",
+    NotifyOutcome.OVERDUE: "job.overdue",
 }
+
+_STATUSES: Final = {NotifyOutcome.FIRST_FAILURE: NotifyOutcome.FAILED, NotifyOutcome.RECOVERED: NotifyOutcome.SUCCEEDED}
+"""The status of the run, for the outcomes that say more than that."""
+
+_TERMINAL_CODES: Final = r"\x1b\[[0-?]*[ -/]*[@-~]|[\0-\x08\x0e-\x1f\x7f]"
 
 _SLACK_ESCAPES: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;"})
 """Slack reads `<...>` as a link or a mention, such as `<!channel>`."""
 
+MAX_OUTPUT_CHARACTERS: Final = 3000
+"""Lines can be of any length, and a chat message should stay readable."""
 
-def message_body(notification: Notification, kind: WebhookFormat) -> bytes:
-    """The JSON to post. It is the same for every attempt."""
+
+def message_body(
+    notification: Notification, kind: WebhookFormat, public_url: str | None, output: bytes | None
+) -> bytes:
+    """The JSON to post. `output` is what was kept of the run's last attempt, if anything."""
+    link = _link(notification, public_url) if public_url else None
+    lines = None if output is None else _last_lines(output, notification.output_lines)
     if kind is WebhookFormat.SLACK:
-        return msgspec.json.encode({"text": _sentence(notification).translate(_SLACK_ESCAPES), "mrkdwn": False})
+        text = "\n".join(filter(None, (_sentence(notification), link, lines)))
+        return msgspec.json.encode({"text": text.translate(_SLACK_ESCAPES), "mrkdwn": False})
+    data = _data(notification)
+    if notification.outcome in _STATUSES:
+        data["Outcome"] = notification.outcome
+    if link:
+        data["Url"] = link
+    if notification.output_lines:
+        data["Output"] = lines
     timestamp = _time(notification.at, "milliseconds")
-    return msgspec.json.encode(
-        {"type": _TYPES[notification.outcome], "timestamp": timestamp, "data": _data(notification)}
-    )
+    return msgspec.json.encode({"type": _TYPES[notification.outcome], "timestamp": timestamp, "data": data})
 
 
 def message_headers(key: NotificationId, body: bytes, secrets: Sequence[bytes], seconds: int) -> list[tuple[str, str]]:
@@ -48,8 +70,28 @@ def message_headers(key: NotificationId, body: bytes, secrets: Sequence[bytes], 
     return headers
 
 
+def _link(notification: Notification, public_url: str) -> str:
+    """The dashboard's page of the run, schedule or job."""
+    details, job_page = notification.details, f"{public_url.rstrip('/')}/#/{notification.job}"
+    if isinstance(details, SkippedInstants):
+        return f"{job_page}/schedules/{schedule_id_text(details.schedule)}"
+    return f"{job_page}/{run_id_text(details.run)}" if isinstance(details, RunEnding) else job_page
+
+
+def _last_lines(output: bytes, count: int) -> str:
+    """The end of the output as text, without colours and other control characters."""
+    text = re.sub(_TERMINAL_CODES, "", output.decode(errors="replace")).rstrip()
+    return "\n".join(text[-MAX_OUTPUT_CHARACTERS:].splitlines()[-count:])
+
+
 def _data(notification: Notification) -> dict[str, object]:
     details = notification.details
+    if isinstance(details, JobOverdue):
+        return {
+            "Job": notification.job,
+            "NoSuccessSince": details.no_success_since,
+            "ExpectSuccessSeconds": details.expect_success_seconds,
+        }
     if isinstance(details, SkippedInstants):
         return {
             "Job": notification.job,
@@ -62,7 +104,7 @@ def _data(notification: Notification) -> dict[str, object]:
     return {
         "Job": notification.job,
         "Id": run_id_text(details.run),
-        "Status": notification.outcome,
+        "Status": _STATUSES.get(notification.outcome, notification.outcome),
         "Reason": notification.reason,
         "Attempts": details.attempts,
         "AttemptReason": details.attempt_reason,
@@ -80,9 +122,13 @@ def _sentence(notification: Notification) -> str:
         if details.count > 1:
             when = f"{details.count} times from {_time(details.first)} to {_time(details.last)}"
         return f"Job {notification.job} did not start on schedule {when}: {notification.reason}"
+    if isinstance(details, JobOverdue):
+        expected = f"ExpectSuccessSeconds is {details.expect_success_seconds}"
+        return f"Job {notification.job} is overdue: no success since {_time(details.no_success_since)} ({expected})"
     run = f"Run {notification.job}/{run_id_text(details.run)}"
-    if notification.outcome is NotifyOutcome.SUCCEEDED:
-        return f"{run} succeeded in {max(notification.at - details.admitted_at, 0) / 1000:.0f} s"
+    if notification.outcome in (NotifyOutcome.SUCCEEDED, NotifyOutcome.RECOVERED):
+        recovery = f"Job {notification.job} has recovered. " if notification.outcome is NotifyOutcome.RECOVERED else ""
+        return f"{recovery}{run} succeeded in {max(notification.at - details.admitted_at, 0) / 1000:.0f} s"
     text = f"{run} failed: {notification.reason}"
     if details.attempt_reason:
         exit_code = "" if details.exit_code is None else f" with exit code {details.exit_code}"

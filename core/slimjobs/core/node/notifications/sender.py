@@ -14,13 +14,18 @@ import trio
 from slimjobs.core.configuration.webhooks import Webhook
 from slimjobs.core.machine.inputs import DeliveryEnded
 from slimjobs.core.machine.outputs import StartDelivery
+from slimjobs.core.node.history.api import HistoryError, HistoryService
 from slimjobs.core.node.notifications.connection import CONNECTION_ERRORS, ReceiverConnection, connect, describe_failure
 from slimjobs.core.node.notifications.endpoints import Endpoint, WebhookError, load_endpoint
 from slimjobs.core.node.notifications.messages import message_body, message_headers
 from slimjobs.core.node.notifications.retry_after import retry_after_seconds
+from slimjobs.projections.notifications.tables import Notification, RunEnding
 
 TIMEOUT_SECONDS: Final = 15.0
 """For a whole request, from resolving the host's name to the head of the response."""
+
+OUTPUT_SECONDS: Final = 5.0
+"""How long a request waits for the history. It is then sent without output."""
 
 MAX_IDLE_CONNECTIONS: Final = 16
 
@@ -35,7 +40,10 @@ class WebhookSender:
     pending, so that they reach the next URL of their webhook.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, history: HistoryService, public_url: str | None) -> None:
+        self._history = history
+        self._public_url = public_url
+        self._reading = trio.Lock()
         self._endpoints: dict[str, Endpoint | str] = {}
         self._gone: set[Endpoint] = set()
         self._idle: list[tuple[Endpoint, ReceiverConnection]] = []
@@ -79,8 +87,23 @@ class WebhookSender:
         error_text = f"it responded with status {response.status_code}{hint}"
         return DeliveryEnded(started.webhook, started.id, error_text, retry_after)
 
+    # One query at a time leaves the history's other reader to callers.
+    async def _output(self, notification: Notification) -> bytes | None:
+        """The kept output of the run's last attempt, if it is wanted and the history has it."""
+        ending = notification.details
+        if not notification.output_lines or not isinstance(ending, RunEnding):
+            return None
+        with trio.move_on_after(OUTPUT_SECONDS), suppress(HistoryError):
+            async with self._reading:
+                found = await self._history.read(
+                    lambda queries: queries.output(ending.run, ending.attempts), internal=True
+                )
+            return None if found.value is None or found.value.error else found.value.output
+        return None
+
     async def _post(self, endpoint: Endpoint, started: StartDelivery) -> h11.Response:
-        body = message_body(started.notification, endpoint.format)
+        notification = started.notification
+        body = message_body(notification, endpoint.format, self._public_url, await self._output(notification))
         headers = message_headers(started.id, body, endpoint.keys, int(time.time()))
         deadline = trio.current_time() + TIMEOUT_SECONDS
 

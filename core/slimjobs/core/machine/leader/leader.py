@@ -114,7 +114,7 @@ class Leader:
         self._scheduler = Scheduler(journal, timetables, memory, settings)
         self.services = ServiceTracker(journal, outbox, settings.owns_services)
         self.discovery = DefinitionDiscovery(journal, timetables, settings)
-        self.notifier = Notifier(journal, outbox, problems, settings)
+        self.notifier = Notifier(journal, outbox, problems, self._reconciler.may_keep_output, settings)
         self._checkpoints = checkpoints
         self._compaction = compaction
         self._retention = retention
@@ -191,6 +191,7 @@ class Leader:
         if is_full_pass:
             self._raise_level(now)
         self._start_watch()
+        self._record_lapses(now)
         self._serve_requests(now)
         self._reconciler.reconcile(now)
         if is_full_pass:
@@ -207,6 +208,14 @@ class Leader:
         if is_full_pass:
             self._change_membership()
         self._transfer.start()
+
+    # This comes before any run ends, so that a late success cannot hide its lapse.
+    def _record_lapses(self, now: Now) -> None:
+        """Record the jobs that have become overdue, and those that have recovered."""
+        state = self._journal.state
+        while events := state.health.due_events(max(now.wall_ms, state.at)):
+            if not self._journal.record(events, causes.TIME, now.wall_ms):
+                return
 
     def _serve_requests(self, now: Now) -> None:
         """Record the runs that became due and the changes of dependencies and CronJobs, then serve the requests."""
@@ -351,6 +360,7 @@ class Leader:
             next_expiry(state),
             next_delay_end(state),
             next_restriction_end(state),
+            state.health.next_event_at,
             pull_deadline,
             min((deadline for deadline, _ in self._reconciler.start_deadlines()), default=None),
             self._scheduler.next_due_ms,

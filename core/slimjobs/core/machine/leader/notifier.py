@@ -13,8 +13,8 @@ A rate-limited webhook always gets one request at a time, and the next a second 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from itertools import chain, islice
+from collections.abc import Callable, Iterator
+from itertools import chain, islice, takewhile
 from typing import Final
 
 from slimjobs.core.machine.inputs import DeliveryEnded, Now
@@ -33,6 +33,7 @@ from slimjobs.eventlog.events.notifications import (
     WebhookFailing,
 )
 from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.splitmix import SplitMix64
 from slimjobs.projections.notifications.folds import webhooks_in_use
 from slimjobs.projections.notifications.tables import SKIP_WINDOW_MS, WebhookQueue, unpack_notification
@@ -49,6 +50,9 @@ RATE_LIMIT_SECONDS: Final = 1
 
 FAILURES_TO_RECORD: Final = 2
 """After this many failures in a row, a webhook is recorded as failing."""
+
+OUTPUT_WAIT_MS: Final = 15_000
+"""Output is committed after its run's end. A notification with `OutputLines` waits at most this long for it."""
 
 EVENTS_PER_RECORD: Final = 256
 
@@ -84,10 +88,18 @@ class _Receiver:
 class Notifier:
     """Delivers notifications. It reads this node's webhooks from `KnownProblems.webhooks`."""
 
-    def __init__(self, journal: Journal, outbox: Outbox, problems: KnownProblems, settings: MachineSettings) -> None:
+    def __init__(
+        self,
+        journal: Journal,
+        outbox: Outbox,
+        problems: KnownProblems,
+        may_keep_output: Callable[[RunId], bool],
+        settings: MachineSettings,
+    ) -> None:
         self._journal = journal
         self._outbox = outbox
         self._problems = problems
+        self._may_keep_output = may_keep_output
         self._max_pending = settings.max_pending_notifications
         self._deadline_ms = settings.notification_deadline_seconds * 1000
         self._receivers: dict[str, _Receiver] = {}
@@ -183,14 +195,25 @@ class Notifier:
         free = (not receiver.in_flight) + (SHARED_REQUESTS - shared if is_concurrent else 0)
         free = min(free, REQUESTS_PER_WEBHOOK - len(receiver.in_flight))
         untried = (key for key in queue.pending if key not in receiver.retries)
+        # Later ones wait too, or a recovery would overtake its failure.
+        complete = takewhile(lambda key: not self._awaits_output(queue.pending[key], now), untried)
         due = (key for key, (_, at_ns) in receiver.retries.items() if at_ns <= now.monotonic_ns)
-        idle = (key for key in chain(untried, due) if key not in receiver.in_flight and key in queue.pending)
+        idle = (key for key in chain(complete, due) if key not in receiver.in_flight and key in queue.pending)
         while free and (key := next(idle, None)) is not None:
             notification = unpack_notification(queue.pending[key])
             if notification.index <= self._journal.applied_index:  # another leader may overwrite a later record
                 free -= 1
                 receiver.in_flight.add(key)
                 self._outbox.outputs.append(StartDelivery(queue.name, key, notification))
+
+    def _awaits_output(self, packed: bytes, now: Now) -> bool:
+        notification = unpack_notification(packed)
+        if not notification.output_lines or notification.run is None:
+            return False
+        # The log's time may be ahead of this node's clock.
+        return abs(now.wall_ms - notification.pending_since) < OUTPUT_WAIT_MS and self._may_keep_output(
+            notification.run
+        )
 
     def on_elected(self) -> None:
         """Forget the back-offs of an earlier term: other leaders may have ended their notifications."""

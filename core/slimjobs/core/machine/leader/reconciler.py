@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from slimjobs.core.decide.runs.deadlines import fail_start, start_deadline
 from slimjobs.core.decide.runs.eviction import with_evictions
 from slimjobs.core.decide.runs.observation import events_for_observation
@@ -123,6 +125,10 @@ class RunReconciler:
         cache = self._supervisor.cache
         return cache.listed and not cache.watch_error
 
+    def may_keep_output(self, run: RunId) -> bool:
+        """Whether an `OutputKept` of this ended run may still be committed. Before the first list, that is unknown."""
+        return not self._supervisor.cache.listed or self._supervisor.output_reads.is_pending(run)
+
     @property
     def watch_error(self) -> str | None:
         """Why the Job watch fails; empty if it works, None if that is not known yet."""
@@ -191,6 +197,8 @@ def lookup_in(journal: Journal, service_variables: Variables) -> RunLookup:
         if active is None:
             return None
         definition = effective(state.versions[active.definition].definition, active.overrides)
+        if definition.notify:  # no orchestrator needs it, and an older runner cannot decode newer outcomes
+            definition = replace(definition, notify=())
         name = job_object_name(active.job, run)
         context = run_context(active.job, active.scheduled_at, service_variables)
         chosen = Overrides() if active.declared else active.overrides

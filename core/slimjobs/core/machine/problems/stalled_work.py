@@ -1,8 +1,9 @@
-"""Finds requested work that is not being done: refused schedules, a full queue, missing dependencies."""
+"""Finds requested work that is not being done: overdue jobs, refused schedules, a full queue, missing dependencies."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from datetime import UTC, datetime
 from itertools import islice
 from typing import Final
 
@@ -48,6 +49,7 @@ class StalledWork:
 
     def problems(self, state: State) -> Iterator[str]:
         """The problems, one sentence each."""
+        yield from _capped(_overdue_problems(state), "jobs are overdue")
         yield from self._schedule_problems(state)
         yield from _capped(self._queue_problems(state), "queues are full")
         yield from _capped(self._dependency_problems(state), "dependencies are not ready")
@@ -111,6 +113,18 @@ class StalledWork:
             [(requested, version)], (), self._settings.image_required, (), internal=internal
         )
         return "" if refusal is None else refusal.detail
+
+
+def _overdue_problems(state: State) -> Iterator[str]:
+    for name in sorted(state.health.overdue):
+        health = state.health.of(name)
+        since = datetime.fromtimestamp(health.counted_from / 1000, UTC).isoformat(timespec="seconds")
+        text = f"Job '{name}' is overdue: no success since {since} (ExpectSuccessSeconds is {health.expected_seconds})"
+        if state.queues[name].is_paused:
+            text += ". Its queue is paused"
+        elif health.failing:
+            text += ". Its last run failed"
+        yield text
 
 
 def _capped(problems: Iterator[str], summary: str) -> Iterator[str]:

@@ -1,6 +1,6 @@
 """The environment variables that tell a job about its run.
 
-A job's own variable of the same name takes precedence. That is not so for the run's id and path.
+A job's own variable of the same name takes precedence. That is not so for the run's id, path and result file.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from typing import Final
 NAME_VARIABLE: Final = "SLIMFAAS_JOB_NAME"
 ATTEMPT_VARIABLE: Final = "SLIMFAAS_JOB_ATTEMPT"
 SCHEDULED_AT_VARIABLE: Final = "SLIMFAAS_SCHEDULED_AT"
+RESULT_VARIABLE: Final = "SLIMFAAS_RESULT_FILE"
 URL_VARIABLE: Final = "SLIMJOBS_URL"
 CERTIFICATE_VARIABLE: Final = "SlimFaas__HttpTlsCertificate"
 

@@ -9,6 +9,7 @@ arrive late or twice, and is harmless then.
 
 from __future__ import annotations
 
+import codecs
 import enum
 from collections.abc import AsyncIterator, Mapping
 from typing import Final, Literal, Protocol
@@ -137,7 +138,26 @@ class ObservedAttempt(msgspec.Struct, frozen=True, gc=False):
     reason: str = ""
 
 
+MAX_RESULT_BYTES: Final = 4096
+
+
+class ObservedResult(msgspec.Struct, frozen=True, gc=False):
+    """What an attempt wrote to its result file. `truncated`: it wrote more."""
+
+    content: bytes
+    truncated: bool = False
+
+    @classmethod
+    def of(cls, content: bytes, *, truncated: bool = False) -> ObservedResult | None:
+        """The result for this content, cut to `MAX_RESULT_BYTES` between UTF-8 characters. None if it is empty."""
+        if not truncated and len(content) <= MAX_RESULT_BYTES:
+            return cls(content) if content else None
+        text = codecs.getincrementaldecoder("utf-8")("surrogateescape").decode(content[:MAX_RESULT_BYTES])
+        return cls(text.encode(errors="surrogateescape"), truncated=True)
+
+
 @added(2, "installation", "ended_at_ms")
+@added(3, "result")
 class ObservedJob(msgspec.Struct, frozen=True, gc=False):
     """An object as the orchestrator has it now. `ending`: its deletion was accepted, but it still exists.
 
@@ -147,6 +167,9 @@ class ObservedJob(msgspec.Struct, frozen=True, gc=False):
     `installation` is a label that stays the same when a cluster loses its log, so that the next cluster can expire the
     objects left behind. If it is set, the orchestrator must report every change of `ttl_seconds`, and `ended_at_ms`
     once it is known. Otherwise `ended_at_ms` is None.
+
+    `result` is that of the last attempt, for a job with `KeepResult`. It comes together with the final phase. To save
+    memory it is dropped once the object has a TTL, since the run's end is in the log then.
     """
 
     name: str
@@ -161,6 +184,7 @@ class ObservedJob(msgspec.Struct, frozen=True, gc=False):
     ttl_seconds: int | None = None
     installation: str = ""
     ended_at_ms: int | None = None
+    result: ObservedResult | None = None
 
 
 class Listed(msgspec.Struct, frozen=True):

@@ -54,6 +54,9 @@ DEFINITION = Definition(
 RESTRICTED = Definition(allowed_overrides=("Args", "Environments/A_*"))
 ORDERED = Definition(max_priority=5, max_delay_seconds=60)
 WITHOUT_KEPT_OUTPUT = Definition(keep_failed_output_bytes=0)
+WITH_RESULT = Definition(
+    environments=(EnvironmentVariable("A", file="/a"),), keep_result=True, keep_succeeded_output_bytes=9
+)
 CHAINED = Definition(on_success=("aaa",), on_failure=("bbb",), allow_public_parents=True)
 NOTIFYING = Definition(
     notify=(Subscription("ops", (NotifyOutcome.FAILED, NotifyOutcome.SUCCEEDED, NotifyOutcome.SCHEDULE_SKIPPED)),)

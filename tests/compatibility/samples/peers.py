@@ -143,6 +143,7 @@ from tests.compatibility.samples.common import (
     RESTRICTED,
     RUN,
     SCHEDULE,
+    WITH_RESULT,
     WITHOUT_KEPT_OUTPUT,
 )
 
@@ -256,6 +257,7 @@ REQUESTS = {
     "Configure/allowed-overrides": Configure({"fib": DeclaredDefinition(RESTRICTED, Source.CONFIGURATION)}),
     "Configure/kept-output": Configure({"fib": DeclaredDefinition(WITHOUT_KEPT_OUTPUT, Source.CONFIGURATION)}),
     "Configure/alerts": Configure({"fib": DeclaredDefinition(ALERTING, Source.CONFIGURATION)}),
+    "Configure/result": Configure({"fib": DeclaredDefinition(WITH_RESULT, Source.CONFIGURATION)}),
     "Configure/notify": Configure({"fib": DeclaredDefinition(NOTIFYING, Source.CONFIGURATION)}),
     "TransferLeadership": TransferLeadership("node-2"),
     "RemoveMember": RemoveMember("node-2"),

@@ -40,6 +40,7 @@ from slimjobs.core.ports import (
     Missing,
     ObservedAttempt,
     ObservedJob,
+    ObservedResult,
     ObservedService,
     Phase,
     Rejected,
@@ -67,6 +68,7 @@ from tests.compatibility.samples.common import (
     OVERRIDES,
     RESTRICTED,
     RUN,
+    WITH_RESULT,
     WITHOUT_KEPT_OUTPUT,
 )
 
@@ -90,6 +92,7 @@ EFFECTS = {
     "Create/kept-output": Create(Job("fib-1", "c1", RUN, "fib", "", WITHOUT_KEPT_OUTPUT)),
     "Create/follow-ups": Create(Job("fib-1", "c1", RUN, "fib", "", CHAINED)),
     "Create/alerts": Create(Job("fib-1", "c1", RUN, "fib", "", ALERTING)),
+    "Create/result": Create(Job("fib-1", "c1", RUN, "fib", "", WITH_RESULT)),
     "Create/notify": Create(Job("fib-1", "c1", RUN, "fib", "", NOTIFYING)),
     "Release": Release(**TARGET),
     "Expire": Expire(**TARGET, ttl_seconds=60),
@@ -176,6 +179,7 @@ OUTCOMES = {
 
 REPLIES = {
     "Welcome": HelloAccepted(),
+    "Welcome/abilities": HelloAccepted(("SecretFiles", "KeepResult")),
     "Refused": HelloRejected("another protocol"),
     **{f"Answer/{label}": EffectResponse(number=7, outcome=outcome) for label, outcome in OUTCOMES.items()},
     "Waiting": KeepAlive(),
@@ -190,6 +194,7 @@ REPLIES = {
     ),
     "Changed": Changed(SUSPENDED),
     "Changed/installation": Changed(ObservedJob(**IDENTITY, phase=Phase.FAILED, installation="blue", ended_at_ms=AT)),
+    "Changed/result": Changed(replace(FAILED, result=ObservedResult(b"42", truncated=True))),
     "Vanished": Vanished(FAILED),
     "Unobserved": Unobserved("restarting"),
     "Piece": OutputChunk(b"output\n"),
@@ -228,6 +233,7 @@ REPLIES = {
         )
     ),
     "DefinitionsFound/alerts": DefinitionsFound((FoundDefinition("fib", ALERTING),)),
+    "DefinitionsFound/result": DefinitionsFound((FoundDefinition("fib", WITH_RESULT),)),
     "DefinitionsFound/notify": DefinitionsFound((FoundDefinition("fib", NOTIFYING),)),
     "DefinitionsFound/start-deadline": DefinitionsFound(
         (FoundDefinition("fib", Definition(start_deadline_seconds=60, stop_sidecars=True)),)
@@ -247,6 +253,11 @@ OBJECTS = {
     "Running": new_object(Stage.RUNNING),
     "Running/stopping": RunObject(**IDENTITY, path="", program=Program(("a",)), stage=Stage.RUNNING, stopping=True),
     "Suspended/context": RunObject(**IDENTITY, path="", program=Program(("a",), context=(("A", "1"),))),
+    "Succeeded/result": replace(
+        new_object(Stage.SUCCEEDED),
+        program=Program(("a",), secret_files=(("A", "/a"),), keep_result=True),
+        result=ObservedResult(b"42", truncated=True),
+    ),
     "BackingOff": new_object(Stage.BACKING_OFF),
     "Succeeded": new_object(Stage.SUCCEEDED),
     "Failed": RunObject(

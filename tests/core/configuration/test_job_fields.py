@@ -43,6 +43,8 @@ SAMPLES = {
     "PodTemplate": {"spec": {"serviceAccountName": "confidential"}},
     "AllowedOverrides": ["Args"],
     "KeepFailedOutputBytes": 0,
+    "KeepSucceededOutputBytes": 100,
+    "KeepResult": True,
     "OnSuccess": ["confidential"],
     "OnFailure": ["confidential"],
     "AllowPublicParents": True,

@@ -191,6 +191,10 @@ JOB_FIELDS: Final = (
     JobField("PodTemplate", _read_pod_template, _POD, redact=lambda _: None),
     JobField("AllowedOverrides", readers.array_of(_read_allowed_override), "SlimFaas/AllowedOverrides"),
     JobField("KeepFailedOutputBytes", readers.IntegerReader(0, MAX_KEPT_OUTPUT_BYTES)),
+    JobField(
+        "KeepSucceededOutputBytes", readers.IntegerReader(0, MAX_KEPT_OUTPUT_BYTES), "SlimFaas/KeepSucceededOutputBytes"
+    ),
+    JobField("KeepResult", readers.read_boolean, "SlimFaas/KeepResult"),
     JobField("OnSuccess", read_follow_ups, "SlimFaas/OnSuccess", redact=lambda _: ()),  # they may name private jobs
     JobField("OnFailure", read_follow_ups, "SlimFaas/OnFailure", redact=lambda _: ()),
     JobField("AllowPublicParents", readers.read_boolean, "SlimFaas/AllowPublicParents"),

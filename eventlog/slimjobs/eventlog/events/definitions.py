@@ -48,13 +48,18 @@ class Source(enum.StrEnum):
     API = "Api"
 
 
-@event_part(archive="name value:secret value_from:json")
+@event_part(archive="name value:secret value_from:json file")
+@added(3, "file", name="a variable from a file")
 class EnvironmentVariable(msgspec.Struct, frozen=True, array_like=True):
-    """One variable of a container: a literal value, or a reference (Kubernetes' `valueFrom`) as canonical JSON."""
+    """One variable of a container: a literal value, or a reference (Kubernetes' `valueFrom`) as canonical JSON.
+
+    Or it has only `file`: the path of a secret, which the runner reads for each attempt.
+    """
 
     name: str
     value: str | None = None
     value_from: bytes | None = None
+    file: str = ""
 
 
 @event_part(archive="requests limits")
@@ -102,10 +107,9 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
         "ttl_seconds_after_finished restart_policy args command pod_template:json max_queued_jobs "
         "active_deadline_seconds image_pull_deadline_seconds allow_reference_overrides allowed_overrides "
         "keep_failed_output_bytes on_success on_failure allow_public_parents notify start_deadline_seconds "
-        "stop_sidecars max_priority max_delay_seconds job_metadata:json pod_failure_policy:json "
-        "requeue replace_queued "
-        "expect_success_seconds "
-        "working_directory container:json group_of"
+        "stop_sidecars max_priority max_delay_seconds job_metadata:json pod_failure_policy:json requeue "
+        "replace_queued expect_success_seconds working_directory container:json group_of keep_result "
+        "keep_succeeded_output_bytes"
     )
 )
 @added(2, "allowed_overrides", "keep_failed_output_bytes")
@@ -118,6 +122,7 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
 @added(3, "expect_success_seconds")
 @added(3, "working_directory", "container")
 @added(3, "group_of")
+@added(3, "keep_result", "keep_succeeded_output_bytes")
 class Definition(msgspec.Struct, frozen=True, array_like=True):
     """Everything about a job that may be run. It is complete: no default is defined elsewhere.
 
@@ -159,6 +164,8 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     working_directory: str | None = None
     container: bytes | None = None
     group_of: tuple[str, ...] = ()
+    keep_result: bool = False
+    keep_succeeded_output_bytes: int = 0
 
 
 @event_part(

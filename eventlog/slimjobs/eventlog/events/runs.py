@@ -155,7 +155,7 @@ class AttemptEnded(msgspec.Struct, frozen=True, array_like=True, tag=24, gc=Fals
 @event("OutputKept", archive="run job attempt output:secret truncated error")
 @added(2)
 class OutputKept(msgspec.Struct, frozen=True, array_like=True, tag=81, gc=False):
-    """The last bytes that a failed attempt wrote. `truncated`: it wrote more. `error`: why they could not be read.
+    """The last bytes that an attempt wrote. `truncated`: it wrote more. `error`: why they could not be read.
 
     It changes nothing in the state. It follows the attempt's `AttemptEnded` or the run's `RunStopping`, possibly after
     the run has ended or expired, and after a failover it may come twice.
@@ -167,6 +167,19 @@ class OutputKept(msgspec.Struct, frozen=True, array_like=True, tag=81, gc=False)
     output: bytes
     truncated: bool = False
     error: str = ""
+
+
+@event("ResultKept", archive="run result:secret truncated")
+@added(3)
+class ResultKept(msgspec.Struct, frozen=True, array_like=True, tag=103, gc=False):
+    """What the run's last attempt wrote to its result file. `truncated`: it wrote more.
+
+    It precedes the run's end in the same record. Only the history keeps it, not the state.
+    """
+
+    run: RunId
+    result: bytes
+    truncated: bool = False
 
 
 @event("ImageNotPulled", archive="run detail")
@@ -301,6 +314,7 @@ AnyRunEvent = (
     | AttemptStarted
     | AttemptEnded
     | OutputKept
+    | ResultKept
     | ImageNotPulled
     | ImageWaitEnded
     | ImageGivenUp

@@ -337,6 +337,7 @@ TOPIC: Final = topic.Topic(
         runs.AttemptStarted: _attempt_started,
         runs.AttemptEnded: _attempt_ended,
         runs.OutputKept: topic.no_change,
+        runs.ResultKept: topic.no_change,
         runs.ImageNotPulled: _image_not_pulled,
         runs.ImageWaitEnded: _image_wait_ended,
         runs.ImageGivenUp: _image_given_up,

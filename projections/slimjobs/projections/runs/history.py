@@ -192,6 +192,7 @@ RULES: Final[Rules] = {
     runs.FollowUpEnqueued: add_to_run,
     runs.FollowUpDropped: add_to_run,
     runs.OutputKept: _keep_output,
+    runs.ResultKept: None,
     runs.RunsExpired: _expire,
     runs.KeyUsed: None,
 }

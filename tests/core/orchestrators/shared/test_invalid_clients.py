@@ -60,7 +60,8 @@ async def test_garbage_ends_only_its_connection(tmp_path: Path, garbage: bytes) 
     with free_address() as address:
         async with open_runner(tmp_path, QUICK) as runner, served(runner, address), open_client(address) as world:
             job = await world.create(make_job("true"))
-            assert await response_to(address, garbage) in (b"", protocol.framed(protocol.HelloAccepted()))
+            accepted = (protocol.HelloAccepted(), protocol.HelloAccepted(runner.abilities))
+            assert await response_to(address, garbage) in (b"", *map(protocol.framed, accepted))
             await world.release(job)
             assert (await world.ended(job)).phase is ports.Phase.SUCCEEDED
             assert [type(seen).__name__ for seen in world.seen[:2]] == ["Unobserved", "Listed"]

@@ -174,6 +174,15 @@ EVENTS: tuple[Event, ...] = (
     cluster.DefinitionDeclared(13, "fib", Source.CONFIGURATION, Definition(max_priority=5, max_delay_seconds=60)),
     runs.RunEnqueued(RUN, "fib", 7, Overrides(priority=-3, not_before=AT)),
     runs.RunDue(RUN),
+    runs.ResultKept(RUN, b"42\xff", truncated=True),
+    cluster.DefinitionDeclared(
+        14,
+        "fib",
+        Source.CONFIGURATION,
+        Definition(
+            environments=(EnvironmentVariable("A", file="/a"),), keep_result=True, keep_succeeded_output_bytes=9
+        ),
+    ),
     cluster.DefinitionDeclared(13, "all", Source.CONFIGURATION, Definition(group_of=("fib",))),
     cluster.DefinitionDeclared(1, "fib", Source.CONFIGURATION, Definition(working_directory="/w", container=b"{}")),
     cluster.DefinitionDeclared(

@@ -12,7 +12,7 @@ import socket
 import subprocess
 import sys
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -162,9 +162,18 @@ class Attempt:
         self.interrupted = False
 
     async def run(
-        self, guard_process: Guard, output: Path, limit: int, command: tuple[str, ...], environment: Mapping[str, str]
+        self,
+        guard_process: Guard,
+        output: Path,
+        limit: int,
+        command: tuple[str, ...],
+        environment: Mapping[str, str],
+        secrets: Sequence[bytes] = (),
     ) -> Exit:
-        """Start the process and wait until nothing of it is left. If this is cancelled, the keeper kills all of it."""
+        """Start the process and wait until nothing of it is left. If this is cancelled, the keeper kills all of it.
+
+        `secrets` are masked in the output.
+        """
         try:
             keeper = await guard_process.acquire_keeper()
         except OSError as error:
@@ -173,7 +182,7 @@ class Attempt:
             return KEEPER_LOST
         exit = KEEPER_LOST
         try:
-            exit = await self._communicate(keeper.channel, _request(output, limit, command, environment))
+            exit = await self._communicate(keeper.channel, _request(output, limit, command, environment, secrets))
             return exit
         finally:
             self._channel = None
@@ -182,6 +191,16 @@ class Attempt:
             else:
                 guard_process.release_keeper(keeper)
             self._end()
+
+    async def refuse(self, output: Path, message: bytes) -> None:
+        """End the attempt without a process. The message becomes its output."""
+
+        def write() -> None:
+            with contextlib.closing(guard.OutputRing(os.fsencode(output), len(message))) as ring:
+                ring.write(message)
+
+        await trio.to_thread.run_sync(write)
+        self._end()
 
     def terminate(self) -> None:
         """Send SIGTERM to the process group, if it runs. The attempt then lasts until all its processes have ended."""
@@ -252,9 +271,12 @@ def _start_guard(fds: list[int]) -> subprocess.Popen[bytes]:
     )
 
 
-def _request(output: Path, limit: int, command: tuple[str, ...], environment: Mapping[str, str]) -> bytes:
+def _request(
+    output: Path, limit: int, command: tuple[str, ...], environment: Mapping[str, str], secrets: Sequence[bytes]
+) -> bytes:
     variables = [f"{name}={value}" for name, value in environment.items()]
-    fields = [os.fspath(output.absolute()), str(limit), str(len(command)), *command, *variables]
+    counts = map(str, (limit, len(secrets), len(command)))
+    fields: list[str | bytes] = [os.fspath(output.absolute()), *counts, *secrets, *command, *variables]
     body = b"\0".join(os.fsencode(field) for field in fields)
     return guard.START + len(body).to_bytes(4, "big") + body
 

@@ -35,7 +35,7 @@ import signal
 import sys
 import time
 from _socket import CMSG_LEN, socket
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 START = b"S"
 TERMINATE = b"T"
@@ -60,6 +60,9 @@ The first `head size` bytes of the output stay; the rest goes round in the ring.
 ever were. `reserved` is ahead of it during a write, so that a reader who compares it before and after a read knows what
 was overwritten meanwhile.
 """
+
+MASK = b"***"
+_MIN_MASKED_LINE_BYTES = 8  # a shorter line of a secret, such as a brace, is common in other text
 
 _READ_BYTES = 65536
 # Once the output exceeds its limit, it is read at no more than 64 KiB per pause, some 60 MB/s. The full pipe then slows
@@ -158,8 +161,8 @@ def run_keeper(channel: int) -> None:
     signal.signal(signal.SIGTERM, lambda signum, frame: None)  # its number appears in the same pipe
     death_pipe = os.pipe()
     while (request := _receive_request(channel)) is not None:
-        path, limit, argv, variables = request
-        with contextlib.closing(OutputRing(path, limit)) as output:
+        path, limit, secrets, argv, variables = request
+        with contextlib.closing(OutputRing(path, limit, secrets)) as output:
             report = _run_attempt(channel, argv, variables, output, sigchld, death_pipe)
         if report is None:
             return
@@ -300,8 +303,8 @@ class Keeper:
             self._output.write(chunk)
 
 
-def _receive_request(channel: int) -> tuple[bytes, int, list[bytes], list[bytes]] | None:
-    """The output's path and limit, the command and its variables. None if the channel ends before a whole request."""
+def _receive_request(channel: int) -> tuple[bytes, int, list[bytes], list[bytes], list[bytes]] | None:
+    """The output's path, limit and secrets, the command and its variables. None if the channel ends before them."""
     while (command := _receive(channel, 1)) != START:  # any other came too late for the previous attempt
         if not command:
             return None
@@ -309,8 +312,9 @@ def _receive_request(channel: int) -> tuple[bytes, int, list[bytes], list[bytes]
     if not body:
         return None
     # NUL separates the fields, since neither arguments, variables nor paths can contain it.
-    path, limit, count, *rest = body.split(b"\0")
-    return path, int(limit), rest[: int(count)], rest[int(count) :]
+    path, limit, secret_count, count, *rest = body.split(b"\0")
+    secrets, rest = rest[: int(secret_count)], rest[int(secret_count) :]
+    return path, int(limit), secrets, rest[: int(count)], rest[int(count) :]
 
 
 def _receive(channel: int, size: int) -> bytes:
@@ -396,10 +400,57 @@ def _not_started(error: OSError) -> bytes:
     return b"unstarted %d" % (NOT_FOUND if missing else NOT_STARTED)
 
 
-class OutputRing:
-    """The file that keeps the first and the last half of at most `limit` bytes of output. `outputs.py` reads it."""
+class Masker:
+    """Replaces secrets in a stream by `MASK`, however the stream is cut into chunks. Overlapping ones get one mask.
 
-    def __init__(self, path: bytes, limit: int) -> None:
+    The lines of a secret are also masked one by one, since programs indent, prefix or join them.
+    """
+
+    def __init__(self, secrets: Iterable[bytes]) -> None:
+        values = {secret.strip() for secret in secrets} - {b""}
+        lines = {line.strip() for value in values for line in value.splitlines()}
+        self._secrets = values | {line for line in lines if len(line) >= _MIN_MASKED_LINE_BYTES}
+        self._held = b""
+        self._masked_bytes = 0  # at the start of `_held`, which the last mask already stands for
+
+    def feed(self, chunk: bytes, is_last: bool = False) -> bytes:
+        """The masked text that is certain now. An end that may be the start of a secret waits for the next chunk."""
+        if not self._secrets:
+            return chunk
+        text = self._held + chunk
+        certain = len(text) if is_last else min(_unfinished_start(text, secret) for secret in self._secrets)
+        masked, position = bytearray(), self._masked_bytes
+        for start, end in sorted(self._matches(text, certain)):
+            if start >= position:
+                masked += text[position:start] + MASK
+            position = max(position, end)
+        self._held, self._masked_bytes = text[certain:], max(0, position - certain)
+        return bytes(masked) + text[position:certain]
+
+    def _matches(self, text: bytes, before: int) -> Iterator[tuple[int, int]]:
+        for secret in self._secrets:
+            start = -1
+            while 0 <= (start := text.find(secret, start + 1)) < before:
+                yield start, start + len(secret)
+
+
+def _unfinished_start(text: bytes, secret: bytes) -> int:
+    """The first position from which the rest of the text is an unfinished secret, or else the text's length."""
+    start = max(-1, len(text) - len(secret))
+    while (start := text.find(secret[0], start + 1)) >= 0:
+        if secret.startswith(memoryview(text)[start:]):
+            return start
+    return len(text)
+
+
+class OutputRing:
+    """The file that keeps the first and the last half of at most `limit` bytes of output. `outputs.py` reads it.
+
+    `secrets` are masked before they reach the file.
+    """
+
+    def __init__(self, path: bytes, limit: int, secrets: Iterable[bytes] = ()) -> None:
+        self._masker = Masker(secrets)
         self.has_new_output = False
         self._written = 0
         self._head_bytes = limit // 2
@@ -416,6 +467,7 @@ class OutputRing:
 
     def close(self) -> None:
         """Close the file. Further output is lost."""
+        self._append(self._masker.feed(b"", is_last=True))
         if self._fd >= 0:
             with contextlib.suppress(OSError):
                 os.close(self._fd)
@@ -427,6 +479,9 @@ class OutputRing:
 
     def write(self, chunk: bytes) -> None:
         """Append a chunk. What the disk refuses is lost and not counted."""
+        self._append(self._masker.feed(chunk))
+
+    def _append(self, chunk: bytes) -> None:
         if not chunk or self._fd < 0:
             return
         reserved = self._written + len(chunk)

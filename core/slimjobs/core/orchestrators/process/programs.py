@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from slimjobs.core.job_context import ATTEMPT_VARIABLE
+from slimjobs.core.job_context import ATTEMPT_VARIABLE, RESULT_VARIABLE
 from slimjobs.core.orchestrators.process.states import Program, RunObject
 from slimjobs.core.ports import Job
 from slimjobs.eventlog.events.definitions import EnvironmentVariable
@@ -42,19 +42,25 @@ def program(job: Job) -> Program:
         backoff_limit=definition.backoff_limit,
         active_deadline_seconds=definition.active_deadline_seconds,
         context=job.context,
+        secret_files=tuple((variable.name, variable.file) for variable in definition.environments if variable.file),
+        keep_result=definition.keep_result,
     )
 
 
-def environment(run: RunObject, node: Mapping[str, str]) -> dict[str, str]:
+def environment(
+    run: RunObject, node: Mapping[str, str], secrets: Mapping[str, str], result_file: str
+) -> dict[str, str]:
     """The last attempt's whole environment: PATH and HOME, the context, the job's own variables, the run's identity.
 
-    Later ones win. A run that release 0.1.0 created has no context.
+    Later ones win. A run that release 0.1.0 created has no context. `result_file` is the path that the job sees.
     """
     context = run.program.context
     return {
         **base_environment(node),
         **dict(context and (*context, (ATTEMPT_VARIABLE, str(run.last_attempt)))),
         **dict(run.program.environment),
+        **secrets,
+        **({RESULT_VARIABLE: result_file} if run.program.keep_result else {}),
         "SLIMFAAS_JOB_ID": run_id_text(run.run),
         "SLIMFAAS_JOB_PATH": run.path,
     }
@@ -69,7 +75,7 @@ def _problems_of_variable(variable: EnvironmentVariable) -> Iterator[str]:
     if variable.value_from is not None:
         yield (
             f"Environments {variable.name!r} takes its value from a Kubernetes object (valueFrom); the process "
-            "orchestrator supports only values"
+            "orchestrator supports only values and files"
         )
-    if not variable.name or "=" in variable.name or "\0" in variable.name + (variable.value or ""):
+    if not variable.name or "=" in variable.name or "\0" in variable.name + (variable.value or "") + variable.file:
         yield f"Environments {variable.name!r} is not a valid variable of a process: empty name, '=' in it, or NUL"

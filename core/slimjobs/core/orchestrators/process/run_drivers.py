@@ -14,13 +14,14 @@ import math
 import os
 from collections.abc import Callable
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Final
 
 import msgspec
 import structlog
 import trio
 
-from slimjobs.core.orchestrators.process import states
+from slimjobs.core.orchestrators.process import attempt_files, states
 from slimjobs.core.orchestrators.process.attempts import Attempt, Guard
 from slimjobs.core.orchestrators.process.orphans import kill_orphans, run_mark
 from slimjobs.core.orchestrators.process.output_budget import OutputBudget
@@ -52,6 +53,7 @@ class RunnerContext:
     settings: RunnerSettings
     now_ms: Callable[[], int]
     closing: trio.Event
+    results: Path
 
     async def remove(self, name: str, uid: str, *steps: Step) -> bool:
         """Remove an object and its outputs if it exists and is removable after these steps. Raises OSError."""
@@ -122,11 +124,10 @@ class RunDriver:
         context, attempt = self._context, self.attempt
         if attempt.number > states.KEPT_ATTEMPTS:
             await self._remove_output(run.uid, attempt.number - states.KEPT_ATTEMPTS)
-        output, variables = context.outputs.path(run.uid, attempt.number), environment(run, os.environ)
         self._overdue = False
         async with context.output_budget.allowance() as limit, trio.open_nursery() as nursery:
             nursery.start_soon(self._stop_when_due, attempt, run)
-            exit = await attempt.run(context.guard, output, limit, run.program.command, variables)
+            exit = await self._execute(attempt, run, limit)
             nursery.cancel_scope.cancel()
         if exit is states.KEEPER_LOST:
             await self._kill_orphans(run)
@@ -135,6 +136,29 @@ class RunDriver:
         lost = context.closing.is_set() and (attempt.interrupted or exit is states.KEEPER_LOST)
         if self._overdue or not lost:
             await self._record_exit(exit)
+
+    async def _execute(self, attempt: Attempt, run: states.RunObject, limit: int) -> states.Exit:
+        """Run the process with its secrets, and collect its result."""
+        context, program = self._context, run.program
+        output = context.outputs.path(run.uid, attempt.number)
+        result_file = f"{context.results}/{run.uid}.{attempt.number}/result"
+        try:
+            secrets = await trio.to_thread.run_sync(attempt_files.read_secrets, program) if program.secret_files else {}
+            if program.keep_result:
+                await trio.to_thread.run_sync(attempt_files.create_result_file, Path(result_file))
+        except attempt_files.SecretUnavailable as error:
+            await attempt.refuse(output, error.output)
+            return error.exit
+        except OSError as error:
+            detail = f"cannot create the result file: {error.strerror}"
+            await attempt.refuse(output, f"slimjobs: {detail}\n".encode())
+            return states.Exit(None, "StartError", detail)
+        variables, masked = environment(run, os.environ, secrets, result_file), [*map(os.fsencode, secrets.values())]
+        exit = await attempt.run(context.guard, output, limit, program.command, variables, masked)
+        if not program.keep_result:
+            return exit
+        result = await trio.to_thread.run_sync(attempt_files.take_result, Path(result_file), masked)
+        return exit if exit is states.KEEPER_LOST else msgspec.structs.replace(exit, result=result)
 
     async def _stop_when_due(self, attempt: Attempt, run: states.RunObject) -> None:
         """Stop the attempt when the object is to be stopped or removed, its deadline has passed, or the node closes."""
@@ -146,7 +170,7 @@ class RunDriver:
         """Record how the attempt ended, which decides what follows."""
         now_ms, backoff_seconds = self._context.now_ms(), self._context.settings.backoff_seconds
         if self._overdue:
-            await self._persist(lambda run: states.deadline_exceeded(run, now_ms, exit.code))
+            await self._persist(lambda run: states.deadline_exceeded(run, now_ms, exit.code, exit.result))
         else:
             await self._persist(lambda run: states.attempt_ended(run, exit, now_ms, backoff_seconds))
 

@@ -21,7 +21,8 @@ import structlog
 import trio
 
 from slimjobs.core import ports
-from slimjobs.core.orchestrators.process import states
+from slimjobs.core.orchestrators import abilities
+from slimjobs.core.orchestrators.process import attempt_files, states
 from slimjobs.core.orchestrators.process.attempts import Guard
 from slimjobs.core.orchestrators.process.collector import Collector
 from slimjobs.core.orchestrators.process.output_budget import OutputBudget
@@ -70,12 +71,14 @@ async def open_runner(
     await trio.to_thread.run_sync(outputs.prepare, {run.uid for run in store})
     services = (directory / "services").resolve()
     await trio.to_thread.run_sync(prepare, services)
+    results = (directory / "results").resolve()
+    await trio.to_thread.run_sync(attempt_files.remove_results, results)
     closing = trio.Event() if closing is None else closing
     guard = Guard(lock_fd)
     await guard.start()
     try:
         async with trio.open_nursery() as nursery:
-            context = RunnerContext(store, outputs, budget, guard, settings, now_ms, closing)
+            context = RunnerContext(store, outputs, budget, guard, settings, now_ms, closing, results)
             runner = ProcessRunner(context, ServiceManager(context, services, nursery), nursery)
             runner.resume()
             try:
@@ -92,6 +95,7 @@ class ProcessRunner:
     """The port `Orchestrator` for processes, and a host of services (`ports.Runner`). Made by `open_runner`."""
 
     def __init__(self, context: RunnerContext, services: ServiceManager, nursery: trio.Nursery) -> None:
+        self.abilities = tuple(abilities.NEEDED_BY)
         self._context = context
         self._services = services
         self._nursery = nursery

@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.ports import ObservedAttempt, ObservedJob, Phase
+from slimjobs.core.ports import ObservedAttempt, ObservedJob, ObservedResult, Phase
 from slimjobs.core.retries import BACKOFF_LIMIT_EXCEEDED, backoff, describe_backoff, describe_exhausted
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import RunId
@@ -57,17 +57,24 @@ ACTIVE: Final = frozenset({Stage.PENDING, Stage.RUNNING, Stage.BACKING_OFF})
 
 
 @added(2, "context")
+@added(3, "secret_files", "keep_result")
 class Program(msgspec.Struct, frozen=True):
-    """What is executed, and the limits of its retries: all that the runner keeps of a definition."""
+    """What is executed, and the limits of its retries: all that the runner keeps of a definition.
+
+    `secret_files` are pairs of a variable and a path. These variables are also in `environment`, with empty values.
+    """
 
     command: tuple[str, ...]
     environment: tuple[tuple[str, str], ...] = ()
     backoff_limit: int = 1
     active_deadline_seconds: int | None = None
     context: tuple[tuple[str, str], ...] = ()
+    secret_files: tuple[tuple[str, str], ...] = ()
+    keep_result: bool = False
 
 
 @added(2, "stopping")
+@added(3, "result")
 class RunObject(msgspec.Struct, frozen=True):
     """An object. Times are Unix ms. Only ever append fields, with defaults: files outlive versions."""
 
@@ -88,6 +95,7 @@ class RunObject(msgspec.Struct, frozen=True):
     reason: str = ""
     detail: str = ""
     stopping: bool = False
+    result: ObservedResult | None = None
 
     @property
     def running(self) -> bool:
@@ -120,10 +128,15 @@ class RunObject(msgspec.Struct, frozen=True):
 
 
 class Exit(msgspec.Struct, frozen=True):
-    """How an attempt ended. `code` is as in a shell, 128 + n for signal n. None if the exit was not observed."""
+    """How an attempt ended. `code` is as in a shell, 128 + n for signal n. None if the exit was not observed.
+
+    `detail` says why the program did not start, if the reason does not say it all.
+    """
 
     code: int | None
     reason: str
+    detail: str = ""
+    result: ObservedResult | None = None
 
     @property
     def succeeded(self) -> bool:
@@ -150,7 +163,7 @@ def attempt_started(run: RunObject, now_ms: int) -> RunObject:
         return run
     attempt = ObservedAttempt(number=run.last_attempt + 1, started_at_ms=now_ms)
     attempts = (*run.attempts, attempt)[-KEPT_ATTEMPTS:]
-    return _to(run, Stage.RUNNING, attempts=attempts, next_attempt_at_ms=None, reason="", detail="")
+    return _to(run, Stage.RUNNING, attempts=attempts, next_attempt_at_ms=None, reason="", detail="", result=None)
 
 
 def first_attempt_started(run: RunObject, now_ms: int) -> RunObject:
@@ -173,22 +186,26 @@ def attempt_ended(run: RunObject, exit: Exit, now_ms: int, backoff_seconds: floa
         return run
     if run.stopping:
         return stopped(run, now_ms)
+    cause = exit.detail and f" ({exit.detail})"
     if run.failures > run.program.backoff_limit:
-        return _failed(run, BACKOFF_LIMIT_EXCEEDED, describe_exhausted(run.failures, exit.reason, exit.code), now_ms)
+        detail = describe_exhausted(run.failures, exit.reason, exit.code) + cause
+        return _failed(run, BACKOFF_LIMIT_EXCEEDED, detail, now_ms)
     wait_seconds = backoff(run.failures, backoff_seconds)
     return _to(
         run,
         Stage.BACKING_OFF,
         next_attempt_at_ms=now_ms + round(wait_seconds * 1000),
         reason="BackOff",
-        detail=describe_backoff(ended, wait_seconds),
+        detail=describe_backoff(ended, wait_seconds) + cause,
     )
 
 
-def deadline_exceeded(run: RunObject, now_ms: int, code: int | None = None) -> RunObject:
+def deadline_exceeded(
+    run: RunObject, now_ms: int, code: int | None = None, result: ObservedResult | None = None
+) -> RunObject:
     """Fail the object by its deadline, however its last attempt ended. The process must be gone."""
     if run.running:
-        run = _with_end(run, Exit(code, "DeadlineExceeded"), now_ms)
+        run = _with_end(run, Exit(code, "DeadlineExceeded", result=result), now_ms)
     if run.ending or run.stage not in ACTIVE:
         return run
     seconds = run.program.active_deadline_seconds
@@ -204,8 +221,8 @@ def stopped(run: RunObject, now_ms: int) -> RunObject:
 
 
 def expiring(run: RunObject, ttl_seconds: int) -> RunObject:
-    """Set the time to live after the end. The last request counts."""
-    return msgspec.structs.replace(run, ttl_seconds=ttl_seconds)
+    """Set the time to live after the end. The last request counts. The result is in the log by now."""
+    return msgspec.structs.replace(run, ttl_seconds=ttl_seconds, result=None)
 
 
 def deleted(run: RunObject) -> RunObject:
@@ -226,12 +243,13 @@ def observed(run: RunObject) -> ObservedJob:
         reason=run.reason,
         detail=run.detail,
         ttl_seconds=run.ttl_seconds,
+        result=None if run.stage in ACTIVE else run.result,
     )
 
 
 def _with_end(run: RunObject, exit: Exit, now_ms: int) -> RunObject:
     ended = msgspec.structs.replace(run.attempts[-1], ended_at_ms=now_ms, exit_code=exit.code, reason=exit.reason)
-    return msgspec.structs.replace(run, attempts=(*run.attempts[:-1], ended))
+    return msgspec.structs.replace(run, attempts=(*run.attempts[:-1], ended), result=exit.result)
 
 
 def _failed(run: RunObject, reason: str, detail: str, now_ms: int) -> RunObject:

@@ -13,11 +13,12 @@ import structlog
 import trio
 
 from slimjobs.core.configuration.setting_types import RunnerAddress
+from slimjobs.core.orchestrators import abilities
 from slimjobs.core.orchestrators.shared.address import shown
 from slimjobs.core.orchestrators.shared.backoff import ReconnectBackoff
 from slimjobs.core.orchestrators.shared.connection import ClientConnection, ConnectionLost, SendQueue, dial
 from slimjobs.core.orchestrators.shared.protocol import EffectRequest, EffectResponse, ForEffects, FrameTooLong, framed
-from slimjobs.core.ports import Effect, Outcome, Rejected, Scale, Unavailable
+from slimjobs.core.ports import Create, Effect, Outcome, Rejected, Scale, Unavailable
 
 CONNECT_TIMEOUT_SECONDS: Final = 2.0
 """How long an effect waits for a connection. A restarted runner is back within that time."""
@@ -44,6 +45,7 @@ class _Channel:
 
     def __init__(self, connection: ClientConnection) -> None:
         self._connection = connection
+        self.abilities = connection.abilities
         self._requests = SendQueue(connection)
         self._calls: dict[int, _Call] = {}
 
@@ -87,7 +89,8 @@ class _Channel:
 class EffectClient:
     """Requests effects. `run` keeps the connection up."""
 
-    def __init__(self, address: RunnerAddress) -> None:
+    def __init__(self, address: RunnerAddress, required: tuple[str, ...]) -> None:
+        self._required = required
         self._address = address
         self._channel: _Channel | None = None
         self._connected = trio.Event()
@@ -104,6 +107,14 @@ class EffectClient:
         channel = self._channel or await self._wait_for_channel()
         if channel is None:
             return Unavailable(f"{self._error} (tried for {CONNECT_TIMEOUT_SECONDS:g} s)")
+        # Checked for the connection that carries the job: the next one may lead to another version of the runner.
+        if isinstance(effect, Create) and (
+            missing := abilities.missing(channel.abilities, self._required, effect.job.definition)
+        ):
+            return Rejected(
+                f"the shared runner does not support {' and '.join(missing)}; it needs the version and the "
+                "orchestrator of the nodes"
+            )
         return await channel.carry_out(number, frame)
 
     async def _wait_for_channel(self) -> _Channel | None:

@@ -138,6 +138,7 @@ class ClientConnection(RunnerConnection[Reply]):
 
     def __init__(self, stream: trio.SocketStream, raw: socket.socket, runner: str) -> None:
         super().__init__(stream, decode_reply, runner, MAX_FRAME_BYTES)
+        self.abilities: tuple[str, ...] = ()
         weakref.finalize(self, raw.close)
 
 
@@ -160,5 +161,6 @@ async def dial(address: RunnerAddress, purpose: Purpose) -> ClientConnection:
             raise connection.lost(f"refuses: {reply.reason}")
         if not isinstance(reply, HelloAccepted):
             raise connection.lost("sent an unexpected response to the handshake")
+        connection.abilities = reply.abilities
         on_failure.pop_all()
     return connection

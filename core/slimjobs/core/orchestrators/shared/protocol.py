@@ -21,13 +21,14 @@ import msgspec
 
 from slimjobs.core import ports
 from slimjobs.core.configuration.services import Service
-from slimjobs.eventlog.events.levels import encode
+from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.transport.frames import frame
 
 PROTOCOL: Final = 2
 """Increase it when old and new versions would misunderstand each other.
 
-The event level does not cover runners. An old one drops added fields, so a field that it must act on needs this too.
+The event level does not cover runners. An old one drops added fields, so a field that it must act on needs an ability
+(`orchestrators/abilities.py`).
 """
 
 MAX_FRAME_BYTES: Final = 4 * 1024 * 1024
@@ -96,8 +97,11 @@ class DeclareServices(msgspec.Struct, frozen=True, tag="Look"):
 # From the runner ----------------------------------------------------------------------------------------------------
 
 
+@added(3, "abilities", optional=True)
 class HelloAccepted(msgspec.Struct, frozen=True, tag="Welcome"):
-    """The handshake succeeded."""
+    """The handshake succeeded. `abilities` are announced on a connection for effects."""
+
+    abilities: tuple[str, ...] = ()
 
 
 class HelloRejected(msgspec.Struct, frozen=True, tag="Refused"):

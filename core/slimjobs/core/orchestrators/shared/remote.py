@@ -57,10 +57,10 @@ class RemoteRunner:
 
 
 @asynccontextmanager
-async def open_remote(address: RunnerAddress) -> AsyncIterator[RemoteRunner]:
-    """Open the runner at this address. It need not be reachable yet."""
+async def open_remote(address: RunnerAddress, *, required: tuple[str, ...] = ()) -> AsyncIterator[RemoteRunner]:
+    """Open the runner at this address. It need not be reachable yet. Every job needs the `required` abilities."""
     async with trio.open_nursery() as nursery:
-        calls = EffectClient(address)
+        calls = EffectClient(address, required)
         nursery.start_soon(calls.run)
         yield RemoteRunner(address, calls)
         nursery.cancel_scope.cancel()

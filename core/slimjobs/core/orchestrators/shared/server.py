@@ -65,7 +65,8 @@ class _Server:
         connection.allow_large_frames()
         match hello.purpose:
             case protocol.ForEffects():
-                await connection.send(protocol.HelloAccepted())
+                # A runner that was written against a release lacks the attribute.
+                await connection.send(protocol.HelloAccepted(getattr(self._runner, "abilities", ())))
                 await serve_effects(connection, self._runner)
             case protocol.ForObservations():
                 await connection.send(protocol.HelloAccepted())

@@ -1,0 +1,23 @@
+"""What a runner can do beyond the released ones, and which definitions need that.
+
+A shared runner is upgraded apart from the nodes, and drops the fields that it does not know. So it announces its
+*abilities* in the handshake, and a node sends it no job that needs another. The names are part of the protocol.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from typing import Final
+
+from slimjobs.eventlog.events.definitions import Definition
+
+NEEDED_BY: Final[Mapping[str, Callable[[Definition], object]]] = {
+    "SecretFiles": lambda job: any(variable.file for variable in job.environments),
+    "KeepResult": lambda job: job.keep_result,
+}
+
+
+def missing(announced: Collection[str], required: Collection[str], definition: Definition) -> list[str]:
+    """The abilities that a runner lacks for this definition. `required` are those that every job needs."""
+    needed = (*required, *(ability for ability, is_needed in NEEDED_BY.items() if is_needed(definition)))
+    return [ability for ability in needed if ability not in announced]

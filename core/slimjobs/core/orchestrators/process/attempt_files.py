@@ -1,0 +1,92 @@
+"""The files around an attempt: the secrets that are read before it starts, and the result that it leaves.
+
+A secret's value exists only in the runner's memory and in the attempt's environment. Output and results are masked
+(`guard.Masker`) before the runner stores them, so nothing behind it needs to know of secrets. All functions block.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import shutil
+import stat
+from collections.abc import Sequence
+from pathlib import Path
+from typing import BinaryIO, Final
+
+from slimjobs.core.orchestrators.process.guard import Masker
+from slimjobs.core.orchestrators.process.states import Exit, Program
+from slimjobs.core.ports import MAX_RESULT_BYTES, ObservedResult
+
+MAX_SECRET_BYTES: Final = 64 * 1024
+"""Linux starts no process that has a variable of 128 KiB."""
+
+
+class SecretUnavailable(Exception):
+    """A secret cannot be read. The attempt ends with `exit`, and `output` is all of its output.
+
+    Neither has the file's path, which not every caller who sees the run may know.
+    """
+
+    def __init__(self, name: str, cause: str) -> None:
+        super().__init__(f"cannot read the file of the variable {name}: {cause}")
+        self.exit = Exit(None, "SecretUnavailable", detail=str(self))
+        self.output = f"slimjobs: {self}\n".encode()
+
+
+def read_secrets(program: Program) -> dict[str, str]:
+    """The present values of a program's secrets by name, without final line ends. Raises `SecretUnavailable`."""
+    return {name: _read_secret(name, path) for name, path in program.secret_files}
+
+
+def _read_secret(name: str, path: str) -> str:
+    try:
+        with _open_regular(path) as file:
+            content = file.read(MAX_SECRET_BYTES + 1)
+    except OSError as error:
+        raise SecretUnavailable(name, error.strerror or type(error).__name__) from None
+    if len(content) > MAX_SECRET_BYTES:
+        raise SecretUnavailable(name, f"it is larger than {MAX_SECRET_BYTES // 1024} KiB")
+    if b"\0" in content:
+        raise SecretUnavailable(name, "it contains a NUL byte, which a variable cannot hold")
+    return os.fsdecode(content.rstrip(b"\r\n"))
+
+
+def create_result_file(path: Path) -> None:
+    """Create an empty result file in a folder of its own, so that a job may replace it by renaming. Raises OSError."""
+    remove_results(path.parent)
+    path.parent.mkdir(mode=0o700, parents=True)
+    path.touch(mode=0o600)
+
+
+def take_result(path: Path, secrets: Sequence[bytes]) -> ObservedResult | None:
+    """Read a result file and remove its folder. None if the job left it empty, or left no readable file."""
+    try:
+        with _open_regular(path) as file:
+            return result_of(file, secrets)
+    except OSError:
+        return None
+    finally:
+        remove_results(path.parent)
+
+
+def remove_results(folder: Path) -> None:
+    """Remove a folder of results, as far as the disk allows."""
+    shutil.rmtree(folder, ignore_errors=True)
+
+
+def result_of(file: BinaryIO, secrets: Sequence[bytes]) -> ObservedResult | None:
+    """The result in a file; None if it is empty. It is masked first, so that the cut leaves no part of a secret."""
+    limit = MAX_RESULT_BYTES + max(map(len, secrets), default=0)
+    content = file.read(limit + 1)
+    is_whole = len(content) <= limit
+    return ObservedResult.of(Masker(secrets).feed(content, is_last=is_whole), truncated=not is_whole)
+
+
+def _open_regular(path: str | Path) -> BinaryIO:
+    """Open a regular file. Raises OSError, also for a pipe or a device, which could block for ever."""
+    fd = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY)
+    if not stat.S_ISREG(os.fstat(fd).st_mode):
+        os.close(fd)
+        raise OSError(errno.EINVAL, "it is not a regular file")
+    return open(fd, "rb")

@@ -10,6 +10,7 @@ import trio
 from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, Refusal
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.node.service import SelectedRuns
+from slimjobs.eventlog.events.roles import Grant
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 from slimjobs.projections.history.views import RunFilter
 from slimjobs.projections.runs.selection import candidates, matches
@@ -19,7 +20,11 @@ RUNS_PER_TURN: Final = 500
 
 
 async def select_runs(
-    machine: Machine, read_index: Callable[[], Awaitable[int | Refusal]], where: RunFilter, limit: int
+    machine: Machine,
+    read_index: Callable[[], Awaitable[int | Refusal]],
+    where: RunFilter,
+    limit: int,
+    grant: Grant | None = None,
 ) -> SelectedRuns | Refusal:
     """See `NodeService.select_runs`."""
     if isinstance(refusal := await read_index(), Refusal):
@@ -27,7 +32,8 @@ async def select_runs(
     state, selected = machine.state, bytearray()
     ids = candidates(state, where)
     for number, start in enumerate(range(0, len(ids), RUN_ID_BYTES), 1):
-        if matches(state, run := RunId(bytes(ids[start : start + RUN_ID_BYTES])), where):
+        run = RunId(bytes(ids[start : start + RUN_ID_BYTES]))
+        if matches(state, run, where) and (grant is None or grant.covers(state.job_of(run) or "")):
             selected += run
         if len(selected) > limit * RUN_ID_BYTES:
             return Invalid((FieldError("", f"More than {limit} runs match; nothing was done. Narrow the filter."),))

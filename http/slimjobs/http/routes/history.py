@@ -1,6 +1,6 @@
 """The routes of the history: runs and their output after they expired, statistics, and changes.
 
-The history store decides what an external caller sees. `Route.respond` turns its errors into responses.
+The history store decides what a caller sees. `Route.respond` turns its errors into responses.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
+from slimjobs.core.decide.access import missing_right
 from slimjobs.core.decide.errors import Forbidden, UnknownRun
 from slimjobs.core.json.tree import printable
 from slimjobs.core.node.history import filters, rendering
@@ -76,7 +77,7 @@ TEXT_IN_ARGS: Final = _text("q", "42", "Only runs with this text in their argume
 CALLER: Final = _text(
     "caller",
     "alice",
-    "Only if the kind, user, address, pod, service account or name of `Caller` equals this. For internal callers.",
+    "Only if the kind, user, address, pod, service account or name of `Caller` equals this. For administrators.",
 )
 KIND: Final = parameters.one_of("kind", list(views.ChangeTopic), "Definition", "Only changes of this kind.")
 STATUSES: Final[parameters.Parameter[tuple[views.HistoryStatus, ...]]] = parameters.Parameter(
@@ -168,7 +169,8 @@ def _list_response(description: str, items: object, example: msgspec.Struct, csv
 async def search_runs(
     api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments
 ) -> HttpResponse | StreamingResponse:
-    if (refusal := await _check_filters(api, context, arguments, arguments[CALLER])) is not None:
+    stale = arguments[parameters.STALE]
+    if (refusal := await check_filters(api, context, arguments, arguments[CALLER], stale=stale)) is not None:
         return refusal
     where = run_filter(arguments)
     return await HistoryList(
@@ -237,9 +239,7 @@ async def show_output(
             )
         except OutputMissing as error:
             missing = error
-    result = await api.service.history.read(
-        lambda history: history.output(run.id, attempt), internal=internal, stale=True
-    )
+    result = await api.read_history(context, lambda history: history.output(run.id, attempt), stale=True)
     kept = result.value
     # While the live output only cannot be reached, an earlier attempt must not stand in for the latest.
     is_other_attempt = (
@@ -280,7 +280,8 @@ async def show_output(
     "counted from 1970 in UTC.",
 )
 async def show_stats(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
-    if (refusal := await _check_filters(api, context, arguments, None)) is not None:
+    stale = arguments[parameters.STALE]
+    if (refusal := await check_filters(api, context, arguments, None, stale=stale)) is not None:
         return refusal
     first, last = arguments[FROM], arguments[TO]
     if first is None:
@@ -294,7 +295,7 @@ async def show_stats(api: ApiContext, context: RequestContext, arguments: parame
         steps = b",".join(msgspec.json.encode(step) for step in result.value)
         return HttpResponse(200, b"[%b]" % steps, JSON, start_headers(result.start), result.index)
 
-    return await api.service.history.read(encoded, internal=context.caller.internal, stale=arguments[parameters.STALE])
+    return await api.read_history(context, encoded, stale=stale)
 
 
 @group.add(
@@ -315,7 +316,8 @@ async def show_stats(api: ApiContext, context: RequestContext, arguments: parame
 async def list_changes(
     api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments
 ) -> HttpResponse | StreamingResponse:
-    if (refusal := await _check_filters(api, context, arguments, arguments[CALLER])) is not None:
+    stale = arguments[parameters.STALE]
+    if (refusal := await check_filters(api, context, arguments, arguments[CALLER], stale=stale)) is not None:
         return refusal
     where = views.ChangeFilter(
         arguments[JOB_FILTER], arguments[KIND], arguments[FROM], arguments[TO], arguments[CALLER]
@@ -353,15 +355,18 @@ def check_period(arguments: parameters.RouteArguments) -> None:
         raise parameters.bad_request(f"the parameter 'from' must not be after 'to'; each is {filters.TIME_FORMS}")
 
 
-async def _check_filters(
-    api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments, caller: str | None
+async def check_filters(
+    api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments, caller: str | None, *, stale: bool
 ) -> HttpResponse | None:
     """The 403 for a filter that this caller may not use, else None. Raises BadRequest for a reversed period."""
     check_period(arguments)
     job = arguments[JOB_FILTER]
+    if caller is not None and context.caller.grant is not None:
+        reason = missing_right(context.caller.grant, Right.ADMIN).detail
+        return refusal_response(Forbidden(f"Only administrators may filter by caller. {reason}"), context.path)
     if caller is not None and not context.caller.internal:
         return refusal_response(Forbidden("Only internal callers may filter by caller."), context.path)
-    return None if job is None else await api.forbidden(job, context, arguments[parameters.STALE])
+    return None if job is None else await api.forbidden(job, context, stale)
 
 
 def _with_position(api: ApiContext, shown: _Run) -> _Run:
@@ -379,8 +384,8 @@ async def _find_run(
     """The run in the path, or the 404."""
     if (run := parse_run_id(arguments[parameters.RUN])) is None:
         return invalid_id(arguments[parameters.RUN], context)
-    internal, stale = context.caller.internal, arguments[parameters.STALE]
-    found = await api.service.history.read(lambda history: query(history, run), internal=internal, stale=stale)
+    stale = arguments[parameters.STALE]
+    found = await api.read_history(context, lambda history: query(history, run), stale=stale)
     if found.value is not None:
         return views.HistoryResult(found.value, found.start, found.index)
     return no_such_run(run, found.start, found.index, context)

@@ -30,10 +30,11 @@ def key_problems(key: bytes | None) -> list[FieldError]:
 
 
 def idempotency_key(key: bytes | None, path: str, context: RequestContext, request: object) -> IdempotencyKey | None:
-    """The digests of a key in its scope (method, path, internal or external) and of the normalised request."""
+    """The digests of a key in its scope (method, path, kind of caller or owner) and of the normalised request."""
     if key is None:
         return None
-    scope = _NORMALISED.encode(("POST", path, context.caller.internal, key))
+    caller = context.caller
+    scope = _NORMALISED.encode(("POST", path, caller.internal if caller.grant is None else caller.grant.owner, key))
     body = _NORMALISED.encode(canonical(request))
     return IdempotencyKey(_digest(scope), _digest(body), key.startswith(SHORT_LIVED_PREFIX))
 

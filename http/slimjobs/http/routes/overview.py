@@ -48,7 +48,7 @@ async def list_recent(api: ApiContext, context: RequestContext, arguments: Route
         result = history.recent(arguments[LIMIT])
         return json_response(200, result.value, result.index, start_headers(result.start))
 
-    return await api.service.history.read(encoded, internal=context.caller.internal, stale=arguments[STALE])
+    return await api.read_history(context, encoded, stale=arguments[STALE])
 
 
 @group.add(
@@ -72,7 +72,5 @@ async def show_loads(api: ApiContext, context: RequestContext, arguments: RouteA
         raise bad_request(f"the parameter 'time' is required: {TIME_FORMS}")
     if job is not None and (refusal := await api.forbidden(job, context, stale)) is not None:
         return refusal
-    result = await api.service.history.read(
-        lambda history: history.loads(at, job), internal=context.caller.internal, stale=stale
-    )
+    result = await api.read_history(context, lambda history: history.loads(at, job), stale=stale)
     return json_response(200, result.value, result.index, start_headers(result.start))

@@ -40,7 +40,15 @@ from slimjobs.http.routes import examples
 from slimjobs.http.routes.bodies import problems_of_unexpected_body
 from slimjobs.http.routes.creation import REPLAYABLE, CreatedJson, created, not_created
 from slimjobs.http.routes.declaration import ENQUEUE, JSON_TYPE, WRITE, ResponseSpec, RouteGroup, json_spec
-from slimjobs.http.routes.history import RUN_FILTERS, START_HEADERS, check_period, invalid_id, no_such_run, run_filter
+from slimjobs.http.routes.history import (
+    CALLER,
+    RUN_FILTERS,
+    START_HEADERS,
+    check_filters,
+    invalid_id,
+    no_such_run,
+    run_filter,
+)
 from slimjobs.http.routes.history_lists import start_headers
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
 from slimjobs.http.routes.parameters import KEY, RUN, RouteArguments, bad_request, switch
@@ -102,7 +110,7 @@ bulk_group: Final = RouteGroup(
     "caller may retry only runs that were triggered externally.",
 )
 async def retry_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    run, internal = parse_run_id(arguments[RUN]), context.caller.internal
+    run, caller = parse_run_id(arguments[RUN]), context.caller
     if run is None:
         return invalid_id(arguments[RUN], context)
     _check_request(arguments, arguments[KEY])
@@ -112,12 +120,14 @@ async def retry_run(api: ApiContext, context: RequestContext, arguments: RouteAr
     if source.status not in ENDED:
         rule = "only a run that has ended can be retried"
         return refusal_response(errors.WrongState(run, source.status, source.reason, rule), context.path)
-    if not (internal or source.external):
+    if not (caller.has_role or source.external):
         refusal = errors.Forbidden("External callers may retry only runs that were triggered externally.")
         return refusal_response(refusal, context.path)
     [new] = new_run_ids(1)
     key = idempotency_key(arguments[KEY], f"/runs/{arguments[RUN]}/retry", context, None)
-    reply = await api.command(Trigger((_retry_request(source, new, ""),), internal, key), context)
+    reply = await api.command(
+        Trigger((_retry_request(source, new, ""),), caller.internal, key, grant=caller.grant), context
+    )
     if isinstance(reply.value, RunsAccepted):
         return created(202, f"/job/{source.job}", reply.value.runs[0], reply.value.replayed, reply.index)
     return not_created(api, context, _explained(reply, context), f"/job/{source.job}", new)
@@ -143,7 +153,7 @@ async def cancel_run(api: ApiContext, context: RequestContext, arguments: RouteA
     if (run := parse_run_id(arguments[RUN])) is None:
         return invalid_id(arguments[RUN], context)
     _check_request(arguments)
-    reply = await api.command(CancelRun(run, context.caller.internal), context)
+    reply = await api.command(CancelRun(run, context.caller.internal, grant=context.caller.grant), context)
     if isinstance(reply.value, Deleted):
         return json_response(200 if reply.value.promised else 202, CreatedJson(arguments[RUN]), reply.index)
     if isinstance(reply.value, errors.OutcomeUnknown):
@@ -175,6 +185,8 @@ async def cancel_run(api: ApiContext, context: RequestContext, arguments: RouteA
 )
 async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     _check_request(arguments, arguments[KEY])
+    if (refusal := await check_filters(api, context, arguments, arguments[CALLER], stale=False)) is not None:
+        return refusal
     requested, include_retried = _required_filter(arguments), arguments[INCLUDE_RETRIED]
     skips = views.RetrySkips(retried=not include_retried, cancelled=requested.reason != CANCELLED)
     if requested.ids:
@@ -186,7 +198,7 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
         if not acquired:
             return refusal_response(errors.NoLeader("other large batches are ahead of it"), context.path)
         if arguments[DRY_RUN]:
-            found = await _select_to_retry(api, requested, skips)
+            found = await _select_to_retry(api, context, requested, skips)
             return json_response(200, _retry_count_json(found.value.counts), found.index, start_headers(found.start))
         reply, counts, start = await _select_and_retry(api, context, requested, skips, key)
         for _ in range(MAX_SELECTIONS - 1):
@@ -207,36 +219,37 @@ async def _select_and_retry(
     key: IdempotencyKey | None,
 ) -> tuple[Reply, views.RetryCounts, views.HistoryStart]:
     """Retry the runs that match now. Also returns which periods the history lacks. Raises `HistoryError`."""
+    trigger_of = partial(Trigger, internal=context.caller.internal, grant=context.caller.grant, key=key)
     try:
-        found = await _select_to_retry(api, requested, skips)
+        found = await _select_to_retry(api, context, requested, skips)
     except HistoryTooLarge as error:
         if key is None:
             raise
         # If this key succeeded while fewer runs matched, the leader replays that result. Otherwise it gives the error.
-        reply = await api.command(Trigger((), True, key, (errors.FieldError("", str(error)),)), context)
+        reply = await api.command(trigger_of((), problems=(errors.FieldError("", str(error)),)), context)
         return reply, views.RetryCounts(), views.HistoryStart()
     selection = found.value
     if not (selection.sources or key):
         return Reply(Index(found.index), RunsAccepted(())), selection.counts, found.start
     runs = zip(selection.sources, new_run_ids(len(selection.sources)), strict=True)
     requests = tuple(_retry_request(source, new, f"/{run_id_text(source.id)}") for source, new in runs)
-    trigger = Trigger(requests, True, key, selected_at=found.index if skips.retried and requests else None)
+    trigger = trigger_of(requests, selected_at=found.index if skips.retried and requests else None)
     return await api.command(trigger, context), selection.counts, found.start
 
 
 async def _select_to_retry(
-    api: ApiContext, requested: views.RunFilter, skips: views.RetrySkips
+    api: ApiContext, context: RequestContext, requested: views.RunFilter, skips: views.RetrySkips
 ) -> views.HistoryResult[views.RetrySelection]:
     """The ended runs to retry, if there is memory for them all. Raises `HistoryError`."""
     if (where := _narrowed(requested, ENDED)) is None:
         return views.HistoryResult(
             views.RetrySelection([], views.RetryCounts()), views.HistoryStart(), api.newest_index
         )
-    read, max_bytes = api.service.history.read, api.settings.max_batch_bytes
-    taken = (await read(lambda history: history.retry_counts(where, skips), internal=True)).value.taken
+    read, max_bytes = partial(api.read_history, context), api.settings.max_batch_bytes
+    taken = (await read(lambda history: history.retry_counts(where, skips))).value.taken
     if taken <= MAX_BATCH and not api.metrics.memory.allows(taken * RETRY_BYTES):
         raise HistoryUnavailable("This node is short of memory for so many runs; nothing was done. Narrow the filter.")
-    return await read(lambda history: history.retry_sources(where, skips, MAX_BATCH, max_bytes), internal=True)
+    return await read(lambda history: history.retry_sources(where, skips, MAX_BATCH, max_bytes))
 
 
 def _retry_count_json(counts: views.RetryCounts) -> CountJson:
@@ -277,6 +290,8 @@ async def _end_runs(
     Runs that hold a slot are ended last. Otherwise their slots would go to queued runs that are about to be ended.
     """
     _check_request(arguments)
+    if (refusal := await check_filters(api, context, arguments, arguments[CALLER], stale=False)) is not None:
+        return refusal
     # In a list, `from` matches every unfinished run. Here it must exclude those that were triggered earlier.
     requested = msgspec.structs.replace(_required_filter(arguments), strict_from=True)
     where = _narrowed(requested, tuple(views.HistoryStatus) if delete else UNFINISHED)
@@ -285,7 +300,7 @@ async def _end_runs(
     async with acquire_slot(api.bulk_lock, QUEUE_TIMEOUT_SECONDS) as acquired:
         if not acquired:
             return refusal_response(errors.NoLeader("other requests for many runs are ahead of it"), context.path)
-        found = await _select_to_end(api, where)
+        found = await _select_to_end(api, context, where)
         if not isinstance(found, SelectedRuns):
             return api.refusal(Reply(Index(api.newest_index), found), context)
         if arguments[DRY_RUN]:
@@ -306,12 +321,14 @@ async def _end_runs(
     return json_response(200, CountJson(count), index)
 
 
-async def _select_to_end(api: ApiContext, where: views.RunFilter) -> SelectedRuns | errors.Refusal:
+async def _select_to_end(
+    api: ApiContext, context: RequestContext, where: views.RunFilter
+) -> SelectedRuns | errors.Refusal:
     """The matching runs that have not expired. Raises `HistoryError`."""
     if not needs_history(where):
-        return await api.service.select_runs(where, MAX_SELECTED)
+        return await api.service.select_runs(where, MAX_SELECTED, context.caller.grant)
     try:
-        found = await api.service.history.read(lambda history: history.listed_ids(where, MAX_SELECTED), internal=True)
+        found = await api.read_history(context, lambda history: history.listed_ids(where, MAX_SELECTED))
     except HistoryUnavailable as error:
         advice = "Only the filters 'caller' and 'schedule' need the history: the request works without them."
         raise HistoryUnavailable(f"{str(error).removesuffix('.')}. {advice}") from error
@@ -346,7 +363,6 @@ def _check_request(arguments: RouteArguments, key: bytes | None = None) -> None:
 
 
 def _required_filter(arguments: RouteArguments) -> views.RunFilter:
-    check_period(arguments)
     if empty := [each.name for each in RUN_FILTERS if "" in arguments.request.query.get(each.name, ())]:
         raise bad_request(f"the parameter '{empty[0]}' must not be empty")
     if (where := run_filter(arguments)) == views.RunFilter():
@@ -362,9 +378,9 @@ def _narrowed(where: views.RunFilter, allowed: Collection[views.HistoryStatus]) 
 
 async def _find(api: ApiContext, context: RequestContext, run: RunId) -> views.RetrySource | HttpResponse:
     """A run of the history, or the 404."""
-    found = await api.service.history.read(
+    found = await api.read_history(
+        context,
         lambda history: history.retry_sources(views.RunFilter(ids=(run,)), views.RetrySkips(), 1, 0),
-        internal=context.caller.internal,
     )
     return found.value.sources[0] if found.value.sources else no_such_run(run, found.start, found.index, context)
 
@@ -381,6 +397,7 @@ def _retry_request(source: views.RetrySource, new: RunId, pointer: str) -> RunRe
         untrusted=not source.trusted,
         scheduled_at=source.instant if source.instant >= 0 else None,
         declared=source.declared,
+        owner=source.owner,
     )
 
 
@@ -388,5 +405,5 @@ def _explained(reply: Reply, context: RequestContext) -> Reply:
     """The reply, with the reason why an internal caller's retry is subject to the rules for external ones."""
     if not (context.caller.internal and isinstance(reply.value, errors.Forbidden)):
         return reply
-    reason = "An external caller may have written the overrides, so they are checked as its own"
+    reason = "An external caller or a restricted role may have written the overrides, so they are checked as its own"
     return Reply(reply.index, errors.Forbidden(f"{reason}: {reply.value.detail}", reply.value.problems))

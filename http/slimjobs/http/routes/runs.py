@@ -94,7 +94,12 @@ group: Final = RouteGroup("runs", right=Right.SEE)
 async def list_runs(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
     job = arguments[parameters.JOB]
     query = ListRuns(
-        job, context.caller.internal, arguments[STATUS], arguments[LIMIT], arguments[parameters.CONTINUE] or None
+        job,
+        context.caller.internal,
+        arguments[STATUS],
+        arguments[LIMIT],
+        arguments[parameters.CONTINUE] or None,
+        grant=context.caller.grant,
     )
     reply = await api.view(query, arguments[parameters.STALE])
     if not isinstance(reply.value, RunPage):
@@ -111,13 +116,14 @@ async def list_runs(api: ApiContext, context: RequestContext, arguments: paramet
     json_spec(200, "The run, its events, and why it has not started yet.", examples.DETAIL),
     refusals=(*READ, UnknownRun),
     parameters=(parameters.JOB, parameters.RUN, WAIT, parameters.STALE),
-    description="External callers see only the names of variables.",
+    description="Only administrators see the values of variables.",
 )
 async def show_run(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
     job, run, stale = arguments[parameters.JOB], parse_run_id(arguments[parameters.RUN]), arguments[parameters.STALE]
     if run is None:
         return await _invalid_id(api, context, job, arguments[parameters.RUN], stale)
-    reply = api.observe(await api.wait_for_change(ShowRun(job, run, context.caller.internal, arguments[WAIT]), stale))
+    query = ShowRun(job, run, context.caller.internal, arguments[WAIT], grant=context.caller.grant)
+    reply = api.observe(await api.wait_for_change(query, stale))
     if not isinstance(reply.value, RunDetail):
         return await _refusal(api, reply, context)
     return json_response(200, run_json(reply.value, context.caller.internal), reply.index)
@@ -137,7 +143,7 @@ async def delete_run(api: ApiContext, context: RequestContext, arguments: parame
     job, run = arguments[parameters.JOB], parse_run_id(arguments[parameters.RUN])
     if run is None:
         return await _invalid_id(api, context, job, arguments[parameters.RUN])
-    reply = await api.command(DeleteRun(job, run, context.caller.internal), context)
+    reply = await api.command(DeleteRun(job, run, context.caller.internal, grant=context.caller.grant), context)
     if isinstance(reply.value, Deleted):
         return json_response(200 if reply.value.promised else 202, {"Id": run_id_text(run)}, reply.index)
     if isinstance(reply.value, OutcomeUnknown):
@@ -164,7 +170,7 @@ async def run_output(
     job, run, stale = arguments[parameters.JOB], parse_run_id(arguments[parameters.RUN]), arguments[parameters.STALE]
     if run is None:
         return await _invalid_id(api, context, job, arguments[parameters.RUN], stale)
-    reply = await api.view(ShowRun(job, run, context.caller.internal), stale)
+    reply = await api.view(ShowRun(job, run, context.caller.internal, grant=context.caller.grant), stale)
     if not isinstance(reply.value, RunDetail):
         return await _refusal(api, reply, context)
     if not reply.value.uid:
@@ -239,7 +245,8 @@ async def show_status(api: ApiContext, context: RequestContext, arguments: param
     job = arguments[STATUS_OF]
     if job is not None and (refusal := await api.forbidden(job, context, arguments[parameters.STALE])) is not None:
         return refusal
-    reply = await api.view(ShowStatus(context.caller.internal, arguments[ROWS]), arguments[parameters.STALE])
+    query = ShowStatus(context.caller.internal, arguments[ROWS], grant=context.caller.grant)
+    reply = await api.view(query, arguments[parameters.STALE])
     if not isinstance(reply.value, Status):
         return api.refusal(reply, context)
     # The state forgets a run at the end of its TTL, the history does not.
@@ -301,5 +308,5 @@ async def _refusal(api: ApiContext, reply: Reply, context: RequestContext) -> Ht
 async def _from_history(api: ApiContext, context: RequestContext, query: Callable[[HistoryQueries], _T]) -> _T | None:
     """The result of a stale history query; None if it fails or times out."""
     with trio.move_on_after(HISTORY_SECONDS), suppress(HistoryError):
-        return await api.service.history.read(query, internal=context.caller.internal, stale=True, wait=False)
+        return await api.read_history(context, query, stale=True, wait=False)
     return None

@@ -97,7 +97,14 @@ async def add(api: ApiContext, context: RequestContext, arguments: RouteArgument
     digests = None if problems else idempotency_key(key, f"/job-schedules/{job}", context, parsed)
     internal = context.caller.internal
     command = commands.AddSchedule(
-        ScheduleId(new_id), job, parsed.plan, internal, digests, tuple(problems), parsed.paused
+        ScheduleId(new_id),
+        job,
+        parsed.plan,
+        internal,
+        digests,
+        tuple(problems),
+        parsed.paused,
+        grant=context.caller.grant,
     )
     reply = await api.command(command, context)
     if isinstance(reply.value, commands.ScheduleCreated):
@@ -122,7 +129,9 @@ async def add(api: ApiContext, context: RequestContext, arguments: RouteArgument
 async def list_schedules(
     api: ApiContext, context: RequestContext, arguments: RouteArguments
 ) -> HttpResponse | StreamingResponse:
-    reply = await api.view(ListSchedules(arguments[JOB], context.caller.internal), arguments[STALE])
+    reply = await api.view(
+        ListSchedules(arguments[JOB], context.caller.internal, grant=context.caller.grant), arguments[STALE]
+    )
     if not isinstance(reply.value, ScheduleList):
         return api.refusal(reply, context)
     return json_array_response((schedule_json(row, context.caller.internal) for row in reply.value.rows), reply.index)
@@ -141,7 +150,7 @@ async def show(api: ApiContext, context: RequestContext, arguments: RouteArgumen
     job, text = arguments[JOB], arguments[SCHEDULE]
     if (schedule := _schedule_id(text)) is None:
         return await _invalid_id(api, context, job, text)
-    reply = await api.view(ListSchedules(job, context.caller.internal), arguments[STALE])
+    reply = await api.view(ListSchedules(job, context.caller.internal, grant=context.caller.grant), arguments[STALE])
     if not isinstance(reply.value, ScheduleList):
         return api.refusal(reply, context)
     row = next((row for row in reply.value.rows if row.id == text), None)
@@ -163,7 +172,15 @@ async def list_fires(api: ApiContext, context: RequestContext, arguments: RouteA
     job, text = arguments[JOB], arguments[SCHEDULE]
     if (schedule := _schedule_id(text)) is None:
         return await _invalid_id(api, context, job, text)
-    query = ListFires(job, schedule, context.caller.internal, arguments[FROM], arguments[TO], arguments[LIMIT])
+    query = ListFires(
+        job,
+        schedule,
+        context.caller.internal,
+        arguments[FROM],
+        arguments[TO],
+        arguments[LIMIT],
+        grant=context.caller.grant,
+    )
     reply = await api.view(query, arguments[STALE])
     if not isinstance(reply.value, FireList):
         return api.refusal(reply, context)
@@ -183,7 +200,9 @@ async def remove(api: ApiContext, context: RequestContext, arguments: RouteArgum
     job, text = arguments[JOB], arguments[SCHEDULE]
     if (schedule := _schedule_id(text)) is None:
         return await _invalid_id(api, context, job, text)
-    reply = await api.command(commands.RemoveSchedule(job, schedule, context.caller.internal), context)
+    reply = await api.command(
+        commands.RemoveSchedule(job, schedule, context.caller.internal, grant=context.caller.grant), context
+    )
     if not isinstance(reply.value, commands.ScheduleUpdated):
         return api.refusal(reply, context)
     return HttpResponse(204, b"", index=reply.index)
@@ -224,7 +243,9 @@ async def _set_paused(
         return await _invalid_id(api, context, job, text)
     if problems:
         return await api.forbidden(job, context) or refusal_response(Invalid(problems), context.path)
-    reply = await api.command(commands.PauseSchedule(job, schedule, paused, context.caller.internal), context)
+    reply = await api.command(
+        commands.PauseSchedule(job, schedule, paused, context.caller.internal, grant=context.caller.grant), context
+    )
     if not isinstance(reply.value, commands.ScheduleUpdated):
         return api.refusal(reply, context)
     return json_response(200, PausedJson(text, paused), reply.index)
@@ -249,7 +270,10 @@ async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArgu
     missed = arguments[FOR]
     digests = idempotency_key(key, f"/job-schedules/{job}/{text}/run", context, () if missed is None else (missed,))
     reply = await api.command(
-        commands.RunSchedule(job, schedule, run, context.caller.internal, digests, instant=missed), context
+        commands.RunSchedule(
+            job, schedule, run, context.caller.internal, digests, instant=missed, grant=context.caller.grant
+        ),
+        context,
     )
     if isinstance(reply.value, commands.RunsAccepted):
         return created(202, f"/job/{job}", reply.value.runs[0], reply.value.replayed, reply.index)

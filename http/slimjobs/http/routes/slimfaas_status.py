@@ -85,7 +85,7 @@ _EXAMPLE: Final = SlimFaasJobJson(
 )
 async def show_status(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     internal = context.caller.internal
-    reply = await api.view(ShowStatus(internal), arguments[STALE])
+    reply = await api.view(ShowStatus(internal, grant=context.caller.grant), arguments[STALE])
     if not isinstance(reply.value, Status):
         return api.refusal(reply, context)
     return json_response(200, [_job(each, internal) for each in reply.value.definitions], reply.index)

@@ -16,7 +16,7 @@ from slimjobs.core.machine.cluster.messages import MAX_WAIT_SECONDS
 from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.node.history.api import HistoryError
 from slimjobs.eventlog.events.runs import RunId, run_id_text
-from slimjobs.http.context import ApiContext
+from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.routes.creation import CreatedJson
 from slimjobs.http.routes.parameters import Parameter
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES, SHORT_BYTES
@@ -46,24 +46,24 @@ TRIGGER_WAIT: Final[Parameter[float]] = Parameter(
 
 
 async def wait_for_end(
-    api: ApiContext, job: str, run: RunId, internal: bool, seconds: float, body_bytes: int
+    api: ApiContext, context: RequestContext, job: str, run: RunId, seconds: float, body_bytes: int
 ) -> CreatedJson:
     """The run's id with its last known status, once it has ended, the time is up, or waiting is not possible."""
-    known = CreatedJson(run_id_text(run))
+    known, caller = CreatedJson(run_id_text(run)), context.caller
     charged_bytes = body_bytes if body_bytes > SHORT_BYTES else 0
-    may_wait = api.waiting_triggers[internal] < api.settings.connections.total // WAITING_SHARE and (
-        not charged_bytes or api.waiting_bytes[internal] + charged_bytes <= BODY_BUDGET_BYTES // WAITING_SHARE
+    may_wait = api.waiting_triggers[caller.has_role] < api.settings.connections.total // WAITING_SHARE and (
+        not charged_bytes or api.waiting_bytes[caller.has_role] + charged_bytes <= BODY_BUDGET_BYTES // WAITING_SHARE
     )
     deadline = trio.current_time() + (seconds if may_wait else 0.0)
 
     async def update(wait_seconds: float = 0.0) -> bool:
         """Read the status, at once or after its next change. Returns whether to go on."""
         nonlocal known
-        query = ShowRun(job, run, internal, wait_seconds)
+        query = ShowRun(job, run, caller.internal, wait_seconds, caller.grant)
         value = api.observe(await api.service.query(query) if wait_seconds else await api.view(query, False)).value
         if isinstance(value, UnknownRun):
             known = CreatedJson(known.id)
-            known = await _from_history(api, run, internal) or known
+            known = await _from_history(api, context, run) or known
         if not isinstance(value, RunDetail):
             return False
         known = CreatedJson(known.id, HistoryStatus(value.row.status), value.row.reason)
@@ -79,21 +79,21 @@ async def wait_for_end(
             if timeout.cancelled_caught:
                 await update()
 
-    api.waiting_triggers[internal] += 1
-    api.waiting_bytes[internal] += charged_bytes
+    api.waiting_triggers[caller.has_role] += 1
+    api.waiting_bytes[caller.has_role] += charged_bytes
     try:
         with trio.move_on_at(deadline + GRACE_SECONDS):
             await api.unless_stopped(follow)
     finally:
-        api.waiting_triggers[internal] -= 1
-        api.waiting_bytes[internal] -= charged_bytes
+        api.waiting_triggers[caller.has_role] -= 1
+        api.waiting_bytes[caller.has_role] -= charged_bytes
     return known
 
 
-async def _from_history(api: ApiContext, run: RunId, internal: bool) -> CreatedJson | None:
+async def _from_history(api: ApiContext, context: RequestContext, run: RunId) -> CreatedJson | None:
     """The outcome of a run that was deleted, or has expired before its request was repeated."""
     with suppress(HistoryError):
-        past = await api.service.history.read(lambda history: history.row(run).value, internal=internal)
+        past = await api.read_history(context, lambda history: history.row(run).value)
         if past is not None:
             return CreatedJson(run_id_text(run), past.status, past.reason)
     return None

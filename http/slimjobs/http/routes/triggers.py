@@ -155,7 +155,7 @@ async def trigger(api: ApiContext, context: RequestContext, arguments: RouteArgu
     if not arguments[TRIGGER_WAIT]:
         return response
     [run], body_bytes = reply.value.runs, len(arguments.request.body)
-    outcome = await wait_for_end(api, job, run, context.caller.internal, arguments[TRIGGER_WAIT], body_bytes)
+    outcome = await wait_for_end(api, context, job, run, arguments[TRIGGER_WAIT], body_bytes)
     body = msgspec.json.encode(msgspec.structs.replace(outcome, warnings=warnings or None))
     return msgspec.structs.replace(response, body=body, index=api.newest_index)
 
@@ -219,7 +219,7 @@ def _read_single(context: RequestContext, arguments: RouteArguments) -> Trigger 
     [run] = new_run_ids(1)
     digests = None if problems else idempotency_key(key, f"/job/{job}/{path}", context, [NamedTrigger(job, overrides)])
     requested = RunRequest(run, job, with_trace(overrides, context.trace.variables), path)
-    return Trigger((requested,), context.caller.internal, digests, tuple(problems))
+    return Trigger((requested,), context.caller.internal, digests, tuple(problems), grant=context.caller.grant)
 
 
 # A batch of ten thousand runs costs each node some 100 ms, and the one that reads it twice that. A dozen of them at
@@ -259,7 +259,7 @@ async def trigger_batch(api: ApiContext, context: RequestContext, arguments: Rou
     body = arguments.request.body
     # Without a leader each batch waits for its full timeout, so batches must not also queue behind each other.
     if len(body) > PARSE_SLICE_BYTES and _can_decide(api):
-        async with acquire_slot(api.long_batches[context.caller.internal], QUEUE_TIMEOUT_SECONDS) as acquired:
+        async with acquire_slot(api.long_batches[context.caller.has_role], QUEUE_TIMEOUT_SECONDS) as acquired:
             if not acquired:
                 reply = Reply(Index(api.newest_index), NoLeader("other large batches are ahead of it"))
                 return api.refusal(reply, context)
@@ -322,7 +322,7 @@ async def _submit(
     key: IdempotencyKey | None,
     problems: Sequence[FieldError],
 ) -> Reply:
-    command = Trigger(requested, context.caller.internal, key, tuple(problems))
+    command = Trigger(requested, context.caller.internal, key, tuple(problems), grant=context.caller.grant)
     return await api.command(command, context)
 
 

@@ -22,7 +22,7 @@ from slimjobs.projections.runs import tables
 from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.runs.estimates import StartEstimates
 from slimjobs.projections.runs.follow_ups import follow_ups_of, parent_of
-from slimjobs.projections.runs.visibility import count_runs, is_private_run, places_outside, private_places
+from slimjobs.projections.runs.visibility import count_runs, is_private_run, owner_of, places_outside, private_places
 from slimjobs.projections.runs.waits import wait_starts
 from slimjobs.projections.runs.why import why_queued, why_stopping
 from slimjobs.projections.schedules.listing import schedule_row
@@ -44,6 +44,9 @@ from slimjobs.projections.state import (
 from slimjobs.projections.views import DefinitionStatus, RunDetail, RunEvent, RunPage, RunRow, RunStatus
 
 MAX_STATUS_ROWS = 100
+
+MAX_SEARCHED_ROWS: Final = 1000
+"""A page of one owner's runs ends after so many runs of any owner, even if it is empty. They have no index."""
 
 
 class ListCursor(msgspec.Struct, frozen=True):
@@ -95,19 +98,26 @@ def page_of_runs(
     now_ms: int = 0,
     *,
     internal: bool = True,
+    owner: str | None = None,
 ) -> RunPage:
-    """At most `limit` rows of the runs under this name, only those with `status` if it is given."""
+    """At most `limit` rows of the runs under this name, only those with `status` and `owner` if given."""
     index = state.jobs.get(job)
     if index is None:
         return RunPage(())
-    found = list(islice(_rows(state, index, status, after, now_ms, internal), limit + 1))
-    rows = tuple(row for _, row in found[:limit])
-    if len(found) <= limit:
-        return RunPage(rows)
-    last = found[limit - 1][0]
+    rows, last = list[RunRow](), after
+    for searched, (cursor, row) in enumerate(_rows(state, index, status, after, now_ms, internal)):
+        if len(rows) == limit or (owner is not None and searched == MAX_SEARCHED_ROWS):
+            return RunPage(tuple(rows), _cursor_text(last))
+        last = cursor
+        if owner is None or ((run := runs.parse_run_id(row.id)) and owner_of(state, run) == owner):
+            rows.append(row)
+    return RunPage(tuple(rows))
+
+
+def _cursor_text(last: ListCursor) -> str:
     place = (last.place + 1) ^ _CURSOR_FLIP if last.queue else 0
     numbers = f"{last.first_admission}-{last.new_admissions}-{last.admission or 0}-{place}"
-    return RunPage(rows, f"{numbers}-{last.queue}")
+    return f"{numbers}-{last.queue}"
 
 
 def _rows(

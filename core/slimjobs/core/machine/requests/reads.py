@@ -7,14 +7,17 @@ from functools import partial
 
 import msgspec
 
+from slimjobs.core.decide import access
 from slimjobs.core.decide.errors import FieldError, Invalid, Refusal, UnknownRun, UnknownSchedule
 from slimjobs.core.decide.runs.deletion import unknown_run
-from slimjobs.core.decide.runs.trigger import forbid_if_private, is_public, undefined_name
+from slimjobs.core.decide.runs.trigger import undefined_name
 from slimjobs.core.machine.requests import queries
 from slimjobs.core.ports import NOTE_SUFFIX
 from slimjobs.eventlog.events.names import is_basic_name
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import parse_run_id
-from slimjobs.projections.metrics.gauges import gauges_of
+from slimjobs.projections.metrics.counters import OTHERS
+from slimjobs.projections.metrics.gauges import Gauges, gauges_of
 from slimjobs.projections.runs import listing
 from slimjobs.projections.runs.visibility import is_private_run
 from slimjobs.projections.schedules.backups import backup_view
@@ -41,20 +44,16 @@ def read(
 ) -> queries.View | Refusal:
     """Serve a query from the current state. Estimates count from `now_ms`, or else from the log's time."""
     if isinstance(query, queries.ShowStatus):
-        is_visible = (lambda _: True) if query.internal else partial(is_public, state)
-        return Status(
-            listing.status_of_definitions(state, is_visible, now_ms, query.rows, internal=query.internal),
-            tuple(problems(state)) if query.internal else (),
-        )
+        return _status(state, query, problems, now_ms)
     if isinstance(query, queries.ShowBackup):
         return backup_view(state)
     if isinstance(query, queries.ShowGauges):
-        count = sum(not problem.endswith(NOTE_SUFFIX) for problem in problems(state))
-        return gauges_of(state, internal=query.internal, problems=count)
-    if (refusal := forbid_if_private(state, query.job, query.internal)) is not None:
+        return _gauges(state, query, problems)
+    right = Right.SEE if isinstance(query, queries.ListRuns | queries.ShowRun) else Right.READ
+    if (refusal := access.forbid_job(state, query, right, query.job)) is not None:
         return refusal
     if isinstance(query, queries.ListRuns | queries.ListSchedules) and _is_undefined(state, query.job):
-        return Invalid((undefined_name(query.job, names=state.current if query.internal else ()),))
+        return Invalid((undefined_name(query.job, names=access.known_names(state, query)),))
     match query:
         case queries.ListRuns():
             try:
@@ -63,15 +62,22 @@ def read(
                 text = "'continue' must be taken unchanged from the Link header of the previous page."
                 return Invalid((FieldError("", text),))
             return listing.page_of_runs(
-                state, query.job, query.status, query.limit, after, now_ms, internal=query.internal
+                state,
+                query.job,
+                query.status,
+                query.limit,
+                after,
+                now_ms,
+                internal=not access.is_external(query),
+                owner=None if query.grant is None else query.grant.only_owner,
             )
-        case queries.ShowRun() if not query.internal and is_private_run(state, query.run):
+        case queries.ShowRun() if not access.may_use_run(state, query, right, query.run):
             return UnknownRun(query.job, query.run)
         case queries.ShowRun():
             detail = listing.detail_of_run(state, query.run, observed, now_ms)
             if detail is None or detail.job != query.job:
                 return unknown_run(state, query.job, query.run)
-            return detail if query.internal else _detail_without_private_ids(state, detail)
+            return detail if query.internal else _detail_without_hidden_ids(state, query, detail)
         case queries.ListSchedules(job):
             return schedules_of(state, job)
         case queries.ListFires():
@@ -79,12 +85,43 @@ def read(
             if schedule is None or schedule.job != query.job:
                 return UnknownSchedule(query.job, query.schedule)
             fires = fires_of(schedule, query.from_ms, query.to_ms, query.limit)
-            return fires if query.internal else _fires_without_private_ids(state, fires)
+            return _fires_without_private_ids(state, fires) if access.is_external(query) else fires
 
 
-def _detail_without_private_ids(state: State, detail: RunDetail) -> RunDetail:
+def _status(state: State, query: queries.ShowStatus, problems: Problems, now_ms: int) -> Status:
+    is_visible = partial(access.may_use_job, state, query, Right.SEE)
+    shown = listing.status_of_definitions(state, is_visible, now_ms, query.rows, internal=not access.is_external(query))
+    if query.grant is not None and not query.grant.has(Right.READ):
+        may_see = partial(_may_see, state, query)
+        shown = tuple(
+            msgspec.structs.replace(
+                each,
+                queue=tuple(row for row in each.queue if may_see(row.id)),
+                active=tuple(row for row in each.active if may_see(row.id)),
+                last_ended=each.last_ended if each.last_ended and may_see(each.last_ended.id) else None,
+                schedules=(),
+            )
+            for each in shown
+        )
+    return Status(shown, tuple(problems(state)) if query.internal else ())
+
+
+def _gauges(state: State, query: queries.ShowGauges, problems: Problems) -> Gauges:
+    count = sum(not problem.endswith(NOTE_SUFFIX) for problem in problems(state))
+    gauges = gauges_of(state, internal=not access.is_external(query), problems=count)
+    if (grant := query.grant) is None or not grant.jobs:
+        return gauges
+    rows = (each for each in gauges.definitions if each.definition != OTHERS and grant.covers(each.definition))
+    return msgspec.structs.replace(gauges, definitions=tuple(rows))
+
+
+def _may_see(state: State, caller: access.Rights, text: str) -> bool:
+    return (run := parse_run_id(text)) is not None and access.may_use_run(state, caller, Right.SEE, run)
+
+
+def _detail_without_hidden_ids(state: State, caller: access.Rights, detail: RunDetail) -> RunDetail:
     reasons = (
-        msgspec.structs.replace(why, ids=tuple(each for each in why.ids if not _is_private_id(state, each)))
+        msgspec.structs.replace(why, ids=tuple(each for each in why.ids if _may_see(state, caller, each)))
         for why in detail.why
     )
     return msgspec.structs.replace(detail, why=tuple(reasons))

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from slimjobs.eventlog.events.roles import Grant
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.pages import BatchPosition
@@ -75,6 +76,7 @@ class EventQuery(NamedTuple):
     run: RunId | None = None
     since: int | None = None
     until: int | None = None
+    grant: Grant | None = None
 
     def covers(self, at: int) -> bool:
         """Whether the events of a record with this time are wanted."""

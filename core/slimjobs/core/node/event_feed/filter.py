@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import NamedTuple, Protocol
 
-from slimjobs.core.decide.runs.trigger import forbid_if_private
+from slimjobs.core.decide.access import is_external, is_public
 from slimjobs.core.node.event_feed.cursor import EventQuery
 from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
@@ -79,13 +79,15 @@ class EventFilter:
             owner = RunOwner(event.job, private=True)
         if not query.all_jobs and not self._matches(owner):
             return None
-        if not query.internal and run is None and not self._resolver.is_visible(event):
+        if is_external(query) and run is None and not self._resolver.is_visible(event):
             return None
         return VisibleEvent(event, None if owner is None else owner.job)
 
     def _matches(self, owner: RunOwner | None) -> bool:
         if owner is None or self._query.job not in (None, owner.job):
             return False
+        if self._query.grant is not None:
+            return self._query.grant.covers(owner.job)
         return self._query.internal or (self._resolver.is_public(owner.job) and not owner.private)
 
 
@@ -130,7 +132,7 @@ class StateResolver:
     def is_public(self, job: str) -> bool:
         """See `JobResolver`: the same rule as for lists."""
         if job not in self._public:
-            self._public[job] = forbid_if_private(self._state, job, internal=False) is None
+            self._public[job] = is_public(self._state, job)
         return self._public[job]
 
     # A name whose definition was removed falls back to Default. That may be public although the removed definition was

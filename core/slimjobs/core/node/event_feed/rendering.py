@@ -154,5 +154,6 @@ _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "error": redacted,
     "note": lambda note, internal: note if internal else None,
     "output": _output,
+    "owner": lambda owner, internal: owner if internal else None,
     "author": lambda author, internal: author if internal else None,  # the kind of an actor
 }

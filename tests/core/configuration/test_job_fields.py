@@ -62,13 +62,18 @@ SAMPLES = {
     "WorkingDirectory": "/confidential",
     "Container": {"Mounts": ["confidential:/data:ro"], "Network": "none", "User": "1000:1000"},
     "GroupOf": ["confidential"],
+    "Parameters": {
+        "DAYS": {"Type": "integer", "Default": 0, "Enum": [0, 3], "Minimum": 0, "Maximum": 9, "Description": "d"},
+        "CUSTOMER": {"Type": "string", "Required": True},
+    },
     "Priority": -3,
     "NotBefore": 1_800_000_000_000,
 }
+OVERRIDE_SAMPLES = SAMPLES | {"Parameters": {"DAYS": "3"}}
 
 
 def samples(fields):
-    return {field.key: SAMPLES[field.key] for field in fields}
+    return {field.key: (SAMPLES if Definition in field.structs else OVERRIDE_SAMPLES)[field.key] for field in fields}
 
 
 def as_json(rendered):
@@ -99,9 +104,8 @@ def from_configuration(text):
 
 
 def test_table_has_every_struct_field_once():
-    assert sorted(field.name for field in job_fields.JOB_FIELDS) == sorted(
-        {*Definition.__struct_fields__, *Overrides.__struct_fields__}
-    )
+    assert sorted(field.name for field in job_fields.DEFINITION_FIELDS) == sorted(Definition.__struct_fields__)
+    assert tuple(field.name for field in job_fields.OVERRIDE_FIELDS) == Overrides.__struct_fields__
 
 
 def test_keys_match_the_names_in_events_and_responses():

@@ -20,6 +20,7 @@ from slimjobs.core.configuration.follow_ups import read_follow_ups, read_group_o
 from slimjobs.core.configuration.job_template import read_job_metadata, read_pod_failure_policy
 from slimjobs.core.configuration.names import DEPENDENCY_NAME, DEPENDENCY_NAME_RULE
 from slimjobs.core.configuration.nearest import did_you_mean
+from slimjobs.core.configuration.parameters import read_parameter_values, read_parameters
 from slimjobs.core.configuration.resources import read_resources
 from slimjobs.core.configuration.webhooks import read_notify
 from slimjobs.core.json.tree import JsonLocation, JsonMembers, printable, to_builtins
@@ -30,6 +31,7 @@ from slimjobs.eventlog.events.definitions import (
     Definition,
     EnvironmentVariable,
     Overrides,
+    ParameterValue,
     Requeue,
     RestartPolicy,
     Visibility,
@@ -49,7 +51,9 @@ JOB_SPEC: Final = "spec.jobTemplate.spec"
 _POD: Final = f"{JOB_SPEC}.template"
 _CONTAINER: Final = f"{_POD}.spec.containers[0]"
 
-_TYPES: Final = {each.name: each.type for struct in (Overrides, Definition) for each in msgspec.structs.fields(struct)}
+_TYPES: Final = {
+    struct: {each.name: each.type for each in msgspec.structs.fields(struct)} for struct in (Definition, Overrides)
+}
 
 
 class JobField:
@@ -57,17 +61,24 @@ class JobField:
 
     `key` is its name in JSON, and `name` the same in snake case: its attribute in the structs. `cron_job` is where a
     CronJob has it: a path, or an annotation. `redact` returns the part of a value that external callers may see.
+    A key with different types in the two structs has a row for each, which names its struct as `only`.
     """
 
     def __init__(
-        self, key: str, read: readers.Reader[object], cron_job: str = "", redact: Callable[[Any], object] | None = None
+        self,
+        key: str,
+        read: readers.Reader[object],
+        cron_job: str = "",
+        redact: Callable[[Any], object] | None = None,
+        only: type | None = None,
     ) -> None:
         self.key = key
         self.name = re.sub("(?<!^)(?=[A-Z])", "_", key).lower()
         self.read = read
         self.cron_job = cron_job
         self.redact = redact
-        annotation = _TYPES[self.name]
+        self.structs = [struct for struct, types in _TYPES.items() if self.name in types and only in (None, struct)]
+        annotation = _TYPES[self.structs[0]][self.name]
         self.is_nullable = isinstance(annotation, UnionType) and NoneType in get_args(annotation)
         self.type: Any = get_args(annotation)[0] if self.is_nullable else annotation
 
@@ -171,6 +182,10 @@ def _only_names(variables: tuple[EnvironmentVariable, ...]) -> tuple[Environment
     return tuple(EnvironmentVariable(variable.name) for variable in variables)
 
 
+def _without_values(parameters: tuple[ParameterValue, ...]) -> tuple[ParameterValue, ...]:
+    return tuple(ParameterValue(each.name) for each in parameters)
+
+
 JOB_FIELDS: Final = (
     JobField("Image", read_image, f"{_CONTAINER}.image"),
     JobField("ImagesWhitelist", readers.array_of(_read_image_pattern), "SlimFaas/JobImagesWhitelist"),
@@ -211,14 +226,21 @@ JOB_FIELDS: Final = (
     JobField("WorkingDirectory", readers.matching_string("/.*", "an absolute path"), redact=lambda _: None),
     JobField("Container", _read_container, redact=lambda _: None),
     JobField("GroupOf", read_group_of, redact=lambda _: ()),
+    JobField("Parameters", read_parameters, "SlimFaas/Parameters", only=Definition),
+    JobField("Parameters", read_parameter_values, redact=_without_values, only=Overrides),
     JobField("Priority", readers.IntegerReader(MIN_PRIORITY, MAX_PRIORITY)),
     JobField("NotBefore", readers.read_instant),
     JobField("ConcurrencyKey", read_concurrency_key, redact=lambda _: None),
 )
 """In the order in which responses show a definition."""
 
-DEFINITION_FIELDS: Final = tuple(field for field in JOB_FIELDS if field.name in Definition.__struct_fields__)
-OVERRIDE_FIELDS: Final = tuple(each for name in Overrides.__struct_fields__ for each in JOB_FIELDS if each.name == name)
+DEFINITION_FIELDS: Final = tuple(field for field in JOB_FIELDS if Definition in field.structs)
+OVERRIDE_FIELDS: Final = tuple(
+    each
+    for name in Overrides.__struct_fields__
+    for each in JOB_FIELDS
+    if each.name == name and Overrides in each.structs
+)
 RECURRING_FIELDS: Final = tuple(field for field in OVERRIDE_FIELDS if field.key != "NotBefore")
 """The overrides that a schedule may have. `NotBefore` is one fixed time, which makes no sense for recurring runs."""
 

@@ -9,6 +9,7 @@ import msgspec
 
 from slimjobs.core.configuration import job_fields
 from slimjobs.eventlog.events import definitions
+from slimjobs.projections.runs.parameters import typed_value
 
 _Job = TypeVar("_Job", bound=definitions.Definition | definitions.Overrides)
 
@@ -42,6 +43,42 @@ class RequeueJson(msgspec.Struct, frozen=True, rename="pascal"):
     except_exit_codes: Sequence[int]
 
 
+class ParameterJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
+    """The declaration of a parameter."""
+
+    type: definitions.ParameterType
+    required: bool = False
+    default: str | int | bool | None = None
+    enum: Sequence[str | int | bool] = ()
+    minimum: int | None = None
+    maximum: int | None = None
+    description: str = ""
+
+
+def render_parameters(parameters: Sequence[definitions.Parameter | definitions.ParameterValue]) -> dict[str, object]:
+    """Declarations or values by name. A redacted value is null."""
+    return {
+        each.name: _render_parameter(each) if isinstance(each, definitions.Parameter) else each.value
+        for each in parameters
+    }
+
+
+def _render_parameter(parameter: definitions.Parameter) -> ParameterJson:
+    def typed(text: str) -> str | int | bool:
+        value = typed_value(parameter.type, text)
+        return text if value is None else value  # an archive has a digest
+
+    return ParameterJson(
+        type=parameter.type,
+        required=parameter.required,
+        default=None if parameter.default is None else typed(parameter.default),
+        enum=tuple(map(typed, parameter.choices)),
+        minimum=parameter.minimum,
+        maximum=parameter.maximum,
+        description=parameter.description,
+    )
+
+
 def render_variable(variable: definitions.EnvironmentVariable) -> VariableJson:
     reference = None if variable.value_from is None else msgspec.Raw(variable.value_from)
     return VariableJson(variable.name, variable.value, reference)
@@ -58,11 +95,13 @@ _CONVERSIONS: Final[Mapping[object, tuple[object, Callable[[Any], object]]]] = {
         lambda notify: [SubscriptionJson(each.webhook, each.on, each.output_lines or 0) for each in notify],
     ),
     definitions.Requeue: (RequeueJson, lambda requeue: RequeueJson(*msgspec.structs.astuple(requeue))),
+    tuple[definitions.Parameter, ...]: (Mapping[str, ParameterJson], render_parameters),
+    tuple[definitions.ParameterValue, ...]: (Mapping[str, str | None], render_parameters),
     bytes: (msgspec.Raw, msgspec.Raw),
 }
 """For each stored type that is not rendered as it is: the rendered type, and the conversion."""
 
-_REDACTIONS: Final = tuple((field.name, field.redact) for field in job_fields.JOB_FIELDS if field.redact is not None)
+_REDACTIONS: Final = tuple((field, field.redact) for field in job_fields.JOB_FIELDS if field.redact is not None)
 
 _FIRST_KEYS: Final = ("Args", "Image", "DependsOn")
 _ORDERED_OVERRIDES: Final = tuple(sorted(job_fields.OVERRIDE_FIELDS, key=lambda field: field.key not in _FIRST_KEYS))
@@ -85,7 +124,11 @@ def render_overrides(overrides: definitions.Overrides, internal: bool) -> dict[s
 
 def redact(job: _Job) -> _Job:
     """A definition or overrides without the values that external callers may not see."""
-    changes = {name: hide(value) for name, hide in _REDACTIONS if (value := getattr(job, name, None)) is not None}
+    changes = {
+        field.name: hide(value)
+        for field, hide in _REDACTIONS
+        if type(job) in field.structs and (value := getattr(job, field.name)) is not None
+    }
     if "pod_template" in changes:
         changes["args"] = ()  # they may come from the template
     return msgspec.structs.replace(job, **changes) if changes else job

@@ -62,6 +62,36 @@ class EnvironmentVariable(msgspec.Struct, frozen=True, array_like=True):
     file: str = ""
 
 
+class ParameterType(enum.StrEnum):
+    """The values that a parameter takes."""
+
+    STRING = "string"
+    INTEGER = "integer"
+    BOOLEAN = "boolean"
+
+
+@event_part(archive="name type required default:secret enum minimum maximum description")
+class Parameter(msgspec.Struct, frozen=True, array_like=True):
+    """A checked input of a job. `default` and `choices` (its `Enum`) are the texts that the job would get."""
+
+    name: str
+    type: ParameterType = ParameterType.STRING
+    required: bool = False
+    default: str | None = None
+    choices: tuple[str, ...] = ()
+    minimum: int | None = None
+    maximum: int | None = None
+    description: str = ""
+
+
+@event_part(archive="name value:secret")
+class ParameterValue(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The text that a trigger gives for a parameter. None stands for a redacted or invalid one, and is never stored."""
+
+    name: str
+    value: str | None = None
+
+
 @event_part(archive="requests limits")
 class Resources(msgspec.Struct, frozen=True, array_like=True):
     """Requests and limits by resource name, as canonical Kubernetes quantities."""
@@ -109,7 +139,7 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
         "keep_failed_output_bytes on_success on_failure allow_public_parents notify start_deadline_seconds "
         "stop_sidecars max_priority max_delay_seconds job_metadata:json pod_failure_policy:json requeue "
         "replace_queued expect_success_seconds working_directory container:json group_of keep_result "
-        "keep_succeeded_output_bytes"
+        "keep_succeeded_output_bytes parameters"
     )
 )
 @added(2, "allowed_overrides", "keep_failed_output_bytes")
@@ -123,6 +153,7 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
 @added(3, "working_directory", "container")
 @added(3, "group_of")
 @added(3, "keep_result", "keep_succeeded_output_bytes")
+@added(3, "parameters")
 class Definition(msgspec.Struct, frozen=True, array_like=True):
     """Everything about a job that may be run. It is complete: no default is defined elsewhere.
 
@@ -166,17 +197,19 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     group_of: tuple[str, ...] = ()
     keep_result: bool = False
     keep_succeeded_output_bytes: int = 0
+    parameters: tuple[Parameter, ...] = ()
 
 
 @event_part(
     archive=(
         "args image resources environments depends_on backoff_limit ttl_seconds_after_finished restart_policy "
         "priority not_before "
-        "concurrency_key:secret"
+        "concurrency_key:secret parameters"
     )
 )
 @added(2, "priority", "not_before")
 @added(3, "concurrency_key")
+@added(3, "parameters")
 class Overrides(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """What one trigger overrides of its definition; `None` keeps the definition's value.
 
@@ -195,3 +228,4 @@ class Overrides(msgspec.Struct, frozen=True, array_like=True, gc=False):
     priority: int | None = None
     not_before: int | None = None
     concurrency_key: str | None = None
+    parameters: tuple[ParameterValue, ...] | None = None

@@ -11,7 +11,7 @@ from typing import Annotated, Any, Final, get_origin
 import msgspec
 from msgspec import Meta
 
-from slimjobs.core.configuration import readers
+from slimjobs.core.configuration import parameters, readers
 from slimjobs.core.configuration.environments import REFERENCES, read_environments
 from slimjobs.core.configuration.job_fields import (
     MAX_IMAGE_CHARACTERS,
@@ -117,6 +117,14 @@ class ResourcesRequest(msgspec.Struct, frozen=True, rename="pascal", forbid_unkn
     limits: Mapping[ResourceName, Quantity] | None = None
 
 
+ParameterValues = Annotated[
+    Mapping[Annotated[str, Meta(pattern=f"^{parameters.PARAMETER_NAME}$")], Text | float | bool | None],
+    Meta(
+        description="Values of the parameters that the job declares, at most 16 KiB in all.",
+        max_length=parameters.MAX_PARAMETERS,
+    ),
+]
+
 _READER_TYPES: Final[Mapping[object, object]] = {
     readers.read_boolean: bool,
     readers.read_string: Text,
@@ -126,6 +134,7 @@ _READER_TYPES: Final[Mapping[object, object]] = {
     readers.read_instant: Instant,
     read_resources: ResourcesRequest,
     read_environments: Variables,
+    parameters.read_parameter_values: ParameterValues,
     read_dependencies: Annotated[Sequence[Dependency], Meta(max_length=readers.MAX_BODY_ITEMS)],
 }
 

@@ -9,13 +9,19 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from slimjobs.core.configuration.rendering import RequeueJson, ResourcesJson, SubscriptionJson, VariableJson
+from slimjobs.core.configuration.rendering import (
+    ParameterJson,
+    RequeueJson,
+    ResourcesJson,
+    SubscriptionJson,
+    VariableJson,
+)
 from slimjobs.core.machine.requests.queries import MemberRole, MemberRow
 from slimjobs.core.node.backups.document import BackupHead
 from slimjobs.core.node.event_feed.records import RecordPage, StoredRecord
 from slimjobs.core.node.history import rendering
 from slimjobs.eventlog.events.actors import ActorKind
-from slimjobs.eventlog.events.definitions import NotifyOutcome, RestartPolicy, Source, Visibility
+from slimjobs.eventlog.events.definitions import NotifyOutcome, ParameterType, RestartPolicy, Source, Visibility
 from slimjobs.eventlog.events.roles import Role
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.projections.history.views import ChangeTopic, HistoryCondition, HistoryStatus, HistoryWait, JobLoad
@@ -44,6 +50,8 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     HistoryCondition: "HistoryCondition",
     NotifyOutcome: "NotifyOutcome",
     rendering.OutcomeJson: "Outcome",
+    ParameterJson: "Parameter",
+    ParameterType: "ParameterType",
     rendering.PercentilesJson: "Percentiles",
     rendering.RecentJson: "RecentOutcomes",
     RecordPage: "RecordPage",

@@ -18,7 +18,8 @@ def effective(definition: Definition, overrides: Overrides) -> Definition:
     """Merges the overrides into the definition. Returns the definition itself if they change nothing.
 
     Resources merge by kind and key, environment variables by name; everything else is replaced. An empty image
-    overrides nothing, but an empty `depends_on` removes all dependencies.
+    overrides nothing, but an empty `depends_on` removes all dependencies. `parameters` stay the declarations;
+    `parameters.parameter_values` has their values.
     """
     changes: dict[str, object] = {}
     for name in _OVERRIDABLE:
@@ -43,7 +44,9 @@ def _merged_environments(
     return tuple({variable.name: variable for variable in (*defined, *requested)}.values())
 
 
-_OVERRIDABLE: Final = tuple(name for name in Overrides.__struct_fields__ if name in Definition.__struct_fields__)
+_OVERRIDABLE: Final = tuple(
+    name for name in Overrides.__struct_fields__ if name in Definition.__struct_fields__ and name != "parameters"
+)
 _MERGES: Final[Mapping[str, Callable[[Any, Any], object]]] = {
     "resources": merged_resources,
     "environments": _merged_environments,

@@ -9,6 +9,9 @@ from slimjobs.eventlog.events.definitions import (
     EnvironmentVariable,
     NotifyOutcome,
     Overrides,
+    Parameter,
+    ParameterType,
+    ParameterValue,
     Requeue,
     Resources,
     RestartPolicy,
@@ -200,5 +203,18 @@ EVENTS: tuple[Event, ...] = (
     ),
     notifications.JobOverdue("fib", AT, 60),
     notifications.JobRecovered("fib", AT),
+    cluster.DefinitionDeclared(
+        14,
+        "fib",
+        Source.CONFIGURATION,
+        Definition(
+            parameters=(
+                Parameter("A", required=True, description="a"),
+                Parameter("B", ParameterType.BOOLEAN),
+                Parameter("N", ParameterType.INTEGER, default="1", choices=("1", "2"), minimum=0, maximum=9),
+            )
+        ),
+    ),
+    runs.RunEnqueued(RUN, "fib", 14, Overrides(parameters=(ParameterValue("A", "acme"),))),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

@@ -1,0 +1,40 @@
+"""The values of a run's parameters.
+
+The log has only the values that were given, as they were written. Defaults and types come from the run's definition.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from slimjobs.eventlog.events.definitions import Definition, Overrides, ParameterType
+
+MAX_PARAMETER_INTEGER: Final = 2**63 - 1
+
+
+def typed_value(kind: ParameterType, text: str) -> str | int | bool | None:
+    """The value of this type that a text stands for; None if there is none."""
+    if kind is ParameterType.BOOLEAN:
+        return {"true": True, "false": False}.get(text.strip().lower())
+    if kind is ParameterType.INTEGER:
+        # `1.0` is an integer in JSON, but "1.000" is a thousand in many countries.
+        match = re.fullmatch(r"([+-]?[0-9]{1,19})(\.0)?", text.strip())
+        return int(match[1]) if match and abs(int(match[1])) <= MAX_PARAMETER_INTEGER else None
+    return text
+
+
+def canonical_text(kind: ParameterType, text: str) -> str:
+    """The text that a job gets: `7` for the integer `+07`, `true` for the boolean `True`."""
+    value = typed_value(kind, text)
+    return str(value).lower() if isinstance(value, int) else text
+
+
+def parameter_values(definition: Definition, overrides: Overrides) -> dict[str, str]:
+    """The given value or else the default of each parameter that has one, in the order of their declaration."""
+    given = {each.name: each.value for each in overrides.parameters or ()}
+    return {
+        each.name: canonical_text(each.type, text)
+        for each in definition.parameters
+        if (text := given.get(each.name, each.default)) is not None
+    }

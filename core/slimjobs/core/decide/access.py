@@ -16,6 +16,7 @@ from slimjobs.core.decide.errors import Forbidden
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.roles import EXTERNAL_OWNER, Grant, Right
 from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.runs.listing import tombstone_of
 from slimjobs.projections.runs.visibility import is_private_run, owner_of
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
@@ -77,11 +78,14 @@ def forbid_job(state: State, caller: Rights, right: Right, job: str) -> Forbidde
     return Forbidden(f"Job '{job}' is private: only internal callers may use it.")
 
 
-def forbid_default(state: State, grant: Grant | None, job: str) -> Forbidden | None:
-    """Refuse a role new runs under an undefined name, unless it covers Default, whose program they would run."""
+def forbid_new_runs(state: State, caller: Rights, right: Right, job: str) -> Forbidden | None:
+    """Like `forbid_job`. For an undefined name, a role must also cover Default, whose program would run."""
+    if (refusal := forbid_job(state, caller, right, job)) is not None:
+        return refusal
+    grant = caller.grant
     if grant is None or job in state.current or grant.covers(DEFAULT_DEFINITION):
         return None
-    return Forbidden(f"'{job}' is not defined. {missing_right(grant, Right.TRIGGER, DEFAULT_DEFINITION).detail}")
+    return Forbidden(f"'{job}' is not defined. {missing_right(grant, right, DEFAULT_DEFINITION).detail}")
 
 
 def missing_right(grant: Grant, right: Right, job: str = "") -> Forbidden:
@@ -93,19 +97,23 @@ def missing_right(grant: Grant, right: Right, job: str = "") -> Forbidden:
 
 
 def known_names(state: State, caller: Rights) -> Collection[str]:
-    """The definitions that an error may suggest to this caller."""
-    if caller.grant is not None:
-        return [name for name in state.current if caller.grant.covers(name)]
-    return state.current if caller.internal else ()
+    """The definitions that an error may suggest to this caller. Patterns are not expanded: every trigger asks."""
+    if caller.grant is not None and caller.grant.jobs:
+        return [name for name in caller.grant.jobs if name in state.current]
+    return () if is_external(caller) else state.current
 
 
-def with_owners(command: Trigger) -> Trigger:
-    """The trigger with its caller as the owner of its runs. An administrator's runs keep the owners that they have."""
-    if command.internal:
+def with_owners(command: Trigger, author: Author | None = None) -> Trigger:
+    """The trigger with the owners of its runs. `author` wrote the overrides, if that was not the caller.
+
+    The runs of an administrator or an internal author keep the owner of the run or schedule that they come from.
+    """
+    if command.internal if author is None else author is Author.INTERNAL:
         return command
-    owner = EXTERNAL_OWNER if command.grant is None else command.grant.owner
+    grant = command.grant if author is None else None
+    owner = EXTERNAL_OWNER if grant is None else grant.owner
     runs = [
-        msgspec.structs.replace(each, owner=owner) if command.grant or each.overrides.concurrency_key else each
+        msgspec.structs.replace(each, owner=owner) if grant or each.overrides.concurrency_key else each
         for each in command.runs
     ]
     return msgspec.structs.replace(command, runs=tuple(runs))

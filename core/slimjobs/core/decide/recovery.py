@@ -80,4 +80,6 @@ def _past_instants(schedule: Schedule, calendar: Calendar, at: int) -> Iterator[
     elif blocked_instant(schedule) is not None:
         # The old cluster may have made up for the blocked instant. Adding the schedule again clears that instant.
         progress = schedule.last_fired, schedule.paused_since, tuple(schedule.unfinished), schedule.author
-        yield ScheduleAdded(schedule.schedule, schedule.job, schedule.source, schedule.plan, due, *progress)
+        yield ScheduleAdded(
+            schedule.schedule, schedule.job, schedule.source, schedule.plan, due, *progress, schedule.owner
+        )

@@ -11,6 +11,7 @@ from slimjobs.core.configuration.readers import MAX_INTEGER, Field, IntegerReade
 from slimjobs.core.decide.commands import QueueRestricted, RestrictQueue
 from slimjobs.core.decide.errors import NotPossible, UnknownQueue
 from slimjobs.core.json.tree import JsonLocation
+from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events import queues
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.http.context import ApiContext, RequestContext
@@ -137,5 +138,7 @@ async def _restrict(api: ApiContext, context: RequestContext, change: queues.Res
     if isinstance(result := reply.value, QueueRestricted):
         queue = QueueJson(change.job, pause_json(result.pause, internal=True), limit_json(result.limit, internal=True))
         return json_response(200, queue, reply.index)
+    if isinstance(result, UnknownQueue) and not context.caller.internal:  # its hint may name any job
+        reply = Reply(reply.index, UnknownQueue(result.job))
     if_unknown = "The queue may or may not have been changed. Repeat the request, or look at /jobs/status."
     return api.failure(reply, context, if_unknown)

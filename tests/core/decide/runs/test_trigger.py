@@ -7,7 +7,7 @@ import time
 import msgspec
 import pytest
 
-from slimjobs.core.decide import errors
+from slimjobs.core.decide import access, errors
 from slimjobs.core.decide.commands import IdempotencyKey, RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.runs import trigger
@@ -155,9 +155,9 @@ def test_job_stays_private_after_removal() -> None:
     builder = builder_of(default=public, secret=PRIVATE)
     builder.trigger("secret")
     builder.configure({"default": public})
-    assert trigger.forbid_if_private(builder.state, "secret", internal=False) is not None
+    assert not access.is_public(builder.state, "secret")
     assert isinstance(builder.trigger("secret", internal=False), errors.Forbidden)
-    assert trigger.forbid_if_private(builder.state, "other", internal=False) is None
+    assert access.is_public(builder.state, "other")
 
 
 def test_invalid_overrides_refuse_whole_batch() -> None:

@@ -9,8 +9,9 @@ import msgspec
 import pytest
 
 from slimjobs.core.decide import commands, errors
+from slimjobs.core.decide.access import is_public
 from slimjobs.core.decide.decision import Decision, Limits
-from slimjobs.core.decide.runs.trigger import REPEATED_WITHIN_MS, is_public
+from slimjobs.core.decide.runs.trigger import REPEATED_WITHIN_MS
 from slimjobs.core.decide.schedules import management
 from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.definitions import Overrides, Source

@@ -23,11 +23,18 @@ from slimjobs.core.configuration.quantities import parse_quantity
 from slimjobs.core.configuration.readers import IntegerReader
 from slimjobs.core.decide.errors import FieldError
 from slimjobs.core.decide.overrides import violations
-from slimjobs.core.decide.overrides.external import external_violations
+from slimjobs.core.decide.overrides.external import external_violations, unlisted_violations
 from slimjobs.core.decide.overrides.images import allowed_images, image_allowed
 from slimjobs.core.decide.overrides.references import OPEN_REFERENCES
 from slimjobs.core.json.strict import pointer_token
-from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Resources, RestartPolicy
+from slimjobs.eventlog.events.definitions import (
+    Definition,
+    EnvironmentVariable,
+    Overrides,
+    Resources,
+    RestartPolicy,
+    Visibility,
+)
 from slimjobs.projections.runs.effective import merged_resources
 
 _INTEGER_FIELDS: Final = tuple(
@@ -54,12 +61,14 @@ def check(
     *,
     image_required: bool = False,
     internal: bool = True,
+    has_owner: bool = False,
     wall_ms: int = 0,
 ) -> Violations:
     """Every rule that these overrides break, each with a JSON pointer (RFC 6901) that begins with `pointer`.
 
     With `image_required` (Kubernetes), a run needs an image even if the definition has a command. `internal`: the
-    overrides were written by an internal caller or an operator. `wall_ms`: the time from which a delay counts.
+    overrides were written by an administrator. `wall_ms`: the time from which a delay counts.
+    `has_owner`: by a caller that can reach private jobs. Those allow it only what they list.
     """
     invalid: list[FieldError] = []
     if overrides.image or not (definition.image or (definition.command and not image_required)):
@@ -78,10 +87,18 @@ def check(
     if delay_seconds > MAX_DELAY_SECONDS:
         invalid.append(violations.delay_too_long(f"{pointer}/NotBefore", MAX_DELAY_SECONDS // (24 * 3600)))
     forbidden: tuple[FieldError, ...] = ()
-    if not internal and (
+    if (
+        not internal
+        and has_owner
+        and definition.visibility is Visibility.PRIVATE
+        and definition.allowed_overrides is None
+    ):
+        forbidden = tuple(unlisted_violations(overrides, pointer))
+    elif not internal and (
         overrides.environments or overrides.concurrency_key or definition.allowed_overrides is not None
     ):
         forbidden = tuple(external_violations(definition, overrides, pointer))
+    if forbidden:
         # No value would make a forbidden key acceptable, so errors in its value are not reported.
         keys = tuple(f"{each.pointer}/" for each in forbidden)
         invalid = [each for each in invalid if not f"{each.pointer}/".startswith(keys)]

@@ -1,4 +1,4 @@
-"""The additional rules for overrides that come from an external caller. `checks` has those for all callers.
+"""The additional rules for overrides that do not come from an administrator. `checks` has those for all callers.
 
 If the definition has `AllowedOverrides`, every override must be listed there. `ConcurrencyKey` always must, since it
 holds back or replaces other runs. With or without the list, a variable is refused if it
@@ -18,6 +18,8 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import lru_cache
 from typing import Final
 
+import msgspec
+
 from slimjobs.core.configuration.job_fields import ALL_VARIABLES, OVERRIDE_FIELDS, VARIABLE_PREFIX
 from slimjobs.core.decide.errors import FieldError
 from slimjobs.core.decide.overrides import references, violations
@@ -26,6 +28,8 @@ from slimjobs.core.decide.overrides.unsafe_variables import HARMLESS, is_unsafe,
 from slimjobs.core.decide.overrides.violations import VariableRule
 from slimjobs.core.job_context import CONTEXT_VARIABLES
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Resources
+from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE
 
 # The HTTP layer turns a request's trace headers into these variables. Proxies add such headers without being asked, so
 # refusing them would refuse triggers that override nothing.
@@ -34,6 +38,17 @@ _TRACE_CONTEXT: Final[Mapping[str, re.Pattern[str]]] = {
     "TRACESTATE": re.compile(r"[\x20-\x7e]{1,512}"),
 }
 
+_ONLY_PARAMETERS: Final = Definition(allowed_overrides=("Parameters",))
+_NOT_INPUT: Final = (
+    "resources",
+    "depends_on",
+    "backoff_limit",
+    "ttl_seconds_after_finished",
+    "restart_policy",
+    "priority",
+    "not_before",
+    "concurrency_key",
+)
 _UNCHANGED: Final = (None, "", Resources())
 
 
@@ -57,6 +72,25 @@ def external_violations(definition: Definition, overrides: Overrides, pointer: s
             yield violations.override_not_listed(variable_pointer, entry, allowed)
         elif (rule := _broken_rule(definition, defined, variable, selected)) is not None:
             yield violations.variable_not_allowed(variable_pointer, variable.name, rule)
+
+
+def unlisted_violations(overrides: Overrides, pointer: str) -> Iterator[FieldError]:
+    """The same for a private job without `AllowedOverrides`. It allows none, since `Args` can be the whole command."""
+    for each in external_violations(_ONLY_PARAMETERS, overrides, pointer):
+        yield violations.no_overrides_listed(each.pointer, each.pointer.removeprefix(pointer).split("/")[1])
+
+
+def has_input(overrides: Overrides) -> bool:
+    """Whether anything that a caller wrote reaches the run's program. The id of a trace or a parent does not count."""
+    variables = tuple(each for each in overrides.environments or () if not _is_id(each))
+    rest = msgspec.structs.replace(overrides, environments=variables or None, **dict.fromkeys(_NOT_INPUT))
+    return rest != Overrides()
+
+
+def _is_id(variable: EnvironmentVariable) -> bool:
+    if variable.name == PARENT_VARIABLE:
+        return parse_run_id(variable.value or "") is not None
+    return variable.name == "TRACEPARENT" and _is_trace_context(variable)
 
 
 @lru_cache(maxsize=32)  # a batch may have fifty thousand variables

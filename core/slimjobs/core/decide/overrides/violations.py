@@ -78,6 +78,12 @@ def override_not_listed(pointer: str, requested: str, allowed: tuple[str, ...]) 
     return FieldError(pointer, detail)
 
 
+def no_overrides_listed(pointer: str, requested: str) -> FieldError:
+    """A caller other than an administrator overrides something of a private job that has no `AllowedOverrides`."""
+    detail = f"overriding {_quoted(requested)} needs the right 'admin', or an entry in the job's AllowedOverrides"
+    return FieldError(pointer, detail)
+
+
 def priority_not_allowed(pointer: str, requested: int, maximum: int) -> FieldError:
     """An external caller asks for a priority above the definition's `MaxPriority`."""
     detail = (

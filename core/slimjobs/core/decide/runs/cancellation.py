@@ -11,15 +11,15 @@ from collections.abc import Sequence
 from itertools import chain, islice
 from typing import Final
 
+from slimjobs.core.decide import access
 from slimjobs.core.decide.commands import CancelRun, Deleted, EndRuns, RunsEnded
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import Refusal, UnknownRun, WrongState
 from slimjobs.core.decide.runs.eviction import over_byte_limit
-from slimjobs.core.decide.runs.trigger import is_public
 from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunFailed, RunId, RunsExpired, RunStopping
 from slimjobs.projections.runs.listing import tombstone_of
-from slimjobs.projections.runs.visibility import is_private_run
 from slimjobs.projections.state import State, queued_numbers
 
 CANCEL_RULE: Final = "only a run that has not ended can be cancelled"
@@ -32,8 +32,8 @@ MAX_BYTES_TO_END: Final = 256 * 1024
 def decide_cancellation(state: State, command: CancelRun, limits: Limits) -> Decision | Refusal:
     """Cancel a run. `promised` is false while the orchestrator has yet to stop its object."""
     run, job = command.run, state.job_of(command.run)
-    if job is None or not (command.internal or (is_public(state, job) and not is_private_run(state, run))):
-        return UnknownRun("", run)  # for an external caller, a private run does not exist
+    if job is None or not access.may_use_run(state, command, Right.TRIGGER, run):
+        return UnknownRun("", run)
     known = state.active_or_finished(run)
     if known is not None and run not in state.active:
         if command.repeated and known.reason == CANCELLED:

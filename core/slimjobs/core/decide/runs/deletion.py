@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
+from slimjobs.core.decide import access
 from slimjobs.core.decide.commands import Deleted, DeleteRun
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import Refusal, UnknownRun
-from slimjobs.core.decide.runs.trigger import forbid_if_private
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import RunDeleted, RunId
 from slimjobs.projections.runs.listing import tombstone_of
-from slimjobs.projections.runs.visibility import is_private_run
 from slimjobs.projections.state import State
 
 
 def decide_deletion(state: State, command: DeleteRun) -> Decision | Refusal:
     """Delete a run. `promised` is false while its bound object has yet to be deleted by the orchestrator."""
-    if (forbidden := forbid_if_private(state, command.job, command.internal)) is not None:
+    if (forbidden := access.forbid_job(state, command, Right.OPERATE, command.job)) is not None:
         return forbidden
-    if not command.internal and is_private_run(state, command.run):
+    if not access.may_use_run(state, command, Right.OPERATE, command.run):
         return UnknownRun(command.job, command.run)
     if state.job_of(command.run) != command.job:
         # An earlier delivery of this command may have deleted the run, and its response was lost.

@@ -1,6 +1,6 @@
 """Decides whether the runs of a trigger are accepted, all or none.
 
-The checks, in order: the job's visibility, an earlier result of the same request, a refused CronJob of that name, the
+The checks, in order: the caller's rights, an earlier result of the same request, a refused CronJob of that name, the
 overrides, the queue limits.
 """
 
@@ -9,18 +9,22 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Sequence
 
+import msgspec
+
 from slimjobs.core.configuration.nearest import did_you_mean, nearest
-from slimjobs.core.decide import errors
+from slimjobs.core.decide import access, errors
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, check
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
-from slimjobs.eventlog.events.definitions import Visibility
+from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.names import BASIC_NAME_RULE, is_basic_name
 from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.roles import EXTERNAL_OWNER, Right
 from slimjobs.eventlog.events.runs import RunDue, RunEnqueued, pack_ids, unpack_ids
 from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.queues.order import band_of
+from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE
 from slimjobs.projections.runs.listing import oldest_tombstone
 from slimjobs.projections.state import DEFAULT_DEFINITION, State, Version, caller_bytes
 
@@ -53,18 +57,19 @@ def decide_trigger(
 
     `author` is who wrote the overrides, if that was not the caller. They are checked with the author's rights.
     """
+    command = access.with_owners(command, author)
     resolved = [(each, version) for each in command.runs if (version := state.definition_for(each.job)) is not None]
     if len(resolved) < len(command.runs):
         return errors.NoLeader("no configuration is active yet")
     at = max(state.at, wall_ms)  # the time that the record would get
-    names = state.current if command.internal else ()
+    names = access.known_names(state, command)
     is_trusted = command.internal if author is None else author is Author.INTERNAL
     refused = (
-        _forbid_private_jobs(state, command)
+        _forbid_jobs(state, command)
         or previous_outcome(state, command, at)
         or (refuse_undeclared(state, [each.job for each in command.runs]) if state.refused else None)
         or validate_runs(resolved, command.problems, image_required, names, internal=is_trusted, wall_ms=wall_ms)
-        or _over_limits(state, command, resolved, limits.of(command.internal), wall_ms)
+        or _over_limits(state, command, resolved, limits.of(not access.is_external(command)), wall_ms)
     )
     if refused is not None:
         return refused
@@ -75,26 +80,6 @@ def decide_trigger(
     return Decision(RunsAccepted(tuple([requested.run for requested in command.runs])), tuple(events))
 
 
-def forbid_if_private(state: State, job: str, internal: bool) -> errors.Forbidden | None:
-    """Refuse an external caller any access to a job that is not public, whether or not the job exists."""
-    if internal or is_public(state, job):
-        return None
-    return errors.Forbidden(f"Job '{job}' is private: only internal callers may use it.")
-
-
-# A name whose definition was removed falls back to Default. Runs and schedules accepted as private stay private.
-def is_public(state: State, job: str) -> bool:
-    """Whether external callers may use this job, and learn that it exists."""
-    version = state.definition_for(job)
-    if version is None or version.definition.visibility is not Visibility.PUBLIC:
-        return False
-    return job in state.current or not (
-        job in state.refused
-        or any(each.definition.visibility is Visibility.PRIVATE for each in state.versions.values() if each.name == job)
-        or state.schedules.has_private(job)
-    )
-
-
 def refuse_undeclared(state: State, jobs: Iterable[str]) -> errors.NotPossible | None:
     """Refuse a name whose CronJob is invalid and has no earlier definition: Default would run another program."""
     job = next((job for job in jobs if job in state.refused and job not in state.current), None)
@@ -103,13 +88,12 @@ def refuse_undeclared(state: State, jobs: Iterable[str]) -> errors.NotPossible |
     return errors.NotPossible(f"The CronJob '{job}' declares no job yet: {'; '.join(state.refused[job])}")
 
 
-def _forbid_private_jobs(state: State, command: Trigger) -> errors.Forbidden | None:
+def _forbid_jobs(state: State, command: Trigger) -> errors.Forbidden | None:
     if command.internal:
         return None
+    refusals = {job: access.forbid_new_runs(state, command, Right.TRIGGER, job) for job in set(command.job_names())}
     problems = [
-        errors.FieldError(requested.pointer, f"Job '{requested.job}' is private: only internal callers may use it.")
-        for requested in command.runs
-        if not is_public(state, requested.job)
+        errors.FieldError(each.pointer, refusal.detail) for each in command.runs if (refusal := refusals[each.job])
     ]
     return errors.Forbidden(problems[0].detail, tuple(problems)) if problems else None
 
@@ -154,10 +138,11 @@ def validate_runs(
             continue
         found = check(
             version.definition,
-            requested.overrides,
+            _chosen_overrides(requested),
             requested.pointer,
             image_required=image_required,
-            internal=internal and not requested.untrusted,
+            internal=_is_trusted(requested, internal),
+            has_owner=bool(requested.owner),
             wall_ms=wall_ms,
         )
         if found is NO_VIOLATIONS:
@@ -170,6 +155,21 @@ def validate_runs(
     if invalid:
         return errors.Invalid(tuple(sorted(invalid, key=_batch_index)))
     return errors.Forbidden(forbidden[0].detail, tuple(forbidden)) if forbidden else None
+
+
+def _is_trusted(requested: RunRequest, internal: bool) -> bool:
+    """Whether an administrator chose the overrides. A role that repeats a declared schedule's run chooses nothing."""
+    if requested.owner:
+        return requested.declared and requested.owner != EXTERNAL_OWNER
+    return internal and not requested.untrusted
+
+
+def _chosen_overrides(requested: RunRequest) -> Overrides:
+    """The overrides to check. The retry of a follow-up has a variable that the service has set."""
+    if not requested.owner or requested.retry_of is None or not requested.overrides.environments:
+        return requested.overrides
+    chosen = tuple(each for each in requested.overrides.environments if each.name != PARENT_VARIABLE or each.value_from)
+    return msgspec.structs.replace(requested.overrides, environments=chosen)
 
 
 def undefined_name(job: str, pointer: str = "", names: Collection[str] = ()) -> errors.FieldError:
@@ -265,6 +265,7 @@ def _enqueue(state: State, resolved: ResolvedRequest, wall_ms: int) -> list[Even
                 retry_of=requested.retry_of,
                 scheduled_at=requested.scheduled_at,
                 declared=requested.declared,
+                owner=requested.owner,
             )
         )
         if (not_before := requested.overrides.not_before) is not None and not_before <= wall_ms:

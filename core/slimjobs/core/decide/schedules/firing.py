@@ -144,7 +144,12 @@ def _fire(
 def _run_request(schedule: Schedule, instant: int, context: FiringContext) -> RunRequest:
     run = run_id_for_instant(context.cluster, schedule.schedule, instant, context.clock_resets)
     return RunRequest(
-        run, schedule.job, schedule.plan.overrides, scheduled_at=instant, declared=schedule.declares_overrides
+        run,
+        schedule.job,
+        schedule.plan.overrides,
+        scheduled_at=instant,
+        declared=schedule.declares_overrides,
+        owner=schedule.owner,
     )
 
 

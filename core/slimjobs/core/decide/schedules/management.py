@@ -10,13 +10,14 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.cron import Timetable
-from slimjobs.core.decide import commands, errors
+from slimjobs.core.decide import access, commands, errors
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.runs import trigger as run_trigger
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 from slimjobs.eventlog.events.schedules import (
     Author,
@@ -44,7 +45,7 @@ def decide_add_schedule(
     state: State, command: commands.AddSchedule, limits: Limits, calendar: Calendar, image_required: bool, wall_ms: int
 ) -> Decision | errors.Refusal:
     """Add a schedule, if a trigger with its overrides would be allowed. A repeated request gets the first result."""
-    if (forbidden := run_trigger.forbid_if_private(state, command.job, command.internal)) is not None:
+    if (forbidden := access.forbid_new_runs(state, command, Right.OPERATE, command.job)) is not None:
         return forbidden
     at = max(state.at, wall_ms)
     previous = previous_result(state, command.key, at)
@@ -61,21 +62,22 @@ def decide_add_schedule(
     version = state.definition_for(command.job)
     if version is None:
         return errors.NoLeader("no configuration is active yet")
-    request = commands.RunRequest(RunId(command.schedule), command.job, command.plan.overrides)
-    names = state.current if command.internal else ()
+    is_external, owner = access.is_external(command), "" if command.grant is None else command.grant.owner
+    request = commands.RunRequest(RunId(command.schedule), command.job, command.plan.overrides, owner=owner)
+    names = access.known_names(state, command)
     refused = run_trigger.validate_runs(
         [(request, version)], command.problems, image_required, names, internal=command.internal
     )
     if refused is not None:
         return refused
-    limits = limits.of(command.internal)
+    limits = limits.of(not is_external)
     key_refusal = None if command.key is None else too_many_keys(state, version.name, limits, wall_ms)
     full = key_refusal or _over_limits(state, version.name, command.plan, limits)
     if full is not None:
         return full
     added = _added(command.schedule, command.job, Source.API, command.plan, calendar, at)
-    author, paused_since = Author.INTERNAL if command.internal else Author.EXTERNAL, at if command.paused else NEVER
-    events: tuple[Event, ...] = (msgspec.structs.replace(added, paused_since=paused_since, author=author),)
+    author, paused_since = Author.EXTERNAL if is_external else Author.INTERNAL, at if command.paused else NEVER
+    events: tuple[Event, ...] = (msgspec.structs.replace(added, paused_since=paused_since, author=author, owner=owner),)
     if command.key is not None:
         events += (key_used(state, command.key, command.schedule, version.name, limits),)
     return Decision(commands.ScheduleCreated(command.schedule), events)
@@ -176,13 +178,18 @@ def trigger_of(
     state: State, command: commands.RunSchedule, wall_ms: int
 ) -> commands.Trigger | Decision | errors.Refusal:
     """The trigger that runs a schedule now; or the earlier result of this command, if the schedule is gone since."""
-    found = _find_schedule(state, command.job, command.schedule, command.internal)
+    found = _find_schedule(state, command.job, command.schedule, command)
     if not isinstance(found, Schedule | errors.UnknownSchedule):
         return found
     overrides = found.plan.overrides if isinstance(found, Schedule) else Overrides()
     declared = isinstance(found, Schedule) and found.declares_overrides
-    request = commands.RunRequest(command.run, command.job, overrides, scheduled_at=command.instant, declared=declared)
-    trigger = commands.Trigger((request,), command.internal, command.key, repeated=command.repeated)
+    owner = found.owner if isinstance(found, Schedule) else ""
+    request = commands.RunRequest(
+        command.run, command.job, overrides, scheduled_at=command.instant, declared=declared, owner=owner
+    )
+    trigger = commands.Trigger(
+        (request,), command.internal, command.key, repeated=command.repeated, grant=command.grant
+    )
     if isinstance(found, Schedule):
         return trigger
     return run_trigger.previous_outcome(state, trigger, max(state.at, wall_ms)) or found
@@ -192,8 +199,8 @@ def _find_to_change(
     state: State, command: commands.RemoveSchedule | commands.PauseSchedule
 ) -> Schedule | errors.Refusal:
     """The command's schedule, if its caller may pause, resume and remove it."""
-    found = _find_schedule(state, command.job, command.schedule, command.internal)
-    if command.internal or not isinstance(found, Schedule):
+    found = _find_schedule(state, command.job, command.schedule, command)
+    if not access.is_external(command) or not isinstance(found, Schedule):
         return found
     if found.source is not Source.API:
         return errors.Forbidden("This schedule is declared by the operator: only internal callers may change it.")
@@ -206,8 +213,8 @@ def _find_to_change(
     return found
 
 
-def _find_schedule(state: State, job: str, schedule: ScheduleId, internal: bool) -> Schedule | errors.Refusal:
-    if (forbidden := run_trigger.forbid_if_private(state, job, internal)) is not None:
+def _find_schedule(state: State, job: str, schedule: ScheduleId, caller: access.Rights) -> Schedule | errors.Refusal:
+    if (forbidden := access.forbid_job(state, caller, Right.OPERATE, job)) is not None:
         return forbidden
     found = state.schedules.by_id.get(schedule)
     return found if found is not None and found.job == job else errors.UnknownSchedule(job, schedule)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+import msgspec
 from msgspec.structs import replace
 
+from slimjobs.core.decide.overrides.external import has_input
 from slimjobs.core.decide.runs.deadlines import fail_start, start_deadline
 from slimjobs.core.decide.runs.eviction import with_evictions
 from slimjobs.core.decide.runs.observation import events_for_observation
@@ -25,7 +27,7 @@ from slimjobs.core.ports import SIDECARS_TO_STOP, Job, Phase
 from slimjobs.core.supervisor.plan import Step
 from slimjobs.core.supervisor.supervisor import RunLookup, Supervisor
 from slimjobs.eventlog.events import causes
-from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.definitions import Overrides, Visibility
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunFailed, RunId, job_object_name
 from slimjobs.projections.runs.effective import effective
@@ -202,6 +204,9 @@ def lookup_in(journal: Journal, service_variables: Variables) -> RunLookup:
         name = job_object_name(active.job, run)
         context = run_context(active.job, active.scheduled_at, service_variables)
         chosen = Overrides() if active.declared else active.overrides
+        if active.owner and not active.declared and (active.path or has_input(active.overrides)):
+            # Its pod is then untrusted, or the owner could act through it with the rights of the pod's address.
+            definition = msgspec.structs.replace(definition, visibility=Visibility.PUBLIC)
         return Job(
             name=name,
             cluster=state.cluster,

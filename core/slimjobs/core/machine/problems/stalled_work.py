@@ -7,10 +7,12 @@ from datetime import UTC, datetime
 from itertools import islice
 from typing import Final
 
-from slimjobs.core.decide.commands import RunRequest
-from slimjobs.core.decide.runs.trigger import forbid_if_private, validate_runs
+from slimjobs.core.decide import access
+from slimjobs.core.decide.commands import RunRequest, Trigger
+from slimjobs.core.decide.runs.trigger import validate_runs
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
 from slimjobs.projections.queues.restrictions import needed_now
@@ -107,9 +109,9 @@ class StalledWork:
         version = state.definition_for(schedule.job)
         if version is None:
             return ""
-        requested = RunRequest(RunId(schedule.schedule), schedule.job, schedule.plan.overrides)
+        requested = RunRequest(RunId(schedule.schedule), schedule.job, schedule.plan.overrides, owner=schedule.owner)
         internal = schedule.author is not Author.EXTERNAL
-        refusal = forbid_if_private(state, schedule.job, internal) or validate_runs(
+        refusal = access.forbid_job(state, Trigger((), internal), Right.TRIGGER, schedule.job) or validate_runs(
             [(requested, version)], (), self._settings.image_required, (), internal=internal
         )
         return "" if refusal is None else refusal.detail

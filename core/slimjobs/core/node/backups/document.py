@@ -46,7 +46,7 @@ must not be busy for long."""
 MAX_COMMENTED_BYTES: Final = 1 << 20
 """Removing comments takes a few copies, which a node cannot afford for a large file that is merely damaged."""
 
-_KEYS: Final = readers.known_keys(*KEYS.values(), "Id", "Job", *_TIME_KEYS, "Author")
+_KEYS: Final = readers.known_keys(*KEYS.values(), "Id", "Job", *_TIME_KEYS, "Author", "Owner")
 _QUEUE_KEYS: Final = readers.known_keys("Job", "Limit", "Until", "Reason")
 
 
@@ -112,7 +112,7 @@ def head_of(backup: Backup) -> BackupHead:
 
 def _format_of(schedule: BackupSchedule) -> int:
     least = 1 if schedule.author is None and is_basic_name(schedule.job) else 2
-    return max([least, *(each.level for each in blocking(schedule.plan, FIRST_LEVEL))])
+    return max([least, *(each.level for each in blocking(schedule, FIRST_LEVEL))])
 
 
 def document(head: BackupHead) -> bytes:
@@ -270,6 +270,7 @@ def _render_schedule(saved: BackupSchedule) -> dict[str, object]:
         **{key: time for key, time in zip(_TIME_KEYS, times, strict=True) if time != NEVER},
         **render_overrides(plan.overrides, internal=True),
         **({} if saved.author is None else {"Author": saved.author}),
+        **({"Owner": saved.owner} if saved.owner else {}),
     }
 
 
@@ -281,9 +282,10 @@ def _read_schedule(location: JsonLocation) -> BackupSchedule | None:
         fields.get_or(key, readers.IntegerReader(NEVER, MAX_TIME_MS), NEVER) for key in _TIME_KEYS
     )
     author = fields.get("Author", readers.one_of(Author))
+    owner = fields.get_or("Owner", readers.read_string, "")
     if schedule is None or job is None or declared is None:
         return None
-    return BackupSchedule(schedule, job, declared.plan("UTC"), next_due, last_fired, paused_since, author)
+    return BackupSchedule(schedule, job, declared.plan("UTC"), next_due, last_fired, paused_since, author, owner=owner)
 
 
 def _read_id(location: JsonLocation) -> ScheduleId | None:

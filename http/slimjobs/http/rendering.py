@@ -136,6 +136,8 @@ class DefinitionStatusJson(msgspec.Struct, frozen=True, rename="pascal"):
     oldest_queued_timestamp: int = -1
     pause: QueuePauseJson | None = None
     limit: QueueLimitJson | None = None
+    last_success_timestamp: int = -1
+    overdue_since_timestamp: int = -1
 
 
 @schema_name("Status")
@@ -241,6 +243,8 @@ def _definition_status(status: views.DefinitionStatus, internal: bool) -> Defini
         removed=status.is_removed,
         last_ended=status.last_ended,
         oldest_queued_timestamp=status.first_queued_at,
+        last_success_timestamp=status.last_success,
+        overdue_since_timestamp=status.overdue_since,
         pause=pause_json(status.pause, internal),
         limit=limit_json(status.limit, internal),
     )

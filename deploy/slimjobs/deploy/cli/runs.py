@@ -103,11 +103,7 @@ def print_status(reader: JsonReader, as_json: bool) -> None:
             f"{each['Occupied']} of {each['NumberParallelJob']}",
             each["Visibility"],
             f"{ended['Status']} {local_time(ended['FinishTimestamp'])}" if (ended := each.get("LastEnded")) else "",
-            "; ".join(
-                filter(
-                    None, (run_text.restriction_text(each.get("Pause")), run_text.restriction_text(each.get("Limit")))
-                )
-            ),
+            "; ".join(filter(None, _definition_notes(each))),
         )
         for each in _definitions(reader, problems)
     )
@@ -115,6 +111,13 @@ def print_status(reader: JsonReader, as_json: bool) -> None:
     print_table(header, rows, empty_message="no definitions", optional_last=True)
     for problem in problems:
         print_stderr(printable(problem))
+
+
+def _definition_notes(status: Row) -> Iterator[str]:
+    if (since := status.get("OverdueSinceTimestamp", -1)) >= 0:
+        yield f"overdue since {local_time(since)}"
+    yield run_text.restriction_text(status.get("Pause"))
+    yield run_text.restriction_text(status.get("Limit"))
 
 
 def _definitions(reader: JsonReader, problems: list[str]) -> Iterator[Row]:

@@ -352,6 +352,8 @@ def _status_of_definition(
         pause=state.restrictions.pauses.get(version.name),
         limit=state.restrictions.limits.get(version.name),
         first_queued_at=min(wait_starts(state, queue, hidden), default=-1),
+        last_success=state.health.of(version.name).last_success,
+        overdue_since=state.health.of(version.name).overdue_since,
         last_ended=admitted_row(ended) if ended is not None and is_visible(ended.job) else None,
     )
 

@@ -94,6 +94,15 @@ groups:
           summary: Most runs of {{ $labels.definition }} failed within the last half hour
           description: slimjobs list {{ $labels.definition }} shows the reasons, and slimjobs logs the output.
 
+      - alert: SlimjobsJobIsOverdue
+        # For jobs that run too rarely for the rule above, or not at all. Only a job with ExpectSuccessSeconds can be overdue.
+        expr: max by (job, definition) (slimfaas_jobs_overdue) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: No run of {{ $labels.definition }} has succeeded within its ExpectSuccessSeconds
+          description: GET /jobs/status names the job. Check its last runs, its schedules or callers, and whether it is paused.
+
       - alert: SlimjobsScheduleDidNotFire
         # Leaves out instants that were skipped on purpose: paused, or while an earlier run was unfinished (Forbid).
         expr: >-

@@ -66,6 +66,9 @@ def _definition_samples(row: DefinitionGauges, now_ms: int) -> Iterator[Sample]:
     yield Sample("accepted_total", labels, counters.accepted)
     for outcome in OUTCOMES:
         yield Sample("outcomes_total", (row.definition, outcome), counters.outcomes.get(outcome, 0))
+    if row.last_success >= 0:
+        yield Sample("last_success_timestamp_seconds", labels, row.last_success / MS)
+    yield Sample("overdue", labels, row.overdue)
     yield _durations("wait_seconds", labels, counters.waited, MS)
     yield _durations("run_seconds", labels, counters.ran, MS)
     yield Sample("queued_runs", labels, row.queued)

@@ -50,6 +50,9 @@ headlessService:
 serviceAccount:
   annotations: {}
 
+# Where people open the dashboard, as https://jobs.example.com. Notifications link to it.
+publicUrl: ""
+
 # Callers of an Ingress should be external. docs/helm.md says what that needs of its controller.
 ingress:
   enabled: false

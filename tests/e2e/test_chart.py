@@ -67,6 +67,7 @@ RELEASED_VALUES: Final = (
 CHOSEN: Final[Mapping[str, Any]] = {
     "image": {"repository": "example.com/slimjobs", "tag": "1", "pullPolicy": "Always", "pullSecrets": ["example"]},
     "replicas": 5,
+    "publicUrl": "https://jobs.example.com",
     "configuration": {"Configurations": {"greet": {"Image": "greet:1", "Command": ["sh", "-c", "true && true"]}}},
     "settings": {"SlimFaas__TrustedNetworks": "10.0.0.0/8"},
     "extraEnv": [{"name": "OPS_URL", "valueFrom": {"secretKeyRef": {"name": "webhooks", "key": "url"}}}],
@@ -317,6 +318,12 @@ def test_ingress_routes_to_service_and_trusts_nobody() -> None:
         "jobs.example.com": [{"path": "/", "pathType": "Prefix", "backend": backend}],
         "*.example.org": [{"path": "/job", "pathType": "Prefix", "backend": backend}],
     }
+
+
+def test_public_url_becomes_the_setting() -> None:
+    nodes = one(release("jobs", "jobs", publicUrl=CHOSEN["publicUrl"]), "StatefulSet", "jobs-slimfaas")
+    [container] = nodes["spec"]["template"]["spec"]["containers"]
+    assert {"name": "SlimFaas__PublicUrl", "value": CHOSEN["publicUrl"]} in container["env"]
 
 
 def test_pod_monitor_equals_manifest() -> None:

@@ -88,6 +88,13 @@ spec:
             - name: SlimFaas__HttpTlsKey
               value: /https/tls.key
             {{- end }}
+            {{- with .Values.publicUrl }}
+            {{- if hasKey ($.Values.settings | default dict) "SlimFaas__PublicUrl" }}
+            {{- fail "publicUrl and settings.SlimFaas__PublicUrl are both set; remove one" }}
+            {{- end }}
+            - name: SlimFaas__PublicUrl
+              value: {{ . | quote }}
+            {{- end }}
             {{- /* Before the settings, so that those can refer to them as $(NAME). */}}
             {{- range .Values.extraEnv }}
             {{- if hasKey ($.Values.settings | default dict) .name }}

@@ -7,9 +7,11 @@ import { isInternal } from "../lib/service.js";
 import { callerName, jobLink, joined, quiet, table, time } from "./widgets.js";
 
 const MAX_OPEN_FIELDS = 3;
+const TIME_FIELDS = ["Until", "NoSuccessSince", "OverdueSince"];
+const SUMMARIES = { Overdue: "Job overdue", Recovered: "Job recovered" };
 
 function valueText(field, value) {
-  if (field === "Until" && value > 0) return fullTime(value);
+  if (TIME_FIELDS.includes(field) && value > 0) return fullTime(value);
   if ((field === "Command" || field === "Args") && value.length) return joinWords(value);
   return typeof value === "string" && value ? value : JSON.stringify(value);
 }
@@ -27,7 +29,8 @@ function fieldChanges({ Fields: fields }) {
     : list;
 }
 
-const summary = ({ Kind: kind, Action: action }) => `${kind} ${action.replaceAll(/(?<=.)[A-Z]/g, " $&").toLowerCase()}`;
+const summary = ({ Kind: kind, Action: action }) =>
+  SUMMARIES[action] ?? `${kind} ${action.replaceAll(/(?<=.)[A-Z]/g, " $&").toLowerCase()}`;
 
 export const changesTable = (changes, showsWhatChanged) =>
   table(

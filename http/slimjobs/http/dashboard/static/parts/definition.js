@@ -34,6 +34,7 @@ export function definitionFacts(definition) {
       ["Queue limit", definition.MaxQueuedJobs && number(definition.MaxQueuedJobs)],
       ["Retries", definition.BackoffLimit],
       ["Deadline", seconds(definition.ActiveDeadlineSeconds)],
+      ["Overdue after", seconds(definition.ExpectSuccessSeconds)],
       ["Kept for", seconds(definition.TtlSecondsAfterFinished)],
       ["On success", jobLinks(definition.OnSuccess)],
       ["On failure", jobLinks(definition.OnFailure)],

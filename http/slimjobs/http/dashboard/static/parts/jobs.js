@@ -36,6 +36,7 @@ export function nextInstant(job) {
 }
 
 export const jobBadges = (job) => [
+  job.OverdueSinceTimestamp >= 0 && badge("Overdue", "bad"),
   job.Pause && badge("Paused", "waiting"),
   job.Limit && badge(`Limited to ${job.Limit.Limit}`, "waiting"),
   job.Removed && badge("Removed"),
@@ -60,6 +61,12 @@ export const describeRestriction = ({ Limit: limit, Since: since, Until: until, 
   time(since),
   until >= 0 && [" until ", time(until)],
   reason ? `: ${reason}` : ".",
+];
+
+export const describeLapse = ({ OverdueSinceTimestamp: since, LastSuccessTimestamp: last }) => [
+  "A success was expected by ",
+  time(since),
+  last >= 0 ? [". The last one was at ", time(last), "."] : ".",
 ];
 
 /** The figures of these jobs. With a `name`, they lead to the runs of that job only. */

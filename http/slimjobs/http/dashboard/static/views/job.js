@@ -15,7 +15,7 @@ import { changesUrl, runsUrl } from "../lib/urls.js";
 import { changesTable } from "../parts/changes.js";
 import { definitionFacts } from "../parts/definition.js";
 import { gapNotice } from "../parts/gaps.js";
-import { DEFAULT_JOB, canTrigger, describeRestriction, jobBadges, summary } from "../parts/jobs.js";
+import { DEFAULT_JOB, canTrigger, describeLapse, describeRestriction, jobBadges, summary } from "../parts/jobs.js";
 import { periodChoice, periodOf, rangeOf, statsSource } from "../parts/period.js";
 import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
 import { ledgerTable, loadInstants, nextList, schedulesTable } from "../parts/schedules.js";
@@ -125,6 +125,7 @@ export function jobView(query, name) {
           jobLink(job.Name),
           ", and shares its queue and slots.",
         ),
+      job.OverdueSinceTimestamp >= 0 && notice("overdue", "bad", describeLapse(job)),
       job.Pause && notice("pause", "waiting", "The queue ", describeRestriction(job.Pause)),
       job.Limit && notice("limit", "waiting", "The queue ", describeRestriction(job.Limit)),
       stats.value && gapNotice(stats.value.gaps, stats.value),

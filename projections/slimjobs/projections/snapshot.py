@@ -24,6 +24,7 @@ from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.fold import TOPICS
 from slimjobs.projections.metrics.counters import DefinitionCounters
 from slimjobs.projections.runs import folds as runs
+from slimjobs.projections.runs.groups import GROUPS
 from slimjobs.projections.state import LoggedEvent, State, decode_run, queued_events, queued_numbers, unpack_queued
 from slimjobs.projections.topic import SnapshotTable
 
@@ -97,10 +98,11 @@ _FIRST_TABLES: Final = (0, 1, 2, 12, 3, 50, 4, 5, 6, 7, 8, 9, 65, 66, 60, 61, 10
 """The tables of event levels 1 and 2, in the order on which their hashes depend. Newer tables follow by number.
 
 Definitions and their counters precede the queues, and queues precede the runs, because restoring needs them first.
+For the same reason, the groups of level 3 come right after the header.
 """
 
 _TABLES: Final = {0: _HEADER} | {table.number: table for topic in TOPICS for table in topic.tables}
-_ORDER: Final = (*_FIRST_TABLES, *sorted(_TABLES.keys() - _FIRST_TABLES))
+_ORDER: Final = tuple(dict.fromkeys((_HEADER.number, GROUPS.number, *_FIRST_TABLES, *sorted(_TABLES))))
 _RUN_TABLES: Final = frozenset(table.number for table in runs.TOPIC.tables)
 
 ROW_TYPES: Final[Mapping[int, object]] = {number: table.row for number, table in _TABLES.items()}

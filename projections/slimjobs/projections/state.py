@@ -28,6 +28,7 @@ from slimjobs.projections.notifications.health import HealthTable
 from slimjobs.projections.notifications.tables import Notifications
 from slimjobs.projections.queues.delays import Delays
 from slimjobs.projections.queues.order import PlaceSet, QueueOrder
+from slimjobs.projections.runs.group_table import Groups
 from slimjobs.projections.runs.idempotency_keys import Keys
 from slimjobs.projections.runs.packed_table import PackedTable
 from slimjobs.projections.runs.states import RunState
@@ -56,13 +57,14 @@ class Version(msgspec.Struct):
 
     @property
     def takes_pool_slot(self) -> bool:
-        return True
+        return not self.definition.group_of
 
 
 @added(2, "retry_of", "due")
 @added(2, "scheduled_at", "declared", optional=True)
 @added(3, "requeues", "debounce_until")
 @added(3, "owner", name="roles")
+@added(3, "group")
 class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """A queued run, except for the fixed numbers at the start of its packed form.
 
@@ -79,6 +81,7 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     requeues: int = 0
     debounce_until: int | None = None
     owner: str = ""
+    group: RunId | None = None
 
     def enqueued(self, run: RunId, definition: int) -> RunEnqueued:
         """The event that enqueued it."""
@@ -91,6 +94,7 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
             retry_of=self.retry_of,
             scheduled_at=self.scheduled_at,
             declared=self.declared,
+            group=self.group,
             owner=self.owner,
             requeues=self.requeues,
             debounce_until=self.debounce_until,
@@ -217,6 +221,12 @@ class Run(msgspec.Struct, array_like=True):
         return enqueued.owner if type(enqueued) is RunEnqueued else ""
 
     @property
+    def group(self) -> RunId | None:
+        """The group of which it is an item."""
+        enqueued = self.events[0].event
+        return enqueued.group if type(enqueued) is RunEnqueued else None
+
+    @property
     def retry_of(self) -> RunId | None:
         """The run that this one repeats."""
         enqueued = self.events[0].event
@@ -269,14 +279,19 @@ class RunHead(msgspec.Struct, array_like=True, gc=False):
 decode_run_head = msgspec.msgpack.Decoder(RunHead).decode
 
 
+@added(3, "group")
 class DeletedRun(msgspec.Struct, frozen=True, array_like=True):
-    """A deleted run whose object may still exist. `holds_slot`: it had not ended when it was deleted."""
+    """A deleted run whose object may still exist. `holds_slot`: it had not ended when it was deleted.
+
+    A deleted group has no `uid`, and stays until its items are gone. An item has its `group` only if it `holds_slot`.
+    """
 
     run: RunId
     job: str
     queue: str
     uid: str
     holds_slot: bool
+    group: RunId | None = None
 
 
 class Tombstone(msgspec.Struct, frozen=True, array_like=True):
@@ -483,6 +498,7 @@ class State:
         self.without_image: dict[RunId, int] = {}
         self.awaiting_start: dict[RunId, None] = {}
         self.deleted: dict[RunId, DeletedRun] = {}
+        self.groups = Groups()
         self.tombstones = PackedTable()
         self.keys = Keys()
         self.expiries: list[tuple[int, RunId]] = []

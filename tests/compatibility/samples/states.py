@@ -40,6 +40,7 @@ from slimjobs.eventlog.events.runs import (
     AttemptStarted,
     FollowUpDropped,
     FollowUpEnqueued,
+    GroupEnqueued,
     ImageGivenUp,
     ImageNotPulled,
     ImageWaitEnded,
@@ -263,6 +264,16 @@ SMALL_LOGS = {
         [LevelRaised(2)],
         [RunEnqueued(run(n), "fib", 2, Overrides(priority=n - 2, not_before=AT + n)) for n in range(4)],
         [RunDue(run(1)), RunDue(run(3)), RunAdmitted(run(3))],
+    ],
+    "groups": [
+        *FOUNDING,
+        [LevelRaised(3), DefinitionDeclared(3, "all", Source.CONFIGURATION, Definition(group_of=("fib",)))],
+        *(
+            [RunEnqueued(run(n), "all", 3), GroupEnqueued(run(n), 1), RunEnqueued(run(n + 1), "fib", 2, group=run(n))]
+            for n in (1, 3)
+        ),
+        [RunAdmitted(run(1)), RunAdmitted(run(2)), RunBound(run(2), "uid")],
+        [RunDeleted(run(1)), RunDeleted(run(2))],
     ],
     "empty": [],
     "founded": FOUNDING,

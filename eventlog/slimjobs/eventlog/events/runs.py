@@ -80,12 +80,14 @@ def job_object_name(job: str, run: RunId) -> str:
 
 @event(
     "RunEnqueued",
-    archive="run job version overrides path retry_of>RunRetried scheduled_at declared requeues debounce_until owner",
+    archive="run job version overrides path retry_of>RunRetried scheduled_at declared requeues debounce_until owner "
+    "group>GroupHasItem",
 )
 @added(2, "retry_of", name="retrying a run")
 @added(2, "scheduled_at", "declared", optional=True)
 @added(3, "requeues", "debounce_until")
 @added(3, "owner", name="roles")
+@added(3, "group")
 class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False):
     """A trigger was accepted. `definition` is the number of the definition version that accepted it.
 
@@ -107,6 +109,26 @@ class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False
     requeues: int = 0
     debounce_until: int | None = None
     owner: str = ""
+    group: RunId | None = None
+
+
+@event("GroupEnqueued", archive="run items")
+@added(3)
+class GroupEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=116, gc=False):
+    """The run that was just enqueued is a group, and never gets an object. Its items follow, with it as `group`."""
+
+    run: RunId
+    items: int
+
+
+@event("GroupEnded", archive="run items succeeded")
+@added(3)
+class GroupEnded(msgspec.Struct, frozen=True, array_like=True, tag=117, gc=False):
+    """All items of the group have ended. The same record has its `RunSucceeded`, `RunFailed` or `RunGone`."""
+
+    run: RunId
+    items: int
+    succeeded: int
 
 
 @event("RunDue", archive="run")
@@ -327,5 +349,7 @@ AnyRunEvent = (
     | KeyUsed
     | FollowUpEnqueued
     | FollowUpDropped
+    | GroupEnqueued
+    | GroupEnded
     | RequeueDropped
 )

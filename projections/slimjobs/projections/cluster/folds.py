@@ -21,7 +21,7 @@ FORMER_MEMBERS_KEPT: Final = 1_000
 # A log is founded again when a single surviving node becomes a new cluster. Existing objects belong to the old cluster,
 # and no cluster touches another's, so their uids are cleared.
 def _founded(state: State, event: cluster.ClusterFounded) -> None:
-    if state.active or state.deleted:
+    if any(run not in state.groups for run in (*state.active, *state.deleted)):
         raise UnexpectedEvent("comes while there are runs that may have objects")
     for run in map(unpack_finished, list(state.finished.values())):
         run.uid = ""

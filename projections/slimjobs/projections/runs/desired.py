@@ -44,19 +44,22 @@ _RELEVANT_EVENTS: Final = frozenset(
         run_events.RunDeleted,
         run_events.RunGone,
         run_events.RunsExpired,
+        run_events.RunStopping,
+        run_events.GroupEnqueued,
+        run_events.GroupEnded,
         ClusterFounded,
     }
-    | {run_events.RunStopping}
 )
 
 
 class Desired:
-    """The desired state by run. A run without an entry should have no object."""
+    """The desired state by run. A run without an entry should have no object. The `groups` never get one."""
 
-    __slots__ = ("runs",)
+    __slots__ = ("groups", "runs")
 
     def __init__(self) -> None:
         self.runs: dict[run_events.RunId, DesiredRun] = {}
+        self.groups: set[run_events.RunId] = set()
 
     def commit(self, record: Record) -> list[run_events.RunId]:
         """Folds a committed record. Returns the runs whose desired state changed."""
@@ -67,7 +70,13 @@ class Desired:
             match event:
                 case run_events.RunFailed(run) | run_events.RunDeleted(run) if run not in self.runs:
                     continue  # it has no object, like the thousands of a queue that is cleared
-                case run_events.RunAdmitted(run):
+                case run_events.GroupEnqueued(run):
+                    self.groups.add(run)
+                    continue
+                case run_events.GroupEnded(run):
+                    self.groups.remove(run)
+                    continue
+                case run_events.RunAdmitted(run) if run not in self.groups:
                     self.runs[run] = DesiredRun(DesiredPhase.EXISTS)
                 case run_events.RunBound(run, uid):
                     self.runs[run] = DesiredRun(DesiredPhase.RELEASED, uid)
@@ -114,4 +123,7 @@ def desired_of(state: State) -> Desired:
             desired.runs[run_id] = DesiredRun(DesiredPhase.EXPIRES, run_ended.uid)
     for deleted in state.deleted.values():
         desired.runs[deleted.run] = DesiredRun(DesiredPhase.GONE, deleted.uid)
+    for group in state.groups:
+        desired.groups.add(group)
+        desired.runs.pop(group, None)
     return desired

@@ -18,10 +18,10 @@ from slimjobs.projections.metrics.counters import DELETED, OTHER, REASONS, SUCCE
 from slimjobs.projections.notifications.folds import notify_of_end
 from slimjobs.projections.queues.order import band_of
 from slimjobs.projections.queues.slots import release_slot
-from slimjobs.projections.runs import tables
+from slimjobs.projections.runs import groups, tables
 from slimjobs.projections.runs.follow_ups import apply_follow_up
 from slimjobs.projections.runs.idempotency_keys import ChunkRow, Key
-from slimjobs.projections.runs.states import RUN_STATES, RunState
+from slimjobs.projections.runs.states import ACTIVE_GROUP_EVENTS, RUN_STATES, RunState
 from slimjobs.projections.views import RunStatus
 
 FIRST_EVENTS_KEPT, LAST_EVENTS_KEPT = 8, 56
@@ -45,6 +45,7 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
         retry_of=event.retry_of,
         scheduled_at=event.scheduled_at,
         declared=event.declared,
+        group=event.group,
         owner=event.owner,
         requeues=event.requeues,
         debounce_until=event.debounce_until,
@@ -75,6 +76,9 @@ def _admitted(state: projection_state.State, event: runs.RunAdmitted) -> None:
     state.queue_of(run.definition).counters.waited.add(state.at - since)
     tables.enter_active(state, run)
     tables.await_start(state, run)
+    if run.run in state.groups:
+        run.status = RunStatus.RUNNING
+        groups.set_open(state, run.run, True)
 
 
 def _dequeue(state: projection_state.State, event: runs.RunAdmitted | runs.RunFailed) -> projection_state.Run:
@@ -105,7 +109,8 @@ def _dequeue(state: projection_state.State, event: runs.RunAdmitted | runs.RunFa
 
 def _record_active_event(state: projection_state.State, event: Any) -> projection_state.Run:
     run = state.active.get(event.run)
-    if run is None or type(event) not in RUN_STATES[RunState.BOUND if run.uid else RunState.ADMITTED]:
+    allowed = RUN_STATES[RunState.BOUND if run is not None and run.uid else RunState.ADMITTED]
+    if run is None or type(event) not in (ACTIVE_GROUP_EVENTS if event.run in state.groups else allowed):
         raise topic.UnexpectedEvent(f"is of a run that is {state.run_state(event.run)}")
     run.events.append(projection_state.LoggedEvent(state.index, state.at, event))
     if (
@@ -155,6 +160,10 @@ def _image_given_up(state: projection_state.State, event: runs.ImageGivenUp) -> 
 
 
 def _stopping(state: projection_state.State, event: runs.RunStopping) -> None:
+    if event.run in state.groups:
+        groups.stop_group(state, event.run)
+        if event.run in state.queued:
+            return
     run = _record_active_event(state, event)
     run.stop, run.given_up = event, True
     state.without_image.pop(event.run, None)
@@ -189,6 +198,8 @@ def _end(state: projection_state.State, run: projection_state.Run, status: RunSt
     if run.run in state.active:
         tables.leave_active(state, run)
         release_slot(state, queue, run.run)
+    if status is RunStatus.SUCCEEDED and run.group is not None:
+        state.groups[run.group].succeeded += 1
     is_cancelled = reason == CANCELLED and state.level > FIRST_LEVEL
     if not is_cancelled:
         queue.counters.ran.add(state.at - run.admitted_at)
@@ -205,9 +216,13 @@ def _end(state: projection_state.State, run: projection_state.Run, status: RunSt
 
 def _deleted(state: projection_state.State, event: runs.RunDeleted) -> None:
     state.schedules.finished(event.run)
+    if is_group := event.run in state.groups:
+        groups.stop_group(state, event.run)
     if event.run in state.queued:
         numbers, queued = tables.leave_queue(state, event.run)
         _count(state.queue_of(numbers.definition).counters.outcomes, DELETED)
+        if is_group:
+            tables.enter_deleted(state, projection_state.DeletedRun(event.run, queued.job, queued.job, "", False))
         tables.add_tombstone(state, event.run, queued.job, numbers.definition, deleted=True)
         return
     run = state.active_or_finished(event.run)
@@ -218,8 +233,11 @@ def _deleted(state: projection_state.State, event: runs.RunDeleted) -> None:
     if held_slot:
         tables.leave_active(state, run)
         _count(queue.counters.outcomes, DELETED)
-    if run.uid:
-        tables.enter_deleted(state, projection_state.DeletedRun(run.run, run.job, queue.name, run.uid, held_slot))
+    if run.uid or is_group:
+        group = run.group if held_slot else None
+        tables.enter_deleted(
+            state, projection_state.DeletedRun(run.run, run.job, queue.name, run.uid, held_slot, group=group)
+        )
     elif held_slot:
         release_slot(state, queue, run.run)
     tables.leave_lists(state, run, deleted=True)
@@ -332,6 +350,8 @@ TOPIC: Final = topic.Topic(
     folds={
         runs.RunEnqueued: _enqueued,
         runs.RunDue: _due,
+        runs.GroupEnqueued: groups.apply_group_enqueued,
+        runs.GroupEnded: groups.apply_group_ended,
         runs.RunAdmitted: _admitted,
         runs.RunBound: _bound,
         runs.AttemptStarted: _attempt_started,
@@ -353,6 +373,7 @@ TOPIC: Final = topic.Topic(
         runs.KeyUsed: _key_used,
     },
     tables=(
+        groups.GROUPS,
         QUEUED,
         ACTIVE,
         FINISHED,

@@ -176,6 +176,8 @@ def _append_event(row: rows.StoredRun, index: int, position: int, record: Record
 RULES: Final[Rules] = {
     runs.RunEnqueued: _enqueue,
     runs.RunDue: add_to_run,
+    runs.GroupEnqueued: None,
+    runs.GroupEnded: add_to_run,
     runs.RunAdmitted: add_to_run,
     runs.RunBound: add_to_run,
     runs.AttemptStarted: add_to_run,

@@ -43,3 +43,6 @@ RUN_STATES: Final[Mapping[RunState, frozenset[type[Event]]]] = {
     RunState.DELETED: frozenset({runs.RunGone}),
     RunState.LEFT: frozenset(),
 }
+
+ACTIVE_GROUP_EVENTS: Final = frozenset({runs.RunStopping, runs.RunSucceeded, runs.RunFailed, runs.RunDeleted})
+"""What may follow for an admitted group, which is never bound. `groups` has its whole life."""

@@ -40,16 +40,16 @@ MIN_LISTED_SECONDS = 10
 # Queued -------------------------------------------------------------------------------------------------------------
 
 
-def enter_queue(
-    state: State, run: RunId, ordinal: int, version: Version, queued: QueuedRun, packed: bytes, *, held: bool = False
-) -> None:
-    """Adds a run to the queue of its version, at this ordinal. `held`: see `lanes.set_held`."""
+def enter_queue(state: State, run: RunId, ordinal: int, version: Version, queued: QueuedRun, packed: bytes) -> None:
+    """Adds a run to the queue of its version, at this ordinal."""
     version.runs += 1
     queue = state.queues[version.name]
     queue.order.join(place := place_of(ordinal, queued.overrides), run)
     state.queued.append(run, packed)
     state.queued_bytes += caller_bytes(queued.overrides, queued.path)
-    if held:
+    if queued.group is not None:
+        state.groups.add_queued(queued.group, run)
+    if state.groups and state.groups.is_held(run, queued.group):
         queue.held.add(place)
     lanes.enter_lane(state, queue, place, version.number, queued)
     add_place(_index_of(state, queued.job).queued, version.name, place)
@@ -73,6 +73,8 @@ def leave_queue(state: State, run: RunId) -> tuple[QueuedNumbers, QueuedRun]:
     if place in queue.held:
         queue.held.remove(place)
     remove_place(state.jobs[queued.job].queued, queue.name, place)
+    if queued.group is not None:
+        state.groups.remove_queued(queued.group, state.queued)
     return numbers, queued
 
 
@@ -91,6 +93,8 @@ def set_due(state: State, run: RunId, numbers: QueuedNumbers, queued: QueuedRun,
 def enter_active(state: State, run: Run) -> None:
     """Gives a run its slot. The caller counts the runs of its version."""
     state.active[run.run] = run
+    if run.group is not None:
+        state.groups.add_running(run.group, run.run)
     _index_of(state, run.job).admitted[run.admission] = run.run
     version = state.versions[run.definition]
     slots.take_slot(state, state.queues[version.name], run.run, None, pooled=version.takes_pool_slot)
@@ -110,6 +114,8 @@ def await_start(state: State, run: Run) -> None:
 def leave_active(state: State, run: Run) -> None:
     """Removes a run that ended or was deleted. The caller releases the slot, which a deleted run may keep."""
     del state.active[run.run]
+    if run.group is not None:
+        state.groups.remove_running(run.group, run.run)
     lanes.count_names(state.needed, state.depends_on(run.definition, run.overrides), -1)
     state.without_image.pop(run.run, None)
     state.awaiting_start.pop(run.run, None)
@@ -184,13 +190,17 @@ def add_tombstone(state: State, run: RunId, job: str, definition: int, *, delete
 def enter_deleted(state: State, deleted: DeletedRun) -> None:
     """Keeps a deleted run until its object is gone."""
     state.deleted[deleted.run] = deleted
+    if deleted.group is not None:
+        state.groups.add_running(deleted.group, deleted.run)
     if deleted.holds_slot:
-        slots.take_slot(state, state.queues[deleted.queue], deleted.run, None)
+        slots.take_slot(state, state.queues[deleted.queue], deleted.run, None, pooled=bool(deleted.uid))
 
 
 def leave_deleted(state: State, run: RunId) -> None:
     """Removes a deleted run whose object is gone, and releases its slot if it still had one."""
     deleted = state.deleted.pop(run)
+    if deleted.group is not None:
+        state.groups.remove_running(deleted.group, run)
     if deleted.holds_slot:
         slots.release_slot(state, state.queues[deleted.queue], run)
     _drop_queue_if_unused(state, deleted.queue)

@@ -177,6 +177,9 @@ EVENTS: tuple[Event, ...] = (
     cluster.DefinitionDeclared(13, "fib", Source.CONFIGURATION, Definition(max_priority=5, max_delay_seconds=60)),
     runs.RunEnqueued(RUN, "fib", 7, Overrides(priority=-3, not_before=AT)),
     runs.RunDue(RUN),
+    runs.GroupEnqueued(RUN, 3),
+    runs.RunEnqueued(RUN, "fib", 7, group=runs.RunId(b"9876543210")),
+    runs.GroupEnded(RUN, 3, 2),
     runs.ResultKept(RUN, b"42\xff", truncated=True),
     cluster.DefinitionDeclared(
         14,

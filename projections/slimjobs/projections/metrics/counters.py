@@ -35,6 +35,7 @@ REASONS: Final = frozenset(
         "CreateRejected",
         "Failed",
         "ImagePullBackOff",
+        "ItemsFailed",
         "JobVanished",
         "StartDeadlineExceeded",
         # by the process runner and the Job controller (Kubernetes, batch/v1, JobReason...)

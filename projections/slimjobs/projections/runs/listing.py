@@ -22,6 +22,7 @@ from slimjobs.projections.runs import tables
 from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.runs.estimates import StartEstimates
 from slimjobs.projections.runs.follow_ups import follow_ups_of, parent_of
+from slimjobs.projections.runs.groups import final_progress
 from slimjobs.projections.runs.visibility import count_runs, is_private_run, owner_of, places_outside, private_places
 from slimjobs.projections.runs.waits import wait_starts
 from slimjobs.projections.runs.why import why_queued, why_stopping
@@ -142,7 +143,7 @@ def _newly_admitted_rows(
             continue
         if (state.versions[run.definition].name, place_of(run.ordinal, run.overrides)) <= (after.queue, after.place):
             continue
-        yield msgspec.structs.replace(after, new_admissions=admission + 1), admitted_row(run)
+        yield msgspec.structs.replace(after, new_admissions=admission + 1), admitted_row(state, run)
 
 
 def _queued_rows(
@@ -167,7 +168,7 @@ def _admitted_rows(
     for admission in dropwhile(lambda each: each >= above, reversed(index.admitted)):
         run = state.active_or_finished(index.admitted[admission])
         if run is not None and status in (None, run.status) and _is_shown(state, run, internal):
-            yield msgspec.structs.replace(after, admission=admission), admitted_row(run)
+            yield msgspec.structs.replace(after, admission=admission), admitted_row(state, run)
 
 
 def _is_shown(state: State, run: Run, internal: bool) -> bool:
@@ -189,11 +190,15 @@ def queued_row(state: State, run: runs.RunId, estimates: StartEstimates | None =
         not_before_timestamp=or_unset(queued.overrides.not_before),
         estimated_start_timestamp=or_unset(estimates.of(numbers, queued, position) if estimates else None),
         retry_of=msgspec.UNSET if queued.retry_of is None else runs.run_id_text(queued.retry_of),
+        group=msgspec.UNSET if queued.group is None else runs.run_id_text(queued.group),
+        progress=state.groups[run].progress if run in state.groups else msgspec.UNSET,
     )
 
 
-def admitted_row(run: Run) -> RunRow:
+def admitted_row(state: State, run: Run) -> RunRow:
     """The row of a run that has left its queue."""
+    group = state.groups.get(run.run)
+    progress = final_progress(each.event for each in run.events) if group is None else group.progress
     return RunRow(
         id=runs.run_id_text(run.run),
         name=runs.job_object_name(run.job, run.run),
@@ -208,6 +213,8 @@ def admitted_row(run: Run) -> RunRow:
         not_before_timestamp=or_unset(run.overrides.not_before),
         retry_of=msgspec.UNSET if run.retry_of is None else runs.run_id_text(run.retry_of),
         retried=run.retried or msgspec.UNSET,
+        group=msgspec.UNSET if run.group is None else runs.run_id_text(run.group),
+        progress=progress or msgspec.UNSET,
     )
 
 
@@ -245,7 +252,7 @@ def detail_of_run(state: State, run: runs.RunId, observed: Collection[str], now_
     definition = effective(state.versions[found.definition].definition, found.overrides)
     events = tuple(map(_event_view, found.events))
     return RunDetail(
-        admitted_row(found),
+        admitted_row(state, found),
         found.job,
         found.path,
         found.uid,
@@ -273,6 +280,8 @@ def event_detail(event: Event) -> str:
             return f"attempt {attempt}{exited}{f', {reason}' if reason else ''}"
         case runs.RunFailed(reason=reason, detail=detail) | runs.RunStopping(reason=reason, detail=detail):
             return f"{reason}: {detail}" if detail else reason
+        case runs.GroupEnded(items=items, succeeded=succeeded):
+            return f"{succeeded} of {items} items succeeded"
         case runs.FollowUpEnqueued(target=target, follow_up=follow_up):
             return f"{target}/{runs.run_id_text(follow_up)}"
         case runs.FollowUpDropped(target=target, detail=detail):
@@ -346,7 +355,7 @@ def _status_of_definition(
         queue=tuple(
             queued_row(state, run, estimates) for run in waiting if is_visible(unpack_queued(state.queued[run]).job)
         ),
-        active=tuple(admitted_row(run) for run in islice(active, rows) if is_visible(run.job)),
+        active=tuple(admitted_row(state, run) for run in islice(active, rows) if is_visible(run.job)),
         schedules=tuple(map(schedule_row, islice(schedules, MAX_STATUS_ROWS))),
         is_removed=version.name not in state.current,
         pause=state.restrictions.pauses.get(version.name),
@@ -354,7 +363,7 @@ def _status_of_definition(
         first_queued_at=min(wait_starts(state, queue, hidden), default=-1),
         last_success=state.health.of(version.name).last_success,
         overdue_since=state.health.of(version.name).overdue_since,
-        last_ended=admitted_row(ended) if ended is not None and is_visible(ended.job) else None,
+        last_ended=admitted_row(state, ended) if ended is not None and is_visible(ended.job) else None,
     )
 
 

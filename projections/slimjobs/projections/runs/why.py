@@ -18,6 +18,8 @@ from slimjobs.projections.views import Why, WhyKind
 
 MAX_IDS = 10
 
+GROUP_NOT_STARTED = "Its group has not started yet."
+
 
 def not_ready(state: State, depends_on: Collection[str], observed: Collection[str]) -> list[str]:
     """The dependencies that hold a run back: not ready, unknown, or not yet observed by this leader."""
@@ -30,6 +32,8 @@ def why_queued(state: State, run: RunId, observed: Collection[str]) -> tuple[Why
     packed = state.queued[run]
     numbers, queued = queued_numbers(packed), unpack_queued(packed)
     queue, since = state.queue_of(numbers.definition), waiting_since(numbers, queued)
+    if state.groups.is_held(run, queued.group):
+        return (_held_reason(state, queued.group, since),)
     if queued.is_delayed:
         return (Why(WhyKind.NOT_BEFORE, delay_detail(queued.overrides.not_before or 0), since),)
     waits_for = not_ready(state, state.depends_on(numbers.definition, queued.overrides), observed)
@@ -42,6 +46,16 @@ def why_queued(state: State, run: RunId, observed: Collection[str]) -> tuple[Why
         if queue.taken >= queue.cap:
             reasons.append(cap)
     return tuple(reasons)
+
+
+def _held_reason(state: State, group: RunId | None, since: int) -> Why:
+    if group is None:
+        return Why(WhyKind.STOPPING, "It was cancelled, and ends after its items.")
+    if state.groups[group].is_stopping:
+        return Why(
+            WhyKind.GROUP, "Its group was cancelled or deleted, so it will not start.", -1, (run_id_text(group),)
+        )
+    return Why(WhyKind.GROUP, GROUP_NOT_STARTED, since, (run_id_text(group),))
 
 
 def delay_detail(not_before: int) -> str:

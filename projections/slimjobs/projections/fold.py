@@ -74,7 +74,7 @@ def apply_without_runs(state: State, index: Index, record: Record) -> None:
     begin_record(state, index, record.at)
     for event in record.events:
         if isinstance(event, RunSucceeded | RunFailed | RunDeleted):
-            state.schedules.finished(event.run)
+            state.schedules.finished(event.run, event.requeued_as if isinstance(event, RunFailed) else None)
         elif isinstance(event, ScheduleSkipped):
             schedules.skip_instants(state, event)
         elif type(event) not in runs.TOPIC.folds and type(event) not in notifications.TOPIC.folds:

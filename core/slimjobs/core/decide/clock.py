@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from slimjobs.core.decide.commands import ClockResetResult
 from slimjobs.core.decide.decision import Decision
+from slimjobs.core.decide.runs.requeue import end_wrong_delays
 from slimjobs.core.decide.schedules.restore import LOG_AHEAD_MS
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.projections.state import State
@@ -25,4 +26,4 @@ def decide_clock_reset(state: State, wall_ms: int) -> Decision:
         return Decision(ClockResetResult(False, state.at, state.at))
     # If only a backup is ahead, the log's own time is right, and does not go back.
     to_ms = wall_ms if state.at > wall_ms + LOG_AHEAD_MS else max(state.at, wall_ms)
-    return Decision(ClockResetResult(True, ahead, to_ms), (ClockReset(ahead, to_ms),))
+    return Decision(ClockResetResult(True, ahead, to_ms), (ClockReset(ahead, to_ms), *end_wrong_delays(state, wall_ms)))

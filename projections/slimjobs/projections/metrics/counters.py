@@ -15,6 +15,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import CANCELLED
 from slimjobs.eventlog.histogram import Histogram, histogram
 
@@ -51,6 +52,7 @@ REASONS: Final = frozenset(
 OUTCOMES: Final = (SUCCEEDED, DELETED, CANCELLED, *sorted(REASONS), OTHER)
 
 
+@added(3, "requeued", "requeues_dropped", "replaced", optional=True)
 class DefinitionCounters(msgspec.Struct, array_like=True):
     """What happened to the runs and schedules of a definition.
 
@@ -63,10 +65,16 @@ class DefinitionCounters(msgspec.Struct, array_like=True):
     ran: Histogram
     outcomes: dict[str, int]
     instants: dict[str, int]
+    requeued: int = 0
+    requeues_dropped: int = 0
+    replaced: int = 0
 
     def add(self, other: DefinitionCounters, times: int = 1) -> None:
         """Adds all counts of `other`; with `times=-1`, subtracts them."""
         self.accepted += times * other.accepted
+        self.requeued += times * other.requeued
+        self.requeues_dropped += times * other.requeues_dropped
+        self.replaced += times * other.replaced
         self.waited.add_all(other.waited, times)
         self.ran.add_all(other.ran, times)
         for own, others in ((self.outcomes, other.outcomes), (self.instants, other.instants)):

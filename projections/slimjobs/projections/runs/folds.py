@@ -179,6 +179,9 @@ def _failed(state: projection_state.State, event: runs.RunFailed) -> None:
         run.admitted_at = -1
     else:
         run = _record_active_event(state, event)
+    counters = state.queue_of(run.definition).counters
+    counters.requeued += event.requeued_as is not None
+    counters.replaced += event.replaced_by is not None
     _end(state, run, RunStatus.FAILED, event.reason, event.detail)
 
 
@@ -186,6 +189,7 @@ def _requeue_dropped(state: projection_state.State, event: runs.RequeueDropped) 
     run = projection_state.unpack_finished(state.finished[event.run])
     run.events.append(projection_state.LoggedEvent(state.index, state.at, event))
     tables.keep_finished(state, run)
+    state.queue_of(run.definition).counters.requeues_dropped += 1
 
 
 def _count(counts: dict[str, int], key: str) -> None:
@@ -205,9 +209,9 @@ def _end(state: projection_state.State, run: projection_state.Run, status: RunSt
         queue.counters.ran.add(state.at - run.admitted_at)
     failure = reason if is_cancelled or reason in REASONS else OTHER
     _count(queue.counters.outcomes, SUCCEEDED if status is RunStatus.SUCCEEDED else failure)
-    if run.requeued_as is None:
+    if (next_try := run.requeued_as) is None:
         notify_of_end(state, run)
-    state.schedules.finished(run.run)
+    state.schedules.finished(run.run, next_try)
     tables.enter_finished(state, run)
 
 
@@ -264,7 +268,7 @@ def _key_used(state: projection_state.State, event: runs.KeyUsed) -> None:
 
 
 # The caller chose `NotBefore`, so it does not move: a run that became due only by the wrong clock is delayed again.
-# The events of a run keep their times.
+# One that was started early stays due, and so does a requeued one. The events of a run keep their times.
 def _reset_clock(state: projection_state.State, at: int) -> None:
     state.keys.rebase(at)
     for target, dropped in state.dropped_follow_ups.items():
@@ -273,7 +277,8 @@ def _reset_clock(state: projection_state.State, at: int) -> None:
         numbers, queued = projection_state.queued_numbers(packed), projection_state.unpack_queued(packed)
         if numbers.at > at or (queued.due is not None and queued.due[1] > at):
             numbers.at = min(numbers.at, at)
-            is_early = (queued.overrides.not_before or 0) > at
+            not_before = 0 if queued.requeues else queued.overrides.not_before or 0
+            is_early = queued.due is not None and at < not_before <= queued.due[1]
             due = None if queued.due is None or is_early else (queued.due[0], min(queued.due[1], at))
             tables.set_due(state, run_id, numbers, queued, due)
     for run in state.active.values():

@@ -303,10 +303,12 @@ class Schedules:
         schedule.unfinished.append(run)
         self._unfinished[run] = schedule.schedule
 
-    def finished(self, run: RunId) -> None:
-        """Stops tracking a run that ended or was deleted, whether or not it came from a schedule."""
+    def finished(self, run: RunId, next_try: RunId | None = None) -> None:
+        """Stops tracking a run that ended or was deleted, if it came from a schedule. Its next try takes over."""
         if (schedule := self._unfinished.pop(run, None)) is not None:
             self.by_id[schedule].unfinished.remove(run)
+            if next_try is not None:
+                self.add_unfinished(self.by_id[schedule], next_try)
 
 
 def _ledger_growth(schedule: Schedule) -> int:

@@ -38,10 +38,12 @@ class DueFollowUp(NamedTuple):
 
 
 def due_follow_ups(state: State, events: Sequence[Event]) -> list[DueFollowUp]:
-    """The follow-ups of the runs that these events end. Cancelled runs have none."""
+    """The follow-ups of the runs that these events end. Cancelled and requeued runs have none."""
     due: list[DueFollowUp] = []
     for event in events:
-        if type(event) is runs.RunSucceeded or (type(event) is runs.RunFailed and event.reason != runs.CANCELLED):
+        if type(event) is runs.RunSucceeded or (
+            type(event) is runs.RunFailed and event.reason != runs.CANCELLED and event.requeued_as is None
+        ):
             definition = state.versions[state.active[event.run].definition].definition
             targets = definition.on_success if type(event) is runs.RunSucceeded else definition.on_failure
             due += (DueFollowUp(event.run, definition, target) for target in targets)

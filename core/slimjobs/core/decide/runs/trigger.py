@@ -69,7 +69,7 @@ def decide_trigger(
         or previous_outcome(state, command, at)
         or (refuse_undeclared(state, [each.job for each in command.runs]) if state.refused else None)
         or validate_runs(resolved, command.problems, image_required, names, internal=is_trusted, wall_ms=wall_ms)
-        or _over_limits(state, command, resolved, limits.of(not access.is_external(command)), wall_ms)
+        or over_limits(state, command, resolved, limits.of(not access.is_external(command)), wall_ms)
     )
     if refused is not None:
         return refused
@@ -191,9 +191,10 @@ def _batch_index(problem: errors.FieldError) -> int:
     return int(match[1]) if match is not None else -1
 
 
-def _over_limits(
+def over_limits(
     state: State, command: Trigger, resolved: ResolvedRequest, limits: Limits, wall_ms: int
 ) -> errors.Refusal | None:
+    """The refusal if the queues or the idempotency keys have no room for these runs."""
     if (
         command.key is not None
         and (too_many := too_many_keys(state, _key_owner(resolved), limits, wall_ms)) is not None

@@ -1,15 +1,17 @@
-"""Records the end of a run together with its follow-ups, within the limits of memory and disk.
+"""Records the end of a run together with its next try or its follow-ups, within the limits of memory and disk.
 
-Follow-ups are new work, which a full disk refuses. The end of a run is not, so it is then recorded with its follow-ups
-dropped.
+Both are new work, which a full disk refuses. The end of a run is not, so it is then recorded with them dropped.
 """
 
 from __future__ import annotations
 
+from typing import Final
+
 from slimjobs.core.decide.commands import Trigger
 from slimjobs.core.decide.decision import Decision
-from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.decide.errors import QueueFull, Refusal
 from slimjobs.core.decide.runs.follow_ups import decide_follow_ups, due_follow_ups
+from slimjobs.core.decide.runs.requeue import with_requeues
 from slimjobs.core.decide.runs.trigger import decide_trigger
 from slimjobs.core.machine.disk_gauge import DEMAND_WAIT_NS
 from slimjobs.core.machine.inputs import Now
@@ -17,7 +19,9 @@ from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.memory_gauge import MemoryGauge
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import FollowUpDropped, RunEnqueued, RunId
+from slimjobs.eventlog.events.runs import FollowUpDropped, RunEnqueued, RunFailed, RunId, RunSucceeded
+
+DISK_FULL: Final = "The log's disk is full"
 
 
 class FollowUpRecorder:
@@ -32,8 +36,8 @@ class FollowUpRecorder:
     def record(self, events: tuple[Event, ...], cause: str, now: Now) -> bool:
         """Record the events with the follow-ups of the runs that they end. False: no space yet, try again."""
         journal, state = self._journal, self._journal.state
-        due = due_follow_ups(state, events)
-        if not due:
+        decided = with_requeues(state, events, self._memory.decide_new_work, now.wall_ms)
+        if len(decided) == len(events) and not due_follow_ups(state, events):
             return journal.record(events, cause, now.wall_ms)
 
         def decide(trigger: Trigger, internal: bool) -> Decision | Refusal:
@@ -41,14 +45,16 @@ class FollowUpRecorder:
                 lambda limits: decide_trigger(state, trigger, limits.of(internal), self._image_required, now.wall_ms)
             )
 
-        follow_ups = decide_follow_ups(state, events, decide)
-        new_work = any(type(event) is RunEnqueued for event in follow_ups)
-        if journal.append(events + follow_ups, cause, now.wall_ms, new_work=new_work) is not None:
+        decided += decide_follow_ups(state, decided, decide)
+        new_work = any(type(event) is RunEnqueued for event in decided)
+        if journal.append(decided, cause, now.wall_ms, new_work=new_work) is not None:
             return True
-        if not new_work or self._may_wait_for_disk(due[0].parent, now):
+        ended = next(event.run for event in events if isinstance(event, RunSucceeded | RunFailed))
+        if not new_work or self._may_wait_for_disk(ended, now):
             return False
-        dropped = tuple(FollowUpDropped(each.parent, each.target, "The log's disk is full") for each in due)
-        return journal.record(events + dropped, cause, now.wall_ms)
+        final = with_requeues(state, events, lambda _: QueueFull(DISK_FULL), now.wall_ms)
+        dropped = tuple(FollowUpDropped(each.parent, each.target, DISK_FULL) for each in due_follow_ups(state, final))
+        return journal.record(final + dropped, cause, now.wall_ms)
 
     def _may_wait_for_disk(self, run: RunId, now: Now) -> bool:
         """Whether writes or a compaction may still free the space, as for a trigger."""

@@ -1,0 +1,109 @@
+"""Decides whether a failed run is tried again, by the `Requeue` of the definition version that accepted it.
+
+    RunFailed(requeued_as), RunEnqueued    the next try, which is delayed
+    RunFailed, RequeueDropped              the queue has no room, so the failure is final
+
+A run fails once, and its next try is in the same record, so a failure is requeued at most once. The try repeats the
+run's `RunEnqueued`. Its overrides are not checked again, since the version that accepted them still applies.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
+from slimjobs.core.decide.decision import Decision, Limits
+from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.decide.runs.trigger import over_limits
+from slimjobs.eventlog.events import runs
+from slimjobs.eventlog.events.definitions import Requeue
+from slimjobs.eventlog.events.record import Event
+from slimjobs.projections.runs.follow_ups import follow_up_id
+from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
+
+MAX_DELAY_MS: Final = 3_600_000
+"""Delays stop doubling here. A first delay above it stays as it is."""
+
+Limiter = Callable[[Callable[[Limits], Decision | Refusal]], Decision | Refusal]
+"""Makes a decision about new work with the limits that apply now."""
+
+
+def with_requeues(state: State, events: Sequence[Event], limiter: Limiter, wall_ms: int) -> tuple[Event, ...]:
+    """The events about one active run, with its next try if they fail it. They are not applied yet."""
+    decided: list[Event] = []
+    for event in events:
+        if type(event) is runs.RunFailed and (next_try := _next_try(state, event, events, wall_ms)) is not None:
+            if error := _refusal(state, next_try, limiter, wall_ms):
+                decided += (event, runs.RequeueDropped(event.run, error))
+            else:
+                decided += (replace(event, requeued_as=next_try.run), next_try)
+        else:
+            decided.append(event)
+    return tuple(decided)
+
+
+def _next_try(state: State, failed: runs.RunFailed, events: Sequence[Event], wall_ms: int) -> runs.RunEnqueued | None:
+    run = state.active.get(failed.run)
+    if run is None or (policy := state.versions[run.definition].definition.requeue) is None:
+        return None
+    enqueued = run.events[0].event
+    assert type(enqueued) is runs.RunEnqueued
+    if failed.reason == runs.CANCELLED or enqueued.requeues >= policy.times:
+        return None
+    if _exit_code(run, events) in policy.except_exit_codes:
+        return None
+    new = follow_up_id(state.cluster, run.run, target="")
+    shortest, longest = delay_range(policy, enqueued.requeues)
+    not_before = wall_ms + shortest + int.from_bytes(new) % (longest - shortest + 1)  # the id is a hash
+    return replace(
+        enqueued,
+        run=new,
+        overrides=replace(enqueued.overrides, not_before=not_before),
+        retry_of=run.run,
+        requeues=enqueued.requeues + 1,
+        debounce_until=None,
+    )
+
+
+def delay_range(policy: Requeue, requeues: int) -> tuple[int, int]:
+    """The shortest and the longest delay (ms) after a try that had so many before it. Jitter adds up to a quarter."""
+    first = 1000 * policy.delay_seconds
+    longest = min((first << requeues) * 5 // 4, max(first, MAX_DELAY_MS))
+    return max(first, longest * 4 // 5), longest
+
+
+def _exit_code(run: Run, events: Sequence[Event]) -> int | None:
+    """The exit code of the run's last attempt, which may end in the same record."""
+    for event in reversed([*(each.event for each in run.events), *events]):
+        if isinstance(event, runs.AttemptStarted | runs.AttemptEnded):
+            return event.exit_code if isinstance(event, runs.AttemptEnded) else None
+    return None
+
+
+def _refusal(state: State, next_try: runs.RunEnqueued, limiter: Limiter, wall_ms: int) -> str:
+    """Why the try cannot be enqueued; empty if it can. Only a private job may use the share of internal callers."""
+    if state.run_state(next_try.run) is not None:
+        return "A run with the id of the next try exists already"
+    version = state.versions[next_try.definition]
+    request = RunRequest(next_try.run, next_try.job, next_try.overrides, next_try.path)
+    trigger, accepted = Trigger((request,), internal=True), Decision(RunsAccepted((request.run,)))
+    decision = limiter(
+        lambda limits: (
+            over_limits(state, trigger, [(request, version)], limits.of(version.is_private), wall_ms) or accepted
+        )
+    )
+    # The sentences after the first advise a caller.
+    return "" if isinstance(decision, Decision) else decision.detail.partition(". ")[0]
+
+
+def end_wrong_delays(state: State, wall_ms: int) -> Iterator[runs.RunDue]:
+    """For a clock reset: the tries that would wait longer than their policy allows, since a wrong clock timed them."""
+    for run, packed in state.queued.items():
+        policy = state.versions[queued_numbers(packed).definition].definition.requeue
+        if policy is not None and (queued := unpack_queued(packed)).requeues and queued.is_delayed:
+            _, longest = delay_range(policy, queued.requeues - 1)
+            if (queued.overrides.not_before or 0) > wall_ms + longest:
+                yield runs.RunDue(run)

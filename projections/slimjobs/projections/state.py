@@ -26,8 +26,9 @@ from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.metrics.counters import Counters, DefinitionCounters
 from slimjobs.projections.notifications.health import HealthTable
 from slimjobs.projections.notifications.tables import Notifications
-from slimjobs.projections.queues.delays import Delays
+from slimjobs.projections.queues.keys import KeyIndex
 from slimjobs.projections.queues.order import PlaceSet, QueueOrder
+from slimjobs.projections.queues.sorted_pairs import TIME_BYTES, SortedPairs
 from slimjobs.projections.runs.group_table import Groups
 from slimjobs.projections.runs.idempotency_keys import Keys
 from slimjobs.projections.runs.packed_table import PackedTable
@@ -379,6 +380,7 @@ class Queue:
         "held_lanes",
         "holders",
         "is_public",
+        "keys",
         "lanes",
         "max_queued",
         "name",
@@ -397,7 +399,8 @@ class Queue:
         self.order = QueueOrder()
         self.lanes: dict[tuple[str, ...], PlaceSet] = {}
         self.delayed_lanes: dict[tuple[str, ...], PlaceSet] = {}
-        self.delays = Delays()
+        self.delays = SortedPairs(TIME_BYTES)
+        self.keys = KeyIndex(self.lanes)
         self.held = PlaceSet()
         self.held_lanes: dict[tuple[str, ...], PlaceSet] = {}
         self.holders: dict[RunId, str | None] = {}

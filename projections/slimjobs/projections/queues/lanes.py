@@ -9,7 +9,7 @@ A run keeps its place when it moves between these. Only the runs in `Queue.lanes
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.queues.order import add_place, place_of, remove_place
@@ -18,14 +18,17 @@ from slimjobs.projections.state import Queue, QueuedRun, State, queued_numbers, 
 
 def enter_lane(state: State, queue: Queue, place: int, definition: int, queued: QueuedRun) -> None:
     """Adds the run at this place to the lane that it belongs to."""
-    names = state.depends_on(definition, queued.overrides)
+    names, key = state.depends_on(definition, queued.overrides), queued.overrides.concurrency_key
     if (instant := queued.overrides.not_before) is not None and queued.due is None:
+        queue.keys.add(None, place, key)
         add_place(queue.delayed_lanes, names, place)
         queue.delays.add(instant, place)
         state.delaying.add(queue.name)
     elif place in queue.held:
+        queue.keys.add(None, place, key)
         add_place(queue.held_lanes, names, place)
     else:
+        queue.keys.add(names, place, key)
         if add_place(queue.lanes, names, place):
             count_names(state.needed, names, 1)
         if queue.free > 0:
@@ -34,16 +37,20 @@ def enter_lane(state: State, queue: Queue, place: int, definition: int, queued: 
 
 def leave_lane(state: State, queue: Queue, place: int, definition: int, queued: QueuedRun) -> None:
     """Reverts `enter_lane`."""
-    names = state.depends_on(definition, queued.overrides)
+    names, key = state.depends_on(definition, queued.overrides), queued.overrides.concurrency_key
     if (instant := queued.overrides.not_before) is not None and queued.due is None:
+        queue.keys.remove(None, place, key)
         remove_place(queue.delayed_lanes, names, place)
         queue.delays.remove(instant, place)
         if not queue.delays:
             state.delaying.remove(queue.name)
     elif place in queue.held:
+        queue.keys.remove(None, place, key)
         remove_place(queue.held_lanes, names, place)
-    elif remove_place(queue.lanes, names, place):
-        count_names(state.needed, names, -1)
+    else:
+        queue.keys.remove(names, place, key)
+        if remove_place(queue.lanes, names, place):
+            count_names(state.needed, names, -1)
 
 
 def set_held(state: State, run: RunId, is_held: bool) -> None:
@@ -55,6 +62,11 @@ def set_held(state: State, run: RunId, is_held: bool) -> None:
         leave_lane(state, queue, place, numbers.definition, queued)
         (queue.held.add if is_held else queue.held.remove)(place)
         enter_lane(state, queue, place, numbers.definition, queued)
+
+
+def queued_with_key(queue: Queue, key: str) -> Iterator[RunId]:
+    """The queued runs whose concurrency key has the digest of this one, in order, including delayed and held ones."""
+    return map(queue.order.run_at, queue.keys.places_of(key))
 
 
 def count_names(counts: dict[str, int], names: Iterable[str], delta: int) -> None:

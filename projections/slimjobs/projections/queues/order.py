@@ -15,7 +15,7 @@ from array import array
 from bisect import bisect_left, insort
 from collections.abc import Iterator
 from itertools import accumulate, islice
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from slimjobs.eventlog.events.definitions import MAX_PRIORITY, MIN_PRIORITY, Overrides
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
@@ -29,6 +29,9 @@ _ORDINAL = (1 << ORDINAL_BITS) - 1
 
 DEFAULT_BAND = MAX_PRIORITY
 """The band of priority 0. Bands are numbered from 0, which has the highest priority."""
+
+END_PLACE: Final = (MAX_PRIORITY - MIN_PRIORITY + 1) << ORDINAL_BITS
+"""Higher than every place."""
 
 _Key = TypeVar("_Key")
 
@@ -63,12 +66,18 @@ class PlaceSet:
         return self._first < self._next or bool(self._masks)
 
     def __len__(self) -> int:
-        return self.before(1 << 2 * ORDINAL_BITS)
+        return self.before(END_PLACE)
 
     def __contains__(self, place: int) -> bool:
         if self._first <= place < self._next:
             return True
         return bool(self._masks and self._masks.get(place >> CHUNK_BITS, 0) >> (place & _OFFSET) & 1)
+
+    def copy(self) -> PlaceSet:
+        self._flush()
+        copied = PlaceSet()
+        copied._masks, copied._chunks = self._masks.copy(), self._chunks.copy()
+        return copied
 
     def lowest(self) -> int:
         """The first place of a set that is not empty."""

@@ -17,7 +17,7 @@ MAX_DUE_PER_RECORD: Final = 1000
 
 def next_delay_end(state: State) -> int | None:
     """When the next run becomes due, in Unix ms; None if no run is delayed."""
-    return min(state.queues[name].delays.first_instant for name in state.delaying) if state.delaying else None
+    return min(state.queues[name].delays.lowest for name in state.delaying) if state.delaying else None
 
 
 def end_delays(state: State, wall_ms: int) -> tuple[Event, ...]:
@@ -25,7 +25,7 @@ def end_delays(state: State, wall_ms: int) -> tuple[Event, ...]:
 
     Short backlogs come first, so that many runs of one job do not delay those of another.
     """
-    queues = [queue for name in state.delaying if (queue := state.queues[name]).delays.first_instant <= wall_ms]
+    queues = [queue for name in state.delaying if (queue := state.queues[name]).delays.lowest <= wall_ms]
     events: list[Event] = []
     room = MAX_DUE_PER_RECORD
     for queue in sorted(queues, key=lambda queue: (queue.delays.before(wall_ms + 1), queue.name)):

@@ -9,15 +9,15 @@ import pytest
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.projections.fold import apply_events
-from slimjobs.projections.queues import delays
-from slimjobs.projections.queues.delays import Delays
+from slimjobs.projections.queues import sorted_pairs
+from slimjobs.projections.queues.sorted_pairs import TIME_BYTES, SortedPairs
 from tests.core.decide.support.log_builder import FIB, LogBuilder, run_of
 
 
 @pytest.mark.parametrize("seed", range(10))
 def test_delays_match_a_sorted_list(seed, monkeypatch):
-    monkeypatch.setattr(delays, "BLOCK_ENTRIES", 4)
-    rng, packed, plain = random.Random(seed), Delays(), []
+    monkeypatch.setattr(sorted_pairs, "BLOCK_ENTRIES", 4)
+    rng, packed, plain = random.Random(seed), SortedPairs(TIME_BYTES), []
     for step in range(400):
         if plain and rng.random() < (0.3 if step < 200 else 0.8):
             packed.remove(*plain.pop(rng.choice([0, rng.randrange(len(plain))])))
@@ -28,7 +28,7 @@ def test_delays_match_a_sorted_list(seed, monkeypatch):
         instant = 1_700_000_000_000 + rng.randrange(51)
         assert (list(packed), len(packed), bool(packed)) == (plain, len(plain), bool(plain))
         assert packed.before(instant) == bisect_left(plain, (instant, 0))
-        assert not plain or packed.first_instant == plain[0][0]
+        assert not plain or packed.lowest == plain[0][0]
 
 
 def uncounted_bytes(overrides_of, count=5000):

@@ -1,0 +1,127 @@
+"""The runs of a queue by their concurrency key, in 15 bytes a run, and which of them may start next.
+
+A key is *full* while its runs hold `NumberParallelPerKey` slots. The *candidates* of a lane are its runs without a key,
+and the first run of each key that is not full. So the next run to start is the first candidate, and when a key becomes
+full, one run leaves the candidates, however many wait behind it.
+
+Keys are known by a digest of 64 bits. Two keys with the same digest would share their cap.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Iterator, Mapping
+from heapq import merge
+from typing import Final
+
+from slimjobs.projections.queues.order import END_PLACE, PlaceSet, add_place, remove_place
+from slimjobs.projections.queues.sorted_pairs import SortedPairs
+
+_DIGEST_BYTES: Final = 8
+
+Lane = tuple[str, ...]
+
+
+class KeyIndex:
+    """The keys of one queue. `lanes` are those of the queue, which calls `add` and `remove` before it changes them.
+
+    A lane of None stands for the delayed and held runs.
+    """
+
+    __slots__ = ("_candidates", "_lanes", "_queued", "_taken", "cap")
+
+    def __init__(self, lanes: Mapping[Lane, PlaceSet]) -> None:
+        self.cap: int | None = None
+        self._lanes = lanes
+        self._candidates: dict[Lane, PlaceSet] | None = None  # created for the first run with a key
+        self._queued: dict[Lane | None, SortedPairs] = {}
+        self._taken: dict[int, int] = {}
+
+    @property
+    def candidates(self) -> Mapping[Lane, PlaceSet]:
+        """The candidates of each lane that has any."""
+        return self._lanes if self._candidates is None else self._candidates
+
+    @property
+    def has_queued_runs(self) -> bool:
+        """Whether any queued run has a key."""
+        return bool(self._queued)
+
+    def is_full(self, key: str | None) -> bool:
+        return key is not None and self._is_full(_digest(key))
+
+    def places_of(self, key: str) -> Iterator[int]:
+        """The places of all queued runs with this key, in order."""
+        return merge(*(pairs.places_of(_digest(key)) for pairs in self._queued.values()))
+
+    def blocked(self, lanes: Iterable[Lane], before: int = END_PLACE, only_key: str | None = None) -> int:
+        """How many runs of these lanes, before this place, have a key that is full."""
+        full = list(filter(self._is_full, self._taken if only_key is None else (_digest(only_key),)))
+        sets = (self._queued[lane] for lane in lanes if lane in self._queued)
+        return sum(pairs.before(digest, before, from_number=digest) for pairs in sets for digest in full)
+
+    # Queued runs ----------------------------------------------------------------------------------------------------
+
+    def add(self, lane: Lane | None, place: int, key: str | None) -> None:
+        if key is None:
+            if self._candidates is not None and lane is not None:
+                add_place(self._candidates, lane, place)
+            return
+        if self._candidates is None:
+            self._candidates = {names: places.copy() for names, places in self._lanes.items()}
+        if lane not in self._queued:
+            self._queued[lane] = SortedPairs(_DIGEST_BYTES)
+        before = self._candidate(lane, digest := _digest(key))
+        self._queued[lane].add(digest, place)
+        if not self._is_full(digest) and (before is None or place < before):
+            self._replace(lane, before, place)
+
+    def remove(self, lane: Lane | None, place: int, key: str | None) -> None:
+        if key is None:
+            self._replace(lane, place, None)
+            return
+        before = self._candidate(lane, digest := _digest(key))
+        self._queued[lane].remove(digest, place)
+        if before == place:
+            self._replace(lane, place, self._candidate(lane, digest))
+        if not self._queued[lane]:
+            del self._queued[lane]
+
+    # Slots ----------------------------------------------------------------------------------------------------------
+
+    def count_slots(self, key: str, change: int) -> None:
+        """Adds to the number of slots that runs with this key hold."""
+        was_full = self._is_full(digest := _digest(key))
+        if taken := self._taken.pop(digest, 0) + change:
+            self._taken[digest] = taken
+        self._update_candidates(digest, was_full)
+
+    def set_cap(self, cap: int | None) -> None:
+        were_full = {digest: self._is_full(digest) for digest in self._taken}
+        self.cap = cap
+        for digest, was_full in were_full.items():
+            self._update_candidates(digest, was_full)
+
+    def _update_candidates(self, digest: int, was_full: bool) -> None:
+        if was_full != self._is_full(digest):
+            for lane, pairs in self._queued.items():
+                first = next(pairs.places_of(digest), None)
+                self._replace(lane, None if was_full else first, first if was_full else None)
+
+    def _is_full(self, digest: int) -> bool:
+        return self.cap is not None and self._taken.get(digest, 0) >= self.cap
+
+    def _candidate(self, lane: Lane | None, digest: int) -> int | None:
+        return None if self._is_full(digest) else next(self._queued[lane].places_of(digest), None)
+
+    def _replace(self, lane: Lane | None, old: int | None, new: int | None) -> None:
+        if lane is None or self._candidates is None:
+            return
+        if new is not None:
+            add_place(self._candidates, lane, new)
+        if old is not None:
+            remove_place(self._candidates, lane, old)
+
+
+def _digest(key: str) -> int:
+    return int.from_bytes(hashlib.blake2b(key.encode(), digest_size=_DIGEST_BYTES).digest())

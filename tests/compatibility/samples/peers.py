@@ -1,5 +1,6 @@
 """Samples of what nodes send to each other, by the label of their line in golden/peers.txt or golden/greetings.txt."""
 
+import msgspec
 from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import (
@@ -79,10 +80,12 @@ from slimjobs.core.machine.requests.queries import (
     ShowRun,
     ShowStatus,
 )
+from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Requeue, Source
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.retention import DropReason
+from slimjobs.eventlog.events.roles import Grant, Role
 from slimjobs.eventlog.events.schedules import Author, BackupExpected, BackupRestored, Plan
 from slimjobs.eventlog.histogram import Histogram
 from slimjobs.eventlog.raft.membership import encode_membership
@@ -549,7 +552,26 @@ REFUSALS = {
     "NotPossible": NotPossible("not a member"),
 }
 
+GRANT = Grant(Role.OPERATE, "ops", ("deploy-*", "smoke"))
+WITH_GRANT = (
+    *("Trigger", "DeleteRun", "CancelRun", "AddSchedule", "RemoveSchedule", "PauseSchedule", "RunSchedule"),
+    *("ListRuns", "ShowRun", "ListSchedules", "ListFires", "ShowStatus", "ShowMeasures"),
+)
+REQUESTS |= {
+    **{f"{label}/grant": msgspec.structs.replace(REQUESTS[label], internal=False, grant=GRANT) for label in WITH_GRANT},
+    "Trigger/owner": Trigger((RunRequest(RUN, "fib", owner="ci"),), internal=True),
+    "RestoreBackup/owner": RestoreBackup(
+        Backup("c1", 9, AT, (BackupSchedule(SCHEDULE, "fib", PLAN, AT, owner="ops"),))
+    ),
+}
+
 MESSAGES = {
+    **{
+        f"32/actor/{role}": ForwardedRequest(
+            **ROUTE, token=7, payload=ResetClock(), cause="internal", actor=Actor(ActorKind.INTERNAL, role=role)
+        )
+        for role in Role
+    },
     **RAFT,
     **{
         f"32/{label}": ForwardedRequest(**ROUTE, token=7, payload=request, cause="internal", term=3, session=8)

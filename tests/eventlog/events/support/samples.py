@@ -219,5 +219,7 @@ EVENTS: tuple[Event, ...] = (
         ),
     ),
     runs.RunEnqueued(RUN, "fib", 14, Overrides(parameters=(ParameterValue("A", "acme"),))),
+    runs.RunEnqueued(RUN, "fib", 1, owner="ci"),
+    schedules.ScheduleAdded(SCHEDULE, "fib", Source.API, schedules.Plan("@daily", "UTC"), AT, owner="ops"),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

@@ -238,6 +238,17 @@ class Run(msgspec.Struct, array_like=True):
         """The next try, if the run has failed and was requeued."""
         return next((each.event.requeued_as for each in self.events if type(each.event) is RunFailed), None)
 
+    @property
+    def replaced_by(self) -> RunId | None:
+        """The run for which this one was cancelled in its queue."""
+        return next((each.event.replaced_by for each in self.events if type(each.event) is RunFailed), None)
+
+    @property
+    def requeues(self) -> int:
+        """How many tries have failed before this one."""
+        enqueued = self.events[0].event
+        return enqueued.requeues if type(enqueued) is RunEnqueued else 0
+
 
 decode_run = msgspec.msgpack.Decoder(Run).decode
 

@@ -144,6 +144,16 @@ class CancelRun(Command, frozen=True, tag="CancelRun"):
     grant: Grant | None = None
 
 
+@added(3, name="starting a delayed run")
+class StartRun(Command, frozen=True, tag="StartRun"):
+    """Make a delayed run due now."""
+
+    run: RunId
+    internal: bool
+    repeated: bool = False
+    grant: Grant | None = None
+
+
 MAX_RUNS_TO_END: Final = 250
 
 
@@ -315,6 +325,11 @@ class RunsEnded(Result, frozen=True, tag="RunsEnded"):
     count: int
     holders: tuple[RunId, ...] = ()
     rest: tuple[RunId, ...] = ()
+
+
+@added(3)
+class DelayEnded(Result, frozen=True, tag="DelayEnded"):
+    """The run is due, or has a slot."""
 
 
 class ScheduleCreated(Result, frozen=True, tag="ScheduleMade"):

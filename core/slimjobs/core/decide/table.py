@@ -12,7 +12,7 @@ import msgspec
 from slimjobs.core.decide import archives, clock, commands, definitions, validation
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import SELECTION_OUTDATED, Refusal
-from slimjobs.core.decide.runs import cancellation, deletion, restrictions, trigger
+from slimjobs.core.decide.runs import cancellation, delays, deletion, restrictions, trigger
 from slimjobs.core.decide.schedules import make_up, management, restore
 from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.state import State
@@ -107,7 +107,15 @@ _ROWS: Final = (
         decide=lambda command, ctx: cancellation.decide_cancellation(
             ctx.state, command, ctx.leader.limits_for_ended_runs()
         ),
-        validate=validation.validate_cancellation,
+        validate=validation.validate_run_action,
+        is_repeatable=True,
+        is_new_work=False,
+    ),
+    CommandSpec(
+        commands.StartRun,
+        commands.DelayEnded,
+        decide=lambda command, ctx: delays.decide_start(ctx.state, command),
+        validate=validation.validate_run_action,
         is_repeatable=True,
         is_new_work=False,
     ),

@@ -44,7 +44,7 @@ def validate_trigger(command: commands.Trigger) -> str:
     return _validate_key(command.key)
 
 
-def validate_cancellation(command: commands.CancelRun) -> str:
+def validate_run_action(command: commands.CancelRun | commands.StartRun) -> str:
     return "" if len(command.run) == RUN_ID_BYTES else "a request with an invalid run id"
 
 

@@ -134,7 +134,7 @@ class GroupEnded(msgspec.Struct, frozen=True, array_like=True, tag=117, gc=False
 @event("RunDue", archive="run")
 @added(2)
 class RunDue(msgspec.Struct, frozen=True, array_like=True, tag=50, gc=False):
-    """The `not_before` of a queued run has come. Such a run cannot be admitted before this event."""
+    """The `not_before` of a queued run has come, or it was started early. It cannot be admitted before this event."""
 
     run: RunId
 

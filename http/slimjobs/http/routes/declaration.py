@@ -169,6 +169,7 @@ class RouteGroup:
         summary: str,
         *responses: ResponseSpec,
         right: Right | None = None,
+        external_error: str = "",
         refusals: tuple[RefusalKind, ...] = (),
         parameters: tuple[Parameter[object], ...] = (),
         body: Body | BodySpec | None = None,
@@ -177,7 +178,7 @@ class RouteGroup:
     ) -> Callable[[Handler], Handler]:
         """Declare the decorated function as the handler of an operation such as `GET /job/{name}`."""
         method, path = operation.split()
-        needed, external_error = right or self._right, self._external_error
+        needed, external_error = right or self._right, external_error or self._external_error
         if needed in (Right.ADMIN, Right.BACKUP) and not external_error:
             external_error = "Only internal callers may do this."
         media = tuple(dict.fromkeys(media for spec in responses for media in spec.media))

@@ -74,6 +74,7 @@ STARTED: Final = parameters.boolean_filter(
 )
 REASON: Final = _text("reason", "BackoffLimitExceeded", "Only runs with this `Reason`.")
 TEXT_IN_ARGS: Final = _text("q", "42", "Only runs with this text in their arguments, ignoring case. No wildcards.")
+CONCURRENCY_KEY: Final = _text("concurrencyKey", "acme", "Only runs with exactly this `ConcurrencyKey`.")
 CALLER: Final = _text(
     "caller",
     "alice",
@@ -133,6 +134,7 @@ RUN_FILTERS: Final = (
     QUEUED_AT,
     STARTED,
     IDS,
+    CONCURRENCY_KEY,
 )
 
 START_HEADERS: Final = (rendering.HISTORY_FROM, rendering.HISTORY_GAPS, rendering.HISTORY_PARTIAL)
@@ -345,6 +347,7 @@ def run_filter(arguments: parameters.RouteArguments) -> views.RunFilter:
         queued_at=arguments[QUEUED_AT],
         started=arguments[STARTED],
         ids=arguments[IDS],
+        concurrency_key=arguments[CONCURRENCY_KEY],
     )
 
 

@@ -1,4 +1,4 @@
-"""The routes that retry and cancel a run, and those that retry, cancel or delete all runs that match a filter.
+"""The routes that retry, start and cancel a run, and that retry, cancel or delete all runs that match a filter.
 
 The receiving node selects the runs, and the leader decides what happens to each. A retry selects from the history. It
 is one trigger, of however many runs, and so all or none. Cancelling and deleting select from the state, since they must
@@ -19,15 +19,18 @@ from slimjobs.core.decide import errors
 from slimjobs.core.decide.commands import (
     MAX_RUNS_TO_END,
     CancelRun,
+    DelayEnded,
     Deleted,
     EndRuns,
     IdempotencyKey,
     RunRequest,
     RunsAccepted,
     RunsEnded,
+    StartRun,
     Trigger,
 )
 from slimjobs.core.decide.runs.cancellation import CANCEL_RULE
+from slimjobs.core.decide.runs.delays import START_RULE
 from slimjobs.core.node.history.api import HistoryTooLarge, HistoryUnavailable
 from slimjobs.core.node.service import Reply, SelectedRuns
 from slimjobs.eventlog.events.roles import Right
@@ -156,14 +159,42 @@ async def cancel_run(api: ApiContext, context: RequestContext, arguments: RouteA
     reply = await api.command(CancelRun(run, context.caller.internal, grant=context.caller.grant), context)
     if isinstance(reply.value, Deleted):
         return json_response(200 if reply.value.promised else 202, CreatedJson(arguments[RUN]), reply.index)
+    unknown = "The run may or may not have been cancelled. Cancel it again."
+    return await _not_done(api, context, reply, run, CANCEL_RULE, unknown)
+
+
+@group.add(
+    "POST /runs/{id}/start",
+    "startRun",
+    "Make a delayed run due now",
+    json_spec(200, "The run is due, or has a slot.", CreatedJson(examples.ID)),
+    refusals=(*WRITE, errors.UnknownRun, errors.WrongState, errors.NotPossible, 503),
+    parameters=(RUN,),
+    external_error="Only internal callers may start a delayed run.",
+    description="For internal callers. It ends the wait for `NotBefore`, or for the delay of a requeued run. The run "
+    "still needs a slot and its dependencies, and respects a pause.",
+)
+async def start_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    if (run := parse_run_id(arguments[RUN])) is None:
+        return invalid_id(arguments[RUN], context)
+    _check_request(arguments)
+    reply = await api.command(StartRun(run, context.caller.internal, grant=context.caller.grant), context)
+    if isinstance(reply.value, DelayEnded):
+        return json_response(200, CreatedJson(arguments[RUN]), reply.index)
+    return await _not_done(api, context, reply, run, START_RULE, "The run may or may not be due. Start it again.")
+
+
+async def _not_done(
+    api: ApiContext, context: RequestContext, reply: Reply, run: RunId, rule: str, if_unknown: str
+) -> HttpResponse:
+    """The response if an action on an unfinished run was refused, or its outcome is unknown."""
     if isinstance(reply.value, errors.OutcomeUnknown):
-        detail = "The run may or may not have been cancelled. Cancel it again."
-        return msgspec.structs.replace(unknown_outcome(detail, "/runs", run, context.path), index=reply.index)
+        return msgspec.structs.replace(unknown_outcome(if_unknown, "/runs", run, context.path), index=reply.index)
     if isinstance(reply.value, errors.UnknownRun):  # it may have expired, and still be in the history
         past = await _find(api, context, run)
         if isinstance(past, HttpResponse):
             return past
-        reply = Reply(reply.index, errors.WrongState(run, past.status, past.reason, CANCEL_RULE))
+        reply = Reply(reply.index, errors.WrongState(run, past.status, past.reason, rule))
     return api.refusal(reply, context)
 
 
@@ -192,7 +223,7 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
     if requested.ids:
         skips = views.RetrySkips()
     # Without the switch, a key has the digest that release 0.2.0.dev0 gave it.
-    content = (requested, INCLUDE_RETRIED.name) if include_retried else requested
+    content = (_for_digest(requested), INCLUDE_RETRIED.name) if include_retried else _for_digest(requested)
     key = None if arguments[DRY_RUN] else idempotency_key(arguments[KEY], "/runs/retry", context, content)
     async with acquire_slot(api.long_batches[True], QUEUE_TIMEOUT_SECONDS) as acquired:
         if not acquired:
@@ -209,6 +240,13 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
     if reply.value.replayed:  # the key does not remember what was left out
         return json_response(200, CountJson(len(reply.value.runs)), reply.index, replayed(True) + start_headers(start))
     return json_response(200, _retry_count_json(counts), reply.index, start_headers(start))
+
+
+def _for_digest(where: views.RunFilter) -> views.RunFilter:
+    """The filter without the unused fields that release 0.2.0.dev0 lacks, so that its keys stay valid."""
+    names = where.__struct_fields__
+    unused = (name for name in names[names.index("strict_from") + 1 :] if getattr(where, name) is None)
+    return msgspec.structs.replace(where, **dict.fromkeys(unused, msgspec.UNSET))
 
 
 async def _select_and_retry(

@@ -113,6 +113,7 @@ class RunFilter(msgspec.Struct, frozen=True):
     started: bool | None = None
     ids: tuple[RunId, ...] = ()
     strict_from: bool = False
+    concurrency_key: str | None = None
 
 
 class RetrySource(msgspec.Struct, frozen=True, gc=False):

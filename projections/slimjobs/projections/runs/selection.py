@@ -31,6 +31,7 @@ def matches(state: State, run_id: RunId, where: RunFilter) -> bool:
         and where.job in (None, run.job)
         and (not where.statuses or HistoryStatus(run.status) in where.statuses)
         and (not where.reason or where.reason == run.reason)
+        and where.concurrency_key in (None, run.overrides.concurrency_key)
         and where.started in (None, run.admitted_at >= 0)
         and _matches_times(run, where)
         and (not where.text or where.text.casefold() in _arguments(state, run).casefold())

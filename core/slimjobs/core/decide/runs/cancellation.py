@@ -18,9 +18,9 @@ from slimjobs.core.decide.errors import Refusal, UnknownRun, WrongState
 from slimjobs.core.decide.runs.eviction import over_byte_limit
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.roles import Right
-from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunFailed, RunId, RunsExpired, RunStopping
+from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunFailed, RunId, RunsExpired, RunStopping, run_id_text
 from slimjobs.projections.runs.listing import tombstone_of
-from slimjobs.projections.state import State, queued_numbers
+from slimjobs.projections.state import Run, State, queued_numbers
 
 CANCEL_RULE: Final = "only a run that has not ended can be cancelled"
 
@@ -38,8 +38,15 @@ def decide_cancellation(state: State, command: CancelRun, limits: Limits) -> Dec
     if known is not None and run not in state.active:
         if command.repeated and known.reason == CANCELLED:
             return Decision(Deleted(promised=True))
-        return WrongState(run, known.status, known.reason, CANCEL_RULE)
+        return has_ended(known, CANCEL_RULE)
     return Decision(Deleted(promised=known is None or not known.uid), _cancel(state, [run], limits))
+
+
+def has_ended(run: Run, rule: str) -> WrongState:
+    """The refusal for an ended run. It names the run that took over its work, which the caller probably means."""
+    successor = run.requeued_as or run.replaced_by
+    hint = "" if successor is None else f". The run {run_id_text(successor)} has taken its place"
+    return WrongState(run.run, run.status, run.reason, rule + hint)
 
 
 def decide_ending(state: State, command: EndRuns, limits: Limits) -> Decision:

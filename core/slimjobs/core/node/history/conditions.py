@@ -106,6 +106,10 @@ def of_runs(tables: Tables, public: PublicJobs | None, selected: RunFilter, befo
             where.add(NOT_SUCCEEDED)
     if selected.caller is not None:
         add_caller(where, public, selected.caller)
+    if (key := selected.concurrency_key) is not None:
+        # The search in the bytes is fast, and leaves few rows to decode.
+        decoded = "CASE WHEN instr(body, CAST(? AS BLOB)) THEN concurrency_key(body) END"
+        where.add(f"(SELECT {decoded} FROM triggers WHERE triggers.seq = runs.seq) = ?", key, key)
     if selected.text:
         shown = "1" if public is None else "NOT has_template"
         where.add(

@@ -81,6 +81,10 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
     follow_ups: Sequence[views.FollowUp] = ()
     group: str | msgspec.UnsetType = msgspec.UNSET
     progress: views.Progress | msgspec.UnsetType = msgspec.UNSET
+    requeues: int | msgspec.UnsetType = msgspec.UNSET
+    requeued_as: str | msgspec.UnsetType = msgspec.UNSET
+    replaced_by: str | msgspec.UnsetType = msgspec.UNSET
+    concurrency_key: str | msgspec.UnsetType = msgspec.UNSET
 
 
 @schema_name("Schedule")
@@ -170,6 +174,7 @@ def run_json(detail: views.RunDetail, internal: bool) -> RunJson:
         **msgspec.structs.asdict(detail.row),
         job=detail.job,
         path=detail.path,
+        concurrency_key=detail.concurrency_key if internal and detail.concurrency_key else msgspec.UNSET,
         definition=definition_json(detail.definition, internal),
         events=[
             msgspec.structs.replace(event, detail=redacted(event.detail, internal))

@@ -39,12 +39,15 @@ class Progress(msgspec.Struct, frozen=True, rename="pascal", gc=False):
 @added(3, "retried", optional=True)
 @added(2, "priority", "not_before_timestamp", "estimated_start_timestamp", "retry_of", optional=True)
 @added(3, "group", "progress", optional=True)
+@added(3, "requeues", "requeued_as", "replaced_by", optional=True)
 class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
     """One run in a list. `Name` is that of its Kubernetes Job; `PositionInQueue` starts at 1, -1 once admitted.
 
     `Priority` and `NotBeforeTimestamp` are absent unless the trigger had them. `EstimatedStartTimestamp` is absent
     unless the run is queued and its start can be estimated, and `RetryOf` unless it repeats another run.
     `Retried` is absent unless another run repeats this one.
+    `Requeues` counts the earlier tries of a requeued run, `RequeuedAs` is its next try, and `ReplacedBy` the run for
+    which it was cancelled; each is absent if there is none.
     Only a group has `Progress`, and only its items have `Group`.
     """
 
@@ -64,6 +67,9 @@ class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
     retried: bool | msgspec.UnsetType = msgspec.UNSET
     group: str | msgspec.UnsetType = msgspec.UNSET
     progress: Progress | msgspec.UnsetType = msgspec.UNSET
+    requeues: int | msgspec.UnsetType = msgspec.UNSET
+    requeued_as: str | msgspec.UnsetType = msgspec.UNSET
+    replaced_by: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class RunPage(msgspec.Struct, frozen=True, tag="RunPage"):
@@ -118,6 +124,7 @@ class FollowUp(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 @added(2, "parent", "follow_ups", optional=True)
+@added(3, "concurrency_key", optional=True)
 class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
     """The details of one run. `definition` is the effective one. `uid` is empty until the run is bound."""
 
@@ -130,6 +137,7 @@ class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
     why: tuple[Why, ...]
     parent: str = ""
     follow_ups: tuple[FollowUp, ...] = ()
+    concurrency_key: str | None = None
 
 
 class ScheduleRow(msgspec.Struct, frozen=True):

@@ -69,6 +69,9 @@ def _definition_samples(row: DefinitionGauges, now_ms: int) -> Iterator[Sample]:
     if row.last_success >= 0:
         yield Sample("last_success_timestamp_seconds", labels, row.last_success / MS)
     yield Sample("overdue", labels, row.overdue)
+    yield Sample("requeued_total", labels, counters.requeued)
+    yield Sample("requeues_dropped_total", labels, counters.requeues_dropped)
+    yield Sample("replaced_total", labels, counters.replaced)
     yield _durations("wait_seconds", labels, counters.waited, MS)
     yield _durations("run_seconds", labels, counters.ran, MS)
     yield Sample("queued_runs", labels, row.queued)

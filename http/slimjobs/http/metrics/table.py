@@ -63,6 +63,11 @@ METRICS: Final = (
         BY_DEFINITION,
         "1 if no run has succeeded within `ExpectSuccessSeconds`; their number for several definitions.",
     ),
+    Metric("requeued_total", C, LOG, BY_DEFINITION, "Failed runs that got another try. They also count as failures."),
+    Metric("requeues_dropped_total", C, LOG, BY_DEFINITION, "Failed runs whose next try found no room in the queue."),
+    Metric(
+        "replaced_total", C, LOG, BY_DEFINITION, "Queued runs that a newer one replaced. They also count as Cancelled."
+    ),
     Metric("wait_seconds", H, LOG, BY_DEFINITION, "Time that runs waited for a slot."),
     Metric("run_seconds", H, LOG, BY_DEFINITION, "Time that runs held their slot until they succeeded or failed."),
     Metric("queued_runs", G, LOG, BY_DEFINITION, "Queued runs."),

@@ -17,7 +17,7 @@ from slimjobs.eventlog.events.cluster import DependencyChanged
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import RunBound, RunId
+from slimjobs.eventlog.events.runs import RunBound, RunFailed, RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.history.views import ChangeTopic, HistoryRunEvent, HistoryStart, HistoryStatus
 
@@ -109,6 +109,8 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
     trusted: bool = False
     parent: RunId | None = None
     owner: str = ""
+    requeues: int = 0
+    debounce_until: int | None = None
 
     @property
     def index(self) -> int:
@@ -129,6 +131,11 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
     def uid(self) -> str:
         """The uid of its object; empty if it never had one."""
         return next((each.event.uid for each in self.events if isinstance(each.event, RunBound)), "")
+
+    @property
+    def failure(self) -> RunFailed | None:
+        """The event with which it failed."""
+        return next((each.event for each in self.events if isinstance(each.event, RunFailed)), None)
 
     @property
     def end_index(self) -> int:

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from slimjobs.eventlog.events.record import Record
-from slimjobs.eventlog.events.runs import FollowUpEnqueued, RunEnqueued, RunId, RunsExpired
+from slimjobs.eventlog.events.runs import FollowUpEnqueued, RunEnqueued, RunFailed, RunId, RunsExpired
 from slimjobs.projections.cluster import history as cluster
 from slimjobs.projections.definitions import history as definitions
 from slimjobs.projections.history.mapping import Located, NewRows, RowMapper, Rules
@@ -89,4 +89,6 @@ def _earlier_runs(events: Sequence[Located]) -> list[RunId]:
             named.add(getattr(event, "run", None))
             if type(event) is FollowUpEnqueued:
                 named.add(event.follow_up)
+            elif type(event) is RunFailed:
+                named.add(event.replaced_by)
     return [run for run in named.difference(enqueued) if run]

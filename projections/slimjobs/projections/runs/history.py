@@ -52,11 +52,14 @@ def _enqueue(mapper: RowMapper, located: Located, event: runs.RunEnqueued) -> No
         _count_as_due(row, load)
     if actor is not None:
         row.schedule = actor.schedule
+    row.requeues, row.debounce_until = event.requeues, event.debounce_until
     if event.scheduled_at is not None:
         row.instant = event.scheduled_at
     if event.retry_of is not None:
         original = mapper.rows.runs.get(event.retry_of)
         row.retry_of, row.trusted = event.retry_of, original is not None and original.trusted
+        if event.requeues and original is not None:
+            row.actor, row.schedule = original.actor, original.schedule
     elif row.schedule is not None:
         row.trusted = has_trusted_author(mapper, row.schedule)
     else:
@@ -119,6 +122,8 @@ def _advance(mapper: RowMapper, row: rows.StoredRun, event: Event, at: int) -> N
         _end(mapper, row, HistoryStatus.SUCCEEDED, "", at)
     elif type(event) is runs.RunFailed:
         _end(mapper, row, HistoryStatus.FAILED, event.reason, at)
+        if event.replaced_by is not None and (replacement := mapper.rows.runs.get(event.replaced_by)) is not None:
+            replacement.ahead = -1  # it has taken over this run's place
     elif type(event) is runs.RunDeleted:
         row.listed = False
         if row.ended_at < 0:

@@ -8,7 +8,7 @@ Unless a list is for an `internal` caller, it has no private runs (see `visibili
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from itertools import dropwhile, islice, takewhile
 from typing import Final
 
@@ -187,9 +187,12 @@ def queued_row(state: State, run: runs.RunId, estimates: StartEstimates | None =
         position,
         numbers.at,
         priority=or_unset(queued.overrides.priority),
-        not_before_timestamp=or_unset(queued.overrides.not_before),
+        not_before_timestamp=shown_not_before(
+            queued.overrides.not_before, () if queued.due is None else queued.due[1:]
+        ),
         estimated_start_timestamp=or_unset(estimates.of(numbers, queued, position) if estimates else None),
-        retry_of=msgspec.UNSET if queued.retry_of is None else runs.run_id_text(queued.retry_of),
+        retry_of=id_or_unset(queued.retry_of),
+        requeues=queued.requeues or msgspec.UNSET,
         group=msgspec.UNSET if queued.group is None else runs.run_id_text(queued.group),
         progress=state.groups[run].progress if run in state.groups else msgspec.UNSET,
     )
@@ -210,8 +213,13 @@ def admitted_row(state: State, run: Run) -> RunRow:
         reason=run.reason,
         attempts=run.attempt,
         priority=or_unset(run.overrides.priority),
-        not_before_timestamp=or_unset(run.overrides.not_before),
-        retry_of=msgspec.UNSET if run.retry_of is None else runs.run_id_text(run.retry_of),
+        not_before_timestamp=shown_not_before(
+            run.overrides.not_before, (each.at for each in run.events if type(each.event) is runs.RunDue)
+        ),
+        retry_of=id_or_unset(run.retry_of),
+        requeues=run.requeues or msgspec.UNSET,
+        requeued_as=id_or_unset(run.requeued_as),
+        replaced_by=id_or_unset(run.replaced_by),
         retried=run.retried or msgspec.UNSET,
         group=msgspec.UNSET if run.group is None else runs.run_id_text(run.group),
         progress=progress or msgspec.UNSET,
@@ -221,6 +229,15 @@ def admitted_row(state: State, run: Run) -> RunRow:
 def or_unset(value: int | None) -> int | msgspec.UnsetType:
     """The value of a field that JSON leaves out if there is none."""
     return msgspec.UNSET if value is None else value
+
+
+def id_or_unset(run: runs.RunId | None) -> str | msgspec.UnsetType:
+    return msgspec.UNSET if run is None else runs.run_id_text(run)
+
+
+def shown_not_before(not_before: int | None, due_at: Iterable[int]) -> int | msgspec.UnsetType:
+    """A run's `NotBefore`, or the time of its `RunDue` if it was started earlier."""
+    return msgspec.UNSET if not_before is None else min((not_before, *due_at))
 
 
 def status_of(state: State, run: runs.RunId) -> RunStatus | None:
@@ -245,6 +262,7 @@ def detail_of_run(state: State, run: runs.RunId, observed: Collection[str], now_
             tuple(map(_event_view, queued_events(run, numbers, queued))),
             why_queued(state, run, observed),
             parent=parent_of(state.cluster, run, queued.job, queued.overrides),
+            concurrency_key=queued.overrides.concurrency_key,
         )
     found = state.active_or_finished(run)
     if found is None:
@@ -260,6 +278,7 @@ def detail_of_run(state: State, run: runs.RunId, observed: Collection[str], now_
         events,
         why_stopping(found),
         parent=parent_of(state.cluster, run, found.job, found.overrides),
+        concurrency_key=found.overrides.concurrency_key,
         follow_ups=follow_ups_of(each.event for each in found.events),
     )
 
@@ -278,6 +297,8 @@ def event_detail(event: Event) -> str:
         case runs.AttemptEnded(attempt=attempt, exit_code=code, reason=reason):
             exited = "" if code is None else f", exit code {code}"
             return f"attempt {attempt}{exited}{f', {reason}' if reason else ''}"
+        case runs.RunFailed(reason=reason, replaced_by=new) if new is not None:
+            return f"{reason}: replaced by the run {runs.run_id_text(new)}"
         case runs.RunFailed(reason=reason, detail=detail) | runs.RunStopping(reason=reason, detail=detail):
             return f"{reason}: {detail}" if detail else reason
         case runs.GroupEnded(items=items, succeeded=succeeded):
@@ -290,7 +311,7 @@ def event_detail(event: Event) -> str:
             return webhook
         case NotificationGivenUp(webhook=webhook, reason=reason, error=error):
             return f"{webhook}: {reason}{f', {error}' if error else ''}"
-        case runs.ImageNotPulled(detail=detail):
+        case runs.ImageNotPulled(detail=detail) | runs.RequeueDropped(detail=detail):
             return detail
         case _:
             return ""

@@ -76,7 +76,15 @@ def _events(
 ) -> list[HistoryRunEvent]:
     """The events of a run that this caller may see, in the order of the log."""
     enqueued = RunEnqueued(
-        row.id, row.job, row.definition, trigger.overrides, trigger.path, retry_of=row.retry_of, owner=row.owner
+        row.id,
+        row.job,
+        row.definition,
+        trigger.overrides,
+        trigger.path,
+        retry_of=row.retry_of,
+        requeues=row.requeues,
+        debounce_until=row.debounce_until,
+        owner=row.owner,
     )
     position = 0 if row.is_from_snapshot else row.seq % (1 << POSITION_BITS)
     events = HistoryRunEvent(row.index, position, row.recorded_at, row.cause, enqueued, row.actor), *row.later_events()

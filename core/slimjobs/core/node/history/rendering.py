@@ -30,7 +30,7 @@ from slimjobs.projections.history.gaps import gaps_of
 from slimjobs.projections.history.rows import POSITION_BITS, StoredChange, StoredRun, kind_of_cause
 from slimjobs.projections.history.statistics import Sums, percentiles
 from slimjobs.projections.queues.restrictions import without_note
-from slimjobs.projections.runs.listing import event_detail, or_unset
+from slimjobs.projections.runs.listing import event_detail, id_or_unset, or_unset, shown_not_before
 from slimjobs.projections.views import FollowUp, WhyKind
 
 HISTORY_FROM: Final = "X-SlimFaas-History-From"
@@ -68,6 +68,7 @@ class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
 
     `RetryOf` is the run that this one repeats, or empty. `Retried`: another run repeats this one.
     `ScheduledTimestamp` is the instant that it is for, if any.
+    `Requeues`, `RequeuedAs` and `ReplacedBy` are as in `RunRow`. Only administrators get `ConcurrencyKey`.
     """
 
     id: str
@@ -91,6 +92,10 @@ class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     priority: int | msgspec.UnsetType = msgspec.UNSET
     not_before_timestamp: int | msgspec.UnsetType = msgspec.UNSET
     scheduled_timestamp: int | msgspec.UnsetType = msgspec.UNSET
+    requeues: int | msgspec.UnsetType = msgspec.UNSET
+    requeued_as: str | msgspec.UnsetType = msgspec.UNSET
+    replaced_by: str | msgspec.UnsetType = msgspec.UNSET
+    concurrency_key: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class HistoryEventJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -206,6 +211,8 @@ def run_json(
     definition, args = definition or _NO_DEFINITION, overrides.args
     if args is None:
         args = definition.args if internal or definition.pod_template is None else ()
+    failure = row.failure if row.status is views.HistoryStatus.FAILED else None
+    due_at = (row.recorded_at + each.at for each in row.events if type(each.event) is run_events.RunDue)
     return HistoryRunJson(
         id=run_events.run_id_text(row.id),
         name=run_events.job_object_name(row.job, row.id),
@@ -226,7 +233,11 @@ def run_json(
         retry_of="" if row.retry_of is None else run_events.run_id_text(row.retry_of),
         retried=retried,
         priority=or_unset(overrides.priority),
-        not_before_timestamp=or_unset(overrides.not_before),
+        not_before_timestamp=shown_not_before(overrides.not_before, due_at),
+        requeues=row.requeues or msgspec.UNSET,
+        requeued_as=id_or_unset(failure.requeued_as if failure else None),
+        replaced_by=id_or_unset(failure.replaced_by if failure else None),
+        concurrency_key=overrides.concurrency_key if internal and overrides.concurrency_key else msgspec.UNSET,
         scheduled_timestamp=row.instant if row.instant >= 0 else msgspec.UNSET,
     )
 

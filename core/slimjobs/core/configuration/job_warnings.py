@@ -106,6 +106,8 @@ def job_warnings(
 
     An external caller gets none about the keys that are hidden from it.
     """
+    if definition.group_of:  # no orchestrator runs it
+        return
     if name == DEFAULT and definition.resources == BUILT_IN_DEFAULT.resources:  # the user did not set them
         definition = msgspec.structs.replace(definition, resources=_UNSET.resources)
     for key, applies, effect in () if orchestrator is None else LIMITATIONS[orchestrator]:

@@ -32,6 +32,7 @@ class Limits(msgspec.Struct, frozen=True):
     finished_bytes: int = 4 << 20
     schedules: int = 10_000
     schedules_per_job: int = 1_000
+    groups: int = 1_000
 
     def total_keys(self, level: int) -> int:
         """The limit of all idempotency keys. Level 1 has its own, since a key takes 230 bytes on a node of 0.1.0."""
@@ -50,5 +51,5 @@ class Limits(msgspec.Struct, frozen=True):
 @cache  # thousands of triggers per second are checked against the same limits
 def _without_last_tenth(limits: Limits) -> Limits:
     keys = ("idempotency_keys", "idempotency_keys_per_job", "idempotency_keys_at_level_1")
-    shared = ("queued_jobs", "queued_bytes", "schedules", *keys)
+    shared = ("queued_jobs", "queued_bytes", "schedules", "groups", *keys)
     return msgspec.structs.replace(limits, **{each: (limit := getattr(limits, each)) - limit // 10 for each in shared})

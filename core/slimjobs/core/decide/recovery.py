@@ -34,12 +34,16 @@ _OUTCOME_UNKNOWN = "the cluster was recovered, and the parent may still be runni
 
 
 def recover(state: State, cluster: str, name: str, node: NodeId) -> tuple[Event, ...]:
-    """The events that make this node the only member of a new cluster. Queued runs stay queued."""
-    failed = [RunFailed(run.run, CANCELLED if run.is_cancelled else REASON, _DETAIL) for run in state.active.values()]
+    """The events that make this node the only member of a new cluster. Queued runs stay queued.
+
+    Groups have no objects, so they go on, and the new leader ends them after their last items.
+    """
+    active = (run for run in state.active.values() if run.run not in state.groups)
+    failed = [RunFailed(run.run, CANCELLED if run.is_cancelled else REASON, _DETAIL) for run in active]
     return (
         *failed,
         *(FollowUpDropped(each.parent, each.target, _OUTCOME_UNKNOWN) for each in due_follow_ups(state, failed)),
-        *(RunGone(run) for run in state.deleted),
+        *(RunGone(run) for run in state.deleted if run not in state.groups),
         *(MemberDropped(member) for member in state.members if member != name),
         *map(ArchiveForgotten, sorted(state.archives)),  # or retention would wait for these archives for ever
         ClusterFounded(cluster, state.checks_peer_addresses),

@@ -33,6 +33,8 @@ def validate_trigger(command: commands.Trigger) -> str:
             return "a trigger with an invalid instant"
         if each.overrides != _NO_OVERRIDES and (error := validate_overrides(each.overrides, bool(command.problems))):
             return error
+        if each.items and (error := _validate_items(each.items, bool(command.problems))):
+            return error
         if (
             each.path
             and not command.problems
@@ -46,6 +48,17 @@ def validate_trigger(command: commands.Trigger) -> str:
 
 def validate_run_action(command: commands.CancelRun | commands.StartRun) -> str:
     return "" if len(command.run) == RUN_ID_BYTES else "a request with an invalid run id"
+
+
+def _validate_items(items: tuple[commands.ItemRequest, ...], refused: bool) -> str:
+    for each in items:
+        if (each.job and not is_job_name(each.job)) or (
+            each.retry_of is not None and len(each.retry_of) != RUN_ID_BYTES
+        ):
+            return "an item with an invalid job name or run id"
+        if error := validate_overrides(each.overrides, refused):
+            return error
+    return ""
 
 
 def validate_ending(command: commands.EndRuns) -> str:

@@ -20,6 +20,7 @@ from slimjobs.core.machine.inputs import MemoryMeasured
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.requests.queries import View
 from slimjobs.eventlog.events.levels import encode
+from slimjobs.eventlog.events.runs import GroupEnqueued
 from slimjobs.projections.views import RunDetail, RunPage, ScheduleList
 
 MINIMUM: Final = {
@@ -27,6 +28,7 @@ MINIMUM: Final = {
     "queued_bytes": 128 << 10,
     "idempotency_keys": 1_000,
     "schedules": 100,
+    "groups": 100,
 }
 """The `Limits` that apply while memory is short."""
 
@@ -89,7 +91,9 @@ class MemoryGauge:
         if (self._measured is None and not self._reports.free_memory) or not isinstance(decision, Decision):
             return decision
         # The reserve covers a single run.
-        is_batch = isinstance(decision.result, RunsAccepted) and len(decision.result.runs) > 1
+        is_batch = isinstance(decision.result, RunsAccepted) and (
+            len(decision.result.runs) > 1 or GroupEnqueued in map(type, decision.events)
+        )
         refusal = self.refusal(RECORD_COPIES * len(encode(decision.events)) if is_batch else 0)
         return decision if refusal is None or isinstance(decide(self._minimum), Decision) else refusal
 

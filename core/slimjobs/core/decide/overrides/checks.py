@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from slimjobs.core.configuration.groups import GROUP_KEYS
 from slimjobs.core.configuration.job_fields import MAX_DELAY_SECONDS, OVERRIDE_FIELDS
 from slimjobs.core.configuration.quantities import parse_quantity
 from slimjobs.core.configuration.readers import IntegerReader
@@ -36,10 +37,13 @@ from slimjobs.eventlog.events.definitions import (
     Visibility,
 )
 from slimjobs.projections.runs.effective import merged_resources
+from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE
 
 _INTEGER_FIELDS: Final = tuple(
     (field, field.read) for field in OVERRIDE_FIELDS if isinstance(field.read, IntegerReader)
 )
+
+_ADDED_VARIABLES: Final = ("TRACEPARENT", "TRACESTATE", PARENT_VARIABLE)
 
 UNBOUNDED_AT_ZERO: Final = frozenset({"cpu", "memory", "ephemeral-storage"})
 
@@ -71,7 +75,9 @@ def check(
     `has_owner`: by a caller that can reach private jobs. Those allow it only what they list.
     """
     invalid: list[FieldError] = []
-    if overrides.image or not (definition.image or (definition.command and not image_required)):
+    if definition.group_of and (unused := tuple(_not_for_groups(overrides, pointer))):
+        return Violations(unused)
+    if overrides.image or not (definition.image or definition.group_of or (definition.command and not image_required)):
         invalid += _check_image(definition, overrides.image or "", pointer, image_required)
     if overrides.resources is not None:
         invalid += _check_resources(definition.resources, overrides.resources, f"{pointer}/Resources")
@@ -112,6 +118,15 @@ def check(
                 violations.delay_not_allowed(f"{pointer}/NotBefore", delay_seconds, definition.max_delay_seconds),
             )
     return Violations(tuple(invalid), forbidden) if invalid or forbidden else NO_VIOLATIONS
+
+
+def _not_for_groups(overrides: Overrides, pointer: str) -> Iterator[FieldError]:
+    """The overrides that a group would ignore. The variables that the service adds to a request are no error."""
+    chosen = tuple(each for each in overrides.environments or () if each.name not in _ADDED_VARIABLES)
+    overrides = msgspec.structs.replace(overrides, environments=chosen)
+    for field in OVERRIDE_FIELDS:
+        if field.key not in GROUP_KEYS and getattr(overrides, field.name) not in (None, (), Resources()):
+            yield FieldError(f"{pointer}/{field.key}", f"a group runs no program; give {field.key} to its Items")
 
 
 def _check_image(definition: Definition, requested: str, pointer: str, image_required: bool) -> Iterator[FieldError]:

@@ -3,6 +3,8 @@
 A run without an object ends at once. A bound one gets `RunStopping`, and holds its slot until `observation` finds that
 nothing of it runs. The order in the log decides a race with its own end: after the cancellation, it ends as cancelled
 even if it exits with 0.
+
+A group always gets `RunStopping`, which holds its items. `group_ends` does the rest.
 """
 
 from __future__ import annotations
@@ -15,6 +17,7 @@ from slimjobs.core.decide import access
 from slimjobs.core.decide.commands import CancelRun, Deleted, EndRuns, RunsEnded
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import Refusal, UnknownRun, WrongState
+from slimjobs.core.decide.runs.deletion import may_have_objects
 from slimjobs.core.decide.runs.eviction import over_byte_limit
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.roles import Right
@@ -39,7 +42,7 @@ def decide_cancellation(state: State, command: CancelRun, limits: Limits) -> Dec
         if command.repeated and known.reason == CANCELLED:
             return Decision(Deleted(promised=True))
         return has_ended(known, CANCEL_RULE)
-    return Decision(Deleted(promised=known is None or not known.uid), _cancel(state, [run], limits))
+    return Decision(Deleted(promised=not may_have_objects(state, run)), _cancel(state, [run], limits))
 
 
 def has_ended(run: Run, rule: str) -> WrongState:
@@ -82,7 +85,10 @@ def _cancel(state: State, runs: Sequence[RunId], limits: Limits) -> tuple[Event,
     ending: dict[str, list[RunId]] = {}
     for run in runs:
         active = state.active.get(run)
-        if active is None or not active.uid:
+        if run in state.groups:
+            if not state.groups[run].is_stopping:
+                events.append(RunStopping(run, CANCELLED))
+        elif active is None or not active.uid:
             events.append(RunFailed(run, CANCELLED))
             version = queued_numbers(state.queued[run]).definition if active is None else active.definition
             ending.setdefault(state.versions[version].name, []).append(run)

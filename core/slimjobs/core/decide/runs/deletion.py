@@ -26,8 +26,15 @@ def decide_deletion(state: State, command: DeleteRun) -> Decision | Refusal:
         if tombstone is not None and tombstone.job == command.job and tombstone.deleted:
             return Decision(Deleted(promised=command.run not in state.deleted))
         return unknown_run(state, command.job, command.run)
-    admitted = state.active_or_finished(command.run)
-    return Decision(Deleted(promised=admitted is None or not admitted.uid), (RunDeleted(command.run),))
+    return Decision(Deleted(promised=not may_have_objects(state, command.run)), (RunDeleted(command.run),))
+
+
+def may_have_objects(state: State, run: RunId) -> bool:
+    """Whether the orchestrator may be running something for this run, or for an item of this group."""
+    if run in state.groups:
+        return bool(state.groups[run].running)
+    admitted = state.active_or_finished(run)
+    return admitted is not None and bool(admitted.uid)
 
 
 def unknown_run(state: State, job: str, run: RunId) -> UnknownRun:

@@ -9,15 +9,19 @@ from itertools import islice
 from slimjobs.core.decide.decision import Limits
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunFailed, RunId, RunsExpired, RunSucceeded
-from slimjobs.projections.state import Queue, State
+from slimjobs.projections.state import Queue, State, queued_numbers
 
 
 def with_evictions(state: State, events: tuple[Event, ...], limits: Limits) -> tuple[Event, ...]:
-    """Add the expiries that make room for the active runs which these events end."""
+    """Add the expiries that make room for the runs which these events end."""
     ends = (event for event in events if isinstance(event, RunSucceeded | RunFailed))
-    ended = Counter(state.queue_of(state.active[end.run].definition).name for end in ends)
+    ended = Counter(_queue_of(state, end.run).name for end in ends)
     surplus = [each for name, count in ended.items() for each in _surplus(state.queues[name], limits, count)]
     return events + _expired(surplus + over_byte_limit(state, limits, surplus) if ended else surplus)
+
+
+def _queue_of(state: State, run: RunId) -> Queue:
+    return state.queue_of((state.active.get(run) or queued_numbers(state.queued[run])).definition)
 
 
 def expire_surplus(state: State, limits: Limits) -> tuple[RunsExpired, ...]:

@@ -28,7 +28,9 @@ class ObjectState(msgspec.Struct, frozen=True, gc=False):
 
 
 def events_for_observation(state: State, run: runs.RunId, observed: ObjectState) -> tuple[Event, ...]:
-    """The events that follow for the run."""
+    """The events that follow for the run. A group has no object, so none do."""
+    if run in state.groups:
+        return ()
     if (active := state.active.get(run)) is not None:
         return _active_run_events(active, observed)
     if (deleted := state.deleted.get(run)) is not None and _is_gone(observed, deleted.uid):

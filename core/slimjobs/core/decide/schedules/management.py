@@ -13,6 +13,7 @@ from slimjobs.core.configuration.cron import Timetable
 from slimjobs.core.decide import access, commands, errors
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.runs import trigger as run_trigger
+from slimjobs.core.decide.runs.group_items import GroupItems, forbid_items
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.levels import encode
@@ -65,8 +66,10 @@ def decide_add_schedule(
     is_external, owner = access.is_external(command), "" if command.grant is None else command.grant.owner
     request = commands.RunRequest(RunId(command.schedule), command.job, command.plan.overrides, owner=owner)
     names = access.known_names(state, command)
-    refused = run_trigger.validate_runs(
-        [(request, version)], command.problems, image_required, names, internal=command.internal
+    resolved = [(request, version)]
+    items = GroupItems(state, resolved, names, internal=command.internal)
+    refused = forbid_items(command.grant, resolved) or run_trigger.validate_runs(
+        [*resolved, *items], (*command.problems, *items.problems), image_required, names, internal=command.internal
     )
     if refused is not None:
         return refused

@@ -12,6 +12,7 @@ from collections.abc import Collection, Iterator
 from slimjobs.core.decide.runs.deadlines import expire_due, give_up_overdue_pulls, next_expiry, next_pull_deadline
 from slimjobs.core.decide.runs.delays import end_delays, next_delay_end
 from slimjobs.core.decide.runs.eviction import expire_surplus
+from slimjobs.core.decide.runs.group_ends import next_group_step
 from slimjobs.core.decide.runs.restrictions import end_due_restrictions, next_restriction_end
 from slimjobs.core.machine.cluster.checkpoints import Checkpoints
 from slimjobs.core.machine.cluster.compaction import Compaction
@@ -54,6 +55,9 @@ MIN_WAIT_NS = 10_000_000
 
 REASON_MIN_AGE_MS = 10_000
 """The minimum time between two records of one condition. An error text that keeps changing would fill the log."""
+
+GROUP_EVENTS_PER_CALL = 250
+"""After this many events, ending groups pauses for `MIN_WAIT_NS` or until the next input, so that others are served."""
 
 MAX_REASON_LENGTH = 500
 
@@ -101,6 +105,8 @@ class Leader:
         self._dispatcher = dispatcher
         self._queries = queries
         follow_ups = FollowUpRecorder(journal, memory, settings)
+        self._follow_ups, self._memory = follow_ups, memory
+        self._has_group_steps = False
         self._reconciler = RunReconciler(
             journal=journal,
             supervisor=supervisor,
@@ -199,6 +205,7 @@ class Leader:
             self._check_cluster(now)
         elif self.services.has_committed_wake:
             self.services.scale(now)
+        self._end_groups(now)
         if is_full_pass or self._journal.disk.is_reclaiming:
             self._compaction.run_as_leader(now)
             self._retention.write_checkpoint_if_due(now)
@@ -234,6 +241,16 @@ class Leader:
             self._dispatcher.serve_queries(self.services.observed, now)
         if self.services.has_changes:
             self.services.reconcile(now)  # a new run may need a service that nobody needed before
+
+    def _end_groups(self, now: Now) -> None:
+        """End the groups whose items have ended, and some items of those that were cancelled or deleted."""
+        state, room = self._journal.state, GROUP_EVENTS_PER_CALL
+        self._has_group_steps = False
+        while state.groups.ending and (events := next_group_step(state, self._memory.limits_for_ended_runs())):
+            if room <= 0 or not self._follow_ups.record(events, causes.GROUP, now):
+                self._has_group_steps = True
+                return
+            room -= len(events)
 
     def _run_timers(self, now: Now) -> None:
         """Do what is due by the clock: expiries, deadlines, schedules, scaling and notifications."""
@@ -361,6 +378,7 @@ class Leader:
             next_delay_end(state),
             next_restriction_end(state),
             state.health.next_event_at,
+            now.wall_ms if self._has_group_steps else None,
             pull_deadline,
             min((deadline for deadline, _ in self._reconciler.start_deadlines()), default=None),
             self._scheduler.next_due_ms,

@@ -26,6 +26,7 @@ from slimjobs.core.machine.requests.waiters import RunWaiters
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events.actors import RecordActors, sole_actor
+from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import Index, Term
 
 _DELETION_UNCONFIRMED = Deleted(promised=False)
@@ -152,11 +153,21 @@ class CommandExecutor:
         if not self.deletion_waits:
             return
         for token, run, wait in self.deletion_waits.all():
-            if self._journal.is_committed(wait.index, wait.term) and self._supervisor.deletion_accepted(run):
+            if self._journal.is_committed(wait.index, wait.term) and self._is_stopped(run):
                 self._end_deletion_wait(token, wait, Deleted(promised=True))
         for token, run, wait in self.deletion_waits.overdue(now.monotonic_ns):
             done = self._journal.is_committed(wait.index, wait.term)
             self._end_deletion_wait(token, wait, Deleted(promised=False) if done else OutcomeUnknown((run,)))
+
+    # The state may be ahead of the commit, and an item that it has ended may still be released. So wait for the commit.
+    def _is_stopped(self, run: RunId) -> bool:
+        """Whether the orchestrator has accepted to stop a run's object, or those of all items of a group."""
+        if run not in self._supervisor.desired.groups:
+            return self._supervisor.deletion_accepted(run)
+        group = self._journal.state.groups.get(run)
+        if group is None or self._journal.has_uncommitted:
+            return False
+        return all(map(self._supervisor.deletion_accepted, group.running))
 
     def _end_deletion_wait(self, token: Token, wait: _DeletionWait, value: Value) -> None:
         self.deletion_waits.drop(token)

@@ -79,6 +79,8 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
     retried: bool | msgspec.UnsetType = msgspec.UNSET
     parent: str = ""
     follow_ups: Sequence[views.FollowUp] = ()
+    result: str | msgspec.UnsetType = msgspec.UNSET
+    result_truncated: bool | msgspec.UnsetType = msgspec.UNSET
     group: str | msgspec.UnsetType = msgspec.UNSET
     progress: views.Progress | msgspec.UnsetType = msgspec.UNSET
     requeues: int | msgspec.UnsetType = msgspec.UNSET

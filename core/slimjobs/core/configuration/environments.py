@@ -30,10 +30,15 @@ SLIMFAAS_REFERENCES: Final[Mapping[str, str]] = {
 }
 """SlimFaas has references beside the name, under these keys. They become Kubernetes' here, before any rule applies."""
 
+FILE_RULE: Final = "only a job's definition can take a variable from a file"
+
 _NO_REFERENCE: Final = ("name", "value")
 _ALL_KEYS: Final = readers.known_keys(*KEYS.values(), *SLIMFAAS_REFERENCES)
-_REFERENCE_KINDS: Final = readers.known_keys(*REFERENCES)
+_REFERENCE_KINDS: Final = readers.known_keys(*REFERENCES, "file")
 
+_read_path: Final = readers.checked_string(
+    lambda path: None if path.startswith("/") else "must be an absolute path, such as /run/secrets/db"
+)
 _read_name: Final = readers.checked_string(
     lambda name: None if name and "=" not in name else "a variable's name must not be empty or contain '='"
 )
@@ -61,23 +66,32 @@ def read_environments(location: JsonLocation) -> tuple[EnvironmentVariable, ...]
             item.error(f"the variable '{printable(name)}' is set twice")
             return None
         names.add(name)
+        if isinstance(reference, str):
+            return EnvironmentVariable(name, file=reference)
         return EnvironmentVariable(name, (value or "") if reference is None else None, reference)
 
     return readers.read_array(location, read_variable, "variables")
 
 
-def _read_reference(location: JsonLocation) -> bytes | None:
-    """Exactly one reference, as canonical JSON."""
+def _read_reference(location: JsonLocation) -> bytes | str | None:
+    """Exactly one reference: Kubernetes' as canonical JSON, or the path of a file."""
     kinds = readers.JsonObject(location, _REFERENCE_KINDS)
     references = {}
     for kind in REFERENCES:
         member = kinds.members.get(kind)
         if member is not None and member.value is not None and (source := _read_source(member, kind)) is not None:
             references[kind] = source
-    if len(references) == 1:
+    file, is_body = kinds.members.get("file"), location.document.is_body
+    if file is not None and file.value is not None:
+        if is_body:
+            file.error(FILE_RULE)
+            return None
+        if not references:
+            return _read_path(file)
+    elif len(references) == 1:
         return msgspec.json.encode(references, order="sorted")
     if kinds.is_object:
-        location.error(f"must have exactly one of {', '.join(REFERENCES)}")
+        location.error(f"must have exactly one of {', '.join(REFERENCES if is_body else _REFERENCE_KINDS.values())}")
     return None
 
 

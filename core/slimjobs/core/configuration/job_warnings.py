@@ -66,6 +66,11 @@ LIMITATIONS: Final = {
     ),
     OrchestratorKind.KUBERNETES: (
         Limitation(
+            "Environments",
+            lambda job: any(each.file for each in job.environments),
+            "has a variable from a file: the Kubernetes orchestrator cannot start the job; use secretKeyRef",
+        ),
+        Limitation(
             "Image",
             lambda job: not job.image and not job.images_whitelist,
             "is missing: the Kubernetes orchestrator cannot start the job",

@@ -80,7 +80,8 @@ def _render_parameter(parameter: definitions.Parameter) -> ParameterJson:
 
 
 def render_variable(variable: definitions.EnvironmentVariable) -> VariableJson:
-    reference = None if variable.value_from is None else msgspec.Raw(variable.value_from)
+    source = msgspec.json.encode({"file": variable.file}) if variable.file else variable.value_from
+    reference = None if source is None else msgspec.Raw(source)
     return VariableJson(variable.name, variable.value, reference)
 
 

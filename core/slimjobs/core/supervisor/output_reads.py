@@ -1,4 +1,4 @@
-"""The queue of failed attempts whose output is still to be read and committed. It belongs to the leader.
+"""The queue of attempts whose output is still to be read and committed. It belongs to the leader.
 
     waiting -> being read -> result taken -> done, when its `OutputKept` is committed or it is skipped
        ^            |
@@ -109,7 +109,7 @@ class OutputReads:
         """The events for the reads that have ended or are given up. Each stays pending until `finish`."""
         results, self._results = self._results, []
         while self._waiting and self._waiting[0].give_up_ns <= now_ns:
-            error = f"too many attempts failed at once; it was not read within {QUEUE_SECONDS} s"
+            error = f"too many attempts ended at once; it was not read within {QUEUE_SECONDS} s"
             results.append(OutputRead(self._waiting.popleft().request, error=error))
         return [result.event for result in results]
 

@@ -24,6 +24,15 @@ from slimjobs.projections.state import Version
 _TEMPLATE_REFERENCE: Final = re.compile(rb'"(secret|configMap)(Ref|KeyRef)?":{')
 """The keys under which a pod template, as canonical JSON, refers to a Secret or ConfigMap."""
 
+_SECRET_NAME: Final = re.compile(
+    r"(PASS(WORD|WD|PHRASE)|SECRET|TOKEN|(API|ACCESS|PRIVATE|SECRET)[_.-]?KEY|[_.-](PASS|PWD))[_.-]?[0-9]*$",
+    re.IGNORECASE,
+)
+"""Only the end of a name counts: PASSWORD_FILE and TOKEN_URL hold no secret."""
+
+_HARMLESS_VALUE: Final = re.compile(r"|true|false|yes|no|[01]|.*\$\(\w+\).*", re.IGNORECASE)
+"""Nothing, a switch, or the expansion of another variable."""
+
 
 def warnings_about(
     configuration: Configuration,
@@ -33,7 +42,7 @@ def warnings_about(
     """All warnings. `cron_jobs` has further jobs that the configuration's schedules may start."""
     definitions = {**(cron_jobs or {}), **configuration.definitions}
     yield from _rejected_schedules(msgspec.structs.replace(configuration, definitions=definitions))
-    for check in (_job_dependencies, _unrestricted_jobs, _doubtful_webhooks):
+    for check in (_job_dependencies, _unrestricted_jobs, _literal_secrets, _doubtful_webhooks):
         yield from check(configuration)
     yield from configuration_warnings(configuration, orchestrator)
 
@@ -78,6 +87,19 @@ def _unrestricted_jobs(configuration: Configuration) -> Iterator[str]:
             yield f"{start} and refers to a Secret or ConfigMap, which a caller's overrides may expose; {advice}"
         if not has_command:
             yield f"{start} and has no Command, so a caller's Args can be the command; add a Command"
+
+
+def _literal_secrets(configuration: Configuration) -> Iterator[str]:
+    """Variables of jobs and schedules whose names suggest a secret, and whose values would enter the log."""
+    variables = [(job, each) for job, defined in configuration.definitions.items() for each in defined.environments]
+    for job, schedules in configuration.schedules.items():
+        variables += ((job, each) for schedule in schedules for each in schedule.overrides.environments or ())
+    yield from dict.fromkeys(
+        f"{job}: the variable {variable.name!r} looks like a secret, and its value would be stored in the log; "
+        "use valueFrom in the job's definition, with file or on Kubernetes secretKeyRef"
+        for job, variable in variables
+        if _SECRET_NAME.search(variable.name) and not _HARMLESS_VALUE.fullmatch(variable.value or "")
+    )
 
 
 # Only a warning, since the files and variables may exist only where the nodes run.

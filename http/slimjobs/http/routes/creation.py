@@ -24,6 +24,8 @@ REPLAYABLE: Final = ("Location", "Idempotent-Replayed")
 class CreatedJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
     """The id of the created or affected resource. Only a trigger with `wait` gets its run's `Status` and `Reason`.
 
+    It also gets the `Result` that a job with `KeepResult` returned.
+
     `Warnings` names what was accepted but will not have its effect, such as an unknown query parameter, or a key that
     the orchestrator cannot honour.
     """
@@ -32,6 +34,8 @@ class CreatedJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=Tr
     status: HistoryStatus | None = None
     reason: str | None = None
     warnings: tuple[str, ...] | None = None
+    result: str | None = None
+    result_truncated: bool | None = None
 
 
 def created(

@@ -9,6 +9,7 @@ import re
 from contextlib import suppress
 from typing import Final
 
+import msgspec
 import trio
 
 from slimjobs.core.decide.errors import UnknownRun
@@ -19,6 +20,7 @@ from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.routes.creation import CreatedJson
 from slimjobs.http.routes.parameters import Parameter
+from slimjobs.http.routes.run_results import may_have_result, read_result
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES, SHORT_BYTES
 from slimjobs.projections.history.views import HistoryStatus
 from slimjobs.projections.views import RunDetail
@@ -55,10 +57,11 @@ async def wait_for_end(
         not charged_bytes or api.waiting_bytes[caller.has_role] + charged_bytes <= BODY_BUDGET_BYTES // WAITING_SHARE
     )
     deadline = trio.current_time() + (seconds if may_wait else 0.0)
+    needs_result = False
 
     async def update(wait_seconds: float = 0.0) -> bool:
         """Read the status, at once or after its next change. Returns whether to go on."""
-        nonlocal known
+        nonlocal known, needs_result
         query = ShowRun(job, run, caller.internal, wait_seconds, caller.grant)
         value = api.observe(await api.service.query(query) if wait_seconds else await api.view(query, False)).value
         if isinstance(value, UnknownRun):
@@ -66,6 +69,7 @@ async def wait_for_end(
             known = await _from_history(api, context, run) or known
         if not isinstance(value, RunDetail):
             return False
+        needs_result = may_have_result(value)
         known = CreatedJson(known.id, HistoryStatus(value.row.status), value.row.reason)
         return value.row.finish_timestamp < 0
 
@@ -84,10 +88,18 @@ async def wait_for_end(
     try:
         with trio.move_on_at(deadline + GRACE_SECONDS):
             await api.unless_stopped(follow)
+        if needs_result:
+            known = await _with_result(api, context, run, known)
     finally:
         api.waiting_triggers[caller.has_role] -= 1
         api.waiting_bytes[caller.has_role] -= charged_bytes
     return known
+
+
+async def _with_result(api: ApiContext, context: RequestContext, run: RunId, ended: CreatedJson) -> CreatedJson:
+    if (result := await read_result(api, context, run)) is None:
+        result = {"warnings": (f"the result cannot be read now; ask GET /runs/{run_id_text(run)}",)}
+    return msgspec.structs.replace(ended, **result)
 
 
 async def _from_history(api: ApiContext, context: RequestContext, run: RunId) -> CreatedJson | None:
@@ -95,5 +107,5 @@ async def _from_history(api: ApiContext, context: RequestContext, run: RunId) ->
     with suppress(HistoryError):
         past = await api.read_history(context, lambda history: history.row(run).value)
         if past is not None:
-            return CreatedJson(run_id_text(run), past.status, past.reason)
+            return await _with_result(api, context, run, CreatedJson(run_id_text(run), past.status, past.reason))
     return None

@@ -156,7 +156,7 @@ async def trigger(api: ApiContext, context: RequestContext, arguments: RouteArgu
         return response
     [run], body_bytes = reply.value.runs, len(arguments.request.body)
     outcome = await wait_for_end(api, context, job, run, arguments[TRIGGER_WAIT], body_bytes)
-    body = msgspec.json.encode(msgspec.structs.replace(outcome, warnings=warnings or None))
+    body = msgspec.json.encode(msgspec.structs.replace(outcome, warnings=warnings + (outcome.warnings or ()) or None))
     return msgspec.structs.replace(response, body=body, index=api.newest_index)
 
 

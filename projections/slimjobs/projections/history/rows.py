@@ -40,6 +40,9 @@ COMMON_CAUSES: Final = (
 
 NO_RUN: Final = RunId(b"")
 
+RESULT_ATTEMPT: Final = 0
+"""A run's result is stored as the output of this attempt, so it is copied, backed up and trimmed with the outputs."""
+
 EVENTS_HEAD, EVENTS_TAIL = 8, 248
 """A run with more events keeps its first and its last ones."""
 

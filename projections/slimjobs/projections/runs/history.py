@@ -90,6 +90,11 @@ def _keep_output(mapper: RowMapper, _: Located, event: runs.OutputKept) -> None:
         mapper.rows.outputs.append((row.seq, HistoryOutput(event.attempt, event.output, event.truncated, event.error)))
 
 
+def _keep_result(mapper: RowMapper, _: Located, event: runs.ResultKept) -> None:
+    if (row := mapper.rows.runs.get(event.run)) is not None:
+        mapper.rows.outputs.append((row.seq, HistoryOutput(rows.RESULT_ATTEMPT, event.result, event.truncated)))
+
+
 # Admissions from a snapshot are not counted: it does not list its runs in the order in which they were admitted.
 def _count_admission(mapper: RowMapper, row: rows.StoredRun, *, is_seeded: bool) -> None:
     admitted = mapper.progress.loads[row.queue or row.job].admitted
@@ -199,7 +204,7 @@ RULES: Final[Rules] = {
     runs.FollowUpEnqueued: add_to_run,
     runs.FollowUpDropped: add_to_run,
     runs.OutputKept: _keep_output,
-    runs.ResultKept: None,
+    runs.ResultKept: _keep_result,
     runs.RunsExpired: _expire,
     runs.KeyUsed: None,
 }

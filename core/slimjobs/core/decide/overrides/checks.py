@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from slimjobs.core.configuration.environments import FILE_RULE
 from slimjobs.core.configuration.groups import GROUP_KEYS
 from slimjobs.core.configuration.job_fields import MAX_DELAY_SECONDS, OVERRIDE_FIELDS
 from slimjobs.core.configuration.quantities import parse_quantity
@@ -79,6 +80,9 @@ def check(
         return Violations(unused)
     if overrides.image or not (definition.image or definition.group_of or (definition.command and not image_required)):
         invalid += _check_image(definition, overrides.image or "", pointer, image_required)
+    for position, variable in enumerate(overrides.environments or ()):
+        if variable.file:
+            invalid.append(FieldError(f"{pointer}/Environments/{position}/valueFrom/file", FILE_RULE))
     if overrides.resources is not None:
         invalid += _check_resources(definition.resources, overrides.resources, f"{pointer}/Resources")
     for field, bounds in _INTEGER_FIELDS:

@@ -80,6 +80,8 @@ def first_container(template: bytes | None) -> TemplateContainer:
 
 def reference_of(variable: EnvironmentVariable) -> Reference | None:
     """The variable's `valueFrom`, if it has one."""
+    if variable.file:
+        return {"file": {"path": variable.file}}
     return None if variable.value_from is None else msgspec.json.decode(variable.value_from, type=Reference)
 
 

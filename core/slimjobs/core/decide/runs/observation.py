@@ -32,18 +32,21 @@ def events_for_observation(state: State, run: runs.RunId, observed: ObjectState)
     if run in state.groups:
         return ()
     if (active := state.active.get(run)) is not None:
-        return _active_run_events(active, observed)
+        return _active_run_events(active, observed, state.versions[active.definition].definition.keep_result)
     if (deleted := state.deleted.get(run)) is not None and _is_gone(observed, deleted.uid):
         return (runs.RunGone(run),)
     return ()
 
 
-def _active_run_events(run: Run, observed: ObjectState) -> tuple[Event, ...]:
+def _active_run_events(run: Run, observed: ObjectState, keeps_result: bool) -> tuple[Event, ...]:
     job = observed.job
     if not run.uid:
         return (runs.RunBound(run.run, job.uid),) if job is not None and not observed.gone and not job.ending else ()
     if job is not None and job.uid == run.uid:
-        return _progress_events(run, job) + _end_events(run, job, observed.gone)
+        end = _end_events(run, job, observed.gone)
+        if end and keeps_result and job.result is not None:
+            end = (runs.ResultKept(run.run, job.result.content, job.result.truncated), *end)
+        return _progress_events(run, job) + end
     if not _is_gone(observed, run.uid):
         return ()
     if run.stop is not None:

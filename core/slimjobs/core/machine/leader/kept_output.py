@@ -1,4 +1,4 @@
-"""Writes the end of a failed attempt's output to the log (`OutputKept`), on the leader.
+"""Writes the end of an attempt's output to the log (`OutputKept`), on the leader. By default only failures are kept.
 
 The end of a run and the release of its slot never wait for this. Only its object does: it gets no TTL, and is not
 removed as an orphan, until the output is committed or given up. So an object without a TTL tells a new leader that a
@@ -9,6 +9,7 @@ The last attempt of a run that is being stopped is read while it still runs: Kub
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 from slimjobs.core.machine.inputs import Now
@@ -38,21 +39,23 @@ class OutputRecorder:
         self._is_skipping = False
 
     def reconcile(self, run: RunId, now: Now) -> None:
-        """Queue a read for the run's next failed attempt, if it has one."""
+        """Queue a read for the run's next attempt whose output is wanted, if it has one."""
         cached = self._supervisor.cache.get(run)
         if cached.job is None or cached.gone or cached.job.ttl_seconds is not None or self._reads.is_pending(run):
             return
         known = self._journal.state.active.get(run)
         is_stopped = known is not None and known.stop is not None
-        attempt = _next_failed_attempt(cached.job, self._reads.done.get(run, 0), is_stopped)
-        request = None if attempt is None else _read_for(self._journal.state, cached.job, attempt)
-        if request is None:
-            return
-        if request.max_bytes:
-            self._reads.add(request, now.monotonic_ns)
-        else:
-            # The definition keeps no output. Mark all attempts as done, so that a later version does not read them.
-            self._reads.finish(run, cached.job.attempts[-1].number)
+        for attempt, has_failed in _readable_attempts(cached.job, self._reads.done.get(run, 0), is_stopped):
+            request = _read_for(self._journal.state, cached.job, attempt, has_failed)
+            if request is None:
+                return
+            if request.max_bytes:
+                self._reads.add(request, now.monotonic_ns)
+                return
+            # Mark it as done, so that a later version of the definition does not read it. A mark for every success
+            # would cost memory.
+            if has_failed:
+                self._reads.finish(run, attempt)
 
     def start_reads(self, now: Now) -> None:
         """Start as many reads as may be under way."""
@@ -76,15 +79,17 @@ class OutputRecorder:
 
 
 # An attempt that is stopped at its deadline may exit with 0, and its run still fails.
-def _next_failed_attempt(job: ObservedJob, after: int, is_stopped: bool) -> int | None:
+def _readable_attempts(job: ObservedJob, after: int, is_stopped: bool) -> Iterator[tuple[int, bool]]:
+    """The numbers of the later attempts whose outcome is known, each with whether it failed."""
     for attempt in job.attempts:
         has_failed = attempt.exit_code != 0 or (job.phase is Phase.FAILED and attempt is job.attempts[-1])
         if attempt.number > after and (is_stopped or (attempt.ended_at_ms is not None and has_failed)):
-            return attempt.number
-    return None
+            yield attempt.number, True
+        elif attempt.number > after and job.phase is Phase.SUCCEEDED and attempt is job.attempts[-1]:
+            yield attempt.number, False
 
 
-def _read_for(state: State, job: ObservedJob, attempt: int) -> ReadOutput | None:
+def _read_for(state: State, job: ObservedJob, attempt: int, has_failed: bool) -> ReadOutput | None:
     """The read of an attempt's output. None at event level 1, for a deleted run, and before its end is recorded."""
     if state.level == FIRST_LEVEL:
         return None
@@ -98,5 +103,8 @@ def _read_for(state: State, job: ObservedJob, attempt: int) -> ReadOutput | None
         name, version = tombstone.job, state.definition_for(tombstone.job)
     else:
         return None
-    max_bytes = 0 if version is None else version.definition.keep_failed_output_bytes
+    max_bytes = 0
+    if version is not None:
+        definition = version.definition
+        max_bytes = definition.keep_failed_output_bytes if has_failed else definition.keep_succeeded_output_bytes
     return ReadOutput(job.run, name, job.name, job.uid, attempt, max_bytes)

@@ -79,7 +79,7 @@ class RunReconciler:
                 self._orphans.pop(run, None)  # so that it goes to the end, as barriers rise
                 if not self._supervisor.leave_to_expire(run, now.monotonic_ns):
                     self._orphans[run] = self._responses.next_barrier()
-            elif step is Step.EXPIRE:
+            elif step is Step.EXPIRE and not self._holds_result(run):
                 self._supervisor.expire_later(run, self._lookup, now.monotonic_ns)
             elif step is not Step.NOTHING:
                 self._start(run, step, now)
@@ -161,6 +161,11 @@ class RunReconciler:
     def has_work(self) -> bool:
         """Whether work is ready without further input: a quorum read has confirmed an orphan."""
         return self._supervisor.has_capacity and self._confirmed_orphan() is not None
+
+    def _holds_result(self, run: RunId) -> bool:
+        """Whether the run's object has a result. That takes memory until the TTL is set, which must then not wait."""
+        job = self._supervisor.cache.get(run).job
+        return job is not None and job.result is not None
 
     def _confirmed_orphan(self) -> RunId | None:
         for run, barrier in self._orphans.items():  # barriers rise, so the first is confirmed first

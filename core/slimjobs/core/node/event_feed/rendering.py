@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import msgspec
 
-from slimjobs.core.configuration.rendering import redact, render_parameters
+from slimjobs.core.configuration.rendering import redact, render_parameters, render_variable
 from slimjobs.core.node.event_feed.cursor import Cursor
 from slimjobs.core.node.event_feed.redaction import redacted
 from slimjobs.eventlog.events import causes
@@ -85,9 +85,9 @@ def _pascal(name: str) -> str:
 
 def _render(value: Any, internal: bool) -> Any:
     match value:
-        case EnvironmentVariable(name, text, reference):
+        case EnvironmentVariable(name, text):
             # The spelling of Kubernetes and of the other routes.
-            rendered = {"name": name, "value": text, "valueFrom": _document(reference, internal)}
+            rendered = {"name": name, "value": text, "valueFrom": render_variable(value).value_from}
             return {key: each for key, each in rendered.items() if each is not None}
         case msgspec.Struct():
             fields: EventJson = {}
@@ -155,6 +155,9 @@ _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "error": redacted,
     "note": lambda note, internal: note if internal else None,
     "output": _output,
+    "result": _output,
+    "keep_result": _if_true,
+    "keep_succeeded_output_bytes": _if_true,
     "owner": lambda owner, internal: owner if internal else None,
     "author": lambda author, internal: author if internal else None,  # the kind of an actor
 }

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable
-from typing import Final, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.node.history.rendering import ChangeJson, HistoryRunDetailJson, HistoryRunJson, RecentJson, StatsJson
@@ -79,7 +79,10 @@ class HistoryQueries(Protocol):
         """The runs to retry. Raises `HistoryTooLarge`, also if several have `max_bytes` of overrides and paths."""
 
     def output(self, run: RunId, attempt: int | None = None) -> views.HistoryResult[views.HistoryOutput | None]:
-        """The kept output of a failed attempt, by default of the last one that has any."""
+        """The kept output of an attempt, by default of the last one that has any."""
+
+    def result(self, run: RunId) -> views.HistoryResult[dict[str, Any]]:
+        """The fields `result` and `result_truncated` for a response about the run; empty if it has no result."""
 
     def last_ended(self) -> views.HistoryResult[dict[str, StoredRun]]:
         """For each definition, the `row` of its run that succeeded or failed last."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from msgspec.structs import asdict, replace
 
@@ -20,12 +20,13 @@ from slimjobs.projections.history.rows import (
     NO_TRIGGER,
     OUTCOME_UNKNOWN,
     POSITION_BITS,
+    RESULT_ATTEMPT,
     StoredChange,
     StoredDependency,
     StoredRun,
     StoredTrigger,
 )
-from slimjobs.projections.history.views import ChangeTopic, HistoryRunEvent, HistoryWait
+from slimjobs.projections.history.views import ChangeTopic, HistoryOutput, HistoryRunEvent, HistoryWait
 from slimjobs.projections.queues.history import with_restrictions
 from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.runs.follow_ups import follow_ups_of
@@ -58,6 +59,7 @@ def run_detail(
     left_queue_at = row.admitted_at if row.admitted_at >= 0 else row.ended_at
     return rendering.HistoryRunDetailJson(
         **asdict(summary),
+        **result_fields(tables, row),
         path=trigger.path,
         definition=None if definition is None else render_definition(definition, internal),
         events=[rendering.event_json(each, internal) for each in events],
@@ -69,6 +71,14 @@ def run_detail(
         log_events=[rendering.log_event_json(each, row.job, internal) for each in events],
         retries=_retries(tables, public, row.id),
     )
+
+
+def result_fields(tables: Tables, row: StoredRun) -> dict[str, Any]:
+    """See `HistoryQueries.result`."""
+    select = "SELECT body FROM outputs WHERE seq = ? AND attempt = ?"
+    for kept in tables.bodies(HistoryOutput, select, (row.seq, RESULT_ATTEMPT)):
+        return {"result": kept.output.decode(errors="replace"), "result_truncated": kept.truncated}
+    return {}
 
 
 def _events(

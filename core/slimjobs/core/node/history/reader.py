@@ -5,13 +5,13 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Callable, Iterator
 from functools import partial, wraps
-from typing import Concatenate, Final, ParamSpec, TypeVar
+from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 import msgspec
 
 from slimjobs.core.node.history import api, overview, rendering
 from slimjobs.core.node.history import conditions as history_conditions
-from slimjobs.core.node.history.details import run_detail
+from slimjobs.core.node.history.details import result_fields, run_detail
 from slimjobs.core.node.history.schema import NOT_SUCCEEDED, is_damage
 from slimjobs.core.node.history.tables import EACH, Tables, json_array, within
 from slimjobs.eventlog.events import causes
@@ -173,14 +173,20 @@ class HistoryReader:
         row = self._find(run)
         if row is None:
             return self._result(None)
-        select = """SELECT body FROM outputs WHERE seq = ? AND attempt = coalesce(?, attempt)
-            ORDER BY attempt DESC LIMIT 1"""
+        select = f"""SELECT body FROM outputs WHERE seq = ? AND attempt = coalesce(?, attempt)
+            AND attempt != {history_rows.RESULT_ATTEMPT} ORDER BY attempt DESC LIMIT 1"""
         return self._result(
             next(
                 iter(self.tables.bodies(views.HistoryOutput, select, (row.seq, history_conditions.bindable(attempt)))),
                 None,
             )
         )
+
+    @_query
+    def result(self, run: RunId) -> views.HistoryResult[dict[str, Any]]:
+        """See `HistoryQueries`."""
+        row = self._find(run)
+        return self._result({} if row is None else result_fields(self.tables, row))
 
     # Selections for cancelling, deleting and retrying ---------------------------------------------------------------
 

@@ -122,7 +122,7 @@ class AttemptJson(msgspec.Struct, frozen=True, rename="pascal"):
 class HistoryRunDetailJson(HistoryRunJson, frozen=True, kw_only=True):
     """A run with its events and attempts. `Definition` is as in `Run`, null if unknown. `WaitMilliseconds` is its time
     in the queue, -1 while it is still there. `LogEvents` are its events with all their fields, as in `/events`.
-    `Retries` are the last 100 runs that repeat it, oldest first.
+    `Retries` are the last 100 runs that repeat it, oldest first. `Result` is what a job with `KeepResult` returned.
     """
 
     path: str
@@ -136,6 +136,8 @@ class HistoryRunDetailJson(HistoryRunJson, frozen=True, kw_only=True):
     estimated_start_timestamp: int | msgspec.UnsetType = msgspec.UNSET
     parent: str = ""
     follow_ups: Sequence[FollowUp] = ()
+    result: str | msgspec.UnsetType = msgspec.UNSET
+    result_truncated: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class PercentilesJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
@@ -366,7 +368,10 @@ def why_no_output(
             "The log keeps only the end of a failed attempt's output (KeepFailedOutputBytes), and has none here. "
             "Until the run expires, ask the service with --url."
         )
-    return "The output is gone. Only the end of a failed attempt's output is kept (KeepFailedOutputBytes)."
+    return (
+        "The output is gone. Only the end of a failed attempt's output is kept (KeepFailedOutputBytes), "
+        "unless the job has KeepSucceededOutputBytes."
+    )
 
 
 def last_lines(output: bytes, count: int | None) -> bytes:

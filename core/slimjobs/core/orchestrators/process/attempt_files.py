@@ -30,7 +30,7 @@ class SecretUnavailable(Exception):
 
     def __init__(self, name: str, cause: str) -> None:
         super().__init__(f"cannot read the file of the variable {name}: {cause}")
-        self.exit = Exit(None, "SecretUnavailable", detail=str(self))
+        self.exit = Exit(None, "StartError", detail=str(self))
         self.output = f"slimjobs: {self}\n".encode()
 
 

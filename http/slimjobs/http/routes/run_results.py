@@ -1,0 +1,30 @@
+"""Adds a run's result to a response that comes from the state, which has no results."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Any, Final
+
+import trio
+
+from slimjobs.core.node.history.api import HistoryError
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.projections.views import RunDetail
+
+READ_SECONDS: Final = 3.0
+"""The history follows the log, so the result of a run that has just ended may not be there yet."""
+
+
+def may_have_result(detail: RunDetail) -> bool:
+    """Whether the run has ended, and its job keeps results."""
+    return detail.definition.keep_result and detail.row.finish_timestamp >= 0
+
+
+async def read_result(
+    api: ApiContext, context: RequestContext, run: RunId, *, stale: bool = False
+) -> dict[str, Any] | None:
+    """The response's fields for the result, empty if there is none. None if the history cannot tell in time."""
+    with trio.move_on_after(READ_SECONDS), suppress(HistoryError):
+        return await api.read_history(context, lambda history: history.result(run).value, stale=stale)
+    return None

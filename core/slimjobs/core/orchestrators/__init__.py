@@ -9,7 +9,9 @@ An object's name follows from its run, and every effect after `Create` names the
 that arrives late from a former leader, cannot start a run twice. Each observation has an object's whole state, and a
 lost watch starts again with a complete list.
 
-`kubernetes/` implements this with Jobs and `process/` with child processes. `shared/` puts a process runner behind a
-socket, so that several nodes can use it. The module `ports` here only keeps the interface's released import path.
+`kubernetes/` implements this with Jobs, and `process/` with a runner of child processes. `containers/` lets that runner
+use Docker or Podman instead. `shared/` puts a runner behind a socket, so that several nodes can use it.
+
+The module `ports` here only keeps the interface's released import path.
 Nothing here may import the supervisor, the machine or the node, or read the event log.
 """

@@ -14,7 +14,11 @@ from slimjobs.eventlog.events.definitions import Definition
 NEEDED_BY: Final[Mapping[str, Callable[[Definition], object]]] = {
     "SecretFiles": lambda job: any(variable.file for variable in job.environments),
     "KeepResult": lambda job: job.keep_result,
+    "WorkingDirectory": lambda job: job.working_directory,
 }
+
+CONTAINERS: Final = "Containers"
+"""Every job of a node with the Docker orchestrator needs it. Any other runner would run its command on the host."""
 
 
 def missing(announced: Collection[str], required: Collection[str], definition: Definition) -> list[str]:

@@ -7,3 +7,7 @@ class AddressTaken(Exception):
 
 class DamagedObject(Exception):
     """The file of an object cannot be read, so the runner refuses to start. The message names the file."""
+
+
+class EngineAddressInvalid(Exception):
+    """DOCKER_HOST names no Unix socket. The message is for the operator."""

@@ -109,6 +109,8 @@ def _container(job: Job, container: JsonObject) -> JsonObject:
         container["image"] = definition.image
     if definition.command:
         container["command"] = definition.command
+    if definition.working_directory:
+        container["workingDir"] = definition.working_directory
     if definition.args:
         container["args"] = definition.args if job.chosen.args is None else [*map(_escape, definition.args)]
     if resources := _resources(definition, _child(container, "resources", where), where):

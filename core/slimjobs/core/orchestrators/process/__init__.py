@@ -19,6 +19,8 @@ it), `orphans.py` (kills what is left if even the guard fails), `outputs.py` (wh
 (secrets and results), `run_drivers.py` (drives an object to its end), `collector.py` (removes it after its TTL),
 and `runner.py`, which puts them together.
 
+Drivers reach processes through `executor.py` and `process_executor.py`. The package `containers` has another executor.
+
 The runner is also a `ServiceHost`: `services.py` (a service and what can happen to it: pure),
 `port_probe.py` (whether its port is open), `replicas.py` (keeps a process running), `service_manager.py` (all
 services).

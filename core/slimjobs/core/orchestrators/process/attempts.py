@@ -169,10 +169,12 @@ class Attempt:
         command: tuple[str, ...],
         environment: Mapping[str, str],
         secrets: Sequence[bytes] = (),
+        *,
+        directory: str = "",
     ) -> Exit:
         """Start the process and wait until nothing of it is left. If this is cancelled, the keeper kills all of it.
 
-        `secrets` are masked in the output.
+        `secrets` are masked in the output. Without a `directory`, it starts in the node's.
         """
         try:
             keeper = await guard_process.acquire_keeper()
@@ -182,7 +184,8 @@ class Attempt:
             return KEEPER_LOST
         exit = KEEPER_LOST
         try:
-            exit = await self._communicate(keeper.channel, _request(output, limit, command, environment, secrets))
+            request = _request(output, limit, command, environment, secrets, directory)
+            exit = await self._communicate(keeper.channel, request)
             return exit
         finally:
             self._channel = None
@@ -194,12 +197,7 @@ class Attempt:
 
     async def refuse(self, output: Path, message: bytes) -> None:
         """End the attempt without a process. The message becomes its output."""
-
-        def write() -> None:
-            with contextlib.closing(guard.OutputRing(os.fsencode(output), len(message))) as ring:
-                ring.write(message)
-
-        await trio.to_thread.run_sync(write)
+        await trio.to_thread.run_sync(write_output, output, message)
         self._end()
 
     def terminate(self) -> None:
@@ -263,6 +261,13 @@ class Attempt:
                 self._channel.send(commands)
 
 
+def write_output(output: Path, message: bytes, secrets: Sequence[bytes] = ()) -> None:
+    """Write the whole output of an attempt that has not started. Blocks."""
+    masked = guard.Masker(secrets).feed(message, is_last=True)
+    with contextlib.closing(guard.OutputRing(os.fsencode(output), len(masked))) as ring:
+        ring.write(masked)
+
+
 def _start_guard(fds: list[int]) -> subprocess.Popen[bytes]:
     # Isolated (-I) and without site (-S), it starts whatever has become of the node's Python environment.
     command = [sys.executable, "-I", "-S", "-X", "no_debug_ranges", "-c", _GUARD_PROGRAM, *map(str, fds)]
@@ -272,11 +277,16 @@ def _start_guard(fds: list[int]) -> subprocess.Popen[bytes]:
 
 
 def _request(
-    output: Path, limit: int, command: tuple[str, ...], environment: Mapping[str, str], secrets: Sequence[bytes]
+    output: Path,
+    limit: int,
+    command: tuple[str, ...],
+    environment: Mapping[str, str],
+    secrets: Sequence[bytes],
+    directory: str,
 ) -> bytes:
     variables = [f"{name}={value}" for name, value in environment.items()]
     counts = map(str, (limit, len(secrets), len(command)))
-    fields: list[str | bytes] = [os.fspath(output.absolute()), *counts, *secrets, *command, *variables]
+    fields: list[str | bytes] = [os.fspath(output.absolute()), directory, *counts, *secrets, *command, *variables]
     body = b"\0".join(os.fsencode(field) for field in fields)
     return guard.START + len(body).to_bytes(4, "big") + body
 

@@ -161,12 +161,31 @@ def run_keeper(channel: int) -> None:
     signal.signal(signal.SIGTERM, lambda signum, frame: None)  # its number appears in the same pipe
     death_pipe = os.pipe()
     while (request := _receive_request(channel)) is not None:
-        path, limit, secrets, argv, variables = request
-        with contextlib.closing(OutputRing(path, limit, secrets)) as output:
-            report = _run_attempt(channel, argv, variables, output, sigchld, death_pipe)
+        path, directory, limit, secrets, argv, variables = request
+        with contextlib.closing(OutputRing(path, limit, secrets)) as output, contextlib.ExitStack() as undo:
+            report = _enter(directory, output, undo) or _run_attempt(
+                channel, argv, variables, output, sigchld, death_pipe
+            )
         if report is None:
             return
         _report(channel, report)
+
+
+def _enter(directory: bytes, output: OutputRing, undo: contextlib.ExitStack) -> bytes | None:
+    """Change to an attempt's working directory, if it has one. Returns the attempt's report if that fails."""
+    if not directory:
+        return None
+    with contextlib.suppress(PermissionError):  # no job can use a directory that the node may not enter
+        previous = os.open(".", os.O_PATH)
+        undo.callback(os.close, previous)
+        undo.callback(os.fchdir, previous)
+    try:
+        os.chdir(directory)
+    except OSError as error:
+        cause = os.fsencode(error.strerror or repr(error))
+        output.write(b"slimjobs: cannot enter the WorkingDirectory %s: %s\n" % (directory, cause))
+        return b"unstarted %d" % NOT_STARTED
+    return None
 
 
 def _run_attempt(
@@ -303,8 +322,8 @@ class Keeper:
             self._output.write(chunk)
 
 
-def _receive_request(channel: int) -> tuple[bytes, int, list[bytes], list[bytes], list[bytes]] | None:
-    """The output's path, limit and secrets, the command and its variables. None if the channel ends before them."""
+def _receive_request(channel: int) -> tuple[bytes, bytes, int, list[bytes], list[bytes], list[bytes]] | None:
+    """Output path, working directory, output limit, secrets, command and variables. None if the channel ends first."""
     while (command := _receive(channel, 1)) != START:  # any other came too late for the previous attempt
         if not command:
             return None
@@ -312,9 +331,9 @@ def _receive_request(channel: int) -> tuple[bytes, int, list[bytes], list[bytes]
     if not body:
         return None
     # NUL separates the fields, since neither arguments, variables nor paths can contain it.
-    path, limit, secret_count, count, *rest = body.split(b"\0")
+    path, directory, limit, secret_count, count, *rest = body.split(b"\0")
     secrets, rest = rest[: int(secret_count)], rest[int(secret_count) :]
-    return path, int(limit), secrets, rest[: int(count)], rest[int(count) :]
+    return path, directory, int(limit), secrets, rest[: int(count)], rest[int(count) :]
 
 
 def _receive(channel: int, size: int) -> bytes:

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 import trio
 
-from slimjobs.core.orchestrators.process.attempts import Attempt
+from slimjobs.core.orchestrators.process.executor import LiveAttempt
 from slimjobs.core.orchestrators.process.guard import OUTPUT_HEADER_BYTES
 from slimjobs.core.ports import OutputMissing
 
@@ -130,7 +130,7 @@ class OutputStream(AsyncIterator[bytes]):
     It needs no closing: it ends with its last reference.
     """
 
-    def __init__(self, path: Path, tail_lines: int | None, live: Attempt | None, follow: bool) -> None:
+    def __init__(self, path: Path, tail_lines: int | None, live: LiveAttempt | None, follow: bool) -> None:
         self._path = path
         self._tail_lines = tail_lines
         self._live = live

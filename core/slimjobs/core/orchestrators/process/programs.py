@@ -22,13 +22,18 @@ _NAME: Final = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
 def problems(job: Job) -> Iterator[str]:
     """Why this job can never run as a process, a sentence for each reason."""
-    if not _NAME.fullmatch(job.name):
-        yield f"{job.name!r} is not a valid object name: at most 63 of a-z, 0-9 and -"
     if not job.definition.command:
         yield f"{job.job!r} has no Command: the process orchestrator cannot run images"
-    texts = (job.path, *job.definition.command, *job.definition.args)
+    yield from common_problems(job)
+
+
+def common_problems(job: Job) -> Iterator[str]:
+    """Why this job can run neither as a process nor in a container."""
+    if not _NAME.fullmatch(job.name):
+        yield f"{job.name!r} is not a valid object name: at most 63 of a-z, 0-9 and -"
+    texts = (job.path, job.definition.working_directory or "", *job.definition.command, *job.definition.args)
     if any("\0" in text for text in texts):
-        yield "Command, Args and the path must not contain a NUL character"
+        yield "Command, Args, WorkingDirectory and the path must not contain a NUL character"
     for variable in job.definition.environments:
         yield from _problems_of_variable(variable)
 
@@ -44,6 +49,7 @@ def program(job: Job) -> Program:
         context=job.context,
         secret_files=tuple((variable.name, variable.file) for variable in definition.environments if variable.file),
         keep_result=definition.keep_result,
+        working_directory=definition.working_directory or "",
     )
 
 
@@ -74,7 +80,7 @@ def base_environment(node: Mapping[str, str]) -> dict[str, str]:
 def _problems_of_variable(variable: EnvironmentVariable) -> Iterator[str]:
     if variable.value_from is not None:
         yield (
-            f"Environments {variable.name!r} takes its value from a Kubernetes object (valueFrom); the process "
+            f"Environments {variable.name!r} takes its value from a Kubernetes object (valueFrom); this "
             "orchestrator supports only values and files"
         )
     if not variable.name or "=" in variable.name or "\0" in variable.name + (variable.value or "") + variable.file:

@@ -17,7 +17,7 @@ import trio
 
 from slimjobs.core.configuration.services import Service
 from slimjobs.core.orchestrators.process import services
-from slimjobs.core.orchestrators.process.attempts import Attempt
+from slimjobs.core.orchestrators.process.attempts import Attempt, Guard
 from slimjobs.core.orchestrators.process.orphans import SERVICE_OUTPUT, kill_orphans, service_mark
 from slimjobs.core.orchestrators.process.outputs import OutputFile
 from slimjobs.core.orchestrators.process.port_probe import ProbeBackoff, is_listening
@@ -39,12 +39,14 @@ class Replica:
     def __init__(
         self,
         context: RunnerContext,
+        guard: Guard,
         ordinal: int,
         output: Path,
         state: Callable[[], services.ServiceState | None],
         change: Callable[[Step], None],
     ) -> None:
         self._context = context
+        self._guard = guard
         self._ordinal = ordinal
         self._output = output
         self._state = state
@@ -100,7 +102,7 @@ class Replica:
         attempt, limit = Attempt(self._ordinal), self._context.outputs.max_bytes
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._terminate_on_stop, attempt)
-            exit = await attempt.run(self._context.guard, self._output, limit, service.command, variables)
+            exit = await attempt.run(self._guard, self._output, limit, service.command, variables)
             nursery.cancel_scope.cancel()
         if not self._stopping.is_set():
             await self._report_exit(exit)

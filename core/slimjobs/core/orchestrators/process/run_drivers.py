@@ -11,22 +11,19 @@ removed, which needs no space. Until then the request counts as failed, and the 
 from __future__ import annotations
 
 import math
-import os
 from collections.abc import Callable
 from dataclasses import dataclass
-from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 import structlog
 import trio
 
-from slimjobs.core.orchestrators.process import attempt_files, states
-from slimjobs.core.orchestrators.process.attempts import Attempt, Guard
+from slimjobs.core.orchestrators.process import states
+from slimjobs.core.orchestrators.process.executor import Executor, LiveAttempt
 from slimjobs.core.orchestrators.process.orphans import kill_orphans, run_mark
 from slimjobs.core.orchestrators.process.output_budget import OutputBudget
 from slimjobs.core.orchestrators.process.outputs import Outputs
-from slimjobs.core.orchestrators.process.programs import environment
 from slimjobs.core.orchestrators.process.store import ObjectStore, Step
 
 _log = structlog.get_logger(__name__)
@@ -49,11 +46,9 @@ class RunnerContext:
     store: ObjectStore
     outputs: Outputs
     output_budget: OutputBudget
-    guard: Guard
     settings: RunnerSettings
     now_ms: Callable[[], int]
     closing: trio.Event
-    results: Path
 
     async def remove(self, name: str, uid: str, *steps: Step) -> bool:
         """Remove an object and its outputs if it exists and is removable after these steps. Raises OSError."""
@@ -62,7 +57,7 @@ class RunnerContext:
             await trio.to_thread.run_sync(self.outputs.remove, uid, [attempt.number for attempt in run.attempts])
         return run is not None
 
-    async def terminate(self, attempt: Attempt) -> None:
+    async def terminate(self, attempt: LiveAttempt) -> None:
         """Send SIGTERM, then SIGKILL after the grace period. Cancel this when the attempt has ended."""
         attempt.terminate()
         await trio.sleep(self.settings.grace_seconds)
@@ -72,8 +67,9 @@ class RunnerContext:
 class RunDriver:
     """Drives one object. `attempt` is the one that runs, or else the next whose process is to be started."""
 
-    def __init__(self, context: RunnerContext, name: str, uid: str, next_attempt: int) -> None:
+    def __init__(self, context: RunnerContext, executor: Executor[Any], name: str, uid: str, next_attempt: int) -> None:
         self._context = context
+        self._executor = executor
         self._name = name
         self._uid = uid
         self._interrupted = trio.Event()
@@ -81,7 +77,7 @@ class RunDriver:
         self._overdue = False
         self._due: dict[int, float] = {}
         self._disk_error = ""
-        self.attempt = Attempt(next_attempt)
+        self.attempt: LiveAttempt = executor.new_attempt(next_attempt)
 
     def interrupt(self) -> None:
         """Wake the driver, because the object is to be stopped or removed, or the node closes."""
@@ -100,7 +96,6 @@ class RunDriver:
             self._restart_future_waits(run)
             if run.running and run.last_attempt == self.attempt.number:
                 await self._run_attempt(run)
-                self.attempt = Attempt(run.last_attempt + 1)
             elif run.running:  # started by a former node
                 await self._kill_orphans(run)
                 await self._record_exit(states.NODE_LOST)
@@ -116,55 +111,64 @@ class RunDriver:
                 await self._wait(
                     min(run.next_attempt_at_ms, run.deadline_ms or run.next_attempt_at_ms, key=self._due_at)
                 )
+            elif self._executor.outlives_runner:
+                await self._prepare_and_run(run)
             else:
                 await self._persist(lambda run: states.attempt_started(run, self._context.now_ms()))
 
+    async def _prepare_and_run(self, run: states.RunObject) -> None:
+        """Prepare the next attempt, and run it unless an interruption or the deadline comes first."""
+        context, container = self._context, None
+
+        async def report(reason: str, detail: str) -> None:
+            await self._persist(lambda run: states.delayed(run, reason, detail))
+
+        async def prepare(waiting: trio.CancelScope) -> None:
+            nonlocal container
+            container = await self._executor.prepare(self.attempt, run, report)
+            waiting.cancel()
+
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(prepare, nursery.cancel_scope)
+            await self._wait(run.deadline_ms)
+            nursery.cancel_scope.cancel()
+        if container is None or self._interrupted.is_set() or context.closing.is_set():
+            return
+        await self._persist(lambda run: states.attempt_started(run, context.now_ms(), container))
+        # Also if the node has begun to close: the next one cannot start a written attempt.
+        if (started := context.store.get(self._name, self._uid)) is not None and started.running:
+            await self._run_attempt(started)
+
     async def _run_attempt(self, run: states.RunObject) -> None:
-        """Run the process of the attempt that is on the disk as running."""
+        """Run or adopt the attempt that is on the disk as running."""
         context, attempt = self._context, self.attempt
         if attempt.number > states.KEPT_ATTEMPTS:
             await self._remove_output(run.uid, attempt.number - states.KEPT_ATTEMPTS)
         self._overdue = False
         async with context.output_budget.allowance() as limit, trio.open_nursery() as nursery:
             nursery.start_soon(self._stop_when_due, attempt, run)
-            exit = await self._execute(attempt, run, limit)
+            exit = await self._executor.execute(attempt, run, limit)
             nursery.cancel_scope.cancel()
+        if exit is states.DETACHED:
+            return
         if exit is states.KEEPER_LOST:
             await self._kill_orphans(run)
         # An attempt that the shutdown interrupted stays on the disk as running, whatever its exit code. The next node
         # counts it as lost, just as after a crash.
         lost = context.closing.is_set() and (attempt.interrupted or exit is states.KEEPER_LOST)
-        if self._overdue or not lost:
+        if exit.at_ms is not None and not attempt.interrupted:  # it may have ended in time while nobody watched
+            self._overdue &= exit.at_ms >= (run.deadline_ms or 0)
+        if self._overdue or self._executor.outlives_runner or not lost:
             await self._record_exit(exit)
+            await self._executor.clean_up(run)
+        self.attempt = self._executor.new_attempt(run.last_attempt + 1)
 
-    async def _execute(self, attempt: Attempt, run: states.RunObject, limit: int) -> states.Exit:
-        """Run the process with its secrets, and collect its result."""
-        context, program = self._context, run.program
-        output = context.outputs.path(run.uid, attempt.number)
-        result_file = f"{context.results}/{run.uid}.{attempt.number}/result"
-        try:
-            secrets = await trio.to_thread.run_sync(attempt_files.read_secrets, program) if program.secret_files else {}
-            if program.keep_result:
-                await trio.to_thread.run_sync(attempt_files.create_result_file, Path(result_file))
-        except attempt_files.SecretUnavailable as error:
-            await attempt.refuse(output, error.output)
-            return error.exit
-        except OSError as error:
-            detail = f"cannot create the result file: {error.strerror}"
-            await attempt.refuse(output, f"slimjobs: {detail}\n".encode())
-            return states.Exit(None, "StartError", detail)
-        variables, masked = environment(run, os.environ, secrets, result_file), [*map(os.fsencode, secrets.values())]
-        exit = await attempt.run(context.guard, output, limit, program.command, variables, masked)
-        if not program.keep_result:
-            return exit
-        result = await trio.to_thread.run_sync(attempt_files.take_result, Path(result_file), masked)
-        return exit if exit is states.KEEPER_LOST else msgspec.structs.replace(exit, result=result)
-
-    async def _stop_when_due(self, attempt: Attempt, run: states.RunObject) -> None:
+    async def _stop_when_due(self, attempt: LiveAttempt, run: states.RunObject) -> None:
         """Stop the attempt when the object is to be stopped or removed, its deadline has passed, or the node closes."""
         await self._wait(run.deadline_ms)
         self._overdue = not self._interrupted.is_set()
-        await self._context.terminate(attempt)
+        if not (self._executor.outlives_runner and self._context.closing.is_set()):
+            await self._context.terminate(attempt)
 
     async def _record_exit(self, exit: states.Exit) -> None:
         """Record how the attempt ended, which decides what follows."""

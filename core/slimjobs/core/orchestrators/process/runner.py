@@ -3,8 +3,8 @@
 Implements the port `Orchestrator`. An effect returns once its result is on the disk. The rest happens in a task for
 each active object, its *driver*, which ends with the object's end or removal.
 
-Jobs and services run in the node's working directory, with an empty standard input. Their standard output and error are
-kept together, in the order in which they were written. `service_manager.py` manages the services.
+An executor runs the attempts. Processes start in their `WorkingDirectory` or else the node's, with an empty standard
+input. Their standard output and error are kept together, in the order in which they were written.
 """
 
 from __future__ import annotations
@@ -15,21 +15,21 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Any, Final, Protocol
 
 import structlog
 import trio
 
 from slimjobs.core import ports
-from slimjobs.core.orchestrators import abilities
 from slimjobs.core.orchestrators.process import attempt_files, states
 from slimjobs.core.orchestrators.process.attempts import Guard
 from slimjobs.core.orchestrators.process.collector import Collector
+from slimjobs.core.orchestrators.process.executor import Executor
 from slimjobs.core.orchestrators.process.output_budget import OutputBudget
 from slimjobs.core.orchestrators.process.outputs import Outputs, OutputStream
-from slimjobs.core.orchestrators.process.programs import problems, program
+from slimjobs.core.orchestrators.process.process_executor import ProcessExecutor
 from slimjobs.core.orchestrators.process.run_drivers import RunDriver, RunnerContext, RunnerSettings
-from slimjobs.core.orchestrators.process.service_manager import LocalServiceWatch, ServiceManager, prepare
+from slimjobs.core.orchestrators.process.service_manager import ServiceManager, prepare
 from slimjobs.core.orchestrators.process.store import Step, open_store
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume
 
@@ -65,37 +65,53 @@ async def open_runner(
     they are killed at once. Attempts of jobs that this ends count as `NodeLost` at the next start, whatever their exit
     code. Raises `DamagedObject`, OSError.
     """
-    outputs = Outputs(directory / "outputs", settings.max_output_bytes)
-    budget = OutputBudget(settings.max_output_bytes, volume or DirectoryOnDisk(directory).volume)
-    store = await open_store(directory / "objects")
-    await trio.to_thread.run_sync(outputs.prepare, {run.uid for run in store})
+    context = await load_context(directory, settings, volume=volume, now_ms=now_ms, closing=closing)
     services = (directory / "services").resolve()
     await trio.to_thread.run_sync(prepare, services)
     results = (directory / "results").resolve()
     await trio.to_thread.run_sync(attempt_files.remove_results, results)
-    closing = trio.Event() if closing is None else closing
     guard = Guard(lock_fd)
     await guard.start()
     try:
         async with trio.open_nursery() as nursery:
-            context = RunnerContext(store, outputs, budget, guard, settings, now_ms, closing, results)
-            runner = ProcessRunner(context, ServiceManager(context, services, nursery), nursery)
-            runner.resume()
-            try:
+            executor = ProcessExecutor(guard, context.outputs, results)
+            manager = ServiceManager(context, guard, services, nursery)
+            async with ProcessRunner(context, executor, manager, nursery).running() as runner:
                 yield runner
-            finally:
-                await runner.close()
-                nursery.cancel_scope.cancel()
     finally:
         with trio.CancelScope(shield=True):
             await guard.close()
 
 
-class ProcessRunner:
-    """The port `Orchestrator` for processes, and a host of services (`ports.Runner`). Made by `open_runner`."""
+async def load_context(
+    directory: Path,
+    settings: RunnerSettings,
+    *,
+    volume: Callable[[], Volume] | None,
+    closing: trio.Event | None,
+    now_ms: Callable[[], int] = wall_clock_ms,
+) -> RunnerContext:
+    """Load the objects and outputs of this directory. See `open_runner`."""
+    outputs = Outputs(directory / "outputs", settings.max_output_bytes)
+    budget = OutputBudget(settings.max_output_bytes, volume or DirectoryOnDisk(directory).volume)
+    store = await open_store(directory / "objects")
+    await trio.to_thread.run_sync(outputs.prepare, {run.uid for run in store})
+    return RunnerContext(store, outputs, budget, settings, now_ms, trio.Event() if closing is None else closing)
 
-    def __init__(self, context: RunnerContext, services: ServiceManager, nursery: trio.Nursery) -> None:
-        self.abilities = tuple(abilities.NEEDED_BY)
+
+class _Services(ports.ServiceHost, Protocol):
+    async def close(self) -> None:
+        """Wait for the services that end with the runner."""
+
+
+class ProcessRunner:
+    """The port `Orchestrator` for an executor, and a host of services (`ports.Runner`). Made by `open_runner`."""
+
+    def __init__(
+        self, context: RunnerContext, executor: Executor[Any], services: _Services, nursery: trio.Nursery
+    ) -> None:
+        self.abilities = executor.abilities
+        self._executor = executor
         self._context = context
         self._services = services
         self._nursery = nursery
@@ -114,13 +130,7 @@ class ProcessRunner:
                 case ports.Create(job=job):
                     return await self._create(job)
                 case ports.Release():
-                    # One write for both steps.
-                    now_ms = self._context.now_ms()
-                    release, start = (
-                        partial(states.released, now_ms=now_ms),
-                        partial(states.first_attempt_started, now_ms=now_ms),
-                    )
-                    return await self._change(effect, release, start)
+                    return await self._release(effect)
                 case ports.Expire(ttl_seconds=ttl_seconds):
                     return await self._change(effect, lambda run: states.expiring(run, ttl_seconds))
                 case ports.Delete():
@@ -160,7 +170,7 @@ class ProcessRunner:
         """See the port `Discovery`."""
         return await self._services.scale(effect)
 
-    def watch_services(self) -> LocalServiceWatch:
+    def watch_services(self) -> ports.ServiceWatch:
         """See `ServiceHost`."""
         return self._services.watch_services()
 
@@ -168,12 +178,22 @@ class ProcessRunner:
 
     # Lifecycle ---------------------------------------------------------------------------------------------------
 
+    @asynccontextmanager
+    async def running(self) -> AsyncIterator[ProcessRunner]:
+        """Resume, and close after the block. Then the nursery is cancelled."""
+        self.resume()
+        try:
+            yield self
+        finally:
+            await self.close()
+            self._nursery.cancel_scope.cancel()
+
     def resume(self) -> None:
         """Resume a former runner's objects: drive active and ending ones, collect expired ones."""
         self._nursery.start_soon(self._collector.run)
-        self._nursery.start_soon(self._context.guard.end_idle_keepers)
+        self._nursery.start_soon(self._executor.run)
         for run in self._context.store:
-            if run.running:  # that attempt is lost
+            if run.running and not (run.container and self._executor.outlives_runner):  # that attempt is lost
                 self._start_driver(run, run.last_attempt + 1)
             self._reconcile(run)
 
@@ -181,7 +201,7 @@ class ProcessRunner:
         """Accept nothing more, and stop all processes. Returns when they are gone, or soon after the grace period."""
         self._context.closing.set()
         grace_seconds = self._context.settings.grace_seconds
-        if jobs := sum(run.running for run in self._context.store):
+        if not self._executor.outlives_runner and (jobs := sum(run.running for run in self._context.store)):
             _log.info("waiting for jobs to end; a second signal kills them", jobs=jobs, grace_seconds=grace_seconds)
         with trio.move_on_after(grace_seconds + _KILL_SECONDS):
             async with trio.open_nursery() as nursery:
@@ -198,18 +218,26 @@ class ProcessRunner:
     # Effects -----------------------------------------------------------------------------------------------------
 
     async def _create(self, job: ports.Job) -> ports.Outcome:
-        if found := list(problems(job)):
-            return ports.Rejected("; ".join(found))
+        program = self._executor.program(job)
+        if not isinstance(program, states.Program):
+            return program
         new = states.RunObject(
             name=job.name,
             uid=str(uuid.uuid4()),
             cluster=job.cluster,
             run=job.run,
             path=job.path,
-            program=program(job),
+            program=program,
         )
         run = await self._context.store.add(new)
         return ports.Created(states.observed(run)) if run.uid == new.uid else ports.AlreadyExists(states.observed(run))
+
+    async def _release(self, effect: ports.Release) -> ports.Outcome:
+        now_ms = self._context.now_ms()
+        steps = [partial(states.released, now_ms=now_ms)]
+        if not self._executor.outlives_runner:  # nothing is to be prepared, so one write does for both steps
+            steps.append(partial(states.first_attempt_started, now_ms=now_ms))
+        return await self._change(effect, *steps)
 
     async def _delete(self, effect: ports.Delete) -> ports.Outcome:
         # An idle object is removed at once, even from a full disk. Any other is marked, and removed after its end.
@@ -246,14 +274,14 @@ class ProcessRunner:
             and run.uid not in self._drivers
             and not self._context.closing.is_set()
         ):
-            # A running attempt without a driver was written with the release, and has no process yet.
+            # A running attempt without a driver is adopted, or was written with the release and has no process yet.
             self._start_driver(run, run.last_attempt if run.running else run.last_attempt + 1)
         if (run.ending or run.stopping) and run.uid in self._drivers:
             self._drivers[run.uid].interrupt()
         self._collector.schedule(run)
 
     def _start_driver(self, run: states.RunObject, next_attempt: int) -> None:
-        self._drivers[run.uid] = RunDriver(self._context, run.name, run.uid, next_attempt)
+        self._drivers[run.uid] = RunDriver(self._context, self._executor, run.name, run.uid, next_attempt)
         self._nursery.start_soon(self._drive, run.name, run.uid)
 
     async def _drive(self, name: str, uid: str) -> None:

@@ -16,6 +16,7 @@ import trio
 
 from slimjobs.core import ports
 from slimjobs.core.configuration.services import Service
+from slimjobs.core.orchestrators.process.attempts import Guard
 from slimjobs.core.orchestrators.process.orphans import kill_orphans, services_mark
 from slimjobs.core.orchestrators.process.port_probe import ProbeBackoff, is_listening
 from slimjobs.core.orchestrators.process.replicas import Replica, Step
@@ -42,8 +43,9 @@ def prepare(outputs: Path) -> None:
 class ServiceManager:
     """All services of a runner: a `ServiceHost`. `outputs` is the folder that `prepare` made."""
 
-    def __init__(self, context: RunnerContext, outputs: Path, nursery: trio.Nursery) -> None:
+    def __init__(self, context: RunnerContext, guard: Guard, outputs: Path, nursery: trio.Nursery) -> None:
         self._context = context
+        self._guard = guard
         self._outputs = outputs
         self._nursery = nursery
         self._states: dict[str, ServiceState] = {}
@@ -130,7 +132,7 @@ class ServiceManager:
             if (name, ordinal) not in self._replicas:
                 output, get = self._outputs / f"{name}.{ordinal}.output", partial(self._states.get, name)
                 self._replicas[name, ordinal] = Replica(
-                    self._context, ordinal, output, get, partial(self._change, name)
+                    self._context, self._guard, ordinal, output, get, partial(self._change, name)
                 )
                 self._nursery.start_soon(self._run_replica, name, ordinal)
         if state.needs_probe and name not in self._probing:

@@ -57,11 +57,12 @@ ACTIVE: Final = frozenset({Stage.PENDING, Stage.RUNNING, Stage.BACKING_OFF})
 
 
 @added(2, "context")
-@added(3, "secret_files", "keep_result")
+@added(3, "secret_files", "keep_result", "working_directory", "container")
 class Program(msgspec.Struct, frozen=True):
     """What is executed, and the limits of its retries: all that the runner keeps of a definition.
 
     `secret_files` are pairs of a variable and a path. These variables are also in `environment`, with empty values.
+    A program for containers has no `command`, but a JSON document in `container`.
     """
 
     command: tuple[str, ...]
@@ -71,12 +72,17 @@ class Program(msgspec.Struct, frozen=True):
     context: tuple[tuple[str, str], ...] = ()
     secret_files: tuple[tuple[str, str], ...] = ()
     keep_result: bool = False
+    working_directory: str = ""
+    container: str = ""
 
 
 @added(2, "stopping")
-@added(3, "result")
+@added(3, "result", "container")
 class RunObject(msgspec.Struct, frozen=True):
-    """An object. Times are Unix ms. Only ever append fields, with defaults: files outlive versions."""
+    """An object. Times are Unix ms. Only ever append fields, with defaults: files outlive versions.
+
+    `container` is the id of the latest attempt's container, if it has one.
+    """
 
     name: str
     uid: str
@@ -96,6 +102,7 @@ class RunObject(msgspec.Struct, frozen=True):
     detail: str = ""
     stopping: bool = False
     result: ObservedResult | None = None
+    container: str = ""
 
     @property
     def running(self) -> bool:
@@ -130,13 +137,15 @@ class RunObject(msgspec.Struct, frozen=True):
 class Exit(msgspec.Struct, frozen=True):
     """How an attempt ended. `code` is as in a shell, 128 + n for signal n. None if the exit was not observed.
 
-    `detail` says why the program did not start, if the reason does not say it all.
+    `detail` says why the program did not start, if the reason does not say it all. `at_ms` is the time of
+    an exit that may have been noticed late.
     """
 
     code: int | None
     reason: str
     detail: str = ""
     result: ObservedResult | None = None
+    at_ms: int | None = None
 
     @property
     def succeeded(self) -> bool:
@@ -149,6 +158,11 @@ NODE_LOST: Final = Exit(None, "NodeLost")
 KEEPER_LOST: Final = Exit(None, "KeeperLost")
 """The keeper process of the attempt was killed, and the attempt with it."""
 
+DETACHED: Final = Exit(None, "Detached")
+"""The runner closes, and the attempt goes on without it. This is never recorded."""
+
+IMAGE_PULL_BACK_OFF: Final = "ImagePullBackOff"
+
 
 def released(run: RunObject, now_ms: int) -> RunObject:
     """Release the object. As in Kubernetes, nothing changes if it was released before or is being deleted."""
@@ -157,13 +171,28 @@ def released(run: RunObject, now_ms: int) -> RunObject:
     return _to(run, Stage.PENDING, released_at_ms=now_ms)
 
 
-def attempt_started(run: RunObject, now_ms: int) -> RunObject:
+def delayed(run: RunObject, reason: str, detail: str) -> RunObject:
+    """Say why the next attempt cannot start yet, if the object still waits for one."""
+    is_waiting = run.stage in (Stage.PENDING, Stage.BACKING_OFF)
+    return msgspec.structs.replace(run, reason=reason, detail=detail) if is_waiting else run
+
+
+def attempt_started(run: RunObject, now_ms: int, container: str = "") -> RunObject:
     """Start another attempt, unless one runs, or the object is being deleted or was stopped."""
     if run.running or run.ending or run.stopping:
         return run
     attempt = ObservedAttempt(number=run.last_attempt + 1, started_at_ms=now_ms)
     attempts = (*run.attempts, attempt)[-KEPT_ATTEMPTS:]
-    return _to(run, Stage.RUNNING, attempts=attempts, next_attempt_at_ms=None, reason="", detail="", result=None)
+    return _to(
+        run,
+        Stage.RUNNING,
+        attempts=attempts,
+        next_attempt_at_ms=None,
+        reason="",
+        detail="",
+        result=None,
+        container=container,
+    )
 
 
 def first_attempt_started(run: RunObject, now_ms: int) -> RunObject:
@@ -237,7 +266,7 @@ def observed(run: RunObject) -> ObservedJob:
         uid=run.uid,
         cluster=run.cluster,
         run=run.run,
-        phase=PHASES[run.stage],
+        phase=Phase.WAITING_FOR_IMAGE if run.reason == IMAGE_PULL_BACK_OFF else PHASES[run.stage],
         ending=run.ending,
         attempts=run.attempts,
         reason=run.reason,
@@ -248,7 +277,8 @@ def observed(run: RunObject) -> ObservedJob:
 
 
 def _with_end(run: RunObject, exit: Exit, now_ms: int) -> RunObject:
-    ended = msgspec.structs.replace(run.attempts[-1], ended_at_ms=now_ms, exit_code=exit.code, reason=exit.reason)
+    at_ms = now_ms if exit.at_ms is None else min(max(exit.at_ms, run.attempts[-1].started_at_ms), now_ms)
+    ended = msgspec.structs.replace(run.attempts[-1], ended_at_ms=at_ms, exit_code=exit.code, reason=exit.reason)
     return msgspec.structs.replace(run, attempts=(*run.attempts[:-1], ended), result=exit.result)
 
 

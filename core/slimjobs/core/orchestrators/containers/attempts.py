@@ -1,0 +1,209 @@
+"""One attempt's container, from its start or adoption to its exit. Only an inspection decides that it has ended."""
+
+from __future__ import annotations
+
+import math
+from contextlib import closing, suppress
+from functools import partial
+from pathlib import Path
+from typing import Final
+from urllib.parse import quote
+
+import msgspec
+import structlog
+import trio
+
+from slimjobs.core.orchestrators.containers import engine, objects, results
+from slimjobs.core.orchestrators.containers.output import OutputCopy
+from slimjobs.core.orchestrators.process import states
+
+_log = structlog.get_logger("slimjobs.runner")
+
+START_ERROR: Final = states.Exit(128, "StartError")
+"""The engine could not create or start the container. Kubernetes reports the same."""
+
+CONTAINER_LOST: Final = states.Exit(None, "ContainerLost")
+"""The container was removed from outside, or the engine does not know whether it started or how it ended."""
+
+LATE_START_SECONDS: Final = 5.0
+"""How long a request to start whose response was lost may take to show."""
+
+INSPECTION_SECONDS: Final = 30.0
+_FOLLOW_AFTER_SECONDS: Final = 0.25
+
+
+def exit_of(state: objects.EngineState) -> states.Exit:
+    """How a container that does not run has ended."""
+    # One that was running when its host went down may have the code 0, but no end.
+    if not state.has_ended or state.finished_at.year == 1 or state.exit_code < 0:
+        return CONTAINER_LOST
+    reason = "Completed" if not state.exit_code else "OOMKilled" if state.oom_killed else "Error"
+    return states.Exit(state.exit_code, reason, at_ms=round(state.finished_at.timestamp() * 1000))
+
+
+class ContainerAttempt:
+    """A `LiveAttempt` in a container.
+
+    The executor sets `may_start` when it has created the container, or else `failure`: the exit and the output of an
+    attempt without one. An adopted attempt has neither.
+    """
+
+    def __init__(self, client: engine.Engine, number: int) -> None:
+        self.number = number
+        self.ended = False
+        self.interrupted = False
+        self.may_start = False
+        self.failure: tuple[states.Exit, bytes] | None = None
+        self.secrets: list[bytes] = []
+        self._engine = client
+        self._terminate = trio.Event()
+        self._kill = trio.Event()
+        self._new_output = trio.Event()
+
+    def terminate(self) -> None:
+        """Send the image's stop signal, as soon as the engine is reachable."""
+        self._terminate.set()
+
+    def kill(self) -> None:
+        """Send SIGKILL, as soon as the engine is reachable."""
+        self._terminate.set()
+        self._kill.set()
+
+    async def wait_for_output(self) -> None:
+        """See `LiveAttempt`."""
+        with trio.move_on_after(1):  # output may have arrived between the caller's read and this call
+            if not self.ended:
+                await self._new_output.wait()
+
+    def end(self) -> None:
+        """Tell the readers that the output is complete."""
+        self.ended = True
+        self._on_output()
+
+    def fail(self, action: str, cause: object) -> None:
+        """Let the attempt end with `START_ERROR`."""
+        self.failure = START_ERROR, f"slimjobs: cannot {action} the container: {cause}\n".encode()
+
+    async def start(self, container: str, closing: trio.Event) -> None:
+        """Send the one request to start, if this attempt has created the container."""
+        while self.may_start:
+            self.may_start = False
+            try:
+                await self._engine.call("POST", f"/containers/{container}/start")
+            except engine.EngineUnreachable:
+                await trio.sleep(engine.RETRY_SECONDS)
+                self.may_start = not (closing.is_set() or self._terminate.is_set())
+            except engine.EngineRefusal as refusal:
+                self.fail("start", refusal)
+            except engine.EngineError as error:
+                _log.warning("it is not known yet whether a container has started", id=container, error=str(error))
+
+    async def watch(self, run: states.RunObject, output: Path, limit: int) -> states.Exit:
+        """Wait until nothing of the container runs, and keep its output. Cancelling this leaves it running."""
+        found = await self._inspect_started(run.container) if run.container else None
+        if found is None or found.state.is_unstarted:
+            exit = CONTAINER_LOST
+        else:
+            self.failure = None  # it has started, whatever the response said
+            exit = await self._watch_started(run, found, output, limit)
+        while exit is CONTAINER_LOST and found is not None:  # it must not start or go on beside the next attempt
+            with suppress(engine.EngineError):
+                await self._engine.remove(run.container)
+                break
+            await trio.sleep(engine.RETRY_SECONDS)
+        return exit
+
+    async def _watch_started(
+        self, run: states.RunObject, found: objects.InspectedContainer, output: Path, limit: int
+    ) -> states.Exit:
+        # The files of the secrets may have changed since the container was created.
+        variables = dict(each.partition("=")[::2] for each in found.config.env or ())
+        secrets = [variables.get(name, "").encode() for name, _ in run.program.secret_files]
+        with closing(await trio.to_thread.run_sync(OutputCopy, output, limit, secrets, self._on_output)) as copy:
+            async with trio.open_nursery() as nursery:
+                if not found.state.has_ended:
+                    nursery.start_soon(self._follow, found.id, copy)
+                    nursery.start_soon(self._send_signals, found)
+                exit = await self._wait(found)
+                nursery.cancel_scope.cancel()
+            try:
+                await engine.until_answered(partial(copy.read, self._engine, found.id, follow=False))
+                await copy.finish()
+            except engine.EngineRefusal as refusal:
+                await copy.finish(f"slimjobs: cannot read the rest of the output: {refusal}\n".encode())
+        if exit is CONTAINER_LOST or not run.program.keep_result:
+            return exit
+        result = await engine.until_answered(partial(results.read_result, self._engine, found.id, secrets))
+        return msgspec.structs.replace(exit, result=result)
+
+    async def _inspect_started(self, container: str) -> objects.InspectedContainer | None:
+        found = await self._inspect(container)
+        deadline = -math.inf if self.failure else trio.current_time() + LATE_START_SECONDS
+        while found is not None and found.state.is_unstarted and trio.current_time() < deadline:
+            await trio.sleep(engine.RETRY_SECONDS)
+            found = await self._inspect(container)
+        return found
+
+    async def _wait(self, found: objects.InspectedContainer | None) -> states.Exit:
+        next_wait_at = -math.inf
+        while found is not None and not (found.state.has_ended or found.state.is_unstarted):
+            await trio.sleep_until(next_wait_at)
+            next_wait_at = trio.current_time() + engine.RETRY_SECONDS
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._poll, found.id, nursery.cancel_scope)
+                # One request for the whole time: Podman goes on polling for each one that is abandoned.
+                with suppress(engine.EngineError):
+                    await self._engine.call("POST", f"/containers/{found.id}/wait", seconds=math.inf)
+                nursery.cancel_scope.cancel()
+            found = await self._inspect(found.id)
+        return CONTAINER_LOST if found is None else exit_of(found.state)
+
+    async def _poll(self, container: str, waiting: trio.CancelScope) -> None:
+        """End the wait if the engine has missed the exit."""
+        while not waiting.cancel_called:
+            await trio.sleep(INSPECTION_SECONDS)
+            if (found := await self._inspect(container)) is None or found.state.has_ended:
+                waiting.cancel()
+
+    async def _inspect(self, container: str) -> objects.InspectedContainer | None:
+        logged = False
+        while True:
+            try:
+                return await self._engine.inspect(container)
+            except engine.EngineError as error:
+                if not (logged or isinstance(error, engine.EngineUnreachable)):
+                    _log.warning("cannot inspect a container", id=container, error=str(error))
+                    logged = True
+            await trio.sleep(engine.RETRY_SECONDS)
+
+    async def _follow(self, container: str, copy: OutputCopy) -> None:
+        await trio.sleep(_FOLLOW_AFTER_SECONDS)  # a short job needs only the request after its exit
+        while True:
+            with suppress(engine.EngineError):
+                await copy.read(self._engine, container, follow=True)
+            await trio.sleep(engine.RETRY_SECONDS)
+
+    async def _send_signals(self, container: objects.InspectedContainer) -> None:
+        async def send(signal: str | int) -> None:
+            target = f"/containers/{container.id}/kill?signal={quote(str(signal))}"
+            with suppress(engine.EngineRefusal):  # it has just ended
+                await engine.until_answered(partial(deliver, target))
+
+        async def deliver(target: str) -> None:
+            self.interrupted = True  # before the response, which the exit may overtake
+            try:
+                await self._engine.call("POST", target)
+            except engine.EngineError:
+                self.interrupted = False
+                raise
+
+        await self._terminate.wait()
+        await send(container.config.stop_signal or "SIGTERM")
+        await self._kill.wait()
+        while True:
+            await send("SIGKILL")
+            await trio.sleep(engine.RETRY_SECONDS)
+
+    def _on_output(self) -> None:
+        self._new_output.set()
+        self._new_output = trio.Event()

@@ -1,0 +1,71 @@
+"""The parts of the engine's responses that are read. Engines write null for empty lists and maps."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+import msgspec
+
+
+class _Part(msgspec.Struct, frozen=True, rename="pascal"):
+    pass
+
+
+class ListedContainer(_Part, frozen=True):
+    id: str
+    labels: dict[str, str] | None = None
+
+
+class ContainerHealth(_Part, frozen=True):
+    status: str = ""
+
+
+class EngineState(_Part, frozen=True):
+    """The state of a container. A time that has not come yet is in the year 1."""
+
+    status: str
+    started_at: datetime
+    finished_at: datetime
+    exit_code: int = 0
+    oom_killed: bool = msgspec.field(default=False, name="OOMKilled")
+    health: ContainerHealth | None = None
+
+    @property
+    def is_unstarted(self) -> bool:
+        return self.status in ("created", "configured", "initialized")
+
+    @property
+    def has_ended(self) -> bool:
+        return self.status in ("exited", "stopped", "dead", "removing")
+
+
+class ContainerConfig(_Part, frozen=True):
+    hostname: str = ""
+    env: list[str] | None = None
+    labels: dict[str, str] | None = None
+    stop_signal: str | int = ""
+
+
+class HostConfig(_Part, frozen=True):
+    network_mode: str = ""
+
+
+class NetworkEndpoint(_Part, frozen=True):
+    address: str = msgspec.field(default="", name="IPAddress")
+
+
+class NetworkSettings(_Part, frozen=True):
+    networks: dict[str, NetworkEndpoint] | None = None
+
+
+class InspectedContainer(_Part, frozen=True):
+    id: str
+    name: str
+    state: EngineState
+    config: ContainerConfig
+    host_config: HostConfig = HostConfig()
+    network_settings: NetworkSettings = NetworkSettings()
+
+    @property
+    def labels(self) -> dict[str, str]:
+        return self.config.labels or {}

@@ -1,0 +1,114 @@
+"""Copies a container's output from the engine into the attempt's file.
+
+A followed stream is only good for live output: Docker may end it before the last line, and Podman may never end it. So
+the rest is requested again after the exit, as it is after a broken connection. The engine rotates its files, so a
+position is a timestamp, not an offset.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+from collections.abc import Callable
+from datetime import datetime
+from pathlib import Path
+from typing import Final
+
+import trio
+
+from slimjobs.core.orchestrators.containers.engine import TIMEOUT_SECONDS, Engine
+from slimjobs.core.orchestrators.process import guard
+
+_HEADER_BYTES: Final = 8
+"""Of a frame: the number of its stream, three zeros, and the length of its content."""
+
+_FLOOD_PAUSE_SECONDS: Final = 0.02
+"""Between reads of live output that has exceeded its limit, which leaves processor time to the node."""
+
+
+class _Stream:
+    """Stdout or stderr. `time` is that of its last frame, and `count` how many frames had that time."""
+
+    def __init__(self, secrets: list[bytes]) -> None:
+        self.masker = guard.Masker(secrets)
+        self.time = 0.0
+        self.count = 0
+        self.to_skip = 0
+
+    def accept(self, time: float) -> bool:
+        """Count a frame, unless an earlier response had it."""
+        if self.to_skip and time <= self.time:
+            self.to_skip -= time == self.time
+            return False
+        self.time, self.count, self.to_skip = time, self.count + 1 if time == self.time else 1, 0
+        return True
+
+
+class OutputDecoder:
+    """Joins the frames of overlapping responses into one output, with secrets masked."""
+
+    def __init__(self, secrets: list[bytes]) -> None:
+        self._streams = {1: _Stream(secrets), 2: _Stream(secrets)}
+        self._rest = b""
+
+    def restart(self) -> int:
+        """Expect a new response. Returns the Unix time at which it must begin, at the latest."""
+        self._rest = b""
+        for stream in self._streams.values():
+            stream.to_skip = stream.count
+        # A line has the time of its first part, so one that is still to come may be older than the other stream's.
+        return max(0, int(min(stream.time for stream in self._streams.values())) - 1)
+
+    def feed(self, chunk: bytes) -> bytes:
+        """The new output in this part of the response."""
+        received, start, parts = self._rest + chunk, 0, []
+        while (end := start + _HEADER_BYTES + int.from_bytes(received[start + 4 : start + 8])) <= len(received):
+            if stream := self._streams.get(received[start]):
+                stamp, _, content = received[start + _HEADER_BYTES : end].partition(b" ")
+                try:
+                    time = datetime.fromisoformat(stamp.decode()).timestamp()
+                except ValueError:
+                    time, content = stream.time, received[start + _HEADER_BYTES : end]
+                if stream.accept(time):
+                    parts.append(stream.masker.feed(content))
+            start = end
+        self._rest = received[start:]
+        return b"".join(parts)
+
+    def finish(self) -> bytes:
+        """The output that was held back because a secret begins like it."""
+        return b"".join(stream.masker.feed(b"", is_last=True) for stream in self._streams.values())
+
+
+class OutputCopy:
+    """The copy of one container's output. Creating it empties the file, and blocks."""
+
+    def __init__(self, path: Path, limit: int, secrets: list[bytes], on_output: Callable[[], None]) -> None:
+        self._ring = guard.OutputRing(os.fsencode(path), limit)
+        self._decoder = OutputDecoder(secrets)
+        self._on_output = on_output
+
+    async def read(self, engine: Engine, container: str, *, follow: bool) -> None:
+        """Copy what is new. Raises `EngineError`. Neither that nor a cancellation loses anything."""
+        query = f"stdout=1&stderr=1&timestamps=1&follow={follow:d}&since={self._decoder.restart()}"
+        async with engine.stream("GET", f"/containers/{container}/logs?{query}", seconds=math.inf) as response:
+            while True:
+                with trio.fail_after(math.inf if follow else TIMEOUT_SECONDS):
+                    if not (chunk := await response.read()):
+                        return
+                await self._write(self._decoder.feed(chunk))
+                if follow and self._ring.overflows:
+                    await trio.sleep(_FLOOD_PAUSE_SECONDS)
+
+    async def finish(self, note: bytes = b"") -> None:
+        """Write the end of an output that is complete."""
+        await self._write(self._decoder.finish() + note)
+
+    def close(self) -> None:
+        self._ring.close()
+
+    async def _write(self, content: bytes) -> None:
+        if content:
+            with trio.CancelScope(shield=True):
+                await trio.to_thread.run_sync(self._ring.write, content)
+            self._on_output()

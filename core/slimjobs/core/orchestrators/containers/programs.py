@@ -1,0 +1,71 @@
+"""Turns a job into the program of its containers. Nothing of it is in `Program.command`, which a host would run."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+
+import msgspec
+
+from slimjobs.core.configuration.quantities import parse_quantity
+from slimjobs.core.orchestrators.process import programs
+from slimjobs.core.orchestrators.process.states import Program
+from slimjobs.core.ports import Job
+
+
+class ContainerOptions(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
+    """The key `Container` of a definition."""
+
+    mounts: tuple[str, ...] = ()
+    user: str = ""
+    network: str = ""
+
+
+class ContainerSpec(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The content of `Program.container`. Only ever add fields, with defaults: files outlive versions.
+
+    A limit of 0 means none. `$(NAME)` is still to be expanded in `command`, `args` and the program's variables.
+    """
+
+    job: str
+    image: str
+    command: tuple[str, ...] = ()
+    args: tuple[str, ...] = ()
+    millicores: int = 0
+    memory_bytes: int = 0
+    depends_on: tuple[str, ...] = ()
+    options: ContainerOptions = ContainerOptions()
+
+
+def problems(job: Job) -> Iterator[str]:
+    """Why this job can never run in a container, a sentence for each reason."""
+    if not job.definition.image:
+        yield f"{job.job!r} has no Image: the Docker orchestrator runs nothing on the host"
+    yield from programs.common_problems(job)
+
+
+def program(job: Job) -> Program:
+    """The program of a job without problems. A caller's text is escaped, so that it cannot expand a secret."""
+    definition, limits = job.definition, job.definition.resources.limits
+    spec = ContainerSpec(
+        job=job.job,
+        image=definition.image,
+        command=definition.command,
+        args=definition.args if job.chosen.args is None else tuple(map(_escape, definition.args)),
+        millicores=math.ceil(parse_quantity(limits.get("cpu", "0")).amount * 1000),
+        memory_bytes=math.ceil(parse_quantity(limits.get("memory", "0")).amount),
+        depends_on=definition.depends_on,
+        options=msgspec.json.decode(definition.container or b"{}", type=ContainerOptions),
+    )
+    common, chosen = programs.program(job), {variable.name for variable in job.chosen.environments or ()}
+    variables = tuple((name, _escape(value) if name in chosen else value) for name, value in common.environment)
+    container = msgspec.json.encode(spec).decode()
+    return msgspec.structs.replace(common, command=(), environment=variables, container=container)
+
+
+def spec_of(program: Program) -> ContainerSpec:
+    return msgspec.json.decode(program.container, type=ContainerSpec)
+
+
+def _escape(text: str) -> str:
+    return text.replace("$", "$$")

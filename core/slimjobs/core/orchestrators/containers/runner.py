@@ -1,0 +1,71 @@
+"""Opens a runner whose attempts are containers, and whose services are those of its Compose project."""
+
+from __future__ import annotations
+
+import os
+import uuid
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import asynccontextmanager
+from functools import partial
+from pathlib import Path
+
+import trio
+
+from slimjobs.core.orchestrators.containers import engine, images, programs
+from slimjobs.core.orchestrators.containers.executor import ContainerExecutor
+from slimjobs.core.orchestrators.containers.own_container import OwnContainer
+from slimjobs.core.orchestrators.containers.services import ComposeServices
+from slimjobs.core.orchestrators.process import runner, states
+from slimjobs.core.orchestrators.process.run_drivers import RunnerSettings
+from slimjobs.core.orchestrators.process.store import ObjectStore
+from slimjobs.eventlog.storage.files import Volume, sync_directory
+
+
+@asynccontextmanager
+async def open_container_runner(
+    directory: Path,
+    settings: RunnerSettings,
+    environment: Mapping[str, str],
+    *,
+    own_container: str = "",
+    volume: Callable[[], Volume] | None = None,
+    closing: trio.Event | None = None,
+) -> AsyncIterator[runner.ProcessRunner]:
+    """Like `open_runner`, but containers go on after the block, and the next runner of the directory adopts them.
+
+    `environment` names the engine, which need not be reachable yet, and the credentials. `own_container` is the id of
+    the container that this process is in. Raises `EngineAddressInvalid`, `DamagedObject`, OSError.
+    """
+    client = engine.Engine(engine.socket_path(environment))
+    context = await runner.load_context(directory, settings, volume=volume, closing=closing)
+    own = OwnContainer(client, own_container)
+    services = ComposeServices(client, own, partial(_dependencies, context.store))
+    executor = ContainerExecutor(
+        context,
+        client,
+        runner=await trio.to_thread.run_sync(runner_id, directory),
+        puller=images.ImagePuller(client, images.credentials_path(environment)),
+        own=own,
+        outage=lambda: services.error,
+    )
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(services.run)
+        async with runner.ProcessRunner(context, executor, services, nursery).running() as running:
+            yield running
+
+
+def runner_id(directory: Path) -> str:
+    """The id of this directory's runner. A copy gets another, or it would remove the original's containers. Blocks."""
+    path = directory / "id"
+    if not (path.exists() and path.stat().st_size):
+        with path.open("w") as file:
+            file.write(uuid.uuid4().hex)
+            file.flush()
+            os.fsync(file.fileno())
+        sync_directory(directory)
+    return f"{path.read_text(errors='replace').strip()}-{path.stat().st_ino}"
+
+
+def _dependencies(store: ObjectStore) -> set[str]:
+    active = (run.program for run in store if run.stage in states.ACTIVE and run.program.container)
+    return {name for program in active for name in programs.spec_of(program).depends_on}

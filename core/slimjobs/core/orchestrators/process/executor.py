@@ -1,0 +1,62 @@
+"""The interface between a runner and what runs its attempts: processes (`process_executor.py`) or containers."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import Protocol, TypeVar
+
+from slimjobs.core import ports
+from slimjobs.core.orchestrators.process import states
+
+Report = Callable[[str, str], Awaitable[None]]
+"""Records why the next attempt cannot start yet: a reason and its detail."""
+
+
+class LiveAttempt(Protocol):
+    """An attempt that runs or is about to. `interrupted`: it was signalled before it exited."""
+
+    number: int
+    ended: bool
+    interrupted: bool
+
+    def terminate(self) -> None:
+        """Ask it to end."""
+
+    def kill(self) -> None:
+        """End it by force."""
+
+    async def wait_for_output(self) -> None:
+        """Wait until there may be more output than at the call, or the attempt has ended."""
+
+
+_Attempt = TypeVar("_Attempt", bound=LiveAttempt)
+
+
+class Executor(Protocol[_Attempt]):
+    """Runs attempts. For each, the driver calls `prepare`, writes the attempt, calls `execute`, writes the exit, and
+    calls `clean_up`.
+
+    If attempts outlive the runner, the next runner adopts them by calling `execute` again. Those that do not are
+    written without `prepare`.
+    """
+
+    abilities: tuple[str, ...]
+    outlives_runner: bool
+
+    def program(self, job: ports.Job) -> states.Program | ports.Rejected | ports.Unavailable:
+        """What to keep of a job in its object, or why it gets none."""
+
+    def new_attempt(self, number: int) -> _Attempt:
+        """An attempt of which nothing is done yet."""
+
+    async def prepare(self, attempt: _Attempt, run: states.RunObject, report: Report) -> str:
+        """Do all that precedes the start and may be cancelled or repeated. Returns the id of the container, if any."""
+
+    async def execute(self, attempt: _Attempt, run: states.RunObject, limit: int) -> states.Exit:
+        """Run the attempt until nothing of it runs, and keep `limit` bytes of its output; or return `DETACHED`."""
+
+    async def clean_up(self, run: states.RunObject) -> None:
+        """Remove what is left of the attempt that ran in this state of the object."""
+
+    async def run(self) -> None:
+        """Do the executor's own work, for ever."""

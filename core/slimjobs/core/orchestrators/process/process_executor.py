@@ -1,0 +1,77 @@
+"""The runner's `Executor` for processes, which the guard's keepers run."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import msgspec
+import trio
+
+from slimjobs.core import ports
+from slimjobs.core.orchestrators import abilities
+from slimjobs.core.orchestrators.process import attempt_files, programs, states
+from slimjobs.core.orchestrators.process.attempts import Attempt, Guard
+from slimjobs.core.orchestrators.process.executor import Report
+from slimjobs.core.orchestrators.process.outputs import Outputs
+
+
+class ProcessExecutor:
+    """See `Executor`. `results` is the folder for result files."""
+
+    abilities = tuple(abilities.NEEDED_BY)
+    outlives_runner = False
+
+    def __init__(self, guard: Guard, outputs: Outputs, results: Path) -> None:
+        self._guard = guard
+        self._outputs = outputs
+        self._results = results
+
+    def program(self, job: ports.Job) -> states.Program | ports.Rejected:
+        found = list(programs.problems(job))
+        return ports.Rejected("; ".join(found)) if found else programs.program(job)
+
+    def new_attempt(self, number: int) -> Attempt:
+        return Attempt(number)
+
+    async def prepare(self, attempt: Attempt, run: states.RunObject, report: Report) -> str:
+        """A process needs no preparation."""
+        return ""
+
+    async def execute(self, attempt: Attempt, run: states.RunObject, limit: int) -> states.Exit:
+        """Run the process with its secrets, and collect its result."""
+        program = run.program
+        output = self._outputs.path(run.uid, attempt.number)
+        if program.container:
+            detail = "the run began in a container, before the orchestrator was changed"
+            await attempt.refuse(output, f"slimjobs: {detail}\n".encode())
+            return states.Exit(None, "StartError", detail)
+        result_file = f"{self._results}/{run.uid}.{attempt.number}/result"
+        try:
+            secrets = await trio.to_thread.run_sync(attempt_files.read_secrets, program) if program.secret_files else {}
+            if program.keep_result:
+                await trio.to_thread.run_sync(attempt_files.create_result_file, Path(result_file))
+        except attempt_files.SecretUnavailable as error:
+            await attempt.refuse(output, error.output)
+            return error.exit
+        except OSError as error:
+            detail = f"cannot create the result file: {error.strerror}"
+            await attempt.refuse(output, f"slimjobs: {detail}\n".encode())
+            return states.Exit(None, "StartError", detail)
+        variables, masked = (
+            programs.environment(run, os.environ, secrets, result_file),
+            [*map(os.fsencode, secrets.values())],
+        )
+        exit = await attempt.run(
+            self._guard, output, limit, program.command, variables, masked, directory=program.working_directory
+        )
+        if not program.keep_result:
+            return exit
+        result = await trio.to_thread.run_sync(attempt_files.take_result, Path(result_file), masked)
+        return exit if exit is states.KEEPER_LOST else msgspec.structs.replace(exit, result=result)
+
+    async def clean_up(self, run: states.RunObject) -> None:
+        """A keeper leaves nothing behind."""
+
+    async def run(self) -> None:
+        await self._guard.end_idle_keepers()

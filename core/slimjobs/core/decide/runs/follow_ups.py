@@ -1,7 +1,7 @@
 """Decides the follow-ups of the runs that end in a record: each is enqueued in that record, or recorded as dropped.
 
     RunSucceeded | RunFailed
-    RunEnqueued, FollowUpEnqueued   for each follow-up that is accepted
+    RunEnqueued, FollowUpEnqueued   for each follow-up that is accepted, then its items if it is a group
     FollowUpDropped                 for each of the others
 
 A run ends once, so its follow-ups are decided once. Their names come from the definition that accepted the parent, and
@@ -17,6 +17,8 @@ from slimjobs.core.configuration.follow_ups import visibility_error
 from slimjobs.core.decide.commands import RunRequest, Trigger
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.decide.runs.group_items import GroupItems
+from slimjobs.core.decide.runs.trigger import enqueue_items
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Visibility
 from slimjobs.eventlog.events.record import Event
@@ -64,6 +66,7 @@ def decide_follow_ups(state: State, events: Sequence[Event], decide: TriggerDeci
         number = state.current[due.target]
         decided.append(runs.RunEnqueued(request.run, due.target, number, overrides))
         decided.append(runs.FollowUpEnqueued(due.parent, due.target, request.run))
+        decided += enqueue_items(GroupItems(state, [(request, state.versions[number])], (), internal=True), state.at)
     return tuple(decided)
 
 

@@ -53,6 +53,8 @@ def _next_try(state: State, failed: runs.RunFailed, events: Sequence[Event], wal
     assert type(enqueued) is runs.RunEnqueued
     if failed.reason == runs.CANCELLED or enqueued.requeues >= policy.times:
         return None
+    if run.group is not None and not state.groups[run.group].is_open:
+        return None
     if _exit_code(run, events) in policy.except_exit_codes:
         return None
     new = follow_up_id(state.cluster, run.run, target="")

@@ -16,12 +16,13 @@ from slimjobs.core.decide import access, errors
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, check
+from slimjobs.core.decide.runs.group_items import GroupItems, forbid_items
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.names import BASIC_NAME_RULE, is_basic_name
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.roles import EXTERNAL_OWNER, Right
-from slimjobs.eventlog.events.runs import RunDue, RunEnqueued, pack_ids, unpack_ids
+from slimjobs.eventlog.events.runs import GroupEnqueued, RunDue, RunEnqueued, RunId, pack_ids, unpack_ids
 from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.queues.order import band_of
 from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE
@@ -37,7 +38,7 @@ REPEATED_WITHIN_MS = 15_000
 MAX_REPORTED_PROBLEMS = 10_000
 """After this many problems, the remaining runs of a batch are not checked. This bounds the response."""
 
-_BATCH_INDEX = re.compile(r"/([0-9]{1,9})(?:/|$)")
+_BATCH_INDEX = re.compile(r"(?:/Items)?/([0-9]{1,9})(?:/|$)")
 
 MAX_LANES = 100
 MAX_LANE_NAMES = 1000
@@ -66,14 +67,23 @@ def decide_trigger(
     is_trusted = command.internal if author is None else author is Author.INTERNAL
     refused = (
         _forbid_jobs(state, command)
+        or forbid_items(command.grant, resolved)
         or previous_outcome(state, command, at)
         or (refuse_undeclared(state, [each.job for each in command.runs]) if state.refused else None)
-        or validate_runs(resolved, command.problems, image_required, names, internal=is_trusted, wall_ms=wall_ms)
-        or over_limits(state, command, resolved, limits.of(not access.is_external(command)), wall_ms)
     )
     if refused is not None:
         return refused
+    items, problems, all_runs = None, command.problems, resolved
+    if any(requested.items or version.definition.group_of for requested, version in resolved):
+        items = GroupItems(state, resolved, names, internal=is_trusted)
+        problems, all_runs = (*problems, *items.problems), [*resolved, *items]
+    refused = validate_runs(all_runs, problems, image_required, names, internal=is_trusted, wall_ms=wall_ms)
+    refused = refused or over_limits(state, command, all_runs, limits.of(not access.is_external(command)), wall_ms)
+    if refused is not None:
+        return refused
     events = _enqueue(state, resolved, wall_ms)
+    if items is not None:
+        events += enqueue_items(items, wall_ms)
     if command.key is not None:
         packed = pack_ids([requested.run for requested in command.runs])
         events.append(key_used(state, command.key, packed, _key_owner(resolved), limits))
@@ -200,18 +210,22 @@ def over_limits(
         and (too_many := too_many_keys(state, _key_owner(resolved), limits, wall_ms)) is not None
     ):
         return too_many
-    if len(state.queued) + len(command.runs) > limits.queued_jobs:
-        usage = f"{len(state.queued)} runs are queued{_batch_note(len(command.runs))}"
+    if len(state.queued) + len(resolved) > limits.queued_jobs:
+        usage = f"{len(state.queued)} runs are queued{_batch_note(len(resolved))}"
         return errors.QueueFull(_limit_message(usage, limits.queued_jobs, "SlimFaas__MaxQueuedJobs"))
-    size = 0
+    size = groups = 0
     counts: dict[str, int] = {}
     new_lanes: dict[str, set[tuple[str, ...]]] = {}
     for requested, version in resolved:
         counts[version.name] = counts.get(version.name, 0) + 1
         size += caller_bytes(requested.overrides, requested.path)
+        groups += bool(version.definition.group_of)
         waits_for = requested.overrides.depends_on
         if waits_for is not None and waits_for not in state.queues[version.name].lanes:
             new_lanes.setdefault(version.name, set()).add(waits_for)
+    if groups and len(state.groups) + groups > limits.groups:
+        usage = f"{len(state.groups)} groups are unfinished{_batch_note(groups)}; the limit is {limits.groups}"
+        return errors.QueueFull(f"{usage}. Nothing was enqueued; try again once some have ended.")
     if state.queued_bytes + size > limits.queued_bytes:
         usage = f"The overrides and paths of the queued runs take {state.queued_bytes} bytes"
         return errors.QueueFull(
@@ -254,6 +268,19 @@ def _limit_message(usage: str, limit: int, setting: str) -> str:
 def _enqueue(state: State, resolved: ResolvedRequest, wall_ms: int) -> list[Event]:
     if len(resolved) > 1:
         resolved = sorted(resolved, key=lambda each: band_of(each[0].overrides))
+    return _enqueue_in_order(resolved, wall_ms)
+
+
+def enqueue_items(items: GroupItems, wall_ms: int) -> list[Event]:
+    """The events that follow the `RunEnqueued` of groups, in the same record."""
+    events: list[Event] = []
+    for group, resolved in items.by_group.items():
+        events.append(GroupEnqueued(group, len(resolved)))
+        events += _enqueue_in_order(resolved, wall_ms, group)
+    return events
+
+
+def _enqueue_in_order(resolved: ResolvedRequest, wall_ms: int, group: RunId | None = None) -> list[Event]:
     events: list[Event] = []
     for requested, version in resolved:
         events.append(
@@ -267,6 +294,7 @@ def _enqueue(state: State, resolved: ResolvedRequest, wall_ms: int) -> list[Even
                 scheduled_at=requested.scheduled_at,
                 declared=requested.declared,
                 owner=requested.owner,
+                group=group,
             )
         )
         if (not_before := requested.overrides.not_before) is not None and not_before <= wall_ms:

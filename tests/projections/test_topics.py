@@ -66,6 +66,7 @@ def test_every_part_of_the_state_is_saved_or_rebuilt():
         "jobs",
         "named",
         "needed",
+        "pool_use",
         "queued_bytes",
         "restored_from",
         "without_image",

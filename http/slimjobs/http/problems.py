@@ -55,6 +55,7 @@ PROBLEM_TYPES: Final[Mapping[type[errors.Refusal], ProblemType]] = {
         "The schedule does not exist",
         errors.UnknownSchedule("fibonacci", ScheduleId(EXAMPLE_ID)),
     ),
+    errors.UnknownPool: ProblemType(404, "unknown-pool", "No such pool", errors.UnknownPool("'db' is not in 'Pools'")),
     errors.UnknownQueue: ProblemType(
         404, "unknown-queue", "The job has no queue of its own", errors.UnknownQueue("fibonacci")
     ),

@@ -20,6 +20,7 @@ from slimjobs.eventlog.events.archives import ArchiveAdvanced
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added, encode
+from slimjobs.eventlog.events.queues import POOL_OF_ALL
 from slimjobs.eventlog.events.record import CHAIN_START, Event
 from slimjobs.eventlog.events.runs import CANCELLED, RunDue, RunEnqueued, RunFailed, RunId, RunStopping
 from slimjobs.eventlog.raft.types import Index, NodeId
@@ -292,6 +293,7 @@ decode_run_head = msgspec.msgpack.Decoder(RunHead).decode
 
 
 @added(3, "group")
+@added(3, "concurrency_key")
 class DeletedRun(msgspec.Struct, frozen=True, array_like=True):
     """A deleted run whose object may still exist. `holds_slot`: it had not ended when it was deleted.
 
@@ -304,6 +306,7 @@ class DeletedRun(msgspec.Struct, frozen=True, array_like=True):
     uid: str
     holds_slot: bool
     group: RunId | None = None
+    concurrency_key: str | None = None
 
 
 class Tombstone(msgspec.Struct, frozen=True, array_like=True):
@@ -358,6 +361,15 @@ class Restrictions(msgspec.Struct, array_like=True):
     changed_at: int = 0
 
 
+@added(3)
+class Pools(msgspec.Struct, array_like=True):
+    """The slots of the declared pools, the pauses of pools, and when a pause last began, changed or ended."""
+
+    slots: dict[str, int] = {}
+    pauses: dict[str, Restriction] = {}
+    changed_at: int = 0
+
+
 @added(2)
 class DroppedFollowUps(msgspec.Struct, frozen=True, array_like=True):
     """How many follow-ups of one target were dropped recently, and the time, parent and reason of the last."""
@@ -372,6 +384,7 @@ class Queue:
     """The queue of one definition: its order, its slots, and the runs that hold them.
 
     - `cap`, `max_queued`, `is_public`: the latest `NumberParallelJob`, `MaxQueuedJobs` and visibility of the definition
+    - `pools`, `keys.cap`: its latest `Pool` followed by the pool of all jobs, and its latest `NumberParallelPerKey`
     - `operator_limit`: the number of slots that a pause (0) or a limit leaves; a copy from `State.restrictions`
     - `holders`: the runs that hold a slot, with their concurrency keys; `unpooled`: those that hold none of a pool
     - `predecessors`: the number of slots that running Jobs of earlier clusters of this installation hold
@@ -397,6 +410,7 @@ class Queue:
         "name",
         "operator_limit",
         "order",
+        "pools",
         "predecessors",
         "unpooled",
     )
@@ -404,6 +418,7 @@ class Queue:
     def __init__(self, name: str, counters: DefinitionCounters) -> None:
         self.name = name
         self.cap = 1
+        self.pools: tuple[str, ...] = (POOL_OF_ALL,)
         self.operator_limit: int | None = None
         self.predecessors = 0
         self.max_queued: int | None = None
@@ -471,6 +486,7 @@ class State:
     - `named`: for each dependency, the number of definitions in force that name it
     - `without_image`: since when runs wait for their images, except those that were given up
     - `awaiting_start`: the runs with a start deadline of which no attempt runs, since their `awaits_start_since`
+    - `pool_use`: the number of held slots of each pool that has any
     - `changed_queues`: those in which a run may have become able to start. Folds only add to it; admission empties it
     - `restored_from`: the index and the hash of the snapshot that this copy began with. No fold may depend on it
     """
@@ -504,6 +520,8 @@ class State:
         self.delaying: set[str] = set()
         self.jobs: dict[str, JobIndex] = {}
         self.restrictions = Restrictions()
+        self.pools = Pools()
+        self.pool_use: dict[str, int] = {}
         self.dropped_follow_ups: dict[str, DroppedFollowUps] = {}
         self.queued = PackedTable()
         self.queued_bytes = 0

@@ -81,6 +81,7 @@ class RunPage(msgspec.Struct, frozen=True, tag="RunPage"):
 
 @added(2, "PAUSED", "LIMIT", "STOPPING", "NOT_BEFORE")
 @added(3, "GROUP")
+@added(3, "POOL", "KEY")
 class WhyKind(enum.StrEnum):
     """Why a run has not started yet."""
 
@@ -94,6 +95,8 @@ class WhyKind(enum.StrEnum):
     STOPPING = "Stopping"
     NOT_BEFORE = "NotBefore"
     GROUP = "Group"
+    POOL = "Pool"
+    KEY = "Key"
 
 
 class Why(msgspec.Struct, frozen=True, rename="pascal"):
@@ -229,11 +232,26 @@ class DefinitionStatus(msgspec.Struct, frozen=True):
     overdue_since: int = -1
 
 
+@added(3)
+class PoolStatus(msgspec.Struct, frozen=True):
+    """A pool. `slots` is None if it has no limit. `queued` counts the runs of `jobs`; `holders` has the first ids."""
+
+    name: str
+    slots: int | None
+    occupied: int
+    queued: int
+    pause: Restriction | None
+    jobs: tuple[str, ...]
+    holders: tuple[str, ...]
+
+
+@added(3, "pools", optional=True)
 class Status(msgspec.Struct, frozen=True, tag="Status"):
     """All definitions that the caller may see, and the problems of the configuration as text."""
 
     definitions: tuple[DefinitionStatus, ...]
     problems: tuple[str, ...]
+    pools: tuple[PoolStatus, ...] = ()
 
 
 @added(2)

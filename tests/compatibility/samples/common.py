@@ -52,6 +52,7 @@ DEFINITION = Definition(
     allow_reference_overrides=True,
 )
 RESTRICTED = Definition(allowed_overrides=("Args", "Environments/A_*"))
+POOLED = Definition(pool="db", number_parallel_per_key=1)
 ORDERED = Definition(max_priority=5, max_delay_seconds=60)
 WITHOUT_KEPT_OUTPUT = Definition(keep_failed_output_bytes=0)
 WITH_RESULT = Definition(

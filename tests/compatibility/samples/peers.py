@@ -17,6 +17,7 @@ from slimjobs.core.decide.commands import (
     EndRuns,
     IdempotencyKey,
     ItemRequest,
+    PausePool,
     PauseSchedule,
     QueueRestricted,
     Removed,
@@ -52,6 +53,7 @@ from slimjobs.core.decide.errors import (
     QueueFull,
     QueueLimit,
     TooManyKeys,
+    UnknownPool,
     UnknownQueue,
     UnknownRun,
     UnknownSchedule,
@@ -85,7 +87,13 @@ from slimjobs.core.machine.requests.queries import (
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Requeue, Source
-from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
+from slimjobs.eventlog.events.queues import (
+    PoolPaused,
+    PoolResumed,
+    QueueLimitChanged,
+    QueuePaused,
+    QueueResumed,
+)
 from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.events.roles import Grant, Role
 from slimjobs.eventlog.events.schedules import Author, BackupExpected, BackupRestored, Plan
@@ -120,6 +128,7 @@ from slimjobs.projections.views import (
     FireList,
     FireOutcome,
     FollowUp,
+    PoolStatus,
     Progress,
     Restriction,
     RunDetail,
@@ -145,6 +154,7 @@ from tests.compatibility.samples.common import (
     OTHER_RUN,
     OVERRIDES,
     PLAN,
+    POOLED,
     RESTRICTED,
     RUN,
     SCHEDULE,
@@ -294,6 +304,9 @@ REQUESTS = {
     "RestrictQueue/pause": RestrictQueue(QueuePaused("fib", AT, "maintenance"), repeated=True),
     "RestrictQueue/resume": RestrictQueue(QueueResumed("fib")),
     "RestrictQueue/limit": RestrictQueue(QueueLimitChanged("fib", 2, AT, "maintenance")),
+    "PausePool/pause": PausePool(PoolPaused("db", AT, "maintenance"), repeated=True),
+    "PausePool/resume": PausePool(PoolResumed("db")),
+    "Configure/pools": Configure({"fib": DeclaredDefinition(POOLED, Source.CONFIGURATION)}, pools=(("db", 5),)),
     "CheckTrigger": CheckTrigger(Trigger((RunRequest(RUN, "fib"),), internal=True)),
     "ListSchedules": ListSchedules(job="fib", internal=True),
     "ListFires": ListFires(job="fib", schedule=SCHEDULE, internal=True, from_ms=AT, to_ms=AT + 1, limit=50),
@@ -368,6 +381,7 @@ TALLY = DefinitionCounters(
     instants={"Fired": 2},
 )
 
+POOL = PoolStatus("db", 5, 1, 2, Restriction(0, AT), ("fib",), ("id",))
 VIEWS = {
     "RunPage": RunPage(
         rows=(
@@ -472,6 +486,11 @@ VIEWS = {
     "Measures/overdue": Gauges(
         (DefinitionGauges("fib", TALLY, last_success=AT, overdue=1),), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10
     ),
+    "Status/pools": Status((), (), pools=(POOL,)),
+    "Measures/pools": Gauges(
+        (DefinitionGauges("fib", TALLY, waiting_for_key=1),), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10, pools=(POOL,)
+    ),
+    "RunDetail/pools": RunDetail(FAILED, "fib", "", "", POOLED, (), (Why(WhyKind.POOL, "a"), Why(WhyKind.KEY, "b"))),
     "Status/oldest": Status((DefinitionStatus("fib", Source.API, DEFINITION, 1, 0, (), (), first_queued_at=AT),), ()),
     "ScheduleList": ScheduleList((SCHEDULE_ROW,)),
     "FireList": FireList(
@@ -558,6 +577,7 @@ REFUSALS = {
     "Forbidden": Forbidden(detail="private", problems=PROBLEMS),
     "UnknownRun": UnknownRun(job="fib", run=RUN, history="It expired."),
     "UnknownSchedule": UnknownSchedule(job="fib", schedule=SCHEDULE),
+    "UnknownPool": UnknownPool("no such pool"),
     "UnknownQueue": UnknownQueue("fob", "; did you mean 'fib'?"),
     "DeclaredElsewhere": DeclaredElsewhere(job="fib", schedule=SCHEDULE, source=Source.CONFIGURATION),
     "QueueFull": QueueFull(detail="full", retry_after_seconds=7, limit=QueueLimit.BYTES),

@@ -66,6 +66,7 @@ from tests.compatibility.samples.common import (
     NOTIFYING,
     ORDERED,
     OVERRIDES,
+    POOLED,
     RESTRICTED,
     RUN,
     WITH_RESULT,
@@ -93,6 +94,7 @@ EFFECTS = {
     "Create/follow-ups": Create(Job("fib-1", "c1", RUN, "fib", "", CHAINED)),
     "Create/alerts": Create(Job("fib-1", "c1", RUN, "fib", "", ALERTING)),
     "Create/result": Create(Job("fib-1", "c1", RUN, "fib", "", WITH_RESULT)),
+    "Create/pool": Create(Job("fib-1", "c1", RUN, "fib", "", POOLED)),
     "Create/notify": Create(Job("fib-1", "c1", RUN, "fib", "", NOTIFYING)),
     "Release": Release(**TARGET),
     "Expire": Expire(**TARGET, ttl_seconds=60),
@@ -234,6 +236,7 @@ REPLIES = {
     ),
     "DefinitionsFound/alerts": DefinitionsFound((FoundDefinition("fib", ALERTING),)),
     "DefinitionsFound/result": DefinitionsFound((FoundDefinition("fib", WITH_RESULT),)),
+    "DefinitionsFound/pool": DefinitionsFound((FoundDefinition("fib", POOLED),)),
     "DefinitionsFound/notify": DefinitionsFound((FoundDefinition("fib", NOTIFYING),)),
     "DefinitionsFound/start-deadline": DefinitionsFound(
         (FoundDefinition("fib", Definition(start_deadline_seconds=60, stop_sidecars=True)),)

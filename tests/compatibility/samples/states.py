@@ -32,7 +32,13 @@ from slimjobs.eventlog.events.notifications import (
     NotificationReleased,
     WebhookFailing,
 )
-from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
+from slimjobs.eventlog.events.queues import (
+    PoolChanged,
+    PoolPaused,
+    QueueLimitChanged,
+    QueuePaused,
+    QueueResumed,
+)
 from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.events.retention import DropReason, HistoryDropped
 from slimjobs.eventlog.events.runs import (
@@ -85,6 +91,7 @@ from tests.compatibility.samples.common import (
     NOTIFYING,
     OVERRIDES,
     PLAN,
+    POOLED,
     RESTRICTED,
     RUN,
 )
@@ -255,6 +262,12 @@ SMALL_LOGS = {
         *started(2, definition=3),
         [JobOverdue("fib", AT + 5600, 1)],
         [RunFailed(run(2), "BackoffLimitExceeded")],
+    ],
+    "pools": [
+        *FOUNDING,
+        [LevelRaised(3), PoolChanged("db", 5), DefinitionDeclared(3, "fib", Source.CONFIGURATION, POOLED)],
+        [RunEnqueued(run(number), "fib", 3, Overrides(concurrency_key="acme")) for number in (1, 2)],
+        [RunAdmitted(run(1)), RunBound(run(1), "uid"), RunDeleted(run(1)), PoolPaused("all", AT, "why")],
     ],
     "foreign-jobs": FOREIGN_JOBS,
     "archive": [*FOUNDING, [ArchiveAdvanced("9f86d081884c7d65", 3, 1, 2)]],

@@ -51,6 +51,8 @@ SAMPLES = {
     "Notify": [{"Webhook": "ops", "On": ["Failed", "ScheduleSkipped"]}],
     "ExpectSuccessSeconds": 90_000,
     "StartDeadlineSeconds": 120,
+    "Pool": "all",
+    "NumberParallelPerKey": 2,
     "StopSidecars": True,
     "MaxPriority": 5,
     "MaxDelaySeconds": 60,

@@ -18,7 +18,7 @@ from slimjobs.core.configuration import readers
 from slimjobs.core.configuration.environments import read_environments
 from slimjobs.core.configuration.follow_ups import read_follow_ups, read_group_of
 from slimjobs.core.configuration.job_template import read_job_metadata, read_pod_failure_policy
-from slimjobs.core.configuration.names import DEPENDENCY_NAME, DEPENDENCY_NAME_RULE
+from slimjobs.core.configuration.names import DEPENDENCY_NAME, DEPENDENCY_NAME_RULE, pool_name_error
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.configuration.parameters import read_parameter_values, read_parameters
 from slimjobs.core.configuration.resources import read_resources
@@ -36,6 +36,7 @@ from slimjobs.eventlog.events.definitions import (
     RestartPolicy,
     Visibility,
 )
+from slimjobs.eventlog.events.names import lower_case
 
 MAX_IMAGE_CHARACTERS: Final = 1024
 MAX_KEPT_OUTPUT_BYTES: Final = 64 << 10
@@ -166,6 +167,11 @@ def read_concurrency_key(location: JsonLocation) -> str | None:
     return key
 
 
+def _read_pool(location: JsonLocation) -> str | None:
+    name = readers.checked_string(lambda text: pool_name_error(lower_case(text)))(location)
+    return None if name is None else lower_case(name)
+
+
 def _read_requeue(location: JsonLocation) -> Requeue | None:
     if not isinstance(location.value, JsonMembers):
         location.expected('an object such as {"Times": 5, "DelaySeconds": 30}')
@@ -220,6 +226,8 @@ JOB_FIELDS: Final = (
     JobField("MaxDelaySeconds", readers.IntegerReader(0, MAX_DELAY_SECONDS), "SlimFaas/MaxDelaySeconds"),
     JobField("JobMetadata", read_job_metadata, JOB_METADATA, redact=lambda _: None),
     JobField("PodFailurePolicy", read_pod_failure_policy, f"{JOB_SPEC}.podFailurePolicy", redact=lambda _: None),
+    JobField("Pool", _read_pool, "SlimFaas/Pool"),
+    JobField("NumberParallelPerKey", readers.IntegerReader(1), "SlimFaas/NumberParallelPerKey"),
     JobField("Requeue", _read_requeue, "SlimFaas/Requeue"),
     JobField("ReplaceQueued", readers.read_boolean, "SlimFaas/ReplaceQueued"),
     JobField("ExpectSuccessSeconds", readers.IntegerReader(1), "SlimFaas/ExpectSuccessSeconds"),

@@ -10,19 +10,27 @@ import msgspec
 from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT, read_definition
 from slimjobs.core.configuration.follow_ups import follow_up_errors
 from slimjobs.core.configuration.groups import group_errors
-from slimjobs.core.configuration.names import DEFAULT, dependency_name_error, job_name_error
-from slimjobs.core.configuration.readers import JsonObject, Reader, known_keys
+from slimjobs.core.configuration.names import (
+    DEFAULT,
+    dependency_name_error,
+    job_name_error,
+    pool_name_error,
+    unknown_pool_error,
+)
+from slimjobs.core.configuration.readers import IntegerReader, JsonObject, Reader, known_keys
 from slimjobs.core.configuration.schedules import DeclaredSchedule, read_schedules
 from slimjobs.core.configuration.services import Service, read_service
 from slimjobs.core.configuration.webhooks import Webhook, read_webhooks, report_unknown_webhooks
 from slimjobs.core.json.relaxed import ConfigurationProblem, RelaxedDocument
-from slimjobs.core.json.tree import JsonLocation
+from slimjobs.core.json.tree import JsonLocation, JsonMembers
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.names import lower_case
 
 T = TypeVar("T")
 
-KEYS: Final = known_keys("Configurations", "Schedules", "Dependencies", "Webhooks")
+KEYS: Final = known_keys("Configurations", "Schedules", "Dependencies", "Webhooks", "Pools")
+
+MAX_POOLS: Final = 200
 
 
 class Configuration(msgspec.Struct, frozen=True):
@@ -36,6 +44,7 @@ class Configuration(msgspec.Struct, frozen=True):
     services: Mapping[str, Service] = {}
     default_is_built_in: bool = True
     webhooks: Mapping[str, Webhook] = {}
+    pools: Mapping[str, int] = {}
 
     def source_of(self, name: str) -> Source:
         """Where the definition of this name comes from."""
@@ -61,10 +70,15 @@ def read_configuration(source: str | bytes) -> ConfigurationResult:
     document = RelaxedDocument(source)
     sections = JsonObject(document.root, KEYS)
     webhooks = sections.get("Webhooks", read_webhooks) or {}
+    pools = sections.get("Pools", _by_name(_read_slots, pool_name_error)) or {}
+    if len(pools) > MAX_POOLS:
+        sections.members["Pools"].error(f"there can be at most {MAX_POOLS} pools, not {len(pools)}")
 
     def read_job(location: JsonLocation) -> Definition:
         definition = read_definition(location)
         report_unknown_webhooks(location, definition.notify, webhooks)
+        if error := unknown_pool_error(definition.pool, pools):
+            next(each for key, each in location.members() if key.casefold() == "pool").error(error)
         return definition
 
     definitions = sections.get("Configurations", _by_name(read_job, job_name_error)) or {}
@@ -76,6 +90,7 @@ def read_configuration(source: str | bytes) -> ConfigurationResult:
         services=sections.get("Dependencies", _by_name(read_service, dependency_name_error)) or {},
         default_is_built_in=DEFAULT not in definitions,
         webhooks={name: webhook for name, webhook in webhooks.items() if webhook is not None},
+        pools=pools,
     )
     problems = sorted(document.problems, key=lambda problem: (problem.line, problem.column))
     if document.unlisted:
@@ -91,6 +106,14 @@ def _check_follow_ups(section: JsonLocation, definitions: Mapping[str, Definitio
         for name, member in locations[job].members():
             if name.casefold() == key.lower():
                 member.error(text)
+
+
+def _read_slots(location: JsonLocation) -> int:
+    """The slots of a pool. An invalid one has 0, so that its jobs are not reported too."""
+    if not isinstance(location.value, JsonMembers):
+        location.expected('an object such as {"Slots": 5}')
+        return 0
+    return JsonObject(location, known_keys("Slots")).require("Slots", IntegerReader(1)) or 0
 
 
 def _by_name(reader: Reader[T], name_error: Callable[[str], str | None]) -> Reader[dict[str, T]]:

@@ -11,7 +11,7 @@ from slimjobs.core.decide.errors import FieldError
 from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.levels import added
-from slimjobs.eventlog.events.queues import RestrictionEvent
+from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed, RestrictionEvent
 from slimjobs.eventlog.events.roles import Grant
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import BackupExpected, Plan, ScheduleId
@@ -180,8 +180,9 @@ class DeclaredDefinition(msgspec.Struct, frozen=True, array_like=True, gc=False)
     source: Source
 
 
+@added(3, "pools")
 class Configure(Command, frozen=True, tag="Configure"):
-    """Put exactly these definitions (by name) and schedules (by job) in force, and remove all others.
+    """Put exactly these definitions (by name), schedules (by job) and pools in force, and remove all others.
 
     `only_first`: the node was started without a configuration, so this one takes effect only if there is none yet.
     """
@@ -189,6 +190,7 @@ class Configure(Command, frozen=True, tag="Configure"):
     definitions: Mapping[str, DeclaredDefinition]
     schedules: Mapping[str, tuple[Plan, ...]] = {}
     only_first: bool = False
+    pools: tuple[tuple[str, int], ...] = ()
 
     def job_names(self) -> Iterable[str]:
         return (*self.definitions, *self.schedules)
@@ -292,6 +294,14 @@ class RestrictQueue(Command, frozen=True, tag="RestrictQueue"):
     repeated: bool = False
 
 
+@added(3, name="pausing a pool")
+class PausePool(Command, frozen=True, tag="PausePool"):
+    """Set or end the pause of a pool, as this event does."""
+
+    change: PoolPaused | PoolResumed
+    repeated: bool = False
+
+
 @added(2, name="reporting the progress of an archive")
 class UpdateArchive(Command, frozen=True, tag="UpdateArchive"):
     """Record the progress of an archive, or forget it, as this event does. Repeating it is harmless."""
@@ -345,7 +355,7 @@ class ScheduleUpdated(Result, frozen=True, tag="ScheduleSet"):
 
 @added(2)
 class QueueRestricted(Result, frozen=True, tag="QueueRestricted"):
-    """The pause and the limit of a queue after the command."""
+    """The pause and the limit of a queue, or the pause of a pool, after the command."""
 
     pause: Restriction | None
     limit: Restriction | None

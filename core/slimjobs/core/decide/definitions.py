@@ -16,6 +16,7 @@ from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
 from slimjobs.core.configuration.follow_ups import follow_up_errors
 from slimjobs.core.configuration.job_fields import JOB_METADATA
+from slimjobs.core.configuration.names import unknown_pool_error
 from slimjobs.core.configuration.schedules import due_times
 from slimjobs.core.decide.commands import Configure, Configured
 from slimjobs.core.decide.decision import Decision
@@ -25,6 +26,7 @@ from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemov
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.levels import blocking, needs_level
 from slimjobs.eventlog.events.names import name_additions
+from slimjobs.eventlog.events.queues import PoolChanged
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
@@ -43,7 +45,8 @@ def decide_configuration(state: State, command: Configure, calendar: Calendar, w
     # A node that was started without a configuration must not remove the jobs of the whole cluster.
     if command.only_first and state.configured:
         return Decision(Configured(False))
-    events: list[Event] = []
+    pools = sorted({name for name, _ in state.pools.slots.items() ^ set(command.pools)})
+    events: list[Event] = [PoolChanged(name, dict(command.pools).get(name)) for name in pools]
     next_number = state.next_version
     for name in sorted(command.definitions):
         proposed = command.definitions[name]
@@ -67,7 +70,7 @@ def decide_discovery(
     wall_ms: int,
 ) -> tuple[Event, ...]:
     """The events for a complete list of discovered CronJobs; none if nothing changed."""
-    usable = [_within_level(each, state.level, time_zone) for each in found]
+    usable = [_with_known_pool(state, _within_level(each, state.level, time_zone)) for each in found]
     discovered = {
         each.name: each for each in usable if each.is_declared and _source(state, each.name) is not Source.CONFIGURATION
     }
@@ -78,6 +81,14 @@ def decide_discovery(
     events += _refusals(state, every)
     events += decide_declared(state, Source.ANNOTATION, _plans(state, every, time_zone), calendar, wall_ms)
     return tuple(events)
+
+
+def _with_known_pool(state: State, found: FoundDefinition) -> FoundDefinition:
+    """Treat a CronJob as invalid while the configuration lacks its pool."""
+    if found.definition is None or not (error := unknown_pool_error(found.definition.pool, state.pools.slots)):
+        return found
+    problems = f"the annotation SlimFaas/Pool: {error}", *found.problems
+    return msgspec.structs.replace(found, definition=None, schedules=(), problems=problems)
 
 
 def _within_level(found: FoundDefinition, level: int, time_zone: str) -> FoundDefinition:

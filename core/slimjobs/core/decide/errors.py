@@ -90,6 +90,13 @@ class UnknownQueue(msgspec.Struct, frozen=True, tag="UnknownQueue"):
         return f"'{self.job}' is not defined{self.hint or '.'} Runs of undefined jobs are in the queue 'default'."
 
 
+@added(3)
+class UnknownPool(msgspec.Struct, frozen=True, tag="UnknownPool"):
+    """No pool has this name."""
+
+    detail: str
+
+
 class DeclaredElsewhere(msgspec.Struct, frozen=True, tag="DeclaredElsewhere"):
     """Callers may not remove this schedule: the configuration or a CronJob declares it."""
 
@@ -219,6 +226,7 @@ Refusal = (
     | WrongState
     | UnknownSchedule
     | UnknownQueue
+    | UnknownPool
     | DeclaredElsewhere
     | QueueFull
     | TooManyKeys

@@ -136,6 +136,14 @@ _ROWS: Final = (
         is_new_work=False,
     ),
     CommandSpec(
+        commands.PausePool,
+        commands.QueueRestricted,
+        decide=lambda command, ctx: restrictions.decide_pool_pause(ctx.state, command, ctx.wall_ms),
+        validate=lambda command: restrictions.validate_restriction(command.change),
+        is_repeatable=True,
+        is_new_work=False,
+    ),
+    CommandSpec(
         commands.Configure,
         commands.Configured,
         decide=lambda command, ctx: definitions.decide_configuration(

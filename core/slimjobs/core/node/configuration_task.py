@@ -27,7 +27,7 @@ def proposal(configuration: Configuration, time_zone: str = "UTC", *, only_first
     schedules = {
         job: tuple(each.plan(time_zone) for each in declared) for job, declared in configuration.schedules.items()
     }
-    return Configure(definitions, schedules, only_first)
+    return Configure(definitions, schedules, only_first, pools=tuple(configuration.pools.items()))
 
 
 async def propose_forever(

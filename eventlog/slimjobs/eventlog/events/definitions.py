@@ -139,7 +139,8 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
         "keep_failed_output_bytes on_success on_failure allow_public_parents notify start_deadline_seconds "
         "stop_sidecars max_priority max_delay_seconds job_metadata:json pod_failure_policy:json requeue "
         "replace_queued expect_success_seconds working_directory container:json group_of keep_result "
-        "keep_succeeded_output_bytes parameters"
+        "keep_succeeded_output_bytes parameters "
+        "pool number_parallel_per_key"
     )
 )
 @added(2, "allowed_overrides", "keep_failed_output_bytes")
@@ -154,6 +155,7 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
 @added(3, "group_of")
 @added(3, "keep_result", "keep_succeeded_output_bytes")
 @added(3, "parameters")
+@added(3, "pool", "number_parallel_per_key")
 class Definition(msgspec.Struct, frozen=True, array_like=True):
     """Everything about a job that may be run. It is complete: no default is defined elsewhere.
 
@@ -198,6 +200,8 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     keep_result: bool = False
     keep_succeeded_output_bytes: int = 0
     parameters: tuple[Parameter, ...] = ()
+    pool: str | None = None
+    number_parallel_per_key: int | None = None
 
 
 @event_part(

@@ -1,4 +1,4 @@
-"""Events of a queue that an operator restricts: a pause admits no run, and a limit fewer than the cap.
+"""Events of queues, and of the pools that they share. A pause admits no run, and a limit fewer than the cap.
 
 `job` is the name of a definition. `until_ms` is when the leader ends the restriction, and `note` the operator's reason.
 """
@@ -13,6 +13,9 @@ from slimjobs.eventlog.events.declaration import event
 from slimjobs.eventlog.events.levels import added
 
 MAX_NOTE_CHARACTERS: Final = 256
+
+POOL_OF_ALL: Final = "all"
+"""The pool that contains every job. It has no limit unless it is declared."""
 
 
 @event("QueuePaused", archive="job until reason")
@@ -44,7 +47,35 @@ class QueueLimitChanged(msgspec.Struct, frozen=True, array_like=True, tag=62, gc
     note: str = ""
 
 
+@event("PoolChanged", archive="pool slots")
+@added(3, name="pools")
+class PoolChanged(msgspec.Struct, frozen=True, array_like=True, tag=106, gc=False):
+    """The configuration declares the pool with this number of slots. None: it no longer declares it."""
+
+    pool: str
+    slots: int | None = None
+
+
+@event("PoolPaused", archive="pool until reason")
+@added(3, name="pools")
+class PoolPaused(msgspec.Struct, frozen=True, array_like=True, tag=107, gc=False):
+    """No run of the pool's jobs is admitted. It may have been paused already, with another end or note."""
+
+    pool: str
+    until_ms: int | None = None
+    note: str = ""
+
+
+@event("PoolResumed", archive="pool")
+@added(3, name="pools")
+class PoolResumed(msgspec.Struct, frozen=True, array_like=True, tag=108, gc=False):
+    """The pause of the pool has ended."""
+
+    pool: str
+
+
+PoolEvent = PoolChanged | PoolPaused | PoolResumed
 RestrictionEvent = QueuePaused | QueueResumed | QueueLimitChanged
 
-QueueEvent = RestrictionEvent
+QueueEvent = RestrictionEvent | PoolEvent
 """All events of this module."""

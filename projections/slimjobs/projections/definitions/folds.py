@@ -12,6 +12,7 @@ from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.projections.metrics.counters import DefinitionCounters
 from slimjobs.projections.queues.lanes import count_names
 from slimjobs.projections.queues.restrictions import update_operator_limit
+from slimjobs.projections.queues.slots import set_shared_limits
 from slimjobs.projections.runs.tables import drop_version_if_unused
 from slimjobs.projections.state import Dependency, Queue, State, Version
 from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table
@@ -30,7 +31,7 @@ def _declared(state: State, event: cluster.DefinitionDeclared) -> None:
         queue = state.queues[event.name] = Queue(event.name, state.counters.of(event.name))
         update_operator_limit(state, event.name)
     queue.cap = event.definition.number_parallel_job
-    state.changed_queues.add(event.name)
+    set_shared_limits(state, queue, event.definition.pool, event.definition.number_parallel_per_key)
     queue.max_queued = event.definition.max_queued_jobs
     _set_visibility(state, queue, is_public=event.definition.visibility is Visibility.PUBLIC)
     count_names(state.named, event.definition.depends_on, 1)

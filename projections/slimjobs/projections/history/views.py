@@ -208,6 +208,7 @@ class ChangeTopic(enum.StrEnum):
     MEMBER = "Member"
     CLUSTER = "Cluster"
     QUEUE = "Queue"
+    POOL = "Pool"
 
 
 class ChangeFilter(msgspec.Struct, frozen=True):

@@ -14,10 +14,12 @@ import msgspec
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added
 from slimjobs.projections.metrics.counters import HIDDEN, OTHERS, DefinitionCounters, new_counters
 from slimjobs.projections.metrics.webhooks import WebhookGauges, webhook_gauges
+from slimjobs.projections.queues.restrictions import is_halted
+from slimjobs.projections.queues.slots import has_pool_slot
 from slimjobs.projections.runs.waits import wait_starts
 from slimjobs.projections.runs.why import not_ready
 from slimjobs.projections.state import Queue, State
-from slimjobs.projections.views import RunStatus
+from slimjobs.projections.views import PoolStatus, RunStatus
 
 ENDING: Final = "Ending"
 """The status of a deleted run whose object is not gone yet."""
@@ -28,6 +30,7 @@ HOLDERS: Final = (RunStatus.PENDING, RunStatus.RUNNING, RunStatus.IMAGE_PULL_BAC
 
 @added(2, "paused", "withheld_slots", "delayed", optional=True)
 @added(3, "last_success", "overdue", optional=True)
+@added(3, "waiting_for_key", optional=True)
 class DefinitionGauges(msgspec.Struct, array_like=True):
     """The gauges and counters of one definition, or of several together.
 
@@ -52,9 +55,11 @@ class DefinitionGauges(msgspec.Struct, array_like=True):
     delayed: int = 0
     last_success: int = -1
     overdue: int = 0
+    waiting_for_key: int = 0
 
 
 @added(2, "most_keys", "webhooks", optional=True)
+@added(3, "pools", optional=True)
 class Gauges(msgspec.Struct, frozen=True, tag="Measures"):
     """The gauges of all definitions, and the usage of each limit.
 
@@ -75,6 +80,7 @@ class Gauges(msgspec.Struct, frozen=True, tag="Measures"):
     problems: int
     most_keys: int | None = None
     webhooks: tuple[WebhookGauges, ...] = ()
+    pools: tuple[PoolStatus, ...] = ()
 
 
 def gauges_of(state: State, *, internal: bool, problems: int) -> Gauges:
@@ -123,9 +129,12 @@ def _add_queue(row: DefinitionGauges, state: State, queue: Queue) -> None:
     row.withheld_slots += queue.cap - queue.effective_cap
     blocked = sum(len(lane) for names, lane in queue.lanes.items() if not_ready(state, names, state.dependencies))
     delayed = len(queue.delays)
-    row.waiting_for_dependencies += 0 if queue.is_paused else blocked  # they wake no dependency
+    row.waiting_for_dependencies += 0 if is_halted(state, queue) else blocked  # they wake no dependency
     row.delayed += delayed
-    row.startable += queue.order.length - blocked - delayed if queue.free > 0 else 0
+    row.waiting_for_key += queue.keys.blocked(queue.lanes)
+    if queue.free > 0 and has_pool_slot(state, queue):
+        ready = [names for names in queue.lanes if not not_ready(state, names, state.dependencies)]
+        row.startable += sum(len(queue.lanes[names]) for names in ready) - queue.keys.blocked(ready)
     for at in wait_starts(state, queue):
         row.first_queued_at = at if row.first_queued_at < 0 else min(at, row.first_queued_at)
     holders = row.holders

@@ -1,4 +1,4 @@
-"""The folds of pauses and limits, and the snapshot tables of queues. The runs in them belong to `runs.folds`."""
+"""The folds of pauses, limits and pools, and the snapshot tables of queues. Their runs belong to `runs.folds`."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from slimjobs.eventlog.events import queues
 from slimjobs.eventlog.events.levels import added
 from slimjobs.projections.queues.order import DEFAULT_BAND, Band
 from slimjobs.projections.queues.restrictions import restriction_of, update_operator_limit
-from slimjobs.projections.state import Queue, Restrictions, State
+from slimjobs.projections.queues.slots import set_shared_limits
+from slimjobs.projections.state import EVERY_QUEUE, Pools, Queue, Restrictions, State
 from slimjobs.projections.topic import SnapshotTable, Topic
 from slimjobs.projections.views import Restriction
 
@@ -29,11 +30,29 @@ def _restricted(state: State, event: queues.RestrictionEvent) -> None:
     update_operator_limit(state, event.job)
 
 
+def _pool_changed(state: State, event: queues.PoolChanged) -> None:
+    if event.slots is None:
+        del state.pools.slots[event.pool]
+    else:
+        state.pools.slots[event.pool] = event.slots
+    state.changed_queues.add(EVERY_QUEUE)
+
+
+def _pool_paused(state: State, event: queues.PoolPaused | queues.PoolResumed) -> None:
+    before = state.pools.pauses.pop(event.pool, None)
+    if isinstance(event, queues.PoolPaused):
+        since = state.at if before is None else before.since
+        state.pools.pauses[event.pool] = Restriction(0, since, event.until_ms, event.note)
+    state.pools.changed_at = state.at
+    state.changed_queues.add(EVERY_QUEUE)
+
+
 # Clamp only `since`. `until` came from the operator, so a clock reset must not move it.
 def _reset_clock(state: State, at: int) -> None:
     restrictions = state.restrictions
     restrictions.changed_at = min(restrictions.changed_at, at)
-    for table in (restrictions.pauses, restrictions.limits):
+    state.pools.changed_at = min(state.pools.changed_at, at)
+    for table in (restrictions.pauses, restrictions.limits, state.pools.pauses):
         for name, each in table.items():
             table[name] = Restriction(each.slots, min(each.since, at), each.until, each.note)
 
@@ -98,16 +117,36 @@ def _restore_restrictions(state: State, restrictions: Restrictions) -> None:
         update_operator_limit(state, name)
 
 
+def _restore_pools(state: State, pools: Pools) -> None:
+    state.pools = pools
+
+
+# The queue of a removed definition keeps the values of its last version, which may be gone.
+def _shared_limit_rows(state: State) -> Iterator[tuple[str, str, int | None]]:
+    for name, queue in sorted(state.queues.items()):
+        if len(queue.pools) > 1 or queue.keys.cap is not None:
+            yield name, queue.pools[0], queue.keys.cap
+
+
+def _restore_shared_limits(state: State, row: tuple[str, str, int | None]) -> None:
+    set_shared_limits(state, state.queues[row[0]], *row[1:])
+
+
 TOPIC: Final = Topic(
     folds={
         queues.QueuePaused: _restricted,
         queues.QueueResumed: _restricted,
         queues.QueueLimitChanged: _restricted,
+        queues.PoolChanged: _pool_changed,
+        queues.PoolPaused: _pool_paused,
+        queues.PoolResumed: _pool_paused,
     },
     tables=(
         SnapshotTable(3, _QueueRow, _queue_rows, _restore_queue),
         SnapshotTable(50, _BandRow, _band_rows, _restore_band),
         SnapshotTable(60, Restrictions, _restriction_rows, _restore_restrictions),
+        SnapshotTable(106, Pools, lambda state: [state.pools] if state.pools != Pools() else [], _restore_pools),
+        SnapshotTable(107, tuple[str, str, int | None], _shared_limit_rows, _restore_shared_limits),
     ),
     reset_clock=_reset_clock,
 )

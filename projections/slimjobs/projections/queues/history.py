@@ -1,7 +1,8 @@
-"""Pauses and limits in the history: as changes, and as reasons why a run waited.
+"""Pauses, limits and pools in the history: as changes, and as reasons why a run waited.
 
 For the waits, a restriction is stored as a dependency of all runs in its queue, which is unready while it lasts. So it
 needs no table of its own. Its name has a slash, as in `report/Paused`, and cannot collide with a real dependency.
+The size of a pool is stored in the same way, with the number as its reason.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from slimjobs.projections.history.rows import POSITION_BITS, StoredDependency, S
 from slimjobs.projections.history.views import ChangeTopic, HistoryWait
 from slimjobs.projections.history.waiting import Holders, queue_exit
 from slimjobs.projections.queues.restrictions import describe_restriction, kind_of, restriction_of
-from slimjobs.projections.views import WhyKind
+from slimjobs.projections.views import Restriction, WhyKind
 
 Changes = Callable[[str], Sequence[StoredDependency]]
 """The changes of a dependency: the last one before a run was enqueued, and those until it left the queue."""
@@ -56,10 +57,39 @@ def _restrict(mapper: RowMapper, located: Located, event: queues.RestrictionEven
     )
 
 
+def pool_row_name(kind: WhyKind, pool: str) -> str:
+    """The name under which the pause (`PAUSED`) or the size (`POOL`) of a pool is stored."""
+    return f"pools/{pool}/{kind}"
+
+
+def pool_as_dependency(event: queues.PoolEvent) -> DependencyChanged:
+    """The stored form of a change of a pool."""
+    if isinstance(event, queues.PoolChanged):
+        return DependencyChanged(pool_row_name(WhyKind.POOL, event.pool), not event.slots, str(event.slots or ""))
+    name = pool_row_name(WhyKind.PAUSED, event.pool)
+    if isinstance(event, queues.PoolResumed):
+        return DependencyChanged(name, ready=True)
+    reason = describe_restriction(event.pool, Restriction(0, 0, event.until_ms, event.note), "The pool")
+    return DependencyChanged(name, ready=False, reason=reason)
+
+
+def _change_pool(mapper: RowMapper, located: Located, event: queues.PoolEvent) -> None:
+    topic, index, stored = ChangeTopic.POOL, located[0], pool_as_dependency(event)
+    add_dependency(mapper, located, stored)
+    before, is_unknown = mapper.previous(topic, stored.name, index)
+    after = None if stored.ready else event
+    mapper.set_current(topic, stored.name, index, after, private=True)
+    action = "" if isinstance(event, queues.PoolChanged) else "Resumed" if after is None else "Paused"
+    mapper.add_change(located, topic, event.pool, action=action, before=before, after=after, partial=is_unknown)
+
+
 RULES: Final[Rules] = {
     queues.QueuePaused: _restrict,
     queues.QueueResumed: _restrict,
     queues.QueueLimitChanged: _restrict,
+    queues.PoolChanged: _change_pool,
+    queues.PoolPaused: _change_pool,
+    queues.PoolResumed: _change_pool,
 }
 
 

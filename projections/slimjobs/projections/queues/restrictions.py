@@ -47,13 +47,18 @@ def update_operator_limit(state: State, name: str) -> None:
         state.changed_queues.add(name)
 
 
+def is_halted(state: State, queue: Queue) -> bool:
+    """Whether the queue or one of its pools is paused."""
+    return queue.is_paused or not state.pools.pauses.keys().isdisjoint(queue.pools)
+
+
 def needed_now(state: State) -> Collection[str]:
-    """The dependencies that runs need, except those for which only the runs in paused queues wait."""
-    if not state.restrictions.pauses:
+    """The dependencies that runs need, except those for which only the runs in paused queues or pools wait."""
+    if not state.needed or not (state.restrictions.pauses or state.pools.pauses):
         return state.needed
     needed = dict(state.needed)
-    for name in state.restrictions.pauses.keys() & state.queues.keys():
-        for names in state.queues[name].lanes:
+    for queue in state.queues.values():
+        for names in queue.lanes if queue.lanes and is_halted(state, queue) else ():
             count_names(needed, names, -1)
     return needed
 
@@ -66,10 +71,10 @@ def why_restricted(state: State, queue: Queue, enqueued_at: int, holders: tuple[
             yield Why(kind, describe_restriction(queue.name, each), max(each.since, enqueued_at), ids)
 
 
-def describe_restriction(name: str, restriction: Restriction) -> str:
+def describe_restriction(name: str, restriction: Restriction, subject: str = "The queue of") -> str:
     """A restriction as a sentence, followed by its note."""
     slots = "1 run" if restriction.slots == 1 else f"{restriction.slots} runs"
-    text = f"The queue of '{name}' is {f'limited to {slots} at a time' if restriction.slots else 'paused'}"
+    text = f"{subject} '{name}' is {f'limited to {slots} at a time' if restriction.slots else 'paused'}"
     if restriction.until is not None:
         text += f" until {datetime.fromtimestamp(restriction.until // 1000, UTC).isoformat()}"
     return f"{text}.{NOTE_PREFIX}{restriction.note}" if restriction.note else f"{text}."

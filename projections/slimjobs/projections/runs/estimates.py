@@ -3,6 +3,8 @@
 Each slot is free when its holder has had the mean duration, and then starts a run once per mean duration. A run starts
 after the runs ahead of it, except those that wait for a dependency or are not due by then. A pause or limit
 withholds slots until its end, or for ever if it has none.
+
+There is no estimate where the start also depends on other jobs in a pool, or on the keys of the runs.
 """
 
 from __future__ import annotations
@@ -14,8 +16,9 @@ from typing import Final, NamedTuple
 from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections import state as projection_state
 from slimjobs.projections.queues.order import PlaceSet, place_of
+from slimjobs.projections.queues.pools import as_restrictions
 from slimjobs.projections.runs.why import not_ready
-from slimjobs.projections.views import RunStatus
+from slimjobs.projections.views import Restriction, RunStatus
 
 MIN_DURATIONS: Final = 3
 RECENT_DURATIONS: Final = 20
@@ -74,7 +77,9 @@ class StartEstimates:
     ) -> int | None:
         """When the run at this position will start (Unix ms); None if that is unknown."""
         state, queue, mean = self._state, self._queue, self._mean
-        if mean is None:
+        if mean is None or self._pools is None:
+            return None
+        if queue.keys.has_queued_runs and (queue.keys.cap or queue.cap) < queue.cap:
             return None
         if not_ready(state, state.depends_on(numbers.definition, queued.overrides), state.dependencies):
             return None
@@ -106,6 +111,10 @@ class StartEstimates:
         return mean_duration(self._state, self._queue)
 
     @cached_property
+    def _pools(self) -> list[Restriction] | None:
+        return as_restrictions(self._state, self._queue)
+
+    @cached_property
     def _blocked(self) -> list[PlaceSet]:
         state = self._state
         return [lane for names, lane in self._queue.lanes.items() if not_ready(state, names, state.dependencies)]
@@ -118,6 +127,7 @@ class StartEstimates:
         busy += [start + mean] * queue.predecessors
         tables = state.restrictions.pauses, state.restrictions.limits
         caps = [(each.until or _NEVER, each.slots) for table in tables if (each := table.get(queue.name)) is not None]
+        caps += [(each.until or _NEVER, each.slots) for each in self._pools or ()]
         caps.append((_NEVER, min(queue.cap, queue.taken + queue.order.length)))
         phases = []
         for end in sorted({until for until, _ in caps if until > start}):

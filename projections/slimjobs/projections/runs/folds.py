@@ -240,7 +240,16 @@ def _deleted(state: projection_state.State, event: runs.RunDeleted) -> None:
     if run.uid or is_group:
         group = run.group if held_slot else None
         tables.enter_deleted(
-            state, projection_state.DeletedRun(run.run, run.job, queue.name, run.uid, held_slot, group=group)
+            state,
+            projection_state.DeletedRun(
+                run.run,
+                run.job,
+                queue.name,
+                run.uid,
+                held_slot,
+                group=group,
+                concurrency_key=queue.holders.get(run.run),
+            ),
         )
     elif held_slot:
         release_slot(state, queue, run.run)

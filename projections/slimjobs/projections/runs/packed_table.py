@@ -87,6 +87,15 @@ class PackedTable(MutableMapping[RunId, bytes]):
             yield from chunk.rows()
         yield from self._newest.items()
 
+    def precedes(self, first: RunId, second: RunId) -> bool:
+        """Whether one run of the table was added before another."""
+        return self._rank(first) < self._rank(second)
+
+    def _rank(self, run: RunId) -> tuple[int, int]:
+        if (entry := self._entry(run)) is None:
+            return self._next_number, list(self._newest).index(run)
+        return int.from_bytes(entry[2]), _find(self._chunks[entry[2]].ids, run, RUN_ID_BYTES)
+
     def append(self, run: RunId, value: bytes) -> None:
         """Adds a run that is not in the table."""
         self._newest[run] = value

@@ -97,7 +97,9 @@ def enter_active(state: State, run: Run) -> None:
         state.groups.add_running(run.group, run.run)
     _index_of(state, run.job).admitted[run.admission] = run.run
     version = state.versions[run.definition]
-    slots.take_slot(state, state.queues[version.name], run.run, None, pooled=version.takes_pool_slot)
+    slots.take_slot(
+        state, state.queues[version.name], run.run, run.overrides.concurrency_key, pooled=version.takes_pool_slot
+    )
     lanes.count_names(state.needed, state.depends_on(run.definition, run.overrides), 1)
     if run.without_image_since >= 0 and not run.given_up:
         state.without_image[run.run] = run.without_image_since
@@ -193,7 +195,9 @@ def enter_deleted(state: State, deleted: DeletedRun) -> None:
     if deleted.group is not None:
         state.groups.add_running(deleted.group, deleted.run)
     if deleted.holds_slot:
-        slots.take_slot(state, state.queues[deleted.queue], deleted.run, None, pooled=bool(deleted.uid))
+        slots.take_slot(
+            state, state.queues[deleted.queue], deleted.run, deleted.concurrency_key, pooled=bool(deleted.uid)
+        )
 
 
 def leave_deleted(state: State, run: RunId) -> None:
@@ -222,6 +226,7 @@ def _drop_queue_if_unused(state: State, name: str) -> None:
     queue = state.queues.get(name)
     if queue is None or name in state.current or queue.order.length or queue.holders or queue.finished:
         return
+    slots.set_predecessors(state, queue, 0)
     del state.queues[name]
     state.changed_queues.discard(name)
     state.counters.end(name, is_public=queue.is_public)

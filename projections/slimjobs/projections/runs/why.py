@@ -1,18 +1,20 @@
 """Lists the current reasons why a run has not started.
 
-A queued run waits for its `NotBefore`, and then for dependencies, for startable runs before it, or for a slot.
+A queued run waits for its `NotBefore`, and then for dependencies, for startable runs before it, or for a slot of
+its job, its key or a pool.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable, Iterator
 from datetime import UTC, datetime
 from heapq import merge
 from itertools import chain, islice
 
 from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.projections.queues import slots
 from slimjobs.projections.queues.order import ORDINAL_BITS, place_of
-from slimjobs.projections.queues.restrictions import why_restricted
+from slimjobs.projections.queues.restrictions import describe_restriction, why_restricted
 from slimjobs.projections.state import Queue, Run, State, queued_numbers, unpack_queued, waiting_since
 from slimjobs.projections.views import Why, WhyKind
 
@@ -45,6 +47,10 @@ def why_queued(state: State, run: RunId, observed: Collection[str]) -> tuple[Why
         reasons[:0] = why_restricted(state, queue, since, cap.ids)
         if queue.taken >= queue.cap:
             reasons.append(cap)
+    if queue.keys.is_full(key := queued.overrides.concurrency_key):
+        reasons.append(_key_reason(state, queue, key, place_of(numbers.ordinal, queued.overrides), since))
+    if state.versions[numbers.definition].takes_pool_slot:
+        reasons += _pool_reasons(state, queue, since)
     return tuple(reasons)
 
 
@@ -74,19 +80,22 @@ def _dependency_reason(state: State, name: str, enqueued_at: int, observed: bool
 
 
 def _ahead_reason(state: State, queue: Queue, place: int, at: int, observed: Collection[str]) -> list[Why]:
-    startable = [lane for names, lane in queue.lanes.items() if not not_ready(state, names, observed)]
-    if len(startable) == len(queue.lanes) and not queue.delays and not queue.held:
+    lanes = [names for names in queue.lanes if not not_ready(state, names, observed)]
+
+    def startable_before(end: int) -> int:
+        return sum(queue.lanes[names].before(end) for names in lanes) - queue.keys.blocked(lanes, end)
+
+    is_any_blocked = queue.keys.blocked(lanes, place) > 0
+    if len(lanes) == len(queue.lanes) and not (queue.delays or queue.held or is_any_blocked):
         count, ahead = queue.order.position(place) - 1, queue.order.after(-1)
     else:
-        count, ahead = sum(lane.before(place) for lane in startable), merge(*(lane.after(-1) for lane in startable))
+        shown = queue.keys.candidates if is_any_blocked else queue.lanes
+        count, ahead = startable_before(place), merge(*(shown[names].after(-1) for names in lanes if names in shown))
     if not count:
         return []
-    band_start = place >> ORDINAL_BITS << ORDINAL_BITS
-    detail = ahead_detail(
-        count, sum(lane.before(band_start) for lane in startable) if len(queue.order.bands) > 1 else 0
-    )
-    ids = (run_id_text(queue.order.run_at(each)) for each in islice(ahead, min(count, MAX_IDS)))
-    return [Why(WhyKind.AHEAD, detail, at, tuple(ids))]
+    urgent = startable_before(place >> ORDINAL_BITS << ORDINAL_BITS) if len(queue.order.bands) > 1 else 0
+    ids = (run_id_text(queue.order.run_at(each)) for each in islice(ahead, MAX_IDS) if each < place)
+    return [Why(WhyKind.AHEAD, ahead_detail(count, urgent), at, tuple(ids))]
 
 
 def ahead_detail(count: int, urgent: int) -> str:
@@ -104,6 +113,39 @@ def _cap_reason(state: State, queue: Queue) -> Why:
     return Why(WhyKind.CAP, detail, latest, tuple(map(run_id_text, islice(chain(ending, others), MAX_IDS))))
 
 
+def _key_reason(state: State, queue: Queue, key: str | None, place: int, since: int) -> Why:
+    holders = [run for run, each in queue.holders.items() if each == key]
+    holders.sort(key=lambda run: (state.active[run].admission if run in state.active else 0, run))
+    detail = f"{key_detail(len(holders), queue.keys.cap or 0)}{_by_deleted(_count_deleted(state, holders))}."
+    if ahead := queue.keys.blocked(queue.lanes, place, key):
+        detail += f" Runs with this key ahead in the queue: {ahead}."
+    return Why(WhyKind.KEY, detail, since, tuple(map(run_id_text, holders[:MAX_IDS])))
+
+
+def _pool_reasons(state: State, queue: Queue, since: int) -> Iterator[Why]:
+    for pool in queue.pools:
+        if (pause := state.pools.pauses.get(pool)) is not None:
+            yield Why(WhyKind.PAUSED, describe_restriction(pool, pause, "The pool"), max(pause.since, since))
+        if slots.is_pool_full(state, pool):
+            holders, taken = list(slots.pool_holders(state, pool)), state.pool_use[pool]
+            others = _by_deleted(_count_deleted(state, holders)) + _by_predecessors(taken - len(holders))
+            detail = f"{pool_detail(pool, taken, state.pools.slots[pool])}{others}."
+            yield Why(WhyKind.POOL, detail, since, tuple(map(run_id_text, holders[:MAX_IDS])))
+
+
+def _count_deleted(state: State, runs: Iterable[RunId]) -> int:
+    return sum(run in state.deleted for run in runs)
+
+
+# The key may be confidential, so the text does not contain it.
+def key_detail(taken: int, cap: int) -> str:
+    return f"{taken} of {cap} slots for its ConcurrencyKey are held"
+
+
+def pool_detail(pool: str, taken: int, size: int) -> str:
+    return f"{taken} of {size} slots of the pool '{pool}' are held"
+
+
 def why_stopping(run: Run) -> tuple[Why, ...]:
     """Why a run that is being stopped has not ended yet; nothing for any other."""
     if run.stop is None or run.ended_at >= 0:
@@ -116,6 +158,11 @@ def why_stopping(run: Run) -> tuple[Why, ...]:
 def why_held_back(queue: Queue, predecessors: int) -> Why:
     """Why an admitted run gets no Job yet: this number of Jobs of earlier clusters hold slots."""
     return Why(WhyKind.CAP, f"All slots of '{queue.name}' are held{_by_predecessors(predecessors)}.")
+
+
+def why_held_back_by_pool(pool: str, predecessors: int) -> Why:
+    """The same as `why_held_back`, for the slots of a pool."""
+    return Why(WhyKind.POOL, f"All slots of the pool '{pool}' are held{_by_predecessors(predecessors)}.")
 
 
 def _by_predecessors(count: int) -> str:

@@ -1,4 +1,4 @@
-"""The contents of a backup: the schedules that callers created, and the pauses and limits of queues, at one index.
+"""The contents of a backup: the schedules that callers created, and all pauses and limits, at one index.
 
 Schedules from the configuration or a CronJob are not included, since their sources declare them again.
 """
@@ -11,8 +11,9 @@ import msgspec
 
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.levels import added
-from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused
+from slimjobs.eventlog.events.queues import PoolPaused, QueueLimitChanged, QueuePaused
 from slimjobs.eventlog.events.schedules import Author, BackupExpected, BackupRestored, Plan, ScheduleId
+from slimjobs.projections.queues.pools import pause_events
 from slimjobs.projections.queues.restrictions import event_of
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
@@ -20,7 +21,7 @@ from slimjobs.projections.state import State
 RESTRICTIONS_LEVEL: Final = 3
 """Below this event level, nodes can be rolled back to a release that refuses a backup with pauses or limits."""
 
-QueueRestriction = QueuePaused | QueueLimitChanged
+QueueRestriction = QueuePaused | QueueLimitChanged | PoolPaused
 
 
 @added(2, "author", optional=True)
@@ -62,7 +63,7 @@ def backup_of(state: State) -> Backup:
     schedules = tuple(_backup_schedule(each) for each in state.schedules.by_id.values() if each.source is Source.API)
     tables = (state.restrictions.pauses, state.restrictions.limits) if state.level >= RESTRICTIONS_LEVEL else ()
     restrictions = tuple(event_of(job, table[job]) for table in tables for job in sorted(table))
-    return Backup(state.cluster, state.index, state.at, schedules, restrictions)
+    return Backup(state.cluster, state.index, state.at, schedules, (*restrictions, *pause_events(state)))
 
 
 # An administrator does not restrict its schedule. Leaving it out keeps most backups readable by release 0.1.0.

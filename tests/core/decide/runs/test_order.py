@@ -160,7 +160,7 @@ def test_due_runs_are_recorded_in_bounded_records(monkeypatch):
     before = len(builder.log)
     builder.wait(1)
     assert [sum(type(event) is RunDue for event in each.record.events) for each in builder.log[before:]] == [3, 3, 1]
-    assert admitted(builder) == [other, urgent]
+    assert admitted(builder) == [urgent, other]
 
 
 def test_repeat_after_the_instant_stays_a_repeat():

@@ -20,7 +20,14 @@ from slimjobs.eventlog.events.definitions import (
     Visibility,
 )
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster, ForeignJobsChanged, HeldSlots
-from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
+from slimjobs.eventlog.events.queues import (
+    PoolChanged,
+    PoolPaused,
+    PoolResumed,
+    QueueLimitChanged,
+    QueuePaused,
+    QueueResumed,
+)
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.retention import DropReason, HistoryDropped
 from slimjobs.eventlog.raft.types import Index, NodeId
@@ -221,5 +228,10 @@ EVENTS: tuple[Event, ...] = (
     runs.RunEnqueued(RUN, "fib", 14, Overrides(parameters=(ParameterValue("A", "acme"),))),
     runs.RunEnqueued(RUN, "fib", 1, owner="ci"),
     schedules.ScheduleAdded(SCHEDULE, "fib", Source.API, schedules.Plan("@daily", "UTC"), AT, owner="ops"),
+    cluster.DefinitionDeclared(14, "fib", Source.CONFIGURATION, Definition(pool="db", number_parallel_per_key=1)),
+    PoolChanged("db", 5),
+    PoolChanged("db"),
+    PoolPaused("db", AT, "maintenance"),
+    PoolResumed("db"),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

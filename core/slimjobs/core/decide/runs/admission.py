@@ -4,21 +4,27 @@ No other decision admits a run. Whoever writes a record applies its events, and 
 run is admitted in the same record as what makes that possible: its trigger, the end of another run, a higher cap. Only
 the runs that waited for a dependency or for a leader get a record of their own.
 
-Admission looks only at `State.changed_queues`, and there only at the first run of each lane.
+A run takes the slots of its job, its key and its pools together, and is passed over while any of them lacks one.
+Admission looks only at `State.changed_queues`, and there only at the first candidate of each lane (see `queues.keys`).
 """
 
 from __future__ import annotations
 
+import heapq
 from collections.abc import Collection, Iterator
+from functools import cmp_to_key
 from itertools import islice
+from typing import Any
 
 from slimjobs.eventlog.events.cluster import DependencyChanged
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunAdmitted, RunId
 from slimjobs.projections.fold import apply_events
+from slimjobs.projections.queues.order import ORDINAL_BITS
+from slimjobs.projections.queues.slots import has_pool_slot, pool_holders
 from slimjobs.projections.runs.why import not_ready
-from slimjobs.projections.state import EVERY_QUEUE, Queue, State, Version
+from slimjobs.projections.state import EVERY_QUEUE, Queue, State, Version, queued_numbers
 
 
 def admit(state: State, observed: Collection[str], at_most: int | None = None) -> tuple[RunAdmitted, ...]:
@@ -40,22 +46,41 @@ def would_start(state: State, version: Version, overrides: Overrides, observed: 
     """Whether a run that was enqueued now would be admitted at once."""
     if (overrides.not_before or 0) > wall_ms or not_ready(state, state.depends_on(version.number, overrides), observed):
         return False
-    return state.queues[version.name].free > 0
+    queue = state.queues[version.name]
+    return queue.free > 0 and not queue.keys.is_full(overrides.concurrency_key) and _fits_pools(state, queue, version)
 
 
 def _admissions(state: State, observed: Collection[str]) -> Iterator[RunAdmitted]:
     """The admissions in their order. The caller applies each before it asks for the next."""
-    while changed := state.changed_queues:
-        names = sorted(state.queues if EVERY_QUEUE in changed else changed)
-        changed.clear()
-        for name in names:
-            queue = state.queues[name]
-            while queue.free > 0 and (place := _first_place(state, queue, observed)) is not None:
-                yield RunAdmitted(queue.order.run_at(place))
+    changed, queued = state.changed_queues, state.queued
+    by_arrival = cmp_to_key(lambda one, other: -1 if queued.precedes(one, other) else 1)  # within one record
+    heap: list[tuple[int, int, Any, RunId, Version]] = []
+    offered: set[str] = set()
+    while changed or heap:
+        if EVERY_QUEUE in changed or not offered.isdisjoint(changed):  # an entry of the heap may be outdated
+            changed.update(state.queues if EVERY_QUEUE in changed else offered)
+            changed.discard(EVERY_QUEUE)
+            heap, offered = [], set()
+        while changed:
+            queue = state.queues[changed.pop()]
+            if queue.lanes and queue.free > 0 and (place := _first_place(state, queue, observed)) is not None:
+                numbers = queued_numbers(queued[run := queue.order.run_at(place)])
+                version = state.versions[numbers.definition]
+                heapq.heappush(heap, (place >> ORDINAL_BITS, numbers.index, by_arrival(run), run, version))
+                offered.add(queue.name)
+        if heap:
+            *_, run, version = heapq.heappop(heap)
+            offered.remove(version.name)
+            if _fits_pools(state, state.queues[version.name], version):
+                yield RunAdmitted(run)
+
+
+def _fits_pools(state: State, queue: Queue, version: Version) -> bool:
+    return has_pool_slot(state, queue) or not version.takes_pool_slot
 
 
 def _first_place(state: State, queue: Queue, observed: Collection[str]) -> int | None:
-    ready = (lane for names, lane in queue.lanes.items() if not not_ready(state, names, observed))
+    ready = (lane for names, lane in queue.keys.candidates.items() if not not_ready(state, names, observed))
     return min((lane.lowest() for lane in ready), default=None)
 
 
@@ -64,6 +89,13 @@ def without_slot(state: State, queue: Queue, predecessors: int) -> list[RunId]:
     unbound = [run for run in queue.holders if run in state.active and not state.active[run].uid]
     bound = len(queue.holders) - len(unbound)
     return unbound[max(queue.cap - predecessors - bound, 0) :]
+
+
+def without_pool_slot(state: State, pool: str, predecessors: int) -> list[RunId]:
+    """The same as `without_slot`, for a declared pool."""
+    holders = list(pool_holders(state, pool))
+    unbound = [run for run in holders if run in state.active and not state.active[run].uid]
+    return unbound[max(state.pools.slots[pool] - predecessors - len(holders) + len(unbound), 0) :]
 
 
 def record_readiness(state: State, name: str, ready: bool, reason: str) -> tuple[Event, ...]:

@@ -1,4 +1,4 @@
-"""Decides about the pauses and limits of queues: an operator's requests, and their end by the leader."""
+"""Decides about the pauses and limits of queues and pools: an operator's requests, and their end by the leader."""
 
 from __future__ import annotations
 
@@ -6,15 +6,24 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.configuration.names import unknown_pool_error
 from slimjobs.core.configuration.nearest import did_you_mean
-from slimjobs.core.decide.commands import QueueRestricted, RestrictQueue
+from slimjobs.core.decide.commands import PausePool, QueueRestricted, RestrictQueue
 from slimjobs.core.decide.decision import Decision
-from slimjobs.core.decide.errors import FieldError, Invalid, OutcomeUnknown, Refusal, UnknownQueue
+from slimjobs.core.decide.errors import FieldError, Invalid, OutcomeUnknown, Refusal, UnknownPool, UnknownQueue
 from slimjobs.core.decide.runs.trigger import REPEATED_WITHIN_MS
 from slimjobs.core.decide.validation import validate_text
 from slimjobs.eventlog.events.names import is_job_name
-from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS, QueueLimitChanged, QueueResumed, RestrictionEvent
+from slimjobs.eventlog.events.queues import (
+    MAX_NOTE_CHARACTERS,
+    PoolPaused,
+    PoolResumed,
+    QueueLimitChanged,
+    QueueResumed,
+    RestrictionEvent,
+)
 from slimjobs.eventlog.events.record import Event
+from slimjobs.projections.queues.pools import pool_names
 from slimjobs.projections.queues.restrictions import event_of, restriction_of
 from slimjobs.projections.schedules.backups import RESTRICTIONS_LEVEL
 from slimjobs.projections.state import Queue, State
@@ -26,9 +35,9 @@ DEFINITION_WAIT_MS: Final = 600_000
 """How long a restriction from a backup waits for its definition. A new cluster may not have seen its CronJob yet."""
 
 
-def validate_restriction(change: RestrictionEvent) -> str:
+def validate_restriction(change: RestrictionEvent | PoolPaused | PoolResumed) -> str:
     """What is wrong with the form of a change that another node has sent; empty if nothing is."""
-    if not is_job_name(change.job):
+    if not is_job_name(change.job if isinstance(change, RestrictionEvent) else change.pool):
         return "a request with an invalid job name"
     return validate_text(getattr(change, "note", ""), "reason", MAX_NOTE_CHARACTERS)
 
@@ -55,9 +64,27 @@ def decide_restriction(state: State, command: RestrictQueue, wall_ms: int) -> De
     return Decision(result, (change,))
 
 
+def decide_pool_pause(state: State, command: PausePool, wall_ms: int) -> Decision | Refusal:
+    """Pause or resume a pool. No events if it is as requested."""
+    change, at = command.change, max(state.at, wall_ms)
+    before, after = state.pools.pauses.get(change.pool), None
+    if isinstance(change, PoolPaused):
+        after = Restriction(0, at if before is None else before.since, change.until_ms, change.note)
+    unknown = unknown_pool_error(change.pool, pool_names(state))
+    if before == after and not unknown:
+        return Decision(QueueRestricted(before, None))
+    if command.repeated and state.pools.changed_at > at - REPEATED_WITHIN_MS:
+        return OutcomeUnknown()
+    if unknown:
+        return UnknownPool(unknown)
+    if after is not None and (problems := _until_problems(after, wall_ms)):
+        return Invalid(problems)
+    return Decision(QueueRestricted(after, None), (change,))
+
+
 def end_due_restrictions(state: State, wall_ms: int) -> tuple[Event, ...]:
     """End the restrictions whose time is over, and those of removed definitions that have no queued run left."""
-    events: list[Event] = []
+    events: list[Event] = [PoolResumed(name) for end, name in _pool_pause_ends(state) if end <= wall_ms]
     for name in sorted({*state.restrictions.pauses, *state.restrictions.limits}):
         current = _restrictions_of(state, name)
         pause, limit = current.pause, current.limit
@@ -71,7 +98,12 @@ def end_due_restrictions(state: State, wall_ms: int) -> tuple[Event, ...]:
 def next_restriction_end(state: State) -> int | None:
     """When the next restriction ends by itself, in Unix ms; None if none does."""
     restrictions = (*state.restrictions.pauses.items(), *state.restrictions.limits.items())
-    return min((end for name, each in restrictions if (end := _end_of(state, name, each)) is not None), default=None)
+    ends = [end for name, each in restrictions if (end := _end_of(state, name, each)) is not None]
+    return min(ends + [end for end, _ in _pool_pause_ends(state)], default=None)
+
+
+def _pool_pause_ends(state: State) -> list[tuple[int, str]]:
+    return [(each.until, name) for name, each in state.pools.pauses.items() if each.until is not None]
 
 
 # Not `definition_for`: a misspelt name must not pause Default.
@@ -108,6 +140,10 @@ def _problems(queue: Queue, restriction: Restriction, wall_ms: int, *, is_limit:
         allowed = f"from 1 to {queue.cap - 1}" if queue.cap > 1 else "at least 1"
         detail = f"must be {allowed} and below the NumberParallelJob of '{queue.name}', which is {queue.cap}"
         problems.append(FieldError("/Limit", f"{detail}; to start no runs at all, pause the queue"))
-    if restriction.until is not None and not 0 < restriction.until - wall_ms <= MAX_UNTIL_DAYS * 86_400_000:
-        problems.append(FieldError("/Until", f"must be in the future, at most {MAX_UNTIL_DAYS} days ahead"))
-    return tuple(problems)
+    return (*problems, *_until_problems(restriction, wall_ms))
+
+
+def _until_problems(restriction: Restriction, wall_ms: int) -> tuple[FieldError, ...]:
+    if restriction.until is None or 0 < restriction.until - wall_ms <= MAX_UNTIL_DAYS * 86_400_000:
+        return ()
+    return (FieldError("/Until", f"must be in the future, at most {MAX_UNTIL_DAYS} days ahead"),)

@@ -22,7 +22,7 @@ from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.runs.restrictions import validate_restriction
 from slimjobs.core.decide.schedules.management import Calendar, next_instant
 from slimjobs.eventlog.events.definitions import Source
-from slimjobs.eventlog.events.queues import QueuePaused
+from slimjobs.eventlog.events.queues import PoolPaused, QueuePaused
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.schedules import BackupRestored, ScheduleAdded, ScheduleId, ScheduleSkipped, SkipReason
 from slimjobs.projections.schedules.backups import BackupSchedule, QueueRestriction
@@ -67,8 +67,12 @@ def decide_restore(state: State, command: RestoreBackup, calendar: Calendar, wal
 
 
 def _is_missing(state: State, restriction: QueueRestriction, at: int) -> bool:
+    if restriction.until_ms is not None and restriction.until_ms <= at:
+        return False
+    if isinstance(restriction, PoolPaused):
+        return restriction.pool not in state.pools.pauses
     table = state.restrictions.pauses if isinstance(restriction, QueuePaused) else state.restrictions.limits
-    return restriction.job not in table and (restriction.until_ms is None or restriction.until_ms > at)
+    return restriction.job not in table
 
 
 def _restored(saved: BackupSchedule, calendar: Calendar, at: int) -> Iterator[Event]:

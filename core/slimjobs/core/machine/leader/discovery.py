@@ -50,7 +50,7 @@ class DefinitionDiscovery:
     def _cache_key(self) -> tuple[object, ...]:
         state = self._journal.state
         schedules = [list(state.schedules.by_job.get(name, ())) for name in self._hidden]
-        return self._found, state.next_version, len(state.current), state.level, schedules
+        return self._found, state.next_version, len(state.current), state.level, schedules, tuple(state.pools.slots)
 
     @property
     def has_changes(self) -> bool:

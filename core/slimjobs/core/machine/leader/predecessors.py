@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
-from slimjobs.core.decide.runs.admission import without_slot
+from slimjobs.core.decide.runs.admission import without_pool_slot, without_slot
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.outbox import Outbox
@@ -24,7 +24,7 @@ from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged, HeldSlots
 from slimjobs.eventlog.events.levels import blocking
 from slimjobs.eventlog.events.names import object_prefix
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.projections.runs.why import why_held_back
+from slimjobs.projections.runs.why import why_held_back, why_held_back_by_pool
 from slimjobs.projections.views import Why
 
 RECORD_INTERVAL_NS: Final = 10_000_000_000
@@ -64,7 +64,10 @@ class Predecessors:
             self._next_record_ns = now.monotonic_ns + RECORD_INTERVAL_NS
         else:
             self._is_record_due = event.clusters != state.foreign_clusters
-        reasons: dict[RunId, Why] = {}  # the admitted runs that exceed the cap
+        reasons: dict[RunId, Why] = {}  # the admitted runs that exceed a pool or the cap
+        for pool in state.pools.slots:
+            if count := sum(each for name, each in held.items() if pool in state.queues[name].pools):
+                reasons.update(dict.fromkeys(without_pool_slot(state, pool, count), why_held_back_by_pool(pool, count)))
         for name, count in held.items():
             queue = state.queues[name]
             reasons.update(dict.fromkeys(without_slot(state, queue, count), why_held_back(queue, count)))

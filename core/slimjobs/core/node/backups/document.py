@@ -23,7 +23,7 @@ from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.json.tree import JsonLocation
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, blocking
 from slimjobs.eventlog.events.names import is_basic_name
-from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS, QueueLimitChanged, QueuePaused
+from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS, PoolPaused, QueueLimitChanged, QueuePaused
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
 from slimjobs.projections.schedules.backups import RESTRICTIONS_LEVEL, Backup, BackupSchedule, QueueRestriction
@@ -47,7 +47,7 @@ MAX_COMMENTED_BYTES: Final = 1 << 20
 """Removing comments takes a few copies, which a node cannot afford for a large file that is merely damaged."""
 
 _KEYS: Final = readers.known_keys(*KEYS.values(), "Id", "Job", *_TIME_KEYS, "Author", "Owner")
-_QUEUE_KEYS: Final = readers.known_keys("Job", "Limit", "Until", "Reason")
+_QUEUE_KEYS: Final = readers.known_keys("Job", "Pool", "Limit", "Until", "Reason")
 
 
 class UnusableBackup(Exception):
@@ -57,7 +57,8 @@ class UnusableBackup(Exception):
 class BackupHead(msgspec.Struct, frozen=True, rename="pascal", forbid_unknown_fields=True):
     """A backup: its cluster, the log index at which it was made, and the time of that record (Unix ms).
 
-    `Queues` has the pauses and limits of queues. An entry without `Limit` is a pause.
+    `Queues` has the pauses and limits of queues. An entry without `Limit` is a pause; that of a pool has `Pool`
+    instead of `Job`.
     """
 
     format: int
@@ -235,23 +236,28 @@ def _problems_of(entry: RelaxedDocument, path: str) -> list[str]:
 
 def _render_restriction(event: QueueRestriction) -> dict[str, object]:
     limit = event.limit if isinstance(event, QueueLimitChanged) else None
-    fields = {"Job": event.job, "Limit": limit, "Until": event.until_ms, "Reason": event.note or None}
+    name = {"Pool": event.pool} if isinstance(event, PoolPaused) else {"Job": event.job}
+    fields = {**name, "Limit": limit, "Until": event.until_ms, "Reason": event.note or None}
     return {key: value for key, value in fields.items() if value is not None}
 
 
 def _read_restriction(location: JsonLocation) -> QueueRestriction | None:
     fields = readers.JsonObject(location, _QUEUE_KEYS)
-    job, limit = (
-        fields.require("Job", readers.checked_string(job_name_error)),
+    if (is_pool := "Pool" in fields.members) and fields.members.keys() & {"Job", "Limit"}:
+        location.error("an entry with 'Pool' cannot have 'Job' or 'Limit'")
+    name, limit = (
+        fields.require("Pool" if is_pool else "Job", readers.checked_string(job_name_error)),
         fields.get("Limit", readers.IntegerReader(1)),
     )
     until, note = (
         fields.get("Until", readers.read_instant),
         fields.get_or("Reason", readers.checked_string(_note_error), ""),
     )
-    if job is None:
+    if name is None:
         return None
-    return QueuePaused(job, until, note) if limit is None else QueueLimitChanged(job, limit, until, note)
+    if is_pool:
+        return PoolPaused(name, until, note)
+    return QueuePaused(name, until, note) if limit is None else QueueLimitChanged(name, limit, until, note)
 
 
 def _note_error(note: str) -> str | None:

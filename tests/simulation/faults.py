@@ -506,6 +506,7 @@ def reload(simulation: Simulation) -> None:
             definition(random.randint(1, 4), random.choice(TIMES_TO_LIVE)),
             max_queued_jobs=random.choice([None, None, 5, 50]),
             notify=simulation.receivers.notify,
+            expect_success_seconds=simulation.receivers.draw_expected_seconds(),
             depends_on=random.choice([(), (), DEPENDENCIES[:1], DEPENDENCIES]),
         )
         for name in simulation.definitions

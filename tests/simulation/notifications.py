@@ -11,20 +11,22 @@ import msgspec
 from slimjobs.core.machine.inputs import DeliveryEnded
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
-from slimjobs.eventlog.events.notifications import GiveUpReason, NotificationDelivered, NotificationGivenUp
+from slimjobs.eventlog.events.notifications import GiveUpReason, JobOverdue, NotificationDelivered, NotificationGivenUp
 from slimjobs.eventlog.events.runs import CANCELLED, RunEnqueued, RunFailed, RunSucceeded
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
 from slimjobs.projections.notifications.tables import SKIP_WINDOW_MS, unpack_notification
 from tests.core.machine.support.invariants import Invariant
 from tests.core.machine.support.timeline import MILLISECOND, SECOND
+from tests.simulation.lapses import LapseChecker
 
 WEBHOOKS = ("ops", "chat")
-SUBSCRIPTIONS = (Subscription("ops", tuple(NotifyOutcome)), Subscription("chat", (NotifyOutcome.FAILED,)))
+FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED = NotifyOutcome
+SUBSCRIPTIONS = (Subscription("ops", tuple(NotifyOutcome)), Subscription("chat", (FAILED,), output_lines=5))
 TIMEOUT_NS = 15 * SECOND
 
 
 class Receivers:
-    """The receivers of a world. In half of the seeds, jobs notify them.
+    """The receivers of a world. In half of the seeds, jobs notify them; in half, jobs can be overdue.
 
     `faults`: how each webhook misbehaves now. `owed`: the runs that a webhook must be told of, by the committed log.
     `skips_owed`: the same for the number of skipped instants.
@@ -39,15 +41,23 @@ class Receivers:
         self._versions, self._current, self._accepted = {}, {}, {}
         self._owed, self._ended, self._skips_owed = set(), set(), Counter()
         self._sent, self._received = {}, set()
+        self._expected_seconds = rng.choice([[None], [None, 1, 2, 8]])
+        self._lapses, self._lapses_owed, self._failing = LapseChecker(world.consistency.checked), Counter(), set()
         for host in world.hosts.values():
             host.settings = msgspec.structs.replace(
                 host.settings,
                 notification_deadline_seconds=self._deadline_seconds,
                 max_pending_notifications=self._max_pending,
             )
-        for name in world.definitions.keys() - {"default"}:
-            world.definitions[name] = msgspec.structs.replace(world.definitions[name], notify=self.notify)
+        for name in sorted(world.definitions.keys() - {"default"}):
+            world.definitions[name] = msgspec.structs.replace(
+                world.definitions[name], notify=self.notify, expect_success_seconds=self.draw_expected_seconds()
+            )
         world.on_delivery = self._on_request
+
+    def draw_expected_seconds(self):
+        """A value for `ExpectSuccessSeconds`."""
+        return self._random.choice(self._expected_seconds)
 
     def _on_request(self, started, respond):
         # The committed log is read after the call that made the request.
@@ -72,21 +82,44 @@ class Receivers:
     def read(self, record):
         """Track what is owed, and check each notification that ends. The record is not applied yet."""
         for event in record.events:
+            self._lapses.read(event, record.at)
             match event:
                 case DefinitionDeclared(number, name, _, definition):
-                    self._versions[number] = self._current[name] = definition.notify
+                    self._versions[number], self._current[name] = (name, definition.notify), definition.notify
                 case DefinitionRemoved(name):
                     del self._current[name]
+                    self._failing.discard(name)
                 case RunEnqueued(run):
                     self._accepted[run] = self._versions[event.definition]
-                case RunSucceeded(run) | RunFailed(run) if getattr(event, "reason", "") != CANCELLED:
-                    outcome = NotifyOutcome.FAILED if isinstance(event, RunFailed) else NotifyOutcome.SUCCEEDED
-                    self._owed |= {(each.webhook, run, outcome) for each in self._accepted[run] if outcome in each.on}
+                case RunSucceeded(run):
+                    self._succeeded(run, record.at)
+                case RunFailed(run, requeued_as=None) if event.reason != CANCELLED:
+                    self._failed(run)
+                case JobOverdue(name):
+                    self._lapses_owed.update((each.webhook, name) for each in self._current[name] if OVERDUE in each.on)
                 case ScheduleSkipped() if event.reason is not SkipReason.PAUSED:
                     for each in self._current.get(event.job, ()):
-                        self._skips_owed[each.webhook] += event.count * (NotifyOutcome.SCHEDULE_SKIPPED in each.on)
+                        self._skips_owed[each.webhook] += event.count * (SKIPPED in each.on)
                 case NotificationDelivered() | NotificationGivenUp():
                     self._end(event, record.at)
+
+    def _succeeded(self, run, at):
+        name, _ = self._accepted[run]
+        self._owe(run, (RECOVERED, SUCCEEDED) if name in self._failing | self._lapses.overdue else (SUCCEEDED,))
+        self._failing.discard(name)
+        self._lapses.succeeded(name, at)
+
+    def _failed(self, run):
+        name, _ = self._accepted[run]
+        self._owe(run, (FAILED,) if name in self._failing else (FIRST_FAILURE, FAILED))
+        if name in self._current:
+            self._failing.add(name)
+
+    def _owe(self, run, outcomes):
+        """Each webhook of the run is owed the first of these outcomes that it wants."""
+        for each in self._accepted[run][1]:
+            if wanted := [outcome for outcome in outcomes if outcome in each.on]:
+                self._owed.add((each.webhook, run, wanted[0]))
 
     def _end(self, event, at):
         self._world.consistency.checked.count(Invariant.NOTIFIED)
@@ -98,7 +131,10 @@ class Receivers:
             assert at >= pending.pending_since + 1000 * self._deadline_seconds, f"{event} comes too early"
         else:
             assert sum(len(queue.pending) for queue in queues.values()) > self._max_pending, f"{event} has no cause"
-        if event.run is None:
+        if event.outcome is OVERDUE:
+            assert self._lapses_owed[event.webhook, event.job] > 0, f"{event} is not owed"
+            self._lapses_owed[event.webhook, event.job] -= 1
+        elif event.run is None:
             self._skips_owed[event.webhook] -= pending.details.count
         else:
             about = event.webhook, event.run, event.outcome
@@ -109,6 +145,8 @@ class Receivers:
     def unsettled(self):
         """What is still owed. Skipped instants may be held until their window ends."""
         pending = [f"{webhook} is not notified of {run.hex()}" for webhook, run, _ in sorted(self._owed)]
+        pending += [f"{webhook} is not notified that {name} is overdue" for webhook, name in +self._lapses_owed]
+        pending += self._lapses.unsettled()
         leader, held = self._world.leader, Counter()
         now_ms = 0 if leader is None else leader.clock.now(self._world.timeline.now_ns).wall_ms
         for name, queue in self._world.consistency.state.notifications.queues.items():

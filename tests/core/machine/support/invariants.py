@@ -39,6 +39,7 @@ class Invariant(enum.StrEnum):
     ACTOR = "each trigger, deletion, cancellation and fire names its own actor"
     OUTPUT = "the output of a failed attempt is committed before its object may expire"
     NOTIFIED = "every notification is sent only once committed, with one id, and is delivered or given up on record"
+    OVERDUE = "each lapse of a job has one JobOverdue, never early, and the success that ends it one JobRecovered"
     BOUNDS = "nothing grows without bound"
 
 

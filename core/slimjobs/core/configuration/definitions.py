@@ -37,6 +37,9 @@ def read_definition(location: JsonLocation) -> Definition:
         values["backoff_limit"] = 0
     is_default = location.parent is not None and str(location.path[-1]).lower() == DEFAULT
     definition = msgspec.structs.replace(BUILT_IN_DEFAULT if is_default else Definition(), **values)
+    variables = {each.name.upper() for each in definition.environments}
+    for name in (each.name for each in definition.parameters if each.name.upper() in variables):
+        source.members["Parameters"].error(f"'{name}' is also a variable of the job; remove one of the two")
     if error := pod_failure_policy_error(definition):
         source.members["PodFailurePolicy"].error(error)
     return definition

@@ -65,10 +65,19 @@ def follow_up_errors(definitions: Mapping[str, Definition], jobs: Iterable[str])
                     yield FollowUpError(job, key, f"{links} must not form a cycle: {' -> '.join((job, *path))}")
                 elif error := visibility_error(parent, target, definitions[target]):
                     yield FollowUpError(job, key, error)
+                elif key != "GroupOf" and (missing := _parameter_error(parent, target, definitions[target])):
+                    yield FollowUpError(job, key, missing)
 
 
 def _links(definition: Definition) -> dict[str, tuple[str, ...]]:
     return {"OnSuccess": definition.on_success, "OnFailure": definition.on_failure, "GroupOf": definition.group_of}
+
+
+def _parameter_error(parent: Definition, name: str, target: Definition) -> str:
+    """Why `target` would refuse every run that `parent` starts; empty if it would not."""
+    declared = {each.name for each in parent.parameters}
+    missing = ", ".join(each.name for each in target.parameters if each.required and each.name not in declared)
+    return missing and f"'{name}' requires parameters that this job cannot pass on; declare them here too: {missing}"
 
 
 def visibility_error(parent: Definition, name: str, target: Definition) -> str:

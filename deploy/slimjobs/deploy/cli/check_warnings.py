@@ -15,6 +15,7 @@ from slimjobs.core.configuration.settings import OrchestratorKind
 from slimjobs.core.configuration.webhooks import WebhookFormat
 from slimjobs.core.decide.commands import RunRequest
 from slimjobs.core.decide.overrides.references import defined_variables, first_container, is_confidential
+from slimjobs.core.decide.overrides.unsafe_variables import is_unsafe
 from slimjobs.core.decide.runs.trigger import validate_runs
 from slimjobs.core.node.notifications.endpoints import WebhookError, load_endpoint
 from slimjobs.eventlog.events.definitions import Definition, Visibility
@@ -42,7 +43,7 @@ def warnings_about(
     """All warnings. `cron_jobs` has further jobs that the configuration's schedules may start."""
     definitions = {**(cron_jobs or {}), **configuration.definitions}
     yield from _rejected_schedules(msgspec.structs.replace(configuration, definitions=definitions))
-    for check in (_job_dependencies, _unrestricted_jobs, _literal_secrets, _doubtful_webhooks):
+    for check in (_job_dependencies, _unrestricted_jobs, _unsafe_parameters, _literal_secrets, _doubtful_webhooks):
         yield from check(configuration)
     yield from configuration_warnings(configuration, orchestrator)
 
@@ -70,6 +71,15 @@ def _job_dependencies(configuration: Configuration) -> Iterator[str]:
             if dependency in jobs:
                 message = f"{name} would wait for a service named {dependency!r}, not for the job"
                 yield f"{message}; to chain jobs, use OnSuccess"
+
+
+def _unsafe_parameters(configuration: Configuration) -> Iterator[str]:
+    """Parameters such as `PATH`, through which any caller of the job could choose its code."""
+    for name, definition in configuration.definitions.items():
+        for each in definition.parameters:
+            if is_unsafe(each.name) and not each.choices:
+                risk = "a variable of that name can make a program load code or redirect its traffic"
+                yield f"{name} has the parameter {each.name}, but {risk}; rename it, or give it an Enum"
 
 
 def _unrestricted_jobs(configuration: Configuration) -> Iterator[str]:

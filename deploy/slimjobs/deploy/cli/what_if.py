@@ -11,6 +11,7 @@ import click
 import msgspec
 
 from slimjobs.core.audit.what_if.comparison import WhatIfReport, compare_period, format_instant
+from slimjobs.core.audit.what_if.digests import accept_digests
 from slimjobs.core.audit.what_if.figures import JobFigures
 from slimjobs.core.configuration.jobs import Configuration, read_configuration
 from slimjobs.core.decide.decision import Limits
@@ -40,8 +41,11 @@ def what_if(directory: LogLocation, file: Path, from_ms: int, to_ms: int, as_jso
 
     def compare() -> WhatIfReport:
         state, records = _open_period(directory, from_ms, to_ms)
+        simulated = configuration
+        if isinstance(directory, ArchiveLocation):
+            records, simulated = accept_digests(state, records, configuration)
         with progress("log entries", "simulating") as report:
-            return compare_period(state, records, configuration, limits, (from_ms, to_ms), report)
+            return compare_period(state, records, simulated, limits, (from_ms, to_ms), report)
 
     try:
         result = retry_if_compacted(compare)

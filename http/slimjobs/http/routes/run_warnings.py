@@ -23,7 +23,7 @@ def run_warnings(api: ApiContext, context: RequestContext, runs: Iterable[tuple[
     orchestrator, internal = api.settings.orchestrator, context.caller.internal
     for job, overrides in runs:
         # Most runs of a large batch differ only in their arguments, which cause no warnings.
-        rest = msgspec.structs.replace(overrides, args=None)
+        rest = msgspec.structs.replace(overrides, args=None, parameters=None)
         if checked.get(job) != rest and (version := api.service.definition_for(job)) is not None:
             checked[job] = rest
             definition = effective(version.definition, rest)

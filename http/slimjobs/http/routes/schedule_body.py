@@ -54,6 +54,7 @@ def read_schedule(body: bytes, default_time_zone: str) -> ParsedSchedule:
     fields = JsonObject(root, _LISTED_SCHEDULE_KEYS if is_listed else SCHEDULE_KEYS)
     if is_listed:
         fields.get("Environments", _report_masked_variables)
+        fields.get("Parameters", _report_masked_parameters)
     declared, paused = schedules.read_schedule(fields), bool(PAUSED.value_in(fields))
     parsed = [] if declared is None else [ParsedSchedule(declared.plan(default_time_zone), paused)]
     bodies.raise_errors(document, parsed)
@@ -66,3 +67,10 @@ def _report_masked_variables(variables: JsonLocation) -> None:
         if isinstance(item, JsonMembers) and [key for key, _ in item] == ["name"]:
             message = "its value is hidden from external callers; add 'value' or 'valueFrom'"
             JsonLocation(variables.document, item, variables, index).error(message)
+
+
+def _report_masked_parameters(parameters: JsonLocation) -> None:
+    """A hidden value is listed as null. Posted back like that, it would become the default."""
+    for _, member in parameters.members() if isinstance(parameters.value, JsonMembers) else ():
+        if member.value is None:
+            member.error("its value was hidden in the list; give it, or remove the parameter")

@@ -263,7 +263,7 @@ def _from_annotation(field: JobField, annotations: Mapping[str, str]) -> object:
     if text is not None and text.lstrip().startswith("{"):
         with suppress(msgspec.DecodeError, RecursionError):
             return msgspec.json.decode(text)
-    if text is not None and get_origin(field.type) is tuple:
+    if text is not None and get_origin(field.type) is tuple and field.key != "Parameters":
         return [word.strip() for word in text.split(",") if word.strip()]
     if text is not None and field.type is int and (number := parse_integer(text)) is not None:
         return number

@@ -25,6 +25,7 @@ FOR_PODS = {
     "AllowReferenceOverrides": True,
 }
 FOR_BOTH = {
+    "WorkingDirectory",
     *("Args", "DependsOn", "BackoffLimit", "Visibility", "NumberParallelJob", "TtlSecondsAfterFinished", "Notify"),
     *("MaxQueuedJobs", "ActiveDeadlineSeconds", "AllowedOverrides", "KeepFailedOutputBytes", "OnSuccess", "OnFailure"),
     *("AllowPublicParents", "StartDeadlineSeconds", "MaxPriority", "MaxDelaySeconds"),
@@ -139,3 +140,15 @@ def test_step_beyond_its_range(expression, meaning):
 @pytest.mark.parametrize("expression", ["*/60 */24 * */12 */7", "*/45 5/1 * * *", "30/60 * * * 5L", "@hourly"])
 def test_step_that_does_what_it_says(expression):
     assert list(step_warnings("report", parse_cron(expression))) == []
+
+
+def test_container_is_only_for_docker():
+    job = {"Image": "report:1", "Command": ["true"], "Container": {"User": "nobody"}}
+    assert [kind for kind in OrchestratorKind if "Container" not in keys(warnings(job, kind))] == ["Docker"]
+
+
+def test_docker_names_what_only_kubernetes_has():
+    honoured = {"Image", "ImagesWhitelist", "ImagePullDeadlineSeconds", "Resources"}
+    assert FOR_PODS.keys() - keys(warnings(FOR_PODS, OrchestratorKind.DOCKER)) == honoured
+    job = {"Command": ["true"], "Resources": {"Limits": {"example.com/gpu": "1"}}}
+    assert keys(warnings(job, OrchestratorKind.DOCKER)) == ["Image", "Resources"]

@@ -168,7 +168,7 @@ def test_peers_are_parsed() -> None:
         ("SlimFaas__HttpPort", "-1", "a port"),
         ("SlimFaas__HttpPort", "٣", "a port"),
         ("SlimFaas__HttpHost", "http://here", "an address or host name"),
-        ("SlimFaas__Orchestrator", "Docker", "Kubernetes or Process"),
+        ("SlimFaas__Orchestrator", "Nomad", "Process or Docker"),
         ("SlimFaas__LogLevel", "loud", "debug or info or warning or error"),
         ("SlimFaas__LogFormat", "xml", "console or json"),
         ("SlimFaas__TrustedNetworks", "10.0.0.1/8", "networks such as 10.0.0.0/8"),

@@ -17,3 +17,4 @@ class Environment(msgspec.Struct, frozen=True):
     namespace: str | None = None
     on_terminal: bool = False
     default_directory_used: bool = False
+    in_container: bool = False

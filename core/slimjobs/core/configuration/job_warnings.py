@@ -37,6 +37,7 @@ class Limitation(NamedTuple):
 _UNSET: Final = Definition()
 _NO_CONTAINERS: Final = "is ignored: the Process orchestrator runs programs on its host, not in containers"
 _NO_PODS: Final = "is ignored: the Process orchestrator creates no Kubernetes objects"
+_ONLY_CONTAINERS: Final = "is ignored: the Docker orchestrator creates containers, not Kubernetes objects"
 
 LIMITATIONS: Final = {
     OrchestratorKind.PROCESS: (
@@ -54,6 +55,7 @@ LIMITATIONS: Final = {
             _NO_CONTAINERS,
         ),
         Limitation("Resources", lambda job: job.resources.requests or job.resources.limits, _NO_CONTAINERS),
+        Limitation("Container", lambda job: job.container, _NO_CONTAINERS),
         Limitation("StopSidecars", lambda job: job.stop_sidecars, _NO_CONTAINERS),
         Limitation("PodTemplate", lambda job: job.pod_template, _NO_PODS),
         Limitation("JobMetadata", lambda job: job.job_metadata, _NO_PODS),
@@ -80,6 +82,29 @@ LIMITATIONS: Final = {
             lambda job: job.stop_sidecars and job.restart_policy is not RestartPolicy.NEVER,
             "is ignored: with StopSidecars, the Kubernetes orchestrator always uses Never",
         ),
+        Limitation("Container", lambda job: job.container, "is ignored: on Kubernetes, use PodTemplate"),
+    ),
+    OrchestratorKind.DOCKER: (
+        Limitation(
+            "Image",
+            lambda job: not job.image and not job.images_whitelist,
+            "is missing: the Docker orchestrator cannot start the job",
+        ),
+        Limitation(
+            "Environments",
+            lambda job: any(each.value_from for each in job.environments),
+            "refers to a Kubernetes object (valueFrom): the Docker orchestrator cannot start the job",
+        ),
+        Limitation(
+            "Resources",
+            lambda job: job.resources.limits.keys() - {"cpu", "memory"},
+            "has a limit that is ignored: the Docker orchestrator enforces only cpu and memory",
+        ),
+        Limitation("StopSidecars", lambda job: job.stop_sidecars, _ONLY_CONTAINERS),
+        Limitation("PodTemplate", lambda job: job.pod_template, _ONLY_CONTAINERS),
+        Limitation("JobMetadata", lambda job: job.job_metadata, _ONLY_CONTAINERS),
+        Limitation("PodFailurePolicy", lambda job: job.pod_failure_policy, _ONLY_CONTAINERS),
+        Limitation("AllowReferenceOverrides", lambda job: job.allow_reference_overrides, _ONLY_CONTAINERS),
     ),
 }
 
@@ -102,6 +127,9 @@ def configuration_warnings(configuration: Configuration, orchestrator: Orchestra
     if orchestrator is OrchestratorKind.KUBERNETES:
         for name in configuration.services:
             yield f"{name}: its entry in Dependencies is ignored: on Kubernetes, use a Deployment or StatefulSet"
+    elif orchestrator is OrchestratorKind.DOCKER:
+        for name in configuration.services:
+            yield f"{name}: its entry in Dependencies is ignored: with Docker, use a service of the Compose project"
 
 
 def job_warnings(

@@ -34,6 +34,7 @@ class OrchestratorKind(enum.StrEnum):
 
     KUBERNETES = "Kubernetes"
     PROCESS = "Process"
+    DOCKER = "Docker"
 
 
 class LogLevel(enum.StrEnum):
@@ -91,8 +92,14 @@ def _orchestrator(host: Environment, _: OrchestratorKind) -> str:
     return OrchestratorKind.KUBERNETES if host.in_pod or host.kubeconfig_given else OrchestratorKind.PROCESS
 
 
-def _for_process(process: str, kubernetes: str) -> Callable[[Environment, OrchestratorKind], str]:
-    return lambda _, orchestrator: process if orchestrator is OrchestratorKind.PROCESS else kubernetes
+def _by_reach(local: str, networked: str) -> Callable[[Environment, OrchestratorKind], str]:
+    """A default for a node that serves only its machine, and one for a node that is reached through a network."""
+
+    def default(host: Environment, orchestrator: OrchestratorKind) -> str:
+        is_docker_container = orchestrator is OrchestratorKind.DOCKER and host.in_container
+        return networked if orchestrator is OrchestratorKind.KUBERNETES or is_docker_container else local
+
+    return default
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -129,7 +136,9 @@ class Settings:
     http_host: str | None = setting(
         "SlimFaas__HttpHost",
         kinds.HOST,
-        EnvironmentDefault("127.0.0.1 for Process, which executes programs; else *", _for_process("127.0.0.1", "*")),
+        EnvironmentDefault(
+            "* for Kubernetes, and for Docker inside a container; else 127.0.0.1", _by_reach("127.0.0.1", "*")
+        ),
         "address on which HTTP listens",
     )
     http_port: int = setting("SlimFaas__HttpPort", kinds.port(), "5000", "port for HTTP; 0: any free port")
@@ -193,7 +202,10 @@ class Settings:
     trusted_networks: tuple[Network, ...] = setting(
         "SlimFaas__TrustedNetworks",
         kinds.NETWORKS,
-        EnvironmentDefault("loopback for Process, none for Kubernetes", _for_process("127.0.0.0/8,::1/128", "")),
+        EnvironmentDefault(
+            "none for Kubernetes, and for Docker inside a container; else loopback",
+            _by_reach("127.0.0.0/8,::1/128", ""),
+        ),
         "networks of internal callers, besides the namespace's pods",
     )
     host_names: tuple[str, ...] = setting(
@@ -495,8 +507,8 @@ def conflicts(settings: Settings) -> Iterator[str]:
         yield "SlimData__TlsCertificate, SlimData__TlsKey and SlimData__TlsAuthority belong together; set all or none"
     if settings.peers and settings.node_name not in {peer.name for peer in settings.peers}:
         yield f"SlimData__Name: {settings.node_name!r} is not among the names in SlimData__Peers"
-    if settings.orchestrator is OrchestratorKind.PROCESS and len(settings.peers) > 1 and settings.runner is None:
+    if settings.orchestrator is not OrchestratorKind.KUBERNETES and len(settings.peers) > 1 and settings.runner is None:
         yield (
-            "SlimFaas__Runner: several nodes with Process need a shared runner on the same machine, at "
-            + kinds.RUNNER.description
+            f"SlimFaas__Runner: several nodes with {settings.orchestrator} need a shared runner on the same machine, "
+            f"at {kinds.RUNNER.description}"
         )

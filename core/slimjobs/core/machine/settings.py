@@ -18,6 +18,7 @@ class MachineSettings(msgspec.Struct, frozen=True):
     `installation`: the label of this installation's Jobs, which may be empty. None if the orchestrator has no labels;
     objects of other clusters are then ignored. `retention_days`: None if the retained log has no age limit.
     `max_pending_notifications` is for all webhooks together.
+    `has_runner`: a runner starts the attempts, even if they need an image.
     `owns_services`: nobody else starts the services, so they are stopped when idle without a record of who woke them.
     `service_variables`: the environment by which a job reaches this service.
     """
@@ -40,4 +41,5 @@ class MachineSettings(msgspec.Struct, frozen=True):
     notification_deadline_seconds: int = 86_400
     max_pending_notifications: int = 5000
     owns_services: bool = False
+    has_runner: bool = False
     service_variables: tuple[tuple[str, str], ...] = ()

@@ -19,6 +19,11 @@ _DEFAULT_DIRECTORY_MARKS: Final = ("data/identity", "data/objects")
 """A file that every log has, and the folder of a shared runner."""
 
 
+def in_container() -> bool:
+    """Whether this process runs in a container of Docker or Podman."""
+    return os.path.exists("/.dockerenv") or os.path.exists("/run/.containerenv")
+
+
 def detect_environment(environment: Mapping[str, str], service_account: Path = SERVICE_ACCOUNT) -> Environment:
     """Find this machine's name, the pod's service account, and whether stderr is a terminal.
 
@@ -34,6 +39,7 @@ def detect_environment(environment: Mapping[str, str], service_account: Path = S
         in_pod="KUBERNETES_SERVICE_HOST" in environment and os.path.exists(service_account / "token"),
         kubeconfig_given=bool(environment.get("KUBECONFIG")),
         namespace=namespace,
+        in_container=in_container(),
         on_terminal=sys.stderr.isatty(),
         default_directory_used=EARLIER_DIRECTORY in environment and any(map(os.path.exists, _DEFAULT_DIRECTORY_MARKS)),
     )

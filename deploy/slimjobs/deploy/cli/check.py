@@ -59,7 +59,7 @@ class _Findings(msgspec.Struct):
 @click.option(
     "--orchestrator",
     type=click.Choice([each.value for each in OrchestratorKind], case_sensitive=False),
-    metavar="Kubernetes|Process",
+    metavar="Kubernetes|Process|Docker",
     help="Also warn of keys that this orchestrator cannot honour.",
 )
 @click.option("--strict", is_flag=True, help="Exit with 1 if there are warnings.")

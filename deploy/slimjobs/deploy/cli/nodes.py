@@ -38,11 +38,18 @@ def serve(file: str | None, **flags: str | None) -> None:
 
 @click.command(
     params=_flags(
-        "runner", "directory", "max_output_bytes", "backoff_seconds", "grace_seconds", "log_level", "log_format"
+        "runner",
+        "orchestrator",
+        "directory",
+        "max_output_bytes",
+        "backoff_seconds",
+        "grace_seconds",
+        "log_level",
+        "log_format",
     ),
 )
 def runner(**flags: str | None) -> None:
-    """Run the job processes for several nodes.
+    """Run the processes or containers of jobs for several nodes.
 
     Runs until SIGTERM or ctrl-C. The nodes connect to it at SlimFaas__Runner. Anyone who can connect can execute
     programs as the runner's user: prefer unix:PATH, which only that user can open.

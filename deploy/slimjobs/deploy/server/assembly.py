@@ -95,7 +95,8 @@ async def run_node(
     node serves HTTP as soon as it has read its log.
 
     `access` has the Kubernetes credentials if jobs run there; the API server may be unreachable at times. `pod` is the
-    node's own pod if it belongs to a StatefulSet, which may be scaled. `in_pod` holds for any pod.
+    node's own pod if it belongs to a StatefulSet, which may be scaled. `in_pod` holds for any pod, and for the
+    container of a node with the Docker orchestrator.
 
     Raises `DirectoryUnusable`, `DirectoryLocked`, `Damage`, `AddressUnavailable` and similar errors if the node cannot
     start, and `DiskFailed` if it cannot go on.
@@ -282,7 +283,8 @@ def machine_settings(settings: Settings, volume_bytes: int = sys.maxsize, for_jo
         retention_days=settings.retention_days,
         snapshot_interval_entries=settings.snapshot_interval_entries,
         snapshot_interval_bytes=settings.snapshot_interval_bytes,
-        image_required=settings.orchestrator is OrchestratorKind.KUBERNETES,
+        image_required=settings.orchestrator is not OrchestratorKind.PROCESS,
+        has_runner=settings.orchestrator is not OrchestratorKind.KUBERNETES,
         installation=(settings.installation or "") if settings.orchestrator is OrchestratorKind.KUBERNETES else None,
         name=settings.node_name,
         peers=peers_by_name(settings.peers),

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import trio
 
-from slimjobs.core.configuration.settings import Settings
+from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.node.declared_services import Declaration, DeclaredServices
 from slimjobs.core.node.startup import OpenedNode
@@ -72,20 +72,21 @@ async def open_backend(
         return
 
     # Imported only here, for the same reason as Kubernetes above.
-    from slimjobs.core.orchestrators.process import open_runner
+    from slimjobs.core.orchestrators.abilities import CONTAINERS
     from slimjobs.core.orchestrators.shared import claim_runner, open_remote
-    from slimjobs.deploy.server.runner import runner_settings
+    from slimjobs.deploy.server.runner import open_own_runner
 
     if settings.runner is not None:
+        required = (CONTAINERS,) if settings.orchestrator is OrchestratorKind.DOCKER else ()
         with claim_runner(settings.runner, opened.incarnation):
-            async with open_remote(settings.runner) as remote:
+            async with open_remote(settings.runner, required=required) as remote:
                 yield Backend(remote, DeclaredServices(remote, declaration), NullAuthenticator())
     else:
         runner_directory = settings.directory / "runner"
         async with (
             lock_directory(runner_directory),
-            open_runner(
-                runner_directory, runner_settings(settings), lock_fd=opened.lock_fd, volume=opened.volume, closing=stop
+            open_own_runner(
+                runner_directory, settings, lock_fd=opened.lock_fd, volume=opened.volume, closing=stop
             ) as runner,
         ):
             yield Backend(runner, DeclaredServices(runner, declaration), NullAuthenticator())

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import socket
+
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.configuration.stateful_set import StatefulSet
 from slimjobs.core.job_context import CERTIFICATE_VARIABLE, URL_VARIABLE, Variables
+from slimjobs.core.node.host import in_container
 
 
 def service_variables(settings: Settings, port: int, stateful_set: StatefulSet | None) -> Variables:
@@ -16,9 +19,12 @@ def service_variables(settings: Settings, port: int, stateful_set: StatefulSet |
     if settings.orchestrator is OrchestratorKind.KUBERNETES:
         return () if stateful_set is None else ((URL_VARIABLE, f"{scheme}://{_service_host(stateful_set)}:{port}"),)
     host = {None: "127.0.0.1", "0.0.0.0": "127.0.0.1", "::": "::1"}.get(settings.http_host, settings.http_host or "")
+    is_docker = settings.orchestrator is OrchestratorKind.DOCKER
+    if is_docker and host != settings.http_host and in_container():
+        host = socket.gethostname()  # the runner replaces its own by a name that lasts longer
     url = URL_VARIABLE, f"{scheme}://{f'[{host}]' if ':' in host else host}:{port}"
     # A certificate is rarely issued for this address. Commands accept the one of a local node under any name.
-    return (url,) if certificate is None else (url, (CERTIFICATE_VARIABLE, str(certificate.absolute())))
+    return (url,) if certificate is None or is_docker else (url, (CERTIFICATE_VARIABLE, str(certificate.absolute())))
 
 
 # The manifests and the chart have a Service NAME for clients beside the headless NAME-nodes, which also lists pods that

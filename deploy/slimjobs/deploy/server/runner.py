@@ -1,8 +1,9 @@
-"""`slimjobs runner`: a process runner that several nodes share, so that jobs outlive the node that started them.
+"""`slimjobs runner`: a runner that several nodes share, so that jobs outlive the node that started them.
 
 It listens at the address where the nodes expect it (SlimFaas__Runner) and keeps its objects in its own
 SlimData__Directory. The runner locks that directory, and so does its guard until the last job has ended. Stopping or
 killing the runner ends its jobs, like stopping a node that has its own runner. The next start loads its objects.
+Only containers go on, and are adopted then.
 
 Any client can execute programs as this user. So it listens only on this machine. Prefer a Unix socket, which
 only this user can open, to a loopback port, which is open to everybody on the machine.
@@ -11,21 +12,25 @@ only this user can open, to a loopback port, which is open to everybody on the m
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from contextlib import AbstractAsyncContextManager
+from pathlib import Path
 from typing import Final
 
 import structlog
 import trio
 
 from slimjobs.core.configuration.setting_types import RUNNER, RunnerAddress
-from slimjobs.core.configuration.settings import Settings
-from slimjobs.core.orchestrators.process import DamagedObject, RunnerSettings, open_runner
+from slimjobs.core.configuration.settings import OrchestratorKind, Settings
+from slimjobs.core.orchestrators.errors import EngineAddressInvalid
+from slimjobs.core.orchestrators.process import DamagedObject, ProcessRunner, RunnerSettings, open_runner
 from slimjobs.core.orchestrators.shared import AddressTaken, listening, serve_runner, shown
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.directory import DirectoryUnusable, lock_directory
 from slimjobs.deploy.server.log_messages import configure_logging
 from slimjobs.deploy.server.process import failures_as_exit_codes, raise_descriptor_limit, stop_on_signal
 from slimjobs.eventlog.storage.errors import DirectoryLocked
+from slimjobs.eventlog.storage.files import Volume
 
 DESCRIPTORS: Final = 4096
 """For connections, for output that is being read, and a few for each active job."""
@@ -34,6 +39,7 @@ EXIT_CODES: Final[Mapping[type[BaseException], ExitCode]] = {
     AddressTaken: ExitCode.IN_USE,
     DirectoryLocked: ExitCode.IN_USE,
     DirectoryUnusable: ExitCode.USAGE,
+    EngineAddressInvalid: ExitCode.USAGE,
     DamagedObject: ExitCode.DAMAGE,
 }
 
@@ -54,6 +60,27 @@ def runner_settings(settings: Settings) -> RunnerSettings:
     return RunnerSettings(settings.backoff_seconds, settings.grace_seconds, settings.max_output_bytes)
 
 
+def open_own_runner(
+    directory: Path,
+    settings: Settings,
+    *,
+    lock_fd: int | None,
+    closing: trio.Event,
+    volume: Callable[[], Volume] | None = None,
+) -> AbstractAsyncContextManager[ProcessRunner]:
+    """Open a runner in this process: of containers for the Docker orchestrator, else of processes."""
+    options = runner_settings(settings)
+    if settings.orchestrator is not OrchestratorKind.DOCKER:
+        return open_runner(directory, options, lock_fd=lock_fd, volume=volume, closing=closing)
+    # Imported only here, to save the memory with other orchestrators.
+    from slimjobs.core.orchestrators.containers.own_container import own_container_id
+    from slimjobs.core.orchestrators.containers.runner import open_container_runner
+
+    raise_descriptor_limit(settings.max_connections + DESCRIPTORS)
+    own = own_container_id(Path("/proc/self/mountinfo").read_text(errors="replace"))
+    return open_container_runner(directory, options, os.environ, own_container=own, volume=volume, closing=closing)
+
+
 async def _run(settings: Settings, address: RunnerAddress) -> None:
     stop, started = trio.Event(), trio.Event()
     async with trio.open_nursery() as nursery:
@@ -61,7 +88,7 @@ async def _run(settings: Settings, address: RunnerAddress) -> None:
         with listening(address) as listener:
             async with (
                 lock_directory(settings.directory) as lock_fd,
-                open_runner(settings.directory, runner_settings(settings), lock_fd=lock_fd, closing=stop) as runner,
+                open_own_runner(settings.directory, settings, lock_fd=lock_fd, closing=stop) as runner,
                 trio.open_nursery() as serving,
             ):
                 started.set()

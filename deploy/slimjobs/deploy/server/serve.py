@@ -12,9 +12,9 @@ import trio
 
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.node.configuration_source import ConfigurationSource
-from slimjobs.core.node.host import SERVICE_ACCOUNT, detect_environment
+from slimjobs.core.node.host import SERVICE_ACCOUNT, detect_environment, in_container
 from slimjobs.core.node.program import StateDiverged, VersionTooOld
-from slimjobs.core.orchestrators.errors import AddressTaken, DamagedObject
+from slimjobs.core.orchestrators.errors import AddressTaken, DamagedObject, EngineAddressInvalid
 from slimjobs.core.orchestrators.kubernetes.access import Access, AccessUnusable, PodAccess, find_access
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.assembly import RunningNode, run_node
@@ -79,6 +79,7 @@ EXIT_CODES: Final[Mapping[type[BaseException], ExitCode]] = {
     AddressUnavailable: ExitCode.IN_USE,
     AddressTaken: ExitCode.IN_USE,
     PortUnavailable: ExitCode.IN_USE,
+    EngineAddressInvalid: ExitCode.USAGE,
     TlsUnusable: ExitCode.USAGE,
     CertificateUnusable: ExitCode.USAGE,
     StateDiverged: ExitCode.DIVERGED,
@@ -100,6 +101,7 @@ async def _serve(settings: Settings, source: ConfigurationSource, service_accoun
         settings, pod = await find_peers(settings, os.environ, service_account)
         watched_pod = pod if isinstance(access, PodAccess) else None  # otherwise Kubernetes may be another cluster
         in_pod = POD_VARIABLE in os.environ  # a pod need not mount a service account
+        in_pod |= settings.orchestrator is OrchestratorKind.DOCKER and in_container()
         if isinstance(access, PodAccess):
             settings = with_installation(settings, detect_environment(os.environ, service_account), pod)
         running: RunningNode = await nursery.start(run_node, settings, source, stop, access, watched_pod, in_pod)

@@ -56,7 +56,7 @@ class RunReconciler:
         self._memory = memory
         self._follow_ups = follow_ups
         self._lookup = lookup_in(journal, settings.service_variables)
-        self._on_kubernetes = settings.image_required
+        self._on_kubernetes = settings.image_required and not settings.has_runner
         self._predecessors = Predecessors(journal, supervisor, problems, outbox)
         self._output_recorder = OutputRecorder(journal, supervisor, outbox)
         self._orphans: dict[RunId, int] = {}

@@ -113,6 +113,8 @@ def validate_overrides(overrides: Overrides, refused: bool) -> str:
         return "a run with an invalid instant"
     if overrides.concurrency_key is not None and concurrency_key_error(overrides.concurrency_key):
         return "a run with an invalid concurrency key"
+    if overrides.parameters and any(each.value is None or "\0" in each.value for each in overrides.parameters):
+        return "a run with an invalid parameter"
     if overrides.depends_on and any(map(dependency_name_error, overrides.depends_on)):
         return "a run with an invalid dependency name"
     names = () if resources is None else (*resources.requests, *resources.limits)

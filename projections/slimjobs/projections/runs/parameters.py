@@ -6,9 +6,12 @@ The log has only the values that were given, as they were written. Defaults and 
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from typing import Final
 
-from slimjobs.eventlog.events.definitions import Definition, Overrides, ParameterType
+import msgspec
+
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, ParameterType
 
 MAX_PARAMETER_INTEGER: Final = 2**63 - 1
 
@@ -38,3 +41,13 @@ def parameter_values(definition: Definition, overrides: Overrides) -> dict[str, 
         for each in definition.parameters
         if (text := given.get(each.name, each.default)) is not None
     }
+
+
+def parameter_variables(definition: Definition, overrides: Overrides) -> tuple[EnvironmentVariable, ...]:
+    """The variables by which a run gets its parameters."""
+    return tuple(EnvironmentVariable(*each) for each in parameter_values(definition, overrides).items())
+
+
+def visible_values(values: Iterable[tuple[str, str]], internal: bool) -> dict[str, str | None] | msgspec.UnsetType:
+    """The `Parameters` of a run in a response. Only administrators see the values."""
+    return {name: value if internal else None for name, value in values} or msgspec.UNSET

@@ -27,6 +27,7 @@ from slimjobs.core.decide.errors import FieldError
 from slimjobs.core.decide.overrides import violations
 from slimjobs.core.decide.overrides.external import external_violations, unlisted_violations
 from slimjobs.core.decide.overrides.images import allowed_images, image_allowed
+from slimjobs.core.decide.overrides.parameters import parameter_errors
 from slimjobs.core.decide.overrides.references import OPEN_REFERENCES
 from slimjobs.core.json.strict import pointer_token
 from slimjobs.eventlog.events.definitions import (
@@ -85,6 +86,8 @@ def check(
             invalid.append(FieldError(f"{pointer}/Environments/{position}/valueFrom/file", FILE_RULE))
     if overrides.resources is not None:
         invalid += _check_resources(definition.resources, overrides.resources, f"{pointer}/Resources")
+    if definition.parameters or overrides.parameters:
+        invalid += parameter_errors(definition, overrides, pointer)
     for field, bounds in _INTEGER_FIELDS:
         number = getattr(overrides, field.name)
         if number is not None and not bounds.minimum <= number <= bounds.maximum:

@@ -18,10 +18,12 @@ from slimjobs.core.decide.commands import RunRequest, Trigger
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.decide.runs.group_items import GroupItems
+from slimjobs.core.decide.runs.inheritance import inherit
 from slimjobs.core.decide.runs.trigger import enqueue_items
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Visibility
 from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.roles import EXTERNAL_OWNER
 from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE, follow_up_id
 from slimjobs.projections.state import State
 
@@ -59,15 +61,30 @@ def decide_follow_ups(state: State, events: Sequence[Event], decide: TriggerDeci
     for due in due_follow_ups(state, events):
         overrides = Overrides(environments=(EnvironmentVariable(PARENT_VARIABLE, runs.run_id_text(due.parent)),))
         request = RunRequest(follow_up_id(state.cluster, due.parent, due.target), due.target, overrides)
+        if due.target in state.current:
+            target = state.versions[state.current[due.target]].definition
+            request = inherit(request, target, state.active[due.parent], due.definition)
         if error := _refusal(state, due, (*accepted, request), decide):
             decided.append(runs.FollowUpDropped(due.parent, due.target, error[:MAX_DETAIL_LENGTH]))
             continue
         accepted.append(request)
-        number = state.current[due.target]
-        decided.append(runs.RunEnqueued(request.run, due.target, number, overrides))
+        decided.append(_enqueued(state, due, request))
         decided.append(runs.FollowUpEnqueued(due.parent, due.target, request.run))
+        number = state.current[due.target]
         decided += enqueue_items(GroupItems(state, [(request, state.versions[number])], (), internal=True), state.at)
     return tuple(decided)
+
+
+def _enqueued(state: State, due: DueFollowUp, request: RunRequest) -> runs.RunEnqueued:
+    """A follow-up that inherits a caller's values gets that caller as its owner, so that its pod is untrusted."""
+    parent, owner = state.active[due.parent], ""
+    given = {each.name for each in parent.overrides.parameters or ()}
+    if not parent.declared and any(each.name in given for each in request.overrides.parameters or ()):
+        owner = parent.owner or (EXTERNAL_OWNER if due.definition.visibility is Visibility.PUBLIC else "")
+    number = state.current[due.target]
+    return runs.RunEnqueued(
+        request.run, due.target, number, request.overrides, scheduled_at=request.scheduled_at, owner=owner
+    )
 
 
 def _refusal(state: State, due: DueFollowUp, requests: tuple[RunRequest, ...], decide: TriggerDecider) -> str:

@@ -31,6 +31,7 @@ from slimjobs.eventlog.events.definitions import Overrides, Visibility
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunFailed, RunId, job_object_name
 from slimjobs.projections.runs.effective import effective
+from slimjobs.projections.runs.parameters import parameter_variables
 from slimjobs.projections.runs.tables import ttl_seconds
 from slimjobs.projections.state import State
 
@@ -212,6 +213,10 @@ def lookup_in(journal: Journal, service_variables: Variables) -> RunLookup:
         if active.owner and not active.declared and (active.path or has_input(active.overrides)):
             # Its pod is then untrusted, or the owner could act through it with the rights of the pod's address.
             definition = msgspec.structs.replace(definition, visibility=Visibility.PUBLIC)
+        # They come first, so that other variables can refer to them. They are literal, whoever wrote them.
+        if variables := parameter_variables(definition, active.overrides):
+            definition = replace(definition, environments=(*variables, *definition.environments))
+            chosen = replace(chosen, environments=(*variables, *(chosen.environments or ())))
         return Job(
             name=name,
             cluster=state.cluster,

@@ -129,7 +129,7 @@ def _resources(definition: Definition, resources: JsonObject, where: str) -> Jso
 
 
 def _environment(job: Job, template: list[JsonObject]) -> list[JsonObject]:
-    """The run's identity and context, then the template's variables, each once. The definition's replace these.
+    """The run's identity, context and parameters, then the template's variables. The definition's replace these.
 
     Order matters: Kubernetes expands `$(NAME)` only from variables that precede the value. Nothing can override the
     run's identity, as with processes.
@@ -144,7 +144,10 @@ def _environment(job: Job, template: list[JsonObject]) -> list[JsonObject]:
     context: dict[object, JsonObject] = {
         name: {"name": name, "value": _escape(value)} for name, value in job.context if name not in named
     }
-    return list({**identity, **context, **named, **identity}.values())
+    parameters: dict[object, JsonObject] = {
+        each.name: named[each.name] for each in job.definition.parameters if each.name in overridden
+    }
+    return list({**identity, **context, **parameters, **named, **identity}.values())
 
 
 def _variable(variable: EnvironmentVariable, is_literal: bool) -> JsonObject:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, TypeVar, cast
 
 import msgspec
@@ -24,6 +24,7 @@ from slimjobs.eventlog.events.runs import FollowUpDropped, FollowUpEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.http.responses import schema_name
 from slimjobs.projections import views
+from slimjobs.projections.runs.parameters import visible_values
 
 _Struct = TypeVar("_Struct", bound=type[msgspec.Struct])
 
@@ -45,6 +46,7 @@ def with_fields(fields: Iterable[tuple[str, Any, Any]]) -> Callable[[_Struct], _
 def _definition_field(field: JobField) -> tuple[str, Any, Any]:
     """Only fields that the first release lacks have a default, since older nodes do not send them."""
     default = getattr(Definition(), field.name) if addition_of(Definition, field.name) else msgspec.NODEFAULT
+    default = {} if field.key == "Parameters" else default
     return field.name, rendered_type(field) | None if field.is_nullable else rendered_type(field), default
 
 
@@ -79,6 +81,7 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
     retried: bool | msgspec.UnsetType = msgspec.UNSET
     parent: str = ""
     follow_ups: Sequence[views.FollowUp] = ()
+    parameters: Mapping[str, str | None] | msgspec.UnsetType = msgspec.UNSET
     result: str | msgspec.UnsetType = msgspec.UNSET
     result_truncated: bool | msgspec.UnsetType = msgspec.UNSET
     group: str | msgspec.UnsetType = msgspec.UNSET
@@ -176,6 +179,7 @@ def run_json(detail: views.RunDetail, internal: bool) -> RunJson:
         **msgspec.structs.asdict(detail.row),
         job=detail.job,
         path=detail.path,
+        parameters=visible_values(detail.parameters, internal),
         concurrency_key=detail.concurrency_key if internal and detail.concurrency_key else msgspec.UNSET,
         definition=definition_json(detail.definition, internal),
         events=[

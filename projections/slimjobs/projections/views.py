@@ -128,6 +128,7 @@ class FollowUp(msgspec.Struct, frozen=True, rename="pascal"):
 
 @added(2, "parent", "follow_ups", optional=True)
 @added(3, "concurrency_key", optional=True)
+@added(3, "parameters", optional=True)
 class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
     """The details of one run. `definition` is the effective one. `uid` is empty until the run is bound."""
 
@@ -141,6 +142,7 @@ class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
     parent: str = ""
     follow_ups: tuple[FollowUp, ...] = ()
     concurrency_key: str | None = None
+    parameters: tuple[tuple[str, str], ...] = ()
 
 
 class ScheduleRow(msgspec.Struct, frozen=True):

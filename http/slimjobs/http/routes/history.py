@@ -73,7 +73,9 @@ STARTED: Final = parameters.boolean_filter(
     "started", "Only runs that have or had a slot; with `false`, only the others."
 )
 REASON: Final = _text("reason", "BackoffLimitExceeded", "Only runs with this `Reason`.")
-TEXT_IN_ARGS: Final = _text("q", "42", "Only runs with this text in their arguments, ignoring case. No wildcards.")
+TEXT_IN_ARGS: Final = _text(
+    "q", "42", "Only runs with this text in their arguments or parameters, ignoring case. No wildcards."
+)
 CONCURRENCY_KEY: Final = _text("concurrencyKey", "acme", "Only runs with exactly this `ConcurrencyKey`.")
 CALLER: Final = _text(
     "caller",

@@ -23,6 +23,7 @@ from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.runs.estimates import StartEstimates
 from slimjobs.projections.runs.follow_ups import follow_ups_of, parent_of
 from slimjobs.projections.runs.groups import final_progress
+from slimjobs.projections.runs.parameters import parameter_values
 from slimjobs.projections.runs.visibility import count_runs, is_private_run, owner_of, places_outside, private_places
 from slimjobs.projections.runs.waits import wait_starts
 from slimjobs.projections.runs.why import why_queued, why_stopping
@@ -262,6 +263,7 @@ def detail_of_run(state: State, run: runs.RunId, observed: Collection[str], now_
             tuple(map(_event_view, queued_events(run, numbers, queued))),
             why_queued(state, run, observed),
             parent=parent_of(state.cluster, run, queued.job, queued.overrides),
+            parameters=tuple(parameter_values(version.definition, queued.overrides).items()),
             concurrency_key=queued.overrides.concurrency_key,
         )
     found = state.active_or_finished(run)
@@ -278,6 +280,7 @@ def detail_of_run(state: State, run: runs.RunId, observed: Collection[str], now_
         events,
         why_stopping(found),
         parent=parent_of(state.cluster, run, found.job, found.overrides),
+        parameters=tuple(parameter_values(definition, found.overrides).items()),
         concurrency_key=found.overrides.concurrency_key,
         follow_ups=follow_ups_of(each.event for each in found.events),
     )

@@ -112,9 +112,12 @@ def of_runs(tables: Tables, public: PublicJobs | None, selected: RunFilter, befo
         where.add(f"(SELECT {decoded} FROM triggers WHERE triggers.seq = runs.seq) = ?", key, key)
     if selected.text:
         shown = "1" if public is None else "NOT has_template"
+        # `tables` explains the letters. Only administrators may learn anything about the values of parameters.
+        given = "args" if public is None else "substr(args, 1, instr(args || 'P', 'P'))"
         where.add(
             f"""coalesce(
-                (SELECT instr(args, ?) FROM triggers WHERE triggers.seq = runs.seq),
+                (SELECT CASE WHEN instr({given}, ?) THEN 1 WHEN substr(args, 1, 1) != 'D' THEN 0 END
+                    FROM triggers WHERE triggers.seq = runs.seq),
                 definition IN (SELECT number FROM definitions WHERE {shown} AND instr(args, ?)))""",
             *[selected.text.casefold()] * 2,
         )

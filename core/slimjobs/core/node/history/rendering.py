@@ -31,6 +31,7 @@ from slimjobs.projections.history.rows import POSITION_BITS, StoredChange, Store
 from slimjobs.projections.history.statistics import Sums, percentiles
 from slimjobs.projections.queues.restrictions import without_note
 from slimjobs.projections.runs.listing import event_detail, id_or_unset, or_unset, shown_not_before
+from slimjobs.projections.runs.parameters import parameter_values, visible_values
 from slimjobs.projections.views import FollowUp, WhyKind
 
 HISTORY_FROM: Final = "X-SlimFaas-History-From"
@@ -92,6 +93,7 @@ class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     priority: int | msgspec.UnsetType = msgspec.UNSET
     not_before_timestamp: int | msgspec.UnsetType = msgspec.UNSET
     scheduled_timestamp: int | msgspec.UnsetType = msgspec.UNSET
+    parameters: Mapping[str, str | None] | msgspec.UnsetType = msgspec.UNSET
     requeues: int | msgspec.UnsetType = msgspec.UNSET
     requeued_as: str | msgspec.UnsetType = msgspec.UNSET
     replaced_by: str | msgspec.UnsetType = msgspec.UNSET
@@ -227,6 +229,7 @@ def run_json(
         attempts=row.attempts,
         job=row.job,
         args=args,
+        parameters=visible_values(parameter_values(definition, overrides).items(), internal),
         image=overrides.image or definition.image,
         exit_code=row.exit_code,
         schedule="" if row.schedule is None else schedule_id_text(row.schedule),

@@ -22,6 +22,7 @@ from slimjobs.core.node.history.migrations import is_known
 from slimjobs.core.node.history.schema import PERIOD_MS, STATUS_CODES
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
+from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history.mapping import NewRows
@@ -184,7 +185,7 @@ class Tables:
         ]
         self._insert("INSERT INTO runs", runs, _RUN_UPDATE, _RUN_VALUES)
         self._insert("INSERT INTO periods", _periods(rows.runs.values()), _PERIOD_UPDATE)
-        triggers = [(each.seq, _searchable(each.overrides.args), bytearray(_encode(each))) for each in rows.triggers]
+        triggers = [(each.seq, _searchable_input(each.overrides), bytearray(_encode(each))) for each in rows.triggers]
         self._insert("REPLACE INTO triggers", triggers)
         outputs = [(seq, each.attempt, bool(each.error), _encode(each)) for seq, each in rows.outputs]
         self._insert("INSERT INTO outputs", outputs, _OUTPUT_UPDATE)
@@ -315,6 +316,18 @@ def _statement(head: str, rows: int, values: str | int, tail: str) -> str:
 
 def _searchable(args: Sequence[str] | None) -> str | None:
     return None if args is None else " ".join(args).casefold()
+
+
+def _searchable_input(overrides: Overrides) -> str | None:
+    """The arguments, then `P` before each `name=value` of a parameter. `D` stands for the definition's arguments.
+
+    Case-folded text has neither of these letters, so no search can match or forge them.
+    """
+    args = _searchable(overrides.args)
+    if not overrides.parameters:
+        return args
+    values = (f"{each.name}={each.value}".casefold() for each in overrides.parameters)
+    return "P".join(("D" if args is None else args, *values))
 
 
 def _periods(runs: Iterable[StoredRun]) -> list[tuple[int, int, int]]:

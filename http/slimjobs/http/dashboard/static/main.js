@@ -5,7 +5,7 @@
 
 import { openSignIn } from "./dialogs/sign-in.js";
 import { h, render } from "./lib/dom.js";
-import { pollService, service, signals } from "./lib/service.js";
+import { canSignIn, pollService, service, signals } from "./lib/service.js";
 import { currentUrl } from "./lib/urls.js";
 import { drawFrame } from "./parts/frame.js";
 import { toast } from "./parts/toasts.js";
@@ -31,9 +31,8 @@ const sourcesOf = (view) => [...view.required, ...view.awaited, ...view.optional
 
 function errorPage(view, error) {
   const title = { 403: "Not allowed", 404: "Not found" }[error.status] ?? "Unavailable";
-  const canSignIn = error.isRefusal && !service.caller.Internal && service.caller.SignIn;
   return [
-    pageHeader(title, null, canSignIn && button("Sign in", openSignIn, { kind: "primary" })),
+    pageHeader(title, null, error.isRefusal && canSignIn() && button("Sign in", openSignIn, { kind: "primary" })),
     notice("error", "neutral", error.message),
     view.drawMissing?.(),
   ];
@@ -121,7 +120,8 @@ async function poll() {
 
 // Nothing that one caller has read may be shown to the next.
 signals.addEventListener("identified", () => {
-  const current = `${service.caller.Internal} ${service.caller.Name}`;
+  const { Internal, Name, Role, Jobs } = service.caller;
+  const current = `${Internal} ${Name} ${Role} ${Jobs}`;
   if (current === viewer) return;
   viewer = current;
   visits.clear();

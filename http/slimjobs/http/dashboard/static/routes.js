@@ -1,6 +1,7 @@
 // Which view a URL shows.
 
 import { h } from "./lib/dom.js";
+import { service } from "./lib/service.js";
 import { currentUrl, runsUrl } from "./lib/urls.js";
 import { link, pageHeader } from "./parts/widgets.js";
 import { changesView } from "./views/changes.js";
@@ -8,6 +9,7 @@ import { eventsView } from "./views/events.js";
 import { jobView } from "./views/job.js";
 import { momentView } from "./views/moment.js";
 import { overview } from "./views/overview.js";
+import { ownRunsView } from "./views/own-runs.js";
 import { runView } from "./views/run.js";
 import { runsView } from "./views/runs.js";
 import { scheduleView } from "./views/schedule.js";
@@ -29,16 +31,19 @@ import { schedulesView } from "./views/schedules.js";
 
 const STATUSES = ["Queued", "Pending", "Running", "Succeeded", "Failed", "ImagePullBackOff"];
 
+const seesOnlyOwnRuns = () => service.caller?.Role === "trigger";
+const viewOfJob = (query, name) => (seesOnlyOwnRuns() ? ownRunsView(name) : jobView(query, name));
+
 /** Each function takes the query and the groups of the path. The groups become parts of requests' paths. */
 const ROUTES = [
-  [/^\/?$/, overview],
+  [/^\/?$/, (query) => (seesOnlyOwnRuns() ? ownRunsView() : overview(query))],
   [/^runs$/, runsView],
   [/^runs\/(\w+)$/, (query, id) => runView(query, null, id)],
   [/^schedules$/, schedulesView],
   [/^at$/, momentView],
   [/^changes$/, changesView],
   [/^events$/, eventsView],
-  [/^\/(\w[\w.-]*)\/?$/, (query, name) => jobView(query, name.toLowerCase())],
+  [/^\/(\w[\w.-]*)\/?$/, (query, name) => viewOfJob(query, name.toLowerCase())],
   [/^\/(\w[\w.-]*)\/schedules\/(\w+)$/, scheduleView],
   [/^\/(\w[\w.-]*)\/(\w+)\/?$/, runView],
 ];

@@ -2,7 +2,7 @@
 
 import { h } from "../lib/dom.js";
 import { DAY, SECOND, duration, now, offset } from "../lib/format.js";
-import { isInternal } from "../lib/service.js";
+import { may } from "../lib/service.js";
 import { joinWords, splitWords } from "../lib/shell.js";
 import { command, joined, select } from "../parts/widgets.js";
 import { field, fieldError, fieldRow, input } from "./dialog.js";
@@ -59,10 +59,11 @@ function argumentsField(definition, args) {
  * @param {{args?: string[], canDelay?: boolean, more?: Node}} options `more` is added to the rarely used fields
  */
 export function overrideFields(definition, { args, canDelay, more } = {}) {
-  const allowed = isInternal() ? null : definition.AllowedOverrides;
-  const may = (key) => !allowed || allowed.some((entry) => entry.split("/")[0] === key);
-  const maxPriority = isInternal() ? MAX_PRIORITY : definition.MaxPriority;
-  const maxDelay = isInternal() ? MAX_DELAY_MS : definition.MaxDelaySeconds * SECOND;
+  const implied = definition.Visibility === "Private" ? ["Parameters"] : null;
+  const allowed = may("admin") ? null : (definition.AllowedOverrides ?? implied);
+  const allows = (key) => !allowed || allowed.some((entry) => entry.split("/")[0] === key);
+  const maxPriority = may("admin") ? MAX_PRIORITY : definition.MaxPriority;
+  const maxDelay = may("admin") ? MAX_DELAY_MS : definition.MaxDelaySeconds * SECOND;
   const variables = allowed
     ?.filter((entry) => entry.startsWith("Environments/"))
     .map((entry) => entry.slice("Environments/".length));
@@ -78,7 +79,7 @@ export function overrideFields(definition, { args, canDelay, more } = {}) {
     ),
   );
   const rare = [
-    may("Environments") &&
+    allows("Environments") &&
       field(
         "Variables",
         h("textarea", { name: "Environments", class: "mono", rows: 2, spellcheck: "false", autocapitalize: "off" }),
@@ -87,7 +88,7 @@ export function overrideFields(definition, { args, canDelay, more } = {}) {
           variables?.length > 0 && !allowed.includes("Environments") && ` Allowed: ${variables.join(", ")}.`,
         ],
       ),
-    may("Image") &&
+    allows("Image") &&
       definition.ImagesWhitelist.length > 0 &&
       field("Image", input("Image", { placeholder: definition.Image }), [
         "Allowed: ",
@@ -96,15 +97,15 @@ export function overrideFields(definition, { args, canDelay, more } = {}) {
           ", ",
         ),
       ]),
-    ...(may("Resources") ? resources : []),
+    ...(allows("Resources") ? resources : []),
     fieldRow(
-      may("BackoffLimit") &&
+      allows("BackoffLimit") &&
         field(
           "Retries",
           input("BackoffLimit", { inputmode: "numeric", placeholder: definition.BackoffLimit }),
           "Of failed attempts.",
         ),
-      may("TtlSecondsAfterFinished") &&
+      allows("TtlSecondsAfterFinished") &&
         field(
           "Keep for",
           input("TtlSecondsAfterFinished", { inputmode: "numeric", placeholder: definition.TtlSecondsAfterFinished }),
@@ -112,13 +113,13 @@ export function overrideFields(definition, { args, canDelay, more } = {}) {
         ),
     ),
     fieldRow(
-      may("DependsOn") &&
+      allows("DependsOn") &&
         field(
           "Depends on",
           input("DependsOn", { placeholder: definition.DependsOn.join(", ") }),
           "Services, with commas.",
         ),
-      may("RestartPolicy") &&
+      allows("RestartPolicy") &&
         field(
           "Restart policy",
           select({ name: "RestartPolicy" }, [
@@ -131,16 +132,16 @@ export function overrideFields(definition, { args, canDelay, more } = {}) {
     more,
   ].filter(Boolean);
   return [
-    may("Args") ? argumentsField(definition, args) : h("p", null, "This job does not take arguments from you."),
+    allows("Args") ? argumentsField(definition, args) : h("p", null, "This job does not take arguments from you."),
     fieldRow(
-      may("Priority") &&
+      allows("Priority") &&
         field(
           "Priority",
           input("Priority", { placeholder: 0 }),
           `From -${MAX_PRIORITY} to ${maxPriority}; higher starts first.`,
         ),
       canDelay &&
-        may("NotBefore") &&
+        allows("NotBefore") &&
         maxDelay > 0 &&
         timeField("Not before", "NotBefore", `At most ${duration(maxDelay)} ahead.`),
     ),

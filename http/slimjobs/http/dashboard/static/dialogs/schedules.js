@@ -3,7 +3,7 @@
 import { ApiError, bodyOf, create, request, send } from "../lib/api.js";
 import { h, render } from "../lib/dom.js";
 import { ZONE, fullTime, relative } from "../lib/format.js";
-import { isInternal } from "../lib/service.js";
+import { may, mayUse } from "../lib/service.js";
 import { currentUrl, jobUrl, navigate, scheduleUrl } from "../lib/urls.js";
 import { perform, warn } from "../parts/toasts.js";
 import { button, quiet, runLink, scheduleLink, select } from "../parts/widgets.js";
@@ -95,6 +95,7 @@ export const runSchedule = ({ Name: job, Id: id }, instant) =>
 
 /** The buttons for one schedule. Only its source can remove a declared one, and only internal callers can pause it. */
 export function scheduleButtons({ Name: job, Id: id, Schedule: expression, Paused: isPaused, Source: source }, kind) {
+  if (!mayUse("operate")) return [];
   const path = `job-schedules/${job}/${id}`;
   const runNow = () => runSchedule({ Name: job, Id: id });
   const toggle = () =>
@@ -122,7 +123,7 @@ export function scheduleButtons({ Name: job, Id: id, Schedule: expression, Pause
     button(text, click, { kind, key, label: `${text}: schedule ${expression} of ${job}` });
   return [
     named("Run now", runNow),
-    (source === "Api" || isInternal()) && named(isPaused ? "Resume" : "Pause", toggle, "toggle"),
+    (source === "Api" || may("operate")) && named(isPaused ? "Resume" : "Pause", toggle, "toggle"),
     source === "Api" && named("Remove", remove),
   ];
 }

@@ -8,6 +8,7 @@ import { field, fieldError, input, openDialog } from "./dialog.js";
 const SERVICE_ACCOUNT_COMMAND = "kubectl create token NAME --audience slimfaas";
 
 export function openSignIn() {
+  const role = service.caller.Role;
   const submit = async (values) => {
     const token = values.Token.trim();
     if (!/^[!-~]+$/.test(token))
@@ -15,12 +16,13 @@ export function openSignIn() {
     const caller = await identify(token);
     if (caller.TokenRefused) throw fieldError("Token", "The service does not accept this token.");
     if (!caller.Internal) throw fieldError("Token", caller.Reason);
+    if (caller.Role === "backup") throw fieldError("Token", "This token has the role backup, which cannot see jobs.");
     storeToken(token, Boolean(values.Lasting));
     return caller.Name ? `Signed in as ${caller.Name}.` : "Signed in.";
   };
   openDialog(
     { title: "Sign in", action: "Sign in", submit },
-    h("p", null, "You see only public jobs. ", service.caller.Reason),
+    h("p", null, role ? `Your address has the role ${role}.` : ["You see only public jobs. ", service.caller.Reason]),
     field("Token", input("Token", { type: "password", autocomplete: "current-password" }), [
       service.caller.TokenKinds.includes("Named") && "Your token from the service's access token file. ",
       service.caller.TokenKinds.includes("ServiceAccount") && [

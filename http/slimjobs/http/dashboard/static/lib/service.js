@@ -24,11 +24,28 @@ export const service = {
   index: -1,
   /** The response of `GET /whoami`. */
   caller: undefined,
-  /** The response of `GET /cluster`, for internal callers. */
+  /** The response of `GET /cluster`, for administrators. */
   cluster: undefined,
 };
 
-export const isInternal = () => Boolean(service.caller?.Internal);
+const RIGHTS = {
+  read: ["read"],
+  trigger: ["trigger"],
+  operate: ["read", "trigger", "operate"],
+  admin: ["read", "trigger", "operate", "admin"],
+};
+
+export const isExternal = () => !service.caller?.Internal;
+
+/** Whether the viewer's role has this right, to all jobs that it sees. Older nodes know only administrators. */
+export const may = (right) => !isExternal() && Boolean(RIGHTS[service.caller.Role ?? "admin"]?.includes(right));
+
+/** The same for something that external callers may do with a public job too. */
+export const mayUse = (right) => isExternal() || may(right);
+
+export const isInternal = () => may("admin");
+
+export const canSignIn = () => service.caller.SignIn && !may("admin") && !storedToken();
 
 export const isUnreachable = (member) =>
   member.Name !== service.cluster.Leader && !(member.LastContactMs >= 0 && member.LastContactMs < UNREACHABLE_MS);
@@ -69,16 +86,23 @@ export function doubtCaller() {
   checked.callerAt = -Infinity;
 }
 
+/** The cheapest route that gives the viewer the log's index. */
+function indexRoute() {
+  if (mayUse("read")) return ["events", { from: AFTER_ALL_EVENTS }];
+  return may("trigger") ? ["jobs/status", { rows: 0 }] : ["ready", {}];
+}
+
 async function logIndex(consistency, timeoutMs) {
-  const query = { from: AFTER_ALL_EVENTS, consistency };
-  const response = await request("HEAD", "events", { query, signal: AbortSignal.timeout(timeoutMs) });
+  const [path, parameters] = indexRoute();
+  const query = { ...parameters, consistency };
+  const response = await request("HEAD", path, { query, signal: AbortSignal.timeout(timeoutMs) });
   adjustClock(response.headers.get("Date"));
   return Number(response.headers.get("X-SlimFaas-Index"));
 }
 
 async function updateCluster() {
-  if (!isInternal()) service.cluster = undefined;
-  if (!isInternal() || performance.now() < checked.clusterAt + CLUSTER_INTERVAL_MS) return;
+  if (!may("admin")) service.cluster = undefined;
+  if (!may("admin") || performance.now() < checked.clusterAt + CLUSTER_INTERVAL_MS) return;
   checked.clusterAt = performance.now();
   service.cluster = await getJson("cluster").catch((error) => {
     if (error.isRefusal) doubtCaller();

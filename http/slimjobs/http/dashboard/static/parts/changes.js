@@ -3,7 +3,7 @@
 import { h } from "../lib/dom.js";
 import { count, fullTime, shorten } from "../lib/format.js";
 import { joinWords } from "../lib/shell.js";
-import { isInternal } from "../lib/service.js";
+import { may } from "../lib/service.js";
 import { callerName, jobLink, joined, quiet, table, time } from "./widgets.js";
 
 const MAX_OPEN_FIELDS = 3;
@@ -43,7 +43,7 @@ export const changesTable = (changes, showsWhatChanged) =>
         cell: (change) => (change.Job ? jobLink(change.Job) : change.Name),
       },
       { title: "Fields", kind: "text plain wide", cell: fieldChanges },
-      isInternal() && { title: "By", kind: "name", cell: (change) => callerName(change.Caller) },
+      may("admin") && { title: "By", kind: "name", cell: (change) => callerName(change.Caller) },
     ],
     changes,
     (change) => `${change.Index} ${change.Name}`,

@@ -3,7 +3,7 @@
 import { openSignIn, signOut } from "../dialogs/sign-in.js";
 import { h, render } from "../lib/dom.js";
 import { ZONE, clock, number, offset } from "../lib/format.js";
-import { isUnreachable, redraw, service } from "../lib/service.js";
+import { canSignIn, isUnreachable, may, mayUse, redraw, service } from "../lib/service.js";
 import { storedToken } from "../lib/token.js";
 import { badge, button, hiddenText, icon, quiet } from "./widgets.js";
 
@@ -45,6 +45,8 @@ function viewer() {
     ];
   return [
     caller.Name && h("span", { class: "viewer" }, caller.Name),
+    !may("admin") && h("span", { "data-tip": `For ${caller.Jobs.join(", ") || "all jobs"}` }, badge(caller.Role)),
+    canSignIn() && button("Sign in", openSignIn, { kind: "small" }),
     storedToken() && button("Sign out", signOut, { kind: "small" }),
   ];
 }
@@ -78,11 +80,12 @@ function warning() {
 /** @param {string} section the name of the current section */
 export function drawFrame(section) {
   const part = (id) => document.getElementById(id);
+  const sections = SECTIONS.filter(([name]) => mayUse("read") || name === "Overview" || name === "Runs");
   const [state, tone] = STATES[service.state];
   document.documentElement.dataset.theme = localStorage.getItem(THEME_KEY) ?? "";
   render(
     part("sections"),
-    SECTIONS.map(([name, href]) => h("a", { href, "aria-current": name === section && "page" }, name)),
+    sections.map(([name, href]) => h("a", { href, "aria-current": name === section && "page" }, name)),
   );
   render(
     part("session"),

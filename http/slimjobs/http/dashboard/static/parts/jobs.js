@@ -2,6 +2,7 @@
 
 import { h, svg } from "../lib/dom.js";
 import { count, elapsed, now, number, percent } from "../lib/format.js";
+import { mayUse } from "../lib/service.js";
 import { runsUrl } from "../lib/urls.js";
 import { totals } from "./period.js";
 import { ACTIVE } from "./runs.js";
@@ -16,7 +17,7 @@ export const sum = (jobs, key) => jobs.reduce((total, job) => total + job[key], 
 
 /** Whether a trigger could be accepted. The built-in default definition has nothing to run. */
 export function canTrigger({ Removed: isRemoved, Definition: { Command, Image, ImagesWhitelist } }) {
-  return !isRemoved && Boolean(Command.length || Image || ImagesWhitelist.length);
+  return mayUse("trigger") && !isRemoved && Boolean(Command.length || Image || ImagesWhitelist.length);
 }
 
 /** A row of a definition with its job. A name that falls back to the default is never shortened in an object's name. */

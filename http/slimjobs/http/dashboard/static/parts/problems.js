@@ -3,7 +3,7 @@
 import { resume } from "../dialogs/queues.js";
 import { h } from "../lib/dom.js";
 import { count } from "../lib/format.js";
-import { isInternal, isUnreachable, service } from "../lib/service.js";
+import { isUnreachable, may, service } from "../lib/service.js";
 import { runUrl, runsUrl } from "../lib/urls.js";
 import { describeRestriction } from "./jobs.js";
 import { ago, button, icon, jobLink, link, statusOf, withLocalTimes } from "./widgets.js";
@@ -39,7 +39,8 @@ function notPulling(job) {
 }
 
 function paused(job) {
-  const control = isInternal() && button("Resume", () => resume(job), { kind: "small", label: `Resume ${job.Name}` });
+  const control =
+    may("operate") && button("Resume", () => resume(job), { kind: "small", label: `Resume ${job.Name}` });
   return (
     job.Pause &&
     item(`paused ${job.Name}`, "waiting", [jobLink(job.Name), " ", describeRestriction(job.Pause)], control)

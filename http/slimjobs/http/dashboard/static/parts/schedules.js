@@ -4,7 +4,7 @@ import { instantList, nextInstants, runSchedule, scheduleButtons } from "../dial
 import { getJson } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { count, duration, fullTime } from "../lib/format.js";
-import { isInternal } from "../lib/service.js";
+import { may } from "../lib/service.js";
 import {
   ago,
   badge,
@@ -75,7 +75,7 @@ function fireDetail(fire) {
 /** Of several skipped instants in one row, the button makes up for the last. */
 function makeUpButton(schedule, fire, fires) {
   const instant = fire.Count > 1 ? fire.Until : fire.Instant;
-  if (!isInternal() || fires.some((other) => other.Id && other.Instant === instant)) return null;
+  if (!may("operate") || fires.some((other) => other.Id && other.Instant === instant)) return null;
   const text = fire.Count > 1 ? "Make up last" : "Make up";
   return button(text, () => runSchedule(schedule, instant), { kind: "small", label: `${text}: ${fullTime(instant)}` });
 }

@@ -76,7 +76,8 @@ export function callerName(caller) {
   const isRequest = caller.Kind === "Internal" || caller.Kind === "External";
   if (!isRequest) return joined([caller.Kind, caller.Kind === "CronJob" ? caller.Name : caller.User]).join("");
   const name = caller.User ?? caller.Name ?? caller.Pod ?? caller.ServiceAccount ?? caller.Address;
-  return name ? `${name}${caller.Kind === "External" ? " (external)" : ""}` : caller.Kind;
+  const remark = caller.Kind === "External" ? "external" : caller.Role !== "admin" && caller.Role;
+  return name ? `${name}${remark ? ` (${remark})` : ""}` : caller.Kind;
 }
 
 /** @param {{kind?: string, label?: string, key?: string}} options `label` is the name for screen readers */

@@ -2,7 +2,7 @@
 
 import { getPage } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { isInternal } from "../lib/service.js";
+import { may } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { changesTable } from "../parts/changes.js";
 import { gapNotice } from "../parts/gaps.js";
@@ -24,7 +24,7 @@ export function changesView(query) {
   const filter = filterOf(query, ["job", "kind", "caller", "from", "to"]);
   const page = new Source(() => getPage("changes", { ...filter, limit: PAGE_SIZE, continue: query.continue }));
   const names = jobNamesSource();
-  const kinds = ["Definition", "Schedule", "Queue", ...(isInternal() ? ["Member", "Cluster"] : [])];
+  const kinds = ["Definition", "Schedule", "Queue", ...(may("admin") ? ["Member", "Cluster"] : [])];
 
   const draw = () => [
     pageHeader("Changes", null, csvButton("changes", filter)),
@@ -36,7 +36,7 @@ export function changesView(query) {
         query,
         kinds.map((kind) => [kind, kind]),
       ),
-      isInternal() && textFilter("Caller", "caller", query, "Anyone"),
+      may("admin") && textFilter("Caller", "caller", query, "Anyone"),
       timeFilter("From", "from", query),
       timeFilter("To", "to", query),
     ]),

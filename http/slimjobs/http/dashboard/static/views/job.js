@@ -9,7 +9,7 @@ import { openTrigger } from "../dialogs/trigger.js";
 import { getJson } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { SECOND } from "../lib/format.js";
-import { isInternal } from "../lib/service.js";
+import { may, mayUse } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { changesUrl, runsUrl } from "../lib/urls.js";
 import { changesTable } from "../parts/changes.js";
@@ -43,7 +43,7 @@ const MAX_LEDGERS = 2;
 const LEDGER_LENGTH = 4;
 
 function controls(name, job) {
-  const canSteer = isInternal() && job.Name === name;
+  const canSteer = may("operate") && job.Name === name;
   return [
     canSteer &&
       (job.Pause
@@ -106,7 +106,9 @@ export function jobView(query, name) {
     const chart = (show) => loaded(stats, show, "for-chart");
     const { run, status, args, caller, triggered, waited, ran } = RUN_COLUMNS;
     const addSchedule =
-      canTrigger(job) && button("Add schedule", () => openAddSchedule(name, job.Definition), { kind: "small" });
+      mayUse("operate") &&
+      canTrigger(job) &&
+      button("Add schedule", () => openAddSchedule(name, job.Definition), { kind: "small" });
     return [
       pageHeader(name, [badge(job.Visibility), jobBadges(job)], periodChoice(period), buttons(controls(name, job))),
       name === DEFAULT_JOB &&
@@ -158,7 +160,7 @@ export function jobView(query, name) {
         "Runs",
         link(runsUrl({ job: name }), "All runs"),
         loaded(runs, (value) =>
-          runsTable([run, status, args, isInternal() && caller, triggered, waited, ran], value, "No runs."),
+          runsTable([run, status, args, may("admin") && caller, triggered, waited, ran], value, "No runs."),
         ),
       ),
       card(

@@ -7,7 +7,7 @@ import { openTrigger } from "../dialogs/trigger.js";
 import { getJson } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { SECOND, count, number, percent } from "../lib/format.js";
-import { isInternal, redraw } from "../lib/service.js";
+import { may, redraw } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { runsUrl } from "../lib/urls.js";
 import { gapNotice } from "../parts/gaps.js";
@@ -108,7 +108,7 @@ function failuresTable(runs, period) {
       outcome,
       args,
       { title: "Ended", kind: "number", cell: (each) => ago(each.FinishTimestamp) },
-      isInternal() && { title: "Actions", kind: "controls corner", cell: retry },
+      may("operate") && { title: "Actions", kind: "controls corner", cell: retry },
     ],
     failed.slice(0, MAX_RUNS),
     runs.length
@@ -162,7 +162,7 @@ export function overview(query) {
     return [
       pageHeader(
         "Overview",
-        isInternal() && !problems && recent.value && status("Nothing needs attention", "good"),
+        may("admin") && !problems && recent.value && status("Nothing needs attention", "good"),
         periodChoice(period),
       ),
       problems && card("Needs attention", null, problems),

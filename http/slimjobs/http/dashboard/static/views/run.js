@@ -6,7 +6,7 @@ import { openTriggerLike } from "../dialogs/trigger.js";
 import { ApiError, download, getJson } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { SECOND, elapsed, fullTime, now, number } from "../lib/format.js";
-import { isInternal } from "../lib/service.js";
+import { isExternal, may, mayUse } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { urlWith } from "../lib/urls.js";
 import { definitionFacts } from "../parts/definition.js";
@@ -68,11 +68,11 @@ async function loadRun(id, knownJob) {
 
 function controls(run) {
   // External callers see the cause only of what an external caller did, and may retry only that.
-  const canRetry = hasEnded(run) && (isInternal() || run.LogEvents[0]?.Cause === "external");
+  const canRetry = hasEnded(run) && (isExternal() ? run.LogEvents[0]?.Cause === "external" : may("operate"));
   return [
-    run.live && button("Delete", () => deleteRun(run)),
-    !hasEnded(run) && button("Cancel", () => cancelRun(run)),
-    button("Trigger with changes", () => openTriggerLike(run)),
+    mayUse("operate") && run.live && button("Delete", () => deleteRun(run)),
+    mayUse("trigger") && !hasEnded(run) && button("Cancel", () => cancelRun(run)),
+    mayUse("trigger") && button("Trigger with changes", () => openTriggerLike(run)),
     canRetry && button("Retry", () => retryRun(run, true), { kind: "primary" }),
   ];
 }

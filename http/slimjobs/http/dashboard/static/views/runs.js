@@ -4,7 +4,7 @@ import { confirmMany } from "../dialogs/runs.js";
 import { getJson, getPage } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { count, fullTime } from "../lib/format.js";
-import { isInternal, redraw, refresh } from "../lib/service.js";
+import { may, redraw, refresh } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { rememberUrl, runUrl, urlWith } from "../lib/urls.js";
 import { gapNotice } from "../parts/gaps.js";
@@ -138,7 +138,7 @@ export function runsView(query) {
     const emptyText = Object.keys(filter).length ? "No runs match." : "No runs.";
     return [
       runsTable(
-        [isInternal() && selection, run, job, status, args, isInternal() && caller, triggered, waited, ran],
+        [may("operate") && selection, run, job, status, args, may("admin") && caller, triggered, waited, ran],
         value.items,
         emptyText,
       ),
@@ -153,7 +153,7 @@ export function runsView(query) {
       jobFilter(query, names),
       choiceFilter("Status", "status", query, STATUSES),
       textFilter("Reason", "reason", query, "Any"),
-      isInternal() && textFilter("Caller", "caller", query, "Anyone"),
+      may("admin") && textFilter("Caller", "caller", query, "Anyone"),
       timeFilter("From", "from", query),
       timeFilter("To", "to", query),
     ]),

@@ -4,6 +4,7 @@ import { openAddSchedule } from "../dialogs/schedules.js";
 import { getJson } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { count } from "../lib/format.js";
+import { mayUse } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { canTrigger } from "../parts/jobs.js";
 import { schedulesTable } from "../parts/schedules.js";
@@ -35,7 +36,7 @@ export function schedulesView() {
     // They stay in the order of their jobs. Sorted by their next instants, they would move under the pointer.
     const schedules = state.value.Definitions.flatMap((job) => job.Schedules);
     return [
-      pageHeader("Schedules", null, addForm(state.value.Definitions.filter(canTrigger))),
+      pageHeader("Schedules", null, mayUse("operate") && addForm(state.value.Definitions.filter(canTrigger))),
       h(
         "section",
         { class: "card", "aria-label": "All schedules" },

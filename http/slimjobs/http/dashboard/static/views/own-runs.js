@@ -1,0 +1,47 @@
+// `#/` and `#/NAME` for the role `trigger`: the jobs that it may start, and its own runs.
+
+import { openTrigger } from "../dialogs/trigger.js";
+import { getJson } from "../lib/api.js";
+import { Source } from "../lib/source.js";
+import { runsUrl } from "../lib/urls.js";
+import { canTrigger, jobBadges, slotsMeter } from "../parts/jobs.js";
+import { RUN_COLUMNS, runsTable } from "../parts/runs.js";
+import { button, card, jobLink, link, loaded, pageHeader, table } from "../parts/widgets.js";
+
+const MAX_RUNS = 20;
+
+/** @param {string} [name] the only job to show */
+export function ownRunsView(name) {
+  const state = new Source(() => getJson("jobs/status", { job: name, rows: 0 }));
+  const runs = new Source(() => getJson("runs", { job: name, limit: MAX_RUNS }));
+  const trigger = (job) =>
+    canTrigger(job) &&
+    button("Trigger", () => openTrigger(name ?? job.Name, job.Definition), {
+      kind: "small",
+      label: `Trigger ${name ?? job.Name}`,
+    });
+  const jobColumns = [
+    { title: "Job", kind: "lead name", cell: (job) => [jobLink(job.Name), jobBadges(job)] },
+    { title: "Slots", cell: slotsMeter },
+    { title: "Actions", kind: "controls corner", cell: trigger },
+  ];
+
+  function draw() {
+    const { run, job, status, args, triggered, waited, ran } = RUN_COLUMNS;
+    return [
+      pageHeader(name ?? "Overview"),
+      card(
+        "Jobs",
+        null,
+        table(jobColumns, state.value.Definitions, (each) => each.Name, "There are no jobs that you may trigger."),
+      ),
+      card(
+        "Your runs",
+        link(runsUrl({ job: name }), "All your runs"),
+        loaded(runs, (value) => runsTable([run, job, status, args, triggered, waited, ran], value, "No runs.")),
+      ),
+    ];
+  }
+
+  return { title: name, section: name ? undefined : "Overview", required: [state], optional: [runs], draw };
+}

@@ -18,9 +18,9 @@ MISREAD: Final = f"{SMUGGLING}::test_ambiguous_request_is_rejected_and_closes"
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "external-callers-see-private-jobs",
-        "core/decide/runs/trigger.py",
-        "if internal or is_public(state, job):",
-        "if True:",
+        "core/decide/access.py",
+        "return caller.internal or is_public(state, job)",
+        "return True",
         ("core/decide/runs/test_deletion.py::test_external_caller_cannot_delete_private_run",),
     ),
     Mutant(

@@ -193,10 +193,11 @@ def run_json(detail: views.RunDetail, internal: bool) -> RunJson:
     )
 
 
-def status_json(status: views.Status, internal: bool) -> StatusJson:
-    """All definitions, as this caller may see them. Problems may name private ones, so external callers get none."""
+def status_json(status: views.Status, internal: bool, *, has_role: bool = False) -> StatusJson:
+    """All definitions, as this caller may see them. Problems may name any job, so only administrators get them."""
     return StatusJson(
-        [_definition_status(each, internal) for each in status.definitions], status.problems if internal else ()
+        [_definition_status(each, internal, internal or has_role) for each in status.definitions],
+        status.problems if internal else (),
     )
 
 
@@ -239,7 +240,7 @@ def _restriction_fields(each: views.Restriction, internal: bool) -> tuple[int, i
     return each.since, -1 if each.until is None else each.until, each.note if internal else ""
 
 
-def _definition_status(status: views.DefinitionStatus, internal: bool) -> DefinitionStatusJson:
+def _definition_status(status: views.DefinitionStatus, internal: bool, with_notes: bool) -> DefinitionStatusJson:
     return DefinitionStatusJson(
         name=status.name,
         source=status.source,
@@ -256,6 +257,6 @@ def _definition_status(status: views.DefinitionStatus, internal: bool) -> Defini
         oldest_queued_timestamp=status.first_queued_at,
         last_success_timestamp=status.last_success,
         overdue_since_timestamp=status.overdue_since,
-        pause=pause_json(status.pause, internal),
-        limit=limit_json(status.limit, internal),
+        pause=pause_json(status.pause, with_notes),
+        limit=limit_json(status.limit, with_notes),
     )

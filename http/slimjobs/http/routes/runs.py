@@ -262,7 +262,8 @@ async def show_status(api: ApiContext, context: RequestContext, arguments: param
         if job is None or name == (job if job in shown else DEFAULT)
     )
     status = msgspec.structs.replace(reply.value, definitions=definitions)
-    return json_response(200, status_json(status, context.caller.internal), reply.index)
+    caller = context.caller
+    return json_response(200, status_json(status, caller.internal, has_role=caller.has_role), reply.index)
 
 
 def _with_last_ended(status: DefinitionStatus, run: StoredRun | None) -> DefinitionStatus:

@@ -6,6 +6,9 @@ from slimjobs.eventlog.events.definitions import (
     EnvironmentVariable,
     NotifyOutcome,
     Overrides,
+    Parameter,
+    ParameterType,
+    ParameterValue,
     Resources,
     RestartPolicy,
     Subscription,
@@ -58,6 +61,10 @@ WITHOUT_KEPT_OUTPUT = Definition(keep_failed_output_bytes=0)
 WITH_RESULT = Definition(
     environments=(EnvironmentVariable("A", file="/a"),), keep_result=True, keep_succeeded_output_bytes=9
 )
+WITH_PARAMETERS = Definition(
+    parameters=tuple(Parameter(kind.name, kind, True, "1", ("1",), 0, 9, "d") for kind in ParameterType)
+)
+PARAMETER_VALUES = Overrides(parameters=(ParameterValue("A", "1"),))
 CHAINED = Definition(on_success=("aaa",), on_failure=("bbb",), allow_public_parents=True)
 NOTIFYING = Definition(
     notify=(Subscription("ops", (NotifyOutcome.FAILED, NotifyOutcome.SUCCEEDED, NotifyOutcome.SCHEDULE_SKIPPED)),)

@@ -153,11 +153,13 @@ from tests.compatibility.samples.common import (
     NOTIFYING,
     OTHER_RUN,
     OVERRIDES,
+    PARAMETER_VALUES,
     PLAN,
     POOLED,
     RESTRICTED,
     RUN,
     SCHEDULE,
+    WITH_PARAMETERS,
     WITH_RESULT,
     WITHOUT_KEPT_OUTPUT,
 )
@@ -234,6 +236,7 @@ BACKUP = Backup(
 
 REQUESTS = {
     "Trigger/concurrency-key": Trigger((RunRequest(RUN, "fib", Overrides(concurrency_key="acme")),), internal=True),
+    "Trigger/parameters": Trigger((RunRequest(RUN, "fib", PARAMETER_VALUES),), internal=True),
     "Trigger/order": Trigger((RunRequest(RUN, "fib", Overrides(priority=3, not_before=AT)),), internal=True),
     "Trigger": Trigger(
         runs=(RunRequest(run=RUN, job="fib", overrides=OVERRIDES, path="a/path", pointer="/0"),),
@@ -407,6 +410,7 @@ VIEWS = {
     "RunDetail/container": RunDetail(
         FAILED, "fib", "", "", Definition(working_directory="/w", container=b"{}"), (), ()
     ),
+    "RunDetail/parameters": RunDetail(FAILED, "fib", "", "", WITH_PARAMETERS, (), (), parameters=(("A", "1"),)),
     "RunDetail/delayed": RunDetail(
         RunRow("id", "name", RunStatus.QUEUED, 1, AT, not_before_timestamp=AT + 1, estimated_start_timestamp=AT + 2),
         "fib",

@@ -66,9 +66,11 @@ from tests.compatibility.samples.common import (
     NOTIFYING,
     ORDERED,
     OVERRIDES,
+    PARAMETER_VALUES,
     POOLED,
     RESTRICTED,
     RUN,
+    WITH_PARAMETERS,
     WITH_RESULT,
     WITHOUT_KEPT_OUTPUT,
 )
@@ -86,6 +88,7 @@ EFFECTS = {
     ),
     "Create/defaults": Create(Job(name="fib-1", cluster="c1", run=RUN, job="fib", path="", definition=Definition())),
     "Create/allowed-overrides": Create(Job("fib-1", "c1", RUN, "fib", "", RESTRICTED)),
+    "Create/parameters": Create(Job("fib-1", "c1", RUN, "fib", "", WITH_PARAMETERS, PARAMETER_VALUES)),
     "Create/order": Create(Job("fib-1", "c1", RUN, "fib", "", ORDERED, Overrides(priority=3, not_before=AT))),
     "Create/requeue": Create(Job("fib-1", "c1", RUN, "fib", "", REQUEUING, KEYED)),
     "Create/group": Create(Job("fib-1", "c1", RUN, "fib", "", Definition(group_of=("a",)))),
@@ -237,6 +240,9 @@ REPLIES = {
     "DefinitionsFound/alerts": DefinitionsFound((FoundDefinition("fib", ALERTING),)),
     "DefinitionsFound/result": DefinitionsFound((FoundDefinition("fib", WITH_RESULT),)),
     "DefinitionsFound/pool": DefinitionsFound((FoundDefinition("fib", POOLED),)),
+    "DefinitionsFound/parameters": DefinitionsFound(
+        (FoundDefinition("fib", WITH_PARAMETERS, (DeclaredSchedule(parse_cron("@daily"), PARAMETER_VALUES),)),)
+    ),
     "DefinitionsFound/notify": DefinitionsFound((FoundDefinition("fib", NOTIFYING),)),
     "DefinitionsFound/start-deadline": DefinitionsFound(
         (FoundDefinition("fib", Definition(start_deadline_seconds=60, stop_sidecars=True)),)

@@ -1,4 +1,4 @@
-"""Mutants of notifications: sent for a record that may be lost, or taken for delivered although they failed."""
+"""Mutants of notifications: sent too early, taken for delivered although they failed, or about the wrong lapse."""
 
 from __future__ import annotations
 
@@ -8,6 +8,8 @@ from typing import Final
 from tests.mutants.mutant import Mutant
 
 NOTIFIER: Final = "core/machine/leader/notifier.py"
+HEALTH: Final = "projections/notifications/health.py"
+OVERDUE_TESTS: Final = "core/machine/test_overdue_jobs.py"
 TESTS: Final = "core/machine/test_notifications.py"
 
 MUTANTS: Final[Sequence[Mutant]] = (
@@ -24,5 +26,33 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "        if not ended.error:",
         "        if not ended.retry_after_seconds:",
         (f"{TESTS}::test_dead_receiver_backs_off_and_recovers",),
+    ),
+    Mutant(
+        "notification-overtakes-its-output",
+        NOTIFIER,
+        "chain(complete, due)",
+        "chain(untried, due)",
+        (f"{TESTS}::test_notification_waits_until_its_output_is_committed",),
+    ),
+    Mutant(
+        "reload-repeats-an-overdue-event",
+        HEALTH,
+        "overdue_since=health.deadline if goes_on else -1",
+        "overdue_since=-1",
+        (f"{OVERDUE_TESTS}::test_count_starts_with_the_key_and_outlasts_reloads",),
+    ),
+    Mutant(
+        "success-does-not-move-the-deadline",
+        HEALTH,
+        "return max(self.last_success, self.expected_since)",
+        "return self.expected_since",
+        (f"{OVERDUE_TESTS}::test_each_lapse_has_one_event_and_one_recovery",),
+    ),
+    Mutant(
+        "every-failure-is-the-first",
+        "projections/notifications/folds.py",
+        " in wanted and not was_failing",
+        " in wanted",
+        (f"{OVERDUE_TESTS}::test_entry_gets_the_recovery_of_what_it_reports",),
     ),
 )

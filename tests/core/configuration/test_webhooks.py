@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.setting_types import BASE_URL
 from slimjobs.core.node.configuration_task import proposal
 from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, found_definition
 from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
@@ -22,8 +23,9 @@ def text(webhook=None, notify=("ops",)):
     return json.dumps({"Webhooks": webhooks, "Configurations": {"job": {"Notify": notify}}})
 
 
-def annotated(value):
+def annotated(value, **others):
     metadata = {"name": "job", "annotations": {"SlimFaas/Job": "true", "SlimFaas/Notify": value}}
+    metadata["annotations"] |= {f"SlimFaas/{key}": text for key, text in others.items()}
     return found_definition(
         msgspec.json.decode(json.dumps({"metadata": metadata, "spec": {"suspend": True}}), type=CronJob)
     )
@@ -85,6 +87,11 @@ def test_proposal_has_only_names_and_needs_level_2():
         (text(notify=[{"Url": URL}]), "unknown key 'Url'"),
         (text(notify=[{"Webhook": "ops", "On": [URL]}]), "outcomes"),
         (text(notify=[{"Webhook": "ops", "On": []}]), "outcomes"),
+        *(
+            (text(notify=[{"Webhook": "ops", "OutputLines": lines}]), "0 to 100 for 'OutputLines'")
+            for lines in (101, -1, 1.5, True, [], URL)
+        ),
+        (text(notify=["ops:Failed+OutputLines"]), "0 to 100 for 'OutputLines'"),
         (text(notify=["ops", "ops:Succeeded"]), "given twice"),
         (text(notify=["opss"]), "'opss' is not one of the configuration's 'Webhooks'"),
     ],
@@ -109,3 +116,32 @@ def test_annotation_with_url_is_refused(value):
     assert found.definition is None
     assert found.problems[0].startswith("the annotation SlimFaas/Notify")
     assert HIDDEN not in str(found)
+
+
+@pytest.mark.parametrize(
+    ("entry", "expected", "additions"),
+    [
+        ({"Webhook": "ops", "OutputLines": 0}, Subscription("ops", (FAILED,)), []),
+        ({"Webhook": "ops", "OutputLines": 100}, Subscription("ops", (FAILED,), 100), ["OutputLines"]),
+        ("ops:OutputLines=5", Subscription("ops", (FAILED,), 5), ["OutputLines"]),
+        ("ops:Recovered+FirstFailure", Subscription("ops", (FIRST_FAILURE, RECOVERED)), ["FirstFailure", "Recovered"]),
+    ],
+)
+def test_entries_that_need_level_3(entry, expected, additions):
+    configuration = read_configuration(text(notify=[entry])).configuration
+    assert configuration.definitions["job"].notify == (expected,)
+    assert [each.name for each in blocking(proposal(configuration), 2)] == additions
+
+
+def test_name_alone_includes_overdue_if_success_is_expected():
+    found = annotated("ops, chat:Failed+OutputLines=3", ExpectSuccessSeconds="60").definition
+    assert found.expect_success_seconds == 60
+    assert found.notify == (Subscription("ops", (FAILED, OVERDUE)), Subscription("chat", (FAILED,), 3))
+
+
+@pytest.mark.parametrize(
+    "url", ["jobs.example.com", "https://", "https://a/#/", "https://a?b", "https://u:p@a", "http://a b"]
+)
+def test_public_url_must_be_a_plain_base(url):
+    with pytest.raises(ValueError, match=r"^$"):
+        BASE_URL.read(url)

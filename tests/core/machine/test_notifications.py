@@ -1,13 +1,13 @@
 """Notifications on one machine: what is sent when, and how each one ends."""
 
-from itertools import count, pairwise
+from itertools import pairwise
 
 import msgspec
 import pytest
 
-from slimjobs.core.decide.commands import AddSchedule, CancelRun, DeleteRun, ResetClock, RunRequest, Trigger
-from slimjobs.core.machine.inputs import DeliveryEnded, Now, WebhooksLoaded
-from slimjobs.core.machine.leader.notifier import REQUESTS_PER_WEBHOOK, SHARED_REQUESTS
+from slimjobs.core.decide.commands import AddSchedule, CancelRun, DeleteRun, ResetClock
+from slimjobs.core.machine.inputs import Now, WebhooksLoaded
+from slimjobs.core.machine.leader.notifier import OUTPUT_WAIT_MS, REQUESTS_PER_WEBHOOK, SHARED_REQUESTS
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.event_feed.cursor import EventQuery
 from slimjobs.core.node.event_feed.filter import EventFilter, StateResolver
@@ -22,13 +22,13 @@ from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan, ScheduleId, ScheduleSkipped
 from slimjobs.eventlog.storage.requests import FreeSpace
 from slimjobs.projections.metrics.webhooks import WebhookGauges, webhook_gauges
+from slimjobs.projections.notifications.health import FAILING_NAMES_KEPT
 from slimjobs.projections.snapshot import restore, snapshot_frames
+from tests.core.machine.support.notifying import SECOND, deliver, end_runs, respond, trigger, wait, work
 from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import logged
 
-SECOND = 10**9
 FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED = NotifyOutcome
-NUMBERS = count()
 
 
 def notifying(*webhooks, on=(FAILED, SUCCEEDED, SKIPPED), **settings):
@@ -37,56 +37,6 @@ def notifying(*webhooks, on=(FAILED, SUCCEEDED, SKIPPED), **settings):
     world = World({"job": job}, MachineSettings(**settings))
     wait(world, 1)
     return world
-
-
-def work(world, succeeds=None):
-    """Do all that needs neither time nor a receiver. Runs end only if `succeeds` says how."""
-    while True:
-        if world.disk.pending:
-            world.write()
-        elif world.in_flight:
-            world.arrive(world.in_flight[0])
-            world.reply(world.in_flight[0])
-        elif world.orchestrator.watch is not None and world.orchestrator.watch.ahead:
-            world.watch()
-        elif succeeds is not None and (moving := world.orchestrator.moving()):
-            world.orchestrator.move(moving[0], succeeds=succeeds)
-        else:
-            return
-
-
-def wait(world, seconds):
-    work(world)
-    world.pass_time(seconds * SECOND)
-    work(world)
-
-
-def trigger(world, runs=1):
-    ids = [RunId(next(NUMBERS).to_bytes(10)) for _ in range(runs)]
-    world.call(Trigger(tuple(RunRequest(run, "job") for run in ids), True))
-    return ids
-
-
-def end_runs(world, runs=1, succeeds=False):
-    ids = trigger(world, runs)
-    work(world, succeeds)
-    wait(world, 0)
-    return ids
-
-
-def respond(world, started, error="", retry_after=0):
-    world.deliveries.remove(started)
-    world.turn(DeliveryEnded(started.webhook, started.id, error, retry_after))
-    work(world)
-
-
-def deliver(world, webhook="ops"):
-    """Accept the requests to a webhook until none follows, and return them."""
-    received = []
-    while started := next((each for each in world.deliveries if each.webhook == webhook), None):
-        received.append(started)
-        respond(world, started)
-    return received
 
 
 def problems(world):
@@ -329,3 +279,66 @@ def test_external_callers_see_no_event_of_a_private_job():
     internal, external = (EventFilter(resolver, EventQuery(None, each)) for each in (True, False))
     assert [internal.select(event).job for event in events] == [None, "job", "job", "job"]
     assert not any(map(external.select, events))
+
+
+def with_first_failures(name="job", output_lines=None, **fields):
+    notify = (Subscription("ops", (FIRST_FAILURE, RECOVERED), output_lines),)
+    world = World({name: msgspec.structs.replace(definition(1), notify=notify, **fields)})
+    wait(world, 1)
+    return world
+
+
+def test_failure_is_remembered_beyond_expiry_restart_and_cancellation():
+    world = with_first_failures(ttl_seconds_after_finished=1)
+    [first] = end_runs(world)
+    wait(world, 10)
+    world.crash()
+    wait(world, 1)
+    end_runs(world)
+    [recovered] = end_runs(world, succeeds=True)
+    world.call(CancelRun(trigger(world, 2)[1], True))
+    work(world, succeeds=True)
+    assert [each.notification.run for each in deliver(world)] == [first, recovered]
+
+
+def test_names_under_default_fail_and_recover_separately():
+    world = with_first_failures("default")
+    for job, succeeds in [("one", False), ("two", True), ("two", False), ("one", False), ("one", True)]:
+        end_runs(world, succeeds=succeeds, job=job)
+    sent = [(each.notification.job, each.notification.outcome) for each in deliver(world)]
+    assert sent == [("one", FIRST_FAILURE), ("two", FIRST_FAILURE), ("one", RECOVERED)]
+    for number in range(FAILING_NAMES_KEPT):
+        end_runs(world, job=f"job-{number}")
+    assert len(world.machine.state.health.of("default").failing) == FAILING_NAMES_KEPT
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_notification_waits_until_its_output_is_committed(restarts):
+    world = with_first_failures(output_lines=5)
+    end_runs(world)
+    end_runs(world, succeeds=True)
+    if restarts:
+        world.crash()
+        wait(world, 1)
+    while world.output_reads:
+        world.read_output(world.output_reads[0])
+        assert not world.deliveries
+        wait(world, 0)
+    sent = [(each.notification.outcome, each.notification.output_lines) for each in deliver(world)]
+    assert sent == [(FIRST_FAILURE, 5), (RECOVERED, 5)]
+
+
+def test_output_that_does_not_come_delays_only_briefly():
+    world = with_first_failures(output_lines=5)
+    end_runs(world)
+    for _ in range(OUTPUT_WAIT_MS // 1000):
+        assert not world.deliveries
+        wait(world, 1)
+    assert len(world.deliveries) == 1
+
+
+def test_runner_gets_no_outcomes_that_it_may_not_know():
+    world = with_first_failures()
+    trigger(world)
+    world.settle_node()
+    assert [each.effect.job.definition.notify for each in world.in_flight] == [()]

@@ -11,13 +11,16 @@ import trio
 from standardwebhooks import WebhookVerificationError
 
 from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.webhooks import WebhookFormat
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.history.api import NoHistory
 from slimjobs.core.node.notifications import connection
 from slimjobs.core.node.notifications import sender as sender_module
+from slimjobs.core.node.notifications.messages import MAX_OUTPUT_CHARACTERS, message_body
 from slimjobs.core.node.notifications.retry_after import retry_after_seconds
 from slimjobs.core.node.notifications.sender import WebhookSender
 from slimjobs.eventlog.events.definitions import NotifyOutcome
+from slimjobs.eventlog.events.notifications import JobOverdue
 from slimjobs.projections.notifications.tables import Notification, RunEnding, SkippedInstants
 from tests.core.node.notifications.support.receiver import OTHER_SECRET, SECRET, TOKEN, receiver, status
 from tests.eventlog.transport.support.certificates import Authority
@@ -33,8 +36,8 @@ SKIPPED = Notification(
 
 
 class Sender(WebhookSender):
-    def __init__(self, public_url=None):
-        super().__init__(NoHistory(), public_url)
+    def __init__(self):
+        super().__init__(NoHistory(), public_url=None)
 
     async def configure(self, **webhook):
         return await self.configure_all({"ops": webhook})
@@ -265,3 +268,46 @@ async def test_certificate_is_verified(sender, tmp_path, monkeypatch):
             await sender.configure(Url=server.url)
             assert await sender.error() == error
             assert len(server.requests) == (not error)
+
+
+WITH_OUTPUT = msgspec.structs.replace(FAILED, outcome=NotifyOutcome.FIRST_FAILURE, output_lines=2)
+RECOVERED = msgspec.structs.replace(SUCCEEDED, outcome=NotifyOutcome.RECOVERED)
+OVERDUE = Notification("backup", NotifyOutcome.OVERDUE, "", AT, JobOverdue("backup", AT - 60_000, 60))
+
+
+async def test_request_is_sent_without_the_history(sender, server):
+    await sender.configure(Url=server.url)
+    assert await sender.error(WITH_OUTPUT) == ""
+    data = server.requests[0].json["data"]
+    assert (data["Status"], data["Outcome"], data["Output"]) == ("Failed", "FirstFailure", None)
+
+
+@pytest.mark.parametrize(
+    ("notification", "kind", "page", "start"),
+    [
+        (WITH_OUTPUT, "run.failed", "/" + "a" * 16, "Run backup/aaaaaaaaaaaaaaaa failed: "),
+        (RECOVERED, "run.succeeded", "/" + "a" * 16, "Job backup has recovered. Run backup/"),
+        (SKIPPED, "schedule.skipped", "/schedules/" + "a" * 16, "Job backup did not start"),
+        (OVERDUE, "job.overdue", "", "Job backup is overdue: no success since 2023-11-14T22:12:20Z"),
+    ],
+)
+def test_message_links_to_its_page(notification, kind, page, start):
+    standard, slack = (json.loads(message_body(notification, each, "https://a/jobs/", None)) for each in WebhookFormat)
+    sentence, link = slack["text"].split("\n")
+    assert standard["type"] == kind
+    assert standard["data"]["Url"] == link == f"https://a/jobs/#/backup{page}"
+    assert sentence.startswith(start)
+
+
+@pytest.mark.parametrize(
+    ("output", "lines"),
+    [
+        (b"", []),
+        (b"1\n2\r\n3\n\n", ["2", "3"]),
+        (b"\x1b[1;31m<!channel>\x1b[0m\0\t\xff", ["&lt;!channel&gt;\t\ufffd"]),
+        (b"x" * 60_000 + b"!", ["x" * (MAX_OUTPUT_CHARACTERS - 1) + "!"]),
+    ],
+    ids=["empty", "lines", "markup", "long"],
+)
+def test_output_is_short_plain_text(output, lines):
+    assert json.loads(message_body(WITH_OUTPUT, WebhookFormat.SLACK, None, output))["text"].split("\n")[1:] == lines

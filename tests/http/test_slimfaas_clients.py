@@ -40,7 +40,7 @@ async def serving(**settings):
 
 
 def variables(*given):
-    return read_trigger(json.dumps({"Environments": given}).encode()).environments
+    return read_trigger(json.dumps({"Environments": given}).encode())[0].environments
 
 
 @pytest.mark.parametrize(

@@ -213,6 +213,8 @@ class Application:
     ) -> HttpResponse | None:
         """Read the body of a trigger and call its route. None if the client left before the body was complete."""
         limit, content_length = route.body_limit(self._api.settings), headers.get(b"content-length", b"")
+        if triggers.takes_items(self._api, context, path_values.get("name", "")):
+            limit = self._framework.max_body_bytes
         if content_length.isdigit() and int(content_length) > limit:
             return too_large(limit, context.path)
         body = None

@@ -179,7 +179,8 @@ def test_rate_limited_routes_document_429() -> None:
 @pytest.mark.parametrize(
     ("component", "keys"),
     [
-        ("TriggerAsked", job_fields.OVERRIDE_KEYS),
+        ("TriggerAsked", {**job_fields.OVERRIDE_KEYS, "items": "Items"}),
+        ("ItemRequest", BATCH_ITEM.keys),
         ("LineAsked", BATCH_ITEM.keys),
         ("ScheduleAsked", SCHEDULE_KEYS),
         ("TransferAsked", TRANSFER_BODY.keys),

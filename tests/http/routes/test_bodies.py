@@ -36,7 +36,7 @@ def problems_of(body: bytes | Any) -> dict[str, str]:
 
 @pytest.mark.parametrize("body", [b"", b" \r\n\t", b"{}", b'{"Args": null}'])
 def test_empty_body_has_no_overrides(body: bytes) -> None:
-    assert read_trigger(body) == Overrides()
+    assert read_trigger(body)[0] == Overrides()
 
 
 def test_documented_keys_are_read() -> None:
@@ -55,7 +55,7 @@ def test_documented_keys_are_read() -> None:
         "TtlSecondsAfterFinished": 100,
         "RestartPolicy": "OnFailure",
     }
-    assert read_trigger(json.dumps(body).encode()) == Overrides(
+    assert read_trigger(json.dumps(body).encode())[0] == Overrides(
         args=("42", "43"),
         image="axaguildev/fibonacci-batch:1.0.1",
         resources=Resources({"cpu": "200m", "memory": "200Mi"}, {"cpu": "1"}),
@@ -73,11 +73,11 @@ def test_documented_keys_are_read() -> None:
 
 
 def test_empty_list_differs_from_absent_key() -> None:
-    assert read_trigger(b'{"DependsOn": [], "Args": []}') == Overrides(args=(), depends_on=())
+    assert read_trigger(b'{"DependsOn": [], "Args": []}')[0] == Overrides(args=(), depends_on=())
 
 
 def test_empty_image_means_default() -> None:
-    assert read_trigger(b'{"Image": ""}') == Overrides()
+    assert read_trigger(b'{"Image": ""}')[0] == Overrides()
 
 
 @given(st.lists(st.sampled_from(sorted(OVERRIDE_KEYS.values())), unique=True), st.randoms(use_true_random=False))
@@ -97,7 +97,7 @@ def test_keys_ignore_case_and_order(keys: list[str], chance: Any) -> None:
     usual = {key: values[key] for key in keys}
     shuffled = chance.sample(keys, len(keys))
     odd = {"".join(chance.choice((c.lower(), c.upper())) for c in key): values[key] for key in shuffled}
-    assert read_trigger(json.dumps(odd).encode()) == read_trigger(json.dumps(usual).encode())
+    assert read_trigger(json.dumps(odd).encode())[0] == read_trigger(json.dumps(usual).encode())[0]
 
 
 @pytest.mark.parametrize(
@@ -197,7 +197,7 @@ def test_error_list_is_bounded() -> None:
 
 def test_string_length_limit() -> None:
     longest = "é" * (MAX_TEXT_BYTES // 2)
-    assert read_trigger(json.dumps({"Args": [longest]}).encode()).args == (longest,)
+    assert read_trigger(json.dumps({"Args": [longest]}).encode())[0].args == (longest,)
     assert "at most 131071 bytes" in problems_of({"Args": [longest + "éé"]})["/Args/0"]
 
 
@@ -215,7 +215,7 @@ def test_batch_is_array_or_ndjson() -> None:
 
 
 def test_body_may_have_a_bom() -> None:
-    assert read_trigger(b'\xef\xbb\xbf{"Args": ["x"]}') == read_trigger(b'{"Args": ["x"]}')
+    assert read_trigger(b'\xef\xbb\xbf{"Args": ["x"]}')[0] == read_trigger(b'{"Args": ["x"]}')[0]
     for batch in (b'[{"Name": "one"}, {"Name": "two"}]', b'{"Name": "one"}\r\n{"Name": "two"}\r\n'):
         assert read_batch(b"\xef\xbb\xbf" + batch) == read_batch(batch)
 
@@ -246,7 +246,7 @@ def test_many_short_values_are_rejected_early(value: bytes) -> None:
 
 def test_commas_in_strings_do_not_count() -> None:
     text = '\\",' * 20_000 + "," * 70_000
-    assert read_trigger(json.dumps({"Args": [text, text]}).encode()) == Overrides(args=(text, text))
+    assert read_trigger(json.dumps({"Args": [text, text]}).encode())[0] == Overrides(args=(text, text))
 
 
 Json = st.recursive(
@@ -284,7 +284,7 @@ VALUES = st.fixed_dictionaries(
 
 @given(VALUES)
 def test_body_round_trip(values: dict[str, Any]) -> None:
-    read = read_trigger(json.dumps(values).encode())
+    read = read_trigger(json.dumps(values).encode())[0]
     assert read == Overrides(
         args=tuple(values["Args"]) if "Args" in values else None,
         image=values.get("Image"),

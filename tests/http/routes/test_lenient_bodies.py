@@ -27,7 +27,7 @@ ENCODINGS = ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]
 
 def test_commented_trigger():
     body = b'{\n  "Args": ["7"],  # replaces the job\'s own\n  "BackoffLimit": 1\n}\n'
-    assert read_trigger(body) == Overrides(args=("7",), backoff_limit=1)
+    assert read_trigger(body)[0] == Overrides(args=("7",), backoff_limit=1)
 
 
 @pytest.mark.parametrize("encoding", ENCODINGS)
@@ -87,7 +87,7 @@ def test_backup_survives_an_editor(encoding):
     "spelling", ["42", "1.10", "1e3", "1E+3", "-0", "1e999", "9" * 5000, "true"], ids=lambda s: s[:9]
 )
 def test_number_keeps_its_spelling(spelling):
-    read = read_trigger(f'{{"Args": [{spelling}], "Environments": [{{"name": "A", "value": {spelling}}}]}}'.encode())
+    read = read_trigger(f'{{"Args": [{spelling}], "Environments": [{{"name": "A", "value": {spelling}}}]}}'.encode())[0]
     assert read == Overrides(args=(spelling,), environments=(EnvironmentVariable("A", spelling),))
     assert type(read.args[0]) is type(read.environments[0].value) is str
 
@@ -98,7 +98,7 @@ def test_wrong_word_shows_invisible_characters():
 
 
 def test_numbers_may_be_quoted():
-    quoted = read_trigger(b'{"BackoffLimit": "007", "Priority": "-2", "NotBefore": "1800000000000"}')
+    quoted = read_trigger(b'{"BackoffLimit": "007", "Priority": "-2", "NotBefore": "1800000000000"}')[0]
     assert quoted == Overrides(backoff_limit=7, priority=-2, not_before=1_800_000_000_000)
 
 

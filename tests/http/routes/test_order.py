@@ -79,7 +79,7 @@ def body(**keys):
 )
 def test_not_before_is_read_or_explained(value, expected):
     if isinstance(expected, int):
-        assert read_trigger(body(NotBefore=value)).not_before == expected
+        assert read_trigger(body(NotBefore=value))[0].not_before == expected
         return
     with pytest.raises(BadBody) as raised:
         read_trigger(body(NotBefore=value))

@@ -6,6 +6,7 @@ The types describe the canonical form of what each shared reader accepts. The re
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from types import GenericAlias
 from typing import Annotated, Any, Final, get_origin
 
 import msgspec
@@ -22,9 +23,11 @@ from slimjobs.core.configuration.job_fields import (
 from slimjobs.core.configuration.names import DEPENDENCY_NAME
 from slimjobs.core.configuration.readers import Field
 from slimjobs.core.configuration.resources import read_resources
+from slimjobs.core.decide.runs.group_items import MAX_ITEMS
 from slimjobs.eventlog.events.definitions import MAX_CONCURRENCY_KEY_BYTES
 from slimjobs.http.responses import schema_name
 from slimjobs.http.routes.bodies import Body
+from slimjobs.http.routes.trigger_bodies import GROUP_ITEM
 
 WITHOUT_NUL: Final = "^[^\\u0000]*$"
 
@@ -154,6 +157,8 @@ def struct_of(body: Body) -> type[msgspec.Struct]:
 def _type_of(field: Field[object]) -> Any:
     if get_origin(field.type) is Annotated:
         return field.type
+    if field.type is GROUP_ITEM:
+        return Annotated[GenericAlias(list, struct_of(GROUP_ITEM)), Meta(min_length=1, max_length=MAX_ITEMS)]
     if isinstance(field.read, readers.IntegerReader):
         return Annotated[int, Meta(ge=field.read.minimum, le=field.read.maximum)]
     if (accepted := _READER_TYPES.get(field.read, field.type)) is None:

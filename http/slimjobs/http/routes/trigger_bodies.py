@@ -1,4 +1,4 @@
-"""The bodies of triggers: the overrides of one run, or a batch of named triggers as a JSON array or NDJSON.
+"""The bodies of triggers: one run with its overrides and items, or a batch as a JSON array or NDJSON.
 
 The overrides are rows of `configuration.job_fields`. `decide.overrides` later checks them against the job's definition.
 """
@@ -15,7 +15,9 @@ import msgspec
 
 from slimjobs.core.configuration.job_fields import OVERRIDE_FIELDS, JobField, read_overrides
 from slimjobs.core.configuration.readers import Field, JsonObject, checked_string
+from slimjobs.core.decide.commands import ItemRequest
 from slimjobs.core.decide.errors import FieldError
+from slimjobs.core.decide.runs.group_items import MAX_ITEMS
 from slimjobs.core.json.comments import without_comments
 from slimjobs.core.json.strict import JOINED_LINES, BodyDocument, JsonSyntaxError, parse_body
 from slimjobs.core.json.tree import JsonLocation, JsonValue, printable
@@ -41,18 +43,44 @@ def override_fields(fields: Sequence[JobField]) -> list[Field[object]]:
     return [Field(field.key, field.read, type=field.type) for field in fields]
 
 
+def _read_items(location: JsonLocation) -> tuple[ItemRequest, ...] | None:
+    """Every item, also an invalid one, so that the errors which the leader adds have the right positions."""
+    if not isinstance(location.value, list):
+        location.expected("an array of objects")
+        return None
+    if not 0 < len(location.value) <= MAX_ITEMS:
+        location.error(f"must have 1 to {MAX_ITEMS} items")
+        return None
+    items = []
+    for index, value in enumerate(location.value):
+        fields = JsonObject(JsonLocation(location.document, value, location, index), GROUP_ITEM.keys)
+        items.append(ItemRequest((_ITEM_NAME.value_in(fields) or "").lower(), read_overrides(fields)))
+    return tuple(items)
+
+
+_OVERRIDES: Final = override_fields(OVERRIDE_FIELDS)
+_NAME: Final = Field("Name", _read_job_name, required=True, type=Annotated[str, msgspec.Meta(pattern=JOB_NAME)])
+_ITEM_NAME: Final = msgspec.structs.replace(_NAME, required=False)
+GROUP_ITEM: Final = Body(
+    "ItemRequest",
+    "One item of a group. `Name` is one of `GroupOf`, and optional if that has one entry.",
+    _ITEM_NAME,
+    inherited=_OVERRIDES,
+    example={"Args": ["42"]},
+)
+_ITEMS: Final = Field("Items", _read_items, type=GROUP_ITEM)
 TRIGGER_BODY: Final = Body(
     "TriggerAsked",
-    "Overrides of the job's definition for one run.",
-    *override_fields(OVERRIDE_FIELDS),
+    "Overrides of the job's definition for one run. Only a group takes `Items`.",
+    *_OVERRIDES,
+    _ITEMS,
     example={"Args": ["42"], "Environments": [{"name": "LEVEL", "value": "info"}]},
 )
-_NAME: Final = Field("Name", _read_job_name, required=True, type=Annotated[str, msgspec.Meta(pattern=JOB_NAME)])
 BATCH_ITEM: Final = Body(
     "LineAsked",
     "One trigger of a batch.",
     _NAME,
-    inherited=TRIGGER_BODY.fields,
+    inherited=_OVERRIDES,
     example={"Name": "fibonacci", "Args": ["42"]},
 )
 
@@ -71,12 +99,13 @@ class Batch(msgspec.Struct, frozen=True):
     lines: tuple[int, ...] | None
 
 
-def read_trigger(body: bytes) -> Overrides:
-    """Read the overrides of one trigger; an empty body has none. Raises BadBody."""
+def read_trigger(body: bytes) -> tuple[Overrides, tuple[ItemRequest, ...]]:
+    """Read the overrides and the items of one trigger; an empty body has none. Raises BadBody."""
     document = BodyDocument()
-    overrides = read_overrides(JsonObject(bodies.root_object(document, body), TRIGGER_BODY.keys))
-    bodies.raise_errors(document, [overrides])
-    return overrides
+    fields = JsonObject(bodies.root_object(document, body), TRIGGER_BODY.keys)
+    overrides, items = read_overrides(fields), _ITEMS.value_in(fields) or ()
+    bodies.raise_errors(document, [overrides, *items])
+    return overrides, items
 
 
 def read_batch(body: bytes) -> Batch:

@@ -6,20 +6,27 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
-from typing import Final
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from typing import Final, TypeVar
 
 import msgspec
 import trio
 
 from slimjobs.core.configuration.job_fields import OVERRIDE_KEYS
-from slimjobs.core.decide.commands import MAX_PATH_CHARACTERS, IdempotencyKey, RunRequest, RunsAccepted, Trigger
+from slimjobs.core.decide.commands import (
+    MAX_PATH_CHARACTERS,
+    IdempotencyKey,
+    ItemRequest,
+    RunRequest,
+    RunsAccepted,
+    Trigger,
+)
 from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, OutcomeUnknown
 from slimjobs.core.machine.requests.queries import CheckTrigger
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.roles import Right
-from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext, acquire_slot, new_run_ids
 from slimjobs.http.middleware.tracing import with_trace, within_size_limit
@@ -48,6 +55,10 @@ from slimjobs.projections.views import DryRun
 
 QUEUE_TIMEOUT_SECONDS: Final = 30.0
 """How long a large batch waits for earlier ones."""
+
+_LONG_GROUP_BYTES: Final = PARSE_SLICE_BYTES // 8  # an item may be as short as `{},`
+
+_T = TypeVar("_T")
 
 _UNSAFE_IN_PATH: Final = re.compile("[\0\ufffd]")  # invalid UTF-8 was decoded as U+FFFD
 
@@ -144,13 +155,13 @@ def match(path: str) -> tuple[declaration.Route, dict[str, str]] | None:
     "nodes has the run on disk.",
 )
 async def trigger(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    job, command = arguments[JOB], _read_single(context, arguments)
-    if isinstance(command, Invalid):
-        return await api.forbidden(job, context) or refusal_response(command, context.path)
-    reply = await api.command(command, context)
+    job, sent = arguments[JOB], await _send_single(api, context, arguments, lambda each: api.command(each, context))
+    if isinstance(sent, HttpResponse):
+        return sent
+    reply, run, warnings = sent
     if not isinstance(reply.value, RunsAccepted):
-        return not_created(api, context, reply, f"/job/{job}", command.runs[0].run)
-    warnings = _query_warnings(arguments) + run_warnings(api, context, [(job, command.runs[0].overrides)])
+        return not_created(api, context, reply, f"/job/{job}", run)
+    warnings = _query_warnings(arguments) + warnings
     response = created(202, f"/job/{job}", reply.value.runs[0], reply.value.replayed, reply.index, warnings)
     if not arguments[TRIGGER_WAIT]:
         return response
@@ -189,19 +200,51 @@ def _query_warnings(arguments: RouteArguments) -> tuple[str, ...]:
     description="It is refused exactly as the trigger would be now. Nothing is written, and the key stays unused.",
 )
 async def dry_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    job, command = arguments[JOB], _read_single(context, arguments)
-    if isinstance(command, Invalid):
-        return await api.forbidden(job, context) or refusal_response(command, context.path)
-    reply = await api.view(CheckTrigger(command), stale=False)
+    sent = await _send_single(api, context, arguments, lambda each: api.view(CheckTrigger(each), stale=False))
+    if isinstance(sent, HttpResponse):
+        return sent
+    job, (reply, _, warnings) = arguments[JOB], sent
     if not isinstance(result := reply.value, DryRun):
         return api.refusal(reply, context)
     definition = definition_json(result.definition, context.caller.internal)
-    warnings = query_warnings(arguments.request.query, OVERRIDE_KEYS)
-    warnings += run_warnings(api, context, [(job, command.runs[0].overrides)])
+    warnings = query_warnings(arguments.request.query, OVERRIDE_KEYS) + warnings
     checked = DryRunJson(
         job, result.queue, arguments[REST_OF_PATH], result.starts_at_once, definition, warnings or None
     )
     return json_response(200, checked, reply.index)
+
+
+def takes_items(api: ApiContext, context: RequestContext, job: str) -> bool:
+    """Whether a job is a group that this caller may know of. Its body may then be as large as that of a batch."""
+    version, caller = api.service.definition_for(job.lower()), context.caller
+    if version is None or not version.definition.group_of:
+        return False
+    return caller.internal or (not version.is_private if caller.grant is None else caller.grant.covers(version.name))
+
+
+async def _send_single(
+    api: ApiContext, context: RequestContext, arguments: RouteArguments, send: Callable[[Trigger], Awaitable[Reply]]
+) -> tuple[Reply, RunId, tuple[str, ...]] | HttpResponse:
+    """Read and send one trigger. Returns the reply, the new id and the warnings, but no items: the caller may wait.
+
+    A large group is handled like a large batch.
+    """
+    job = arguments[JOB]
+
+    async def submit(command: Trigger | Invalid) -> tuple[Reply, RunId, tuple[str, ...]] | HttpResponse:
+        if isinstance(command, Invalid):
+            return await api.forbidden(job, context) or refusal_response(command, context.path)
+        [requested], reply = command.runs, await send(command)
+        is_accepted = isinstance(reply.value, RunsAccepted | DryRun)
+        return reply, requested.run, run_warnings(api, context, [(job, requested.overrides)]) if is_accepted else ()
+
+    if len(arguments.request.body) <= _LONG_GROUP_BYTES or not takes_items(api, context, job):
+        return await submit(_read_single(context, arguments))
+
+    async def submit_large() -> tuple[Reply, RunId, tuple[str, ...]] | HttpResponse:
+        return await submit(await trio.to_thread.run_sync(_read_single, context, arguments))
+
+    return await _one_at_a_time(api, context, submit_large)
 
 
 def _read_single(context: RequestContext, arguments: RouteArguments) -> Trigger | Invalid:
@@ -210,15 +253,19 @@ def _read_single(context: RequestContext, arguments: RouteArguments) -> Trigger 
     problems = [*_path_problems(path), *key_problems(key)]
     overrides: object
     try:
-        overrides = read_trigger(body)
+        overrides, items = read_trigger(body)
     except BadBody as error:
-        [overrides] = error.partial or [None]
+        overrides, *readable = error.partial or [None]
+        items = tuple(each for each in readable if isinstance(each, ItemRequest))
         problems += error.problems
     if not isinstance(overrides, Overrides):
         return Invalid(tuple(problems))
     [run] = new_run_ids(1)
-    digests = None if problems else idempotency_key(key, f"/job/{job}/{path}", context, [NamedTrigger(job, overrides)])
-    requested = RunRequest(run, job, with_trace(overrides, context.trace.variables), path)
+    content = [NamedTrigger(job, overrides), *items]
+    digests = None if problems else idempotency_key(key, f"/job/{job}/{path}", context, content)
+    if items and (variables := within_size_limit(context.trace.variables, len(items))):
+        items = tuple(ItemRequest(each.job, with_trace(each.overrides, variables)) for each in items)
+    requested = RunRequest(run, job, with_trace(overrides, context.trace.variables), path, items=items)
     return Trigger((requested,), context.caller.internal, digests, tuple(problems), grant=context.caller.grant)
 
 
@@ -255,17 +302,24 @@ def _read_single(context: RequestContext, arguments: RouteArguments) -> Trigger 
     ),
 )
 async def trigger_batch(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    """Large batches are handled one at a time."""
-    body = arguments.request.body
+    if len(arguments.request.body) <= PARSE_SLICE_BYTES:
+        return await _trigger_batch(api, context, arguments)
+    return await _one_at_a_time(api, context, lambda: _trigger_batch(api, context, arguments))
+
+
+async def _one_at_a_time(
+    api: ApiContext, context: RequestContext, handle: Callable[[], Awaitable[_T]]
+) -> _T | HttpResponse:
+    """Handle a large batch or group after the earlier ones."""
     # Without a leader each batch waits for its full timeout, so batches must not also queue behind each other.
-    if len(body) > PARSE_SLICE_BYTES and _can_decide(api):
+    if _can_decide(api):
         async with acquire_slot(api.long_batches[context.caller.has_role], QUEUE_TIMEOUT_SECONDS) as acquired:
             if not acquired:
                 reply = Reply(Index(api.newest_index), NoLeader("other large batches are ahead of it"))
                 return api.refusal(reply, context)
             if _can_decide(api):
-                return await _trigger_batch(api, context, arguments)
-    return await _trigger_batch(api, context, arguments)
+                return await handle()
+    return await handle()
 
 
 _ROUTE_OF: Final = {route.path: route for route in group.routes}

@@ -27,7 +27,7 @@ from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.metrics.counters import Counters, DefinitionCounters
 from slimjobs.projections.notifications.health import HealthTable
 from slimjobs.projections.notifications.tables import Notifications
-from slimjobs.projections.queues.keys import KeyIndex
+from slimjobs.projections.queues.keys import DIGEST_BYTES, KeyIndex
 from slimjobs.projections.queues.order import PlaceSet, QueueOrder
 from slimjobs.projections.queues.sorted_pairs import TIME_BYTES, SortedPairs
 from slimjobs.projections.runs.group_table import Groups
@@ -67,10 +67,13 @@ class Version(msgspec.Struct):
 @added(3, "requeues", "debounce_until")
 @added(3, "owner", name="roles")
 @added(3, "group")
+@added(3, "place_index", "place_due_at")
 class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """A queued run, except for the fixed numbers at the start of its packed form.
 
     `due` is the log index and the time of its `RunDue`.
+    A replacement takes over a place with its age: `place_index` is the log index at which the first run got the place,
+    and `place_due_at` the time since which its runs have been due without a break.
     """
 
     job: str
@@ -84,6 +87,8 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     debounce_until: int | None = None
     owner: str = ""
     group: RunId | None = None
+    place_index: int | None = None
+    place_due_at: int | None = None
 
     def enqueued(self, run: RunId, definition: int) -> RunEnqueued:
         """The event that enqueued it."""
@@ -163,7 +168,8 @@ def queued_events(run: RunId, numbers: QueuedNumbers, queued: QueuedRun) -> list
 
 def waiting_since(numbers: QueuedNumbers, queued: QueuedRun) -> int:
     """When a queued run became due, or else when it was accepted (Unix ms)."""
-    return numbers.at if queued.due is None else queued.due[1]
+    since = numbers.at if queued.due is None else queued.due[1]
+    return since if queued.place_due_at is None else min(since, queued.place_due_at)
 
 
 @added(3, "retried")
@@ -388,6 +394,7 @@ class Queue:
     - `operator_limit`: the number of slots that a pause (0) or a limit leaves; a copy from `State.restrictions`
     - `holders`: the runs that hold a slot, with their concurrency keys; `unpooled`: those that hold none of a pool
     - `predecessors`: the number of slots that running Jobs of earlier clusters of this installation hold
+    - `replaceable`: the places of the runs that `ReplaceQueued` applies to, by the digest of their job and key
     - `lanes`: the places of the due runs, grouped by their list of dependencies
     - `delayed_lanes`: the same for the runs that are not due yet, which `delays` sorts by `NotBefore`
     - `held`: the places of the runs that are kept from admission; `held_lanes` has the due ones among them
@@ -412,6 +419,7 @@ class Queue:
         "order",
         "pools",
         "predecessors",
+        "replaceable",
         "unpooled",
     )
 
@@ -432,6 +440,7 @@ class Queue:
         self.holders: dict[RunId, str | None] = {}
         self.unpooled: dict[RunId, None] = {}
         self.finished: dict[RunId, None] = {}
+        self.replaceable = SortedPairs(DIGEST_BYTES)
         self.finished_bytes = 0
         self.is_public = False
         self.counters = counters

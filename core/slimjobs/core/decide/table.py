@@ -14,7 +14,6 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import SELECTION_OUTDATED, Refusal
 from slimjobs.core.decide.runs import cancellation, delays, deletion, restrictions, trigger
 from slimjobs.core.decide.schedules import make_up, management, restore
-from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.state import State
 
 C = TypeVar("C", bound=commands.Command)
@@ -57,17 +56,21 @@ class CommandSpec(msgspec.Struct, Generic[C], frozen=True):
     """New work is refused when the disk is nearly full. Other commands may use the space that is reserved."""
 
 
-def _decide_trigger(
-    command: commands.Trigger, ctx: DecisionContext, author: Author | None = None
-) -> Decision | Refusal:
+def _decide_trigger(command: commands.Trigger, ctx: DecisionContext) -> Decision | Refusal:
     if command.selected_at is not None and ctx.leader.is_selection_outdated(command):
         return trigger.previous_outcome(ctx.state, command, max(ctx.state.at, ctx.wall_ms)) or SELECTION_OUTDATED
-    return trigger.decide_trigger(ctx.state, command, ctx.limits, ctx.leader.image_required, ctx.wall_ms, author=author)
+    return trigger.decide_trigger(ctx.state, command, ctx.limits, ctx.leader.image_required, ctx.wall_ms)
 
 
 def _decide_schedule_run(command: commands.RunSchedule, ctx: DecisionContext) -> Decision | Refusal:
     def decide_run(run: commands.Trigger) -> Decision | Refusal:
-        return _decide_trigger(run, ctx, ctx.state.schedules.by_id[command.schedule].overrides_author)
+        # The run belongs to the schedule's author, whose runs another caller must not replace. And each past instant
+        # is work of its own.
+        replaces = command.internal and command.instant is None
+        author = ctx.state.schedules.by_id[command.schedule].overrides_author
+        return trigger.decide_trigger(
+            ctx.state, run, ctx.limits, ctx.leader.image_required, ctx.wall_ms, author=author, replaces=replaces
+        )
 
     if command.instant is not None:
         return make_up.decide_make_up(ctx.state, command, ctx.limits, ctx.leader.calendar, decide_run, ctx.wall_ms)

@@ -10,14 +10,13 @@ Keys are known by a digest of 64 bits. Two keys with the same digest would share
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Iterator, Mapping
-from heapq import merge
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from slimjobs.projections.queues.order import END_PLACE, PlaceSet, add_place, remove_place
 from slimjobs.projections.queues.sorted_pairs import SortedPairs
 
-_DIGEST_BYTES: Final = 8
+DIGEST_BYTES: Final = 8
 
 Lane = tuple[str, ...]
 
@@ -48,15 +47,11 @@ class KeyIndex:
         return bool(self._queued)
 
     def is_full(self, key: str | None) -> bool:
-        return key is not None and self._is_full(_digest(key))
-
-    def places_of(self, key: str) -> Iterator[int]:
-        """The places of all queued runs with this key, in order."""
-        return merge(*(pairs.places_of(_digest(key)) for pairs in self._queued.values()))
+        return key is not None and self._is_full(digest_of(key))
 
     def blocked(self, lanes: Iterable[Lane], before: int = END_PLACE, only_key: str | None = None) -> int:
         """How many runs of these lanes, before this place, have a key that is full."""
-        full = list(filter(self._is_full, self._taken if only_key is None else (_digest(only_key),)))
+        full = list(filter(self._is_full, self._taken if only_key is None else (digest_of(only_key),)))
         sets = (self._queued[lane] for lane in lanes if lane in self._queued)
         return sum(pairs.before(digest, before, from_number=digest) for pairs in sets for digest in full)
 
@@ -70,8 +65,8 @@ class KeyIndex:
         if self._candidates is None:
             self._candidates = {names: places.copy() for names, places in self._lanes.items()}
         if lane not in self._queued:
-            self._queued[lane] = SortedPairs(_DIGEST_BYTES)
-        before = self._candidate(lane, digest := _digest(key))
+            self._queued[lane] = SortedPairs(DIGEST_BYTES)
+        before = self._candidate(lane, digest := digest_of(key))
         self._queued[lane].add(digest, place)
         if not self._is_full(digest) and (before is None or place < before):
             self._replace(lane, before, place)
@@ -80,7 +75,7 @@ class KeyIndex:
         if key is None:
             self._replace(lane, place, None)
             return
-        before = self._candidate(lane, digest := _digest(key))
+        before = self._candidate(lane, digest := digest_of(key))
         self._queued[lane].remove(digest, place)
         if before == place:
             self._replace(lane, place, self._candidate(lane, digest))
@@ -91,7 +86,7 @@ class KeyIndex:
 
     def count_slots(self, key: str, change: int) -> None:
         """Adds to the number of slots that runs with this key hold."""
-        was_full = self._is_full(digest := _digest(key))
+        was_full = self._is_full(digest := digest_of(key))
         if taken := self._taken.pop(digest, 0) + change:
             self._taken[digest] = taken
         self._update_candidates(digest, was_full)
@@ -123,5 +118,5 @@ class KeyIndex:
             remove_place(self._candidates, lane, old)
 
 
-def _digest(key: str) -> int:
-    return int.from_bytes(hashlib.blake2b(key.encode(), digest_size=_DIGEST_BYTES).digest())
+def digest_of(key: str) -> int:
+    return int.from_bytes(hashlib.blake2b(key.encode(), digest_size=DIGEST_BYTES).digest())

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from slimjobs.eventlog.events.runs import RunId
+from slimjobs.projections.queues.keys import digest_of
 from slimjobs.projections.queues.order import add_place, place_of, remove_place
 from slimjobs.projections.state import Queue, QueuedRun, State, queued_numbers, unpack_queued
 
@@ -19,6 +20,8 @@ from slimjobs.projections.state import Queue, QueuedRun, State, queued_numbers, 
 def enter_lane(state: State, queue: Queue, place: int, definition: int, queued: QueuedRun) -> None:
     """Adds the run at this place to the lane that it belongs to."""
     names, key = state.depends_on(definition, queued.overrides), queued.overrides.concurrency_key
+    if queued.debounce_until is not None:
+        queue.replaceable.add(_subject(queued.job, key), place)
     if (instant := queued.overrides.not_before) is not None and queued.due is None:
         queue.keys.add(None, place, key)
         add_place(queue.delayed_lanes, names, place)
@@ -38,6 +41,8 @@ def enter_lane(state: State, queue: Queue, place: int, definition: int, queued: 
 def leave_lane(state: State, queue: Queue, place: int, definition: int, queued: QueuedRun) -> None:
     """Reverts `enter_lane`."""
     names, key = state.depends_on(definition, queued.overrides), queued.overrides.concurrency_key
+    if queued.debounce_until is not None:
+        queue.replaceable.remove(_subject(queued.job, key), place)
     if (instant := queued.overrides.not_before) is not None and queued.due is None:
         queue.keys.remove(None, place, key)
         remove_place(queue.delayed_lanes, names, place)
@@ -64,9 +69,14 @@ def set_held(state: State, run: RunId, is_held: bool) -> None:
         enter_lane(state, queue, place, numbers.definition, queued)
 
 
-def queued_with_key(queue: Queue, key: str) -> Iterator[RunId]:
-    """The queued runs whose concurrency key has the digest of this one, in order, including delayed and held ones."""
-    return map(queue.order.run_at, queue.keys.places_of(key))
+# These have an index of their own, since any number of runs with the same key may be queued that cannot be replaced.
+def replaceable_runs(queue: Queue, job: str, key: str) -> Iterator[RunId]:
+    """The queued runs that a run of this job and concurrency key may replace, and those with the same digest."""
+    return map(queue.order.run_at, queue.replaceable.places_of(_subject(job, key)))
+
+
+def _subject(job: str, key: str | None) -> int:
+    return digest_of(f"{job}/{key}")
 
 
 def count_names(counts: dict[str, int], names: Iterable[str], delta: int) -> None:

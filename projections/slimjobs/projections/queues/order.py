@@ -1,7 +1,7 @@
 """The order of a queue: finds the n-th run and the position of a run in O(log n), with little memory.
 
     band       the runs of one priority. Band 0 has the highest priority
-    ordinal    the sequence number that a run gets when it joins its band. It is never reused
+    ordinal    the sequence number that a run gets when it joins its band. Only a replacement takes it over
     place      band and ordinal as one number, by which the whole queue is sorted. A run's place never changes
     position   1 plus the number of smaller places still in the queue: the `PositionInQueue` that users see
 
@@ -181,7 +181,7 @@ class QueueOrder:
         return (self.bands.get(band) or self.open_band(band)).next_ordinal
 
     def join(self, place: int, run: RunId) -> None:
-        """Adds a run at this place, which must be the last of its band."""
+        """Adds a run at this place: the next of its band, or one from a snapshot."""
         self.bands[band := place >> ORDINAL_BITS].join(place & _ORDINAL, run)
         self._lengths[band] += 1
         self.length += 1
@@ -191,6 +191,10 @@ class QueueOrder:
         self.bands[band := place >> ORDINAL_BITS].remove(place & _ORDINAL)
         self._lengths[band] -= 1
         self.length -= 1
+
+    def put(self, place: int, run: RunId) -> None:
+        """Gives a place that is in the queue to another run."""
+        self.bands[place >> ORDINAL_BITS].put(place & _ORDINAL, run)
 
     def position(self, place: int) -> int:
         """The position, from 1, of the run at this place, which must be in the queue."""
@@ -222,19 +226,27 @@ class Band:
         self._tree = array("I", [0])
 
     def join(self, ordinal: int, run: RunId) -> None:
-        """Adds a run at this ordinal, which must be higher than all before: `next_ordinal`, or one from a snapshot."""
+        """Adds a run at this ordinal: `next_ordinal`, or one from a snapshot, where replacements are out of order."""
         chunk, offset = ordinal >> CHUNK_BITS, ordinal & _OFFSET
         ids = self._ids.get(chunk)
         if ids is None:
             self._grow(chunk)
             self._masks[chunk] = 0
+            if chunk - self._base + 1 < len(self._tree):
+                self._masks = dict(sorted(self._masks.items()))
             ids = self._ids[chunk] = bytearray()
-        if len(ids) != offset * RUN_ID_BYTES:
-            ids.extend(bytes(offset * RUN_ID_BYTES - len(ids)))
-        ids += run
+        if len(ids) < (start := offset * RUN_ID_BYTES):
+            ids.extend(bytes(start - len(ids)))
+        ids[start : start + RUN_ID_BYTES] = run
         self._masks[chunk] |= 1 << offset
         if ordinal >= self.next_ordinal:
             self.next_ordinal = ordinal + 1
+        else:
+            self._count(chunk, 1)
+
+    def put(self, ordinal: int, run: RunId) -> None:
+        start = (ordinal & _OFFSET) * RUN_ID_BYTES
+        self._ids[ordinal >> CHUNK_BITS][start : start + RUN_ID_BYTES] = run
 
     def remove(self, ordinal: int) -> None:
         """Removes the run at this ordinal, which must be in the queue."""
@@ -258,7 +270,7 @@ class Band:
         start = (ordinal & _OFFSET) * RUN_ID_BYTES
         return RunId(bytes(self._ids[ordinal >> CHUNK_BITS][start : start + RUN_ID_BYTES]))
 
-    # Chunks are created in order, so `_masks` is sorted. It has only few of them when most runs have left.
+    # `_masks` is sorted. It has only few chunks when most runs have left.
     def after(self, ordinal: int) -> Iterator[int]:
         """The higher ordinals, in order; all of them for -1."""
         start = ordinal >> CHUNK_BITS

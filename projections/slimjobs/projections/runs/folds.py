@@ -174,6 +174,8 @@ def _succeeded(state: projection_state.State, event: runs.RunSucceeded) -> None:
 
 
 def _failed(state: projection_state.State, event: runs.RunFailed) -> None:
+    if event.replaced_by is not None:
+        tables.pass_place(state, event.run, event.replaced_by)
     if event.reason == CANCELLED and event.run in state.queued:
         run = _dequeue(state, event)
         run.admitted_at = -1
@@ -344,7 +346,7 @@ def _restore_key(state: projection_state.State, row: tuple[bytes, Key]) -> None:
     state.keys.add(runs.KeyUsed(key, used.body, used.runs), used.at)
 
 
-# Queued runs are saved in the order of the log, which keeps the order within each queue. Going queue by queue would be
+# Queued runs are saved in the order of the log, which is nearly that of each queue. Going queue by queue would be
 # slower, because it accesses memory at random.
 QUEUED: Final = topic.SnapshotTable(
     4, tuple[bytes, bytes], lambda state: state.queued.rows(), _restore_queued, _queued_blocks

@@ -13,7 +13,7 @@ import heapq
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.queues import lanes, slots
-from slimjobs.projections.queues.order import add_place, place_of, remove_place
+from slimjobs.projections.queues.order import add_place, band_of, place_of, remove_place
 from slimjobs.projections.state import (
     DeletedRun,
     JobIndex,
@@ -29,6 +29,7 @@ from slimjobs.projections.state import (
     pack_queued,
     queued_numbers,
     unpack_queued,
+    waiting_since,
 )
 
 TOMBSTONES_KEPT = 10_000
@@ -85,6 +86,28 @@ def set_due(state: State, run: RunId, numbers: QueuedNumbers, queued: QueuedRun,
     queued.due = due
     lanes.enter_lane(state, queue, place, numbers.definition, queued)
     state.queued[run] = pack_queued(numbers.ordinal, numbers.at, numbers.index, numbers.definition, queued)
+
+
+# At the end of the queue, the runs of a steady stream would never get past a backlog. The versions in a band must stay
+# in order (see `visibility`), so a place is not passed on to a run of a newer one.
+def pass_place(state: State, old: RunId, new: RunId) -> None:
+    """Swaps the places of a queued run and its replacement, if that moves the replacement forward in its band."""
+    rows = [(run, queued_numbers(state.queued[run]), unpack_queued(state.queued[run])) for run in (old, new)]
+    (_, first, replaced), (_, second, replacement) = rows
+    is_alike = (first.definition, band_of(replaced.overrides)) == (second.definition, band_of(replacement.overrides))
+    if not is_alike or second.ordinal < first.ordinal:
+        return
+    queue = state.queue_of(first.definition)
+    for _, numbers, queued in rows:
+        lanes.leave_lane(state, queue, place_of(numbers.ordinal, queued.overrides), numbers.definition, queued)
+    first.ordinal, second.ordinal = second.ordinal, first.ordinal
+    replacement.place_index = replaced.place_index or first.index
+    if not (replaced.is_delayed or replacement.is_delayed):
+        replacement.place_due_at = waiting_since(first, replaced)
+    for run, numbers, queued in rows:
+        queue.order.put(place := place_of(numbers.ordinal, queued.overrides), run)
+        lanes.enter_lane(state, queue, place, numbers.definition, queued)
+        state.queued[run] = pack_queued(numbers.ordinal, numbers.at, numbers.index, numbers.definition, queued)
 
 
 # Active -------------------------------------------------------------------------------------------------------------

@@ -11,11 +11,12 @@ from datetime import UTC, datetime
 from heapq import merge
 from itertools import chain, islice
 
+from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.projections.queues import slots
 from slimjobs.projections.queues.order import ORDINAL_BITS, place_of
 from slimjobs.projections.queues.restrictions import describe_restriction, why_restricted
-from slimjobs.projections.state import Queue, Run, State, queued_numbers, unpack_queued, waiting_since
+from slimjobs.projections.state import Queue, QueuedRun, Run, State, queued_numbers, unpack_queued, waiting_since
 from slimjobs.projections.views import Why, WhyKind
 
 MAX_IDS = 10
@@ -37,7 +38,7 @@ def why_queued(state: State, run: RunId, observed: Collection[str]) -> tuple[Why
     if state.groups.is_held(run, queued.group):
         return (_held_reason(state, queued.group, since),)
     if queued.is_delayed:
-        return (Why(WhyKind.NOT_BEFORE, delay_detail(queued.overrides.not_before or 0), since),)
+        return (_delay_reason(state.versions[numbers.definition].definition, queued, since),)
     waits_for = not_ready(state, state.depends_on(numbers.definition, queued.overrides), observed)
     reasons = [_dependency_reason(state, name, since, name in observed) for name in waits_for]
     if not waits_for:
@@ -62,6 +63,16 @@ def _held_reason(state: State, group: RunId | None, since: int) -> Why:
             WhyKind.GROUP, "Its group was cancelled or deleted, so it will not start.", -1, (run_id_text(group),)
         )
     return Why(WhyKind.GROUP, GROUP_NOT_STARTED, since, (run_id_text(group),))
+
+
+def _delay_reason(definition: Definition, queued: QueuedRun, since: int) -> Why:
+    detail = delay_detail(queued.overrides.not_before or 0)
+    if queued.requeues and queued.retry_of is not None and definition.requeue is not None:
+        tries = f"This is try {queued.requeues + 1} of {definition.requeue.times + 1}, after a failure."
+        return Why(WhyKind.NOT_BEFORE, f"{tries} {detail}", since, (run_id_text(queued.retry_of),))
+    if queued.debounce_until is not None:
+        detail += " A new run with the same concurrency key replaces it."
+    return Why(WhyKind.NOT_BEFORE, detail, since)
 
 
 def delay_detail(not_before: int) -> str:

@@ -24,7 +24,7 @@ from slimjobs.projections.fold import apply_events
 from slimjobs.projections.queues.order import ORDINAL_BITS
 from slimjobs.projections.queues.slots import has_pool_slot, pool_holders
 from slimjobs.projections.runs.why import not_ready
-from slimjobs.projections.state import EVERY_QUEUE, Queue, State, Version, queued_numbers
+from slimjobs.projections.state import EVERY_QUEUE, Queue, State, Version, queued_numbers, unpack_queued
 
 
 def admit(state: State, observed: Collection[str], at_most: int | None = None) -> tuple[RunAdmitted, ...]:
@@ -66,7 +66,8 @@ def _admissions(state: State, observed: Collection[str]) -> Iterator[RunAdmitted
             if queue.lanes and queue.free > 0 and (place := _first_place(state, queue, observed)) is not None:
                 numbers = queued_numbers(queued[run := queue.order.run_at(place)])
                 version = state.versions[numbers.definition]
-                heapq.heappush(heap, (place >> ORDINAL_BITS, numbers.index, by_arrival(run), run, version))
+                index = (unpack_queued(queued[run]).place_index if queue.replaceable else None) or numbers.index
+                heapq.heappush(heap, (place >> ORDINAL_BITS, index, by_arrival(run), run, version))
                 offered.add(queue.name)
         if heap:
             *_, run, version = heapq.heappop(heap)

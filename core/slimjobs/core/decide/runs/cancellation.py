@@ -10,7 +10,6 @@ A group always gets `RunStopping`, which holds its items. `group_ends` does the 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import chain, islice
 from typing import Final
 
 from slimjobs.core.decide import access
@@ -18,10 +17,10 @@ from slimjobs.core.decide.commands import CancelRun, Deleted, EndRuns, RunsEnded
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import Refusal, UnknownRun, WrongState
 from slimjobs.core.decide.runs.deletion import may_have_objects
-from slimjobs.core.decide.runs.eviction import over_byte_limit
+from slimjobs.core.decide.runs.eviction import with_cancellation_evictions
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.roles import Right
-from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunFailed, RunId, RunsExpired, RunStopping, run_id_text
+from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunFailed, RunId, RunStopping, run_id_text
 from slimjobs.projections.runs.listing import tombstone_of
 from slimjobs.projections.state import Run, State, queued_numbers
 
@@ -82,23 +81,15 @@ def _was_ended(state: State, run: RunId, deleted: bool) -> bool:
 def _cancel(state: State, runs: Sequence[RunId], limits: Limits) -> tuple[Event, ...]:
     """The events that cancel these queued or active runs."""
     events: list[Event] = []
-    ending: dict[str, list[RunId]] = {}
+    ending: list[tuple[str, RunFailed]] = []
     for run in runs:
         active = state.active.get(run)
         if run in state.groups:
             if not state.groups[run].is_stopping:
                 events.append(RunStopping(run, CANCELLED))
         elif active is None or not active.uid:
-            events.append(RunFailed(run, CANCELLED))
             version = queued_numbers(state.queued[run]).definition if active is None else active.definition
-            ending.setdefault(state.versions[version].name, []).append(run)
+            ending.append((state.versions[version].name, RunFailed(run, CANCELLED)))
         elif not active.is_cancelled:
             events.append(RunStopping(run, CANCELLED))
-    # A batch may be longer than a list of ended runs, so some of its own runs may have to leave.
-    expired: list[RunId] = []
-    for name, ended in ending.items():
-        listed = state.queues[name].finished
-        expired += islice(chain(listed, ended), max(0, len(listed) + len(ended) - max(limits.finished_jobs, 1)))
-    if ending:
-        expired += over_byte_limit(state, limits, [run for run in expired if run in state.finished])
-    return (*events, RunsExpired(tuple(expired))) if expired else tuple(events)
+    return (*events, *with_cancellation_evictions(state, ending, limits))

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from itertools import islice
+from itertools import chain, islice
 
+from slimjobs.core.decide.commands import MAX_RUNS_TO_END
 from slimjobs.core.decide.decision import Limits
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunFailed, RunId, RunsExpired, RunSucceeded
@@ -22,6 +23,34 @@ def with_evictions(state: State, events: tuple[Event, ...], limits: Limits) -> t
 
 def _queue_of(state: State, run: RunId) -> Queue:
     return state.queue_of((state.active.get(run) or queued_numbers(state.queued[run])).definition)
+
+
+def with_cancellation_evictions(
+    state: State, cancelled: Sequence[tuple[str, RunFailed]], limits: Limits
+) -> list[Event]:
+    """Cancellations, each given with the name of its queue, and the expiries that make room for them.
+
+    They may be more than a list holds, so some of their own runs may have to leave. That happens in steps, which bounds
+    the memory that applying the record takes.
+    """
+    events: list[Event] = []
+    ended: dict[str, list[RunId]] = {}
+    expired, left = list[RunId](), Counter[str]()
+    for start in range(0, len(cancelled), MAX_RUNS_TO_END):
+        for name, event in cancelled[start : start + MAX_RUNS_TO_END]:
+            events.append(event)
+            ended.setdefault(name, []).append(event.run)
+        step: list[RunId] = []
+        for name, runs in ended.items():
+            listed = state.queues[name].finished
+            surplus = max(0, len(listed) + len(runs) - max(limits.finished_jobs, 1))
+            step += islice(chain(listed, runs), left[name], surplus)
+            left[name] = surplus
+        expired += step
+        if start + MAX_RUNS_TO_END >= len(cancelled):
+            step += over_byte_limit(state, limits, [run for run in expired if run in state.finished])
+        events += _expired(step)
+    return events
 
 
 def expire_surplus(state: State, limits: Limits) -> tuple[RunsExpired, ...]:

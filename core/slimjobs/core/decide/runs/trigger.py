@@ -18,6 +18,7 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, check
 from slimjobs.core.decide.runs.group_items import GroupItems, forbid_items
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
+from slimjobs.core.decide.runs.replacement import with_replacements
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.names import BASIC_NAME_RULE, is_basic_name
 from slimjobs.eventlog.events.record import Event
@@ -53,10 +54,12 @@ def decide_trigger(
     wall_ms: int,
     *,
     author: Author | None = None,
+    replaces: bool = True,
 ) -> Decision | errors.Refusal:
     """Enqueue the requested runs. `wall_ms`: the leader's clock, in Unix ms.
 
     `author` is who wrote the overrides, if that was not the caller. They are checked with the author's rights.
+    Without `replaces`, `ReplaceQueued` does not apply to these runs.
     """
     command = access.with_owners(command, author)
     resolved = [(each, version) for each in command.runs if (version := state.definition_for(each.job)) is not None]
@@ -78,10 +81,12 @@ def decide_trigger(
         items = GroupItems(state, resolved, names, internal=is_trusted)
         problems, all_runs = (*problems, *items.problems), [*resolved, *items]
     refused = validate_runs(all_runs, problems, image_required, names, internal=is_trusted, wall_ms=wall_ms)
-    refused = refused or over_limits(state, command, all_runs, limits.of(not access.is_external(command)), wall_ms)
     if refused is not None:
         return refused
     events = _enqueue(state, resolved, wall_ms)
+    events, leaving = with_replacements(state, command, events, limits, wall_ms) if replaces else (events, ())
+    if full := over_limits(state, command, all_runs, limits.of(not access.is_external(command)), wall_ms, leaving):
+        return full
     if items is not None:
         events += enqueue_items(items, wall_ms)
     if command.key is not None:
@@ -202,15 +207,20 @@ def _batch_index(problem: errors.FieldError) -> int:
 
 
 def over_limits(
-    state: State, command: Trigger, resolved: ResolvedRequest, limits: Limits, wall_ms: int
+    state: State,
+    command: Trigger,
+    resolved: ResolvedRequest,
+    limits: Limits,
+    wall_ms: int,
+    leaving: Sequence[RunEnqueued] = (),
 ) -> errors.Refusal | None:
-    """The refusal if the queues or the idempotency keys have no room for these runs."""
+    """The refusal if the queues or the idempotency keys have no room for these runs, in place of `leaving`."""
     if (
         command.key is not None
         and (too_many := too_many_keys(state, _key_owner(resolved), limits, wall_ms)) is not None
     ):
         return too_many
-    if len(state.queued) + len(resolved) > limits.queued_jobs:
+    if len(state.queued) - len(leaving) + len(resolved) > limits.queued_jobs:
         usage = f"{len(state.queued)} runs are queued{_batch_note(len(resolved))}"
         return errors.QueueFull(_limit_message(usage, limits.queued_jobs, "SlimFaas__MaxQueuedJobs"))
     size = groups = 0
@@ -226,6 +236,9 @@ def over_limits(
     if groups and len(state.groups) + groups > limits.groups:
         usage = f"{len(state.groups)} groups are unfinished{_batch_note(groups)}; the limit is {limits.groups}"
         return errors.QueueFull(f"{usage}. Nothing was enqueued; try again once some have ended.")
+    for each in leaving:
+        counts[state.versions[each.definition].name] -= 1
+        size -= caller_bytes(each.overrides, each.path)
     if state.queued_bytes + size > limits.queued_bytes:
         usage = f"The overrides and paths of the queued runs take {state.queued_bytes} bytes"
         return errors.QueueFull(

@@ -103,6 +103,16 @@ SCHEDULE: Final[parameters.Parameter[ScheduleId | None]] = parameters.Parameter(
     default=None,
     expected="the id of a schedule, 16 characters of a-z and 2-7",
 )
+GROUP: Final[parameters.Parameter[RunId | None]] = parameters.Parameter(
+    name="group",
+    location="query",
+    schema={"type": "string", "pattern": parameters.ID},
+    example=examples.ID,
+    description="Only the items of this group, each with its last try.",
+    parse=parse_run_id,
+    default=None,
+    expected="the id of a group, 16 characters of a-z and 2-7",
+)
 STEP: Final[parameters.Parameter[int]] = parameters.Parameter(
     name="step",
     location="query",
@@ -136,6 +146,7 @@ RUN_FILTERS: Final = (
     QUEUED_AT,
     STARTED,
     IDS,
+    GROUP,
     CONCURRENCY_KEY,
 )
 
@@ -349,6 +360,7 @@ def run_filter(arguments: parameters.RouteArguments) -> views.RunFilter:
         queued_at=arguments[QUEUED_AT],
         started=arguments[STARTED],
         ids=arguments[IDS],
+        group=arguments[GROUP],
         concurrency_key=arguments[CONCURRENCY_KEY],
     )
 

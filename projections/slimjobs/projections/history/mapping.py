@@ -59,6 +59,7 @@ class RowMapper:
         self.stored, self.progress = stored, progress
         self.rows = NewRows()
         self._versions: dict[int, tuple[str, bool] | None] = {}
+        self._group_versions: set[int] = set()
         self.sums: dict[tuple[int, str, bool], Sums] = {}
 
     def version(self, number: int) -> tuple[str, bool] | None:
@@ -66,7 +67,13 @@ class RowMapper:
         if number not in self._versions:
             declared = self.rows.definitions.get(number) or self.stored.definition(number)
             self._versions[number] = None if declared is None else (declared.name, is_private(declared))
+            if declared is not None and declared.definition.group_of:
+                self._group_versions.add(number)
         return self._versions[number]
+
+    def is_group(self, number: int) -> bool:
+        """Whether this version of a definition is known to have `GroupOf`."""
+        return self.version(number) is not None and number in self._group_versions
 
     def count(self, row: rows.StoredRun, runs: int = 1) -> None:
         """Add an ended run to the sums of its hour; with `runs` = -1, take it back."""

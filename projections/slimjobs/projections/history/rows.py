@@ -114,11 +114,21 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
     owner: str = ""
     requeues: int = 0
     debounce_until: int | None = None
+    group: RunId | None = None
+    is_group: bool = False
 
     @property
     def index(self) -> int:
         """The index of the record that enqueued it."""
         return self.seq >> POSITION_BITS
+
+    @property
+    def origin(self) -> ScheduleId | str | None:
+        """What it is indexed under: its schedule, or for the last try of an item its group, in hexadecimal digits."""
+        if self.group is None:
+            return self.schedule
+        is_requeued = any(type(each.event) is RunFailed and each.event.requeued_as for each in self.events)
+        return None if is_requeued else self.group.hex().upper()
 
     @property
     def is_from_snapshot(self) -> bool:

@@ -97,6 +97,7 @@ class RunFilter(msgspec.Struct, frozen=True):
     - `active_at`: the run held a slot at this time
     - `queued_at`: the run was queued at this time; `started`: whether it got a slot at some time
     - `caller`: equals the kind, address, pod, service account, user or name of its actor
+    - `group`: the run is the last try of an item of this group
     - `text`: occurs in its arguments, literally and ignoring case
     """
 
@@ -114,11 +115,13 @@ class RunFilter(msgspec.Struct, frozen=True):
     ids: tuple[RunId, ...] = ()
     strict_from: bool = False
     concurrency_key: str | None = None
+    group: RunId | None = None
 
 
 class RetrySource(msgspec.Struct, frozen=True, gc=False):
     """What a retry needs of a run. `external`: an external caller is known to have triggered it.
 
+    `failed_items` is set for a group whose items are known to have all ended.
     `trusted`: its overrides are known not to be written by an external caller. `declared`, `owner`: see `RunEnqueued`.
     """
 
@@ -133,13 +136,19 @@ class RetrySource(msgspec.Struct, frozen=True, gc=False):
     trusted: bool
     declared: bool = False
     owner: str = ""
+    is_group: bool = False
+    failed_items: int | None = None
 
 
 class RetrySkips(msgspec.Struct, frozen=True):
-    """Which matching runs a retry leaves out: unsuccessful ones that were `retried` before, and `cancelled` ones."""
+    """Which matching runs a retry leaves out: unsuccessful ones that were `retried` before, and `cancelled` ones.
+
+    `by_group`: groups without failed items, and the items of groups that it takes. These are not counted.
+    """
 
     retried: bool = False
     cancelled: bool = False
+    by_group: bool = False
 
 
 class RetryCounts(msgspec.Struct, frozen=True):

@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 
-from slimjobs.eventlog.events.runs import RunDue
+from slimjobs.eventlog.events.runs import RunAdmitted, RunDue, run_id_text
 from slimjobs.projections.history.rows import POSITION_BITS, StoredDependency, StoredRun
 from slimjobs.projections.history.views import HistoryRunEvent, HistoryWait
-from slimjobs.projections.runs.why import delay_detail
+from slimjobs.projections.runs.why import GROUP_NOT_STARTED, delay_detail
 from slimjobs.projections.views import WhyKind
 
 Holders = Callable[[int, int], tuple[str, ...]]
@@ -41,6 +41,23 @@ def split_at_delay(row: StoredRun, not_before: int | None) -> tuple[list[History
     events = [msgspec.structs.replace(each, index=each.index - due.index) for each in row.events[count:]]
     rest = msgspec.structs.replace(row, seq=row.seq + (due.index << POSITION_BITS), enqueued_at=until, events=events)
     return [wait] if due.index else [], rest
+
+
+def split_at_group(item: StoredRun, group: StoredRun) -> tuple[list[HistoryWait], StoredRun | None]:
+    """Like `split_at_delay`, at the admission of an item's group."""
+    admitted = next((each for each in group.later_events() if isinstance(each.event, RunAdmitted)), None)
+    if admitted is not None and admitted.index <= item.index:
+        return [], item
+    left = queue_exit(item)
+    wait = HistoryWait(WhyKind.GROUP, GROUP_NOT_STARTED, (run_id_text(group.id),), item.enqueued_at, index=item.index)
+    if admitted is None or (left is not None and left[0] < admitted.index):
+        return [wait if left is None else msgspec.structs.replace(wait, until=left[1])], None
+    later = admitted.index - item.index
+    events = [msgspec.structs.replace(each, index=each.index - later) for each in item.events]
+    rest = msgspec.structs.replace(
+        item, seq=item.seq + (later << POSITION_BITS), enqueued_at=admitted.at, events=events, ahead=-1
+    )
+    return [msgspec.structs.replace(wait, until=admitted.at)], rest
 
 
 def overtaking_of(row: StoredRun) -> list[HistoryWait]:

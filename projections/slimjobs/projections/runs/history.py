@@ -45,6 +45,8 @@ def _enqueue(mapper: RowMapper, located: Located, event: runs.RunEnqueued) -> No
         taken=-1 if is_seeded else load.taken,
         enqueued_at=record.at,
         owner=event.owner,
+        group=event.group,
+        is_group=mapper.is_group(event.definition),
     )
     load.queued += 1
     row.priority, row.is_delayed = priority, event.overrides.not_before is not None
@@ -64,6 +66,8 @@ def _enqueue(mapper: RowMapper, located: Located, event: runs.RunEnqueued) -> No
         row.trusted = has_trusted_author(mapper, row.schedule)
     else:
         row.trusted = record.cause not in ("", causes.EXTERNAL)  # a run from a snapshot has no cause
+    if event.group is not None:
+        row.schedule = None  # the schedule's run is the group
     if event.path or event.overrides != _NO_OVERRIDES:
         mapper.rows.triggers.append(rows.StoredTrigger(seq, event.overrides, event.path, event.declared))
 
@@ -106,7 +110,7 @@ def _count_admission(mapper: RowMapper, row: rows.StoredRun, *, is_seeded: bool)
 # are then lowered to `at`, so that no duration is negative.
 def _advance(mapper: RowMapper, row: rows.StoredRun, event: Event, at: int) -> None:
     if type(event) is runs.RunAdmitted:
-        row.status, row.holds_slot = HistoryStatus.PENDING, True
+        row.status, row.holds_slot = HistoryStatus.RUNNING if row.is_group else HistoryStatus.PENDING, True
         row.enqueued_at, row.admitted_at = min(row.enqueued_at, at), at
         mapper.change_load(row, queued=-1, taken=1)
     elif type(event) is runs.RunDue:
@@ -145,7 +149,8 @@ def _advance(mapper: RowMapper, row: rows.StoredRun, event: Event, at: int) -> N
 
 
 def _end(mapper: RowMapper, row: rows.StoredRun, status: HistoryStatus, reason: str, at: int) -> None:
-    keeps_slot = status is HistoryStatus.DELETED and row.bound  # until its object is gone
+    # A deleted run keeps its slot until its object is gone, and a group until its items are.
+    keeps_slot = status is HistoryStatus.DELETED and (row.bound or (row.is_group and row.holds_slot))
     mapper.change_load(row, queued=-(row.status is HistoryStatus.QUEUED), taken=keeps_slot - row.holds_slot)
     row.status, row.reason, row.holds_slot, row.ended_at = status, reason, keeps_slot, at
     if row.admitted_at > at or row.enqueued_at > at:

@@ -6,7 +6,7 @@ from itertools import chain
 
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history.views import HistoryStatus, RunFilter
-from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
+from slimjobs.projections.state import Run, State, queued_events, queued_numbers, unpack_queued
 from slimjobs.projections.views import RunStatus
 
 
@@ -33,6 +33,7 @@ def matches(state: State, run_id: RunId, where: RunFilter) -> bool:
         and (not where.reason or where.reason == run.reason)
         and where.concurrency_key in (None, run.overrides.concurrency_key)
         and where.started in (None, run.admitted_at >= 0)
+        and (where.group is None or (where.group == run.group and run.requeued_as is None))
         and _matches_times(run, where)
         and (not where.text or where.text.casefold() in _arguments(state, run).casefold())
     )
@@ -53,6 +54,7 @@ def _as_run(state: State, run: RunId) -> Run | None:
         admission=0,
         admitted_at=-1,
         status=RunStatus.QUEUED,
+        events=queued_events(run, numbers, queued),
     )
 
 

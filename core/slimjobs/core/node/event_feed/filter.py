@@ -166,7 +166,7 @@ class LogResolver:
         self._leaving = event.runs if isinstance(event, run_events.RunsExpired) else ()
         if isinstance(event, run_events.RunEnqueued):
             self._jobs[event.run] = event.job.encode()
-        elif isinstance(event, run_events.RunBound):
+        elif isinstance(event, run_events.RunBound | run_events.GroupEnqueued):  # if deleted, it gets a `RunGone`
             self._bound.add(event.run)
         elif isinstance(event, run_events.RunGone) or (
             isinstance(event, run_events.RunDeleted) and event.run not in self._bound

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Callable
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
+from slimjobs.core.decide.commands import ItemRequest
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.node.history.rendering import ChangeJson, HistoryRunDetailJson, HistoryRunJson, RecentJson, StatsJson
 from slimjobs.eventlog.events.roles import Grant
@@ -77,6 +78,9 @@ class HistoryQueries(Protocol):
         self, where: views.RunFilter, skips: views.RetrySkips, limit: int, max_bytes: int
     ) -> views.HistoryResult[views.RetrySelection]:
         """The runs to retry. Raises `HistoryTooLarge`, also if several have `max_bytes` of overrides and paths."""
+
+    def items_to_retry(self, groups: list[RunId], max_bytes: int) -> dict[RunId, tuple[ItemRequest, ...]]:
+        """The items of each group that did not succeed, also hidden ones. Raises `HistoryTooLarge` for several."""
 
     def output(self, run: RunId, attempt: int | None = None) -> views.HistoryResult[views.HistoryOutput | None]:
         """The kept output of an attempt, by default of the last one that has any."""

@@ -75,7 +75,7 @@ def index_for(tables: Tables, public: PublicJobs | None, where: RunFilter) -> st
     """The index that probably leaves the fewest rows. The file has no statistics for SQLite's planner."""
     if where.ids:
         return "INDEXED BY runs_by_id"
-    if where.schedule is not None:
+    if where.schedule is not None or where.group is not None:
         return "INDEXED BY runs_by_schedule"
     if where.reason:
         return "INDEXED BY runs_by_reason"
@@ -98,6 +98,8 @@ def of_runs(tables: Tables, public: PublicJobs | None, selected: RunFilter, befo
     ):
         if value is not None:
             where.add(f"{column} = ?", value)
+    if selected.group is not None:
+        where.add("schedule = hex(?)", selected.group)  # see `groups`
     if selected.ids:
         where.add(f"id IN ({', '.join('?' * len(selected.ids))})", *selected.ids)
     if selected.statuses:

@@ -51,6 +51,9 @@ def run_detail(
     resets = _clock_resets(tables, row)
     events = _events(row, trigger, resets, internal)
     delay, due = waiting.split_at_delay(row, trigger.overrides.not_before)
+    if row.group is not None and due is not None and (found := tables.runs([row.group])):
+        held, due = waiting.split_at_group(due, found[0])
+        delay += held
     waits = [waiting.rebased(wait, resets) for wait in delay]
     if definition is not None and due is not None and (due.events or row.reason != OUTCOME_UNKNOWN):
         waits += (waiting.rebased(wait, resets) for wait in _waits(tables, public, due, definition))
@@ -93,6 +96,7 @@ def _events(
         trigger.path,
         retry_of=row.retry_of,
         requeues=row.requeues,
+        group=row.group,
         debounce_until=row.debounce_until,
         owner=row.owner,
     )

@@ -9,9 +9,11 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 import msgspec
 
+from slimjobs.core.decide.commands import ItemRequest
 from slimjobs.core.node.history import api, overview, rendering
 from slimjobs.core.node.history import conditions as history_conditions
 from slimjobs.core.node.history.details import result_fields, run_detail
+from slimjobs.core.node.history.groups import add_group_rules, items_to_retry, progress_of
 from slimjobs.core.node.history.schema import NOT_SUCCEEDED, is_damage
 from slimjobs.core.node.history.tables import EACH, Tables, json_array, within
 from slimjobs.eventlog.events import causes
@@ -19,6 +21,7 @@ from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections.history import rows as history_rows
 from slimjobs.projections.history import views
+from slimjobs.projections.runs.groups import final_progress
 
 PAGE_BYTES: Final = 512 * 1024
 """A page ends with the row that reaches this size."""
@@ -143,6 +146,7 @@ class HistoryReader:
                 triggers.get(row.seq, history_rows.NO_TRIGGER).overrides,
                 self._definition(row.definition),
                 retried=(row.seq,) in retried,
+                progress=progress_of(self.tables, row) if row.is_group else None,
                 internal=self._public is None,
             )
             for row in rows
@@ -196,7 +200,7 @@ class HistoryReader:
         if where.caller is not None or where.schedule is not None:
             self._require_details(where)
         ids = bytearray()
-        for seqs in self._matches(where, "listed", limit, 2000):
+        for seqs in self._matches(*self._search(where), "listed", limit, 2000):
             rows = self.tables.tuples(
                 tuple[int, str], "seq, hex(id)", f"SELECT * FROM runs WHERE seq IN {EACH}", (json_array(seqs),)
             )
@@ -209,8 +213,16 @@ class HistoryReader:
         self._require_rows(where)
         return self._result(self._retry_counts(where, skips))
 
-    def _retry_counts(self, selected: views.RunFilter, skips: views.RetrySkips) -> views.RetryCounts:
+    def _search_retries(
+        self, selected: views.RunFilter, skips: views.RetrySkips
+    ) -> tuple[str, history_conditions.Conditions]:
         index, where = self._search(selected)
+        if skips.by_group:
+            add_group_rules(where, index, f"{_skip_reason(skips)} IS NULL")
+        return index, where
+
+    def _retry_counts(self, selected: views.RunFilter, skips: views.RetrySkips) -> views.RetryCounts:
+        index, where = self._search_retries(selected, skips)
         select = f"SELECT {_skip_reason(skips)} AS skip FROM runs {index} WHERE {where.sql}"
         sums = "total(skip IS NULL), total(skip = 'retried'), total(skip = 'cancelled')"
         counts = self.tables.connection.execute(f"SELECT {sums} FROM ({select})", where.parameters).fetchone()
@@ -224,7 +236,7 @@ class HistoryReader:
         self._require_rows(where)
         sources: list[views.RetrySource] = []
         size = 0
-        for seqs in self._matches(where, f"{_skip_reason(skips)} IS NULL", limit, 100):
+        for seqs in self._matches(*self._search_retries(where, skips), f"{_skip_reason(skips)} IS NULL", limit, 100):
             size += self.tables.number(
                 f"SELECT sum(length(body)) FROM triggers WHERE seq IN {EACH}", (json_array(seqs),)
             )
@@ -235,12 +247,13 @@ class HistoryReader:
                 )
             triggers = {each.seq: each for each in self.tables.at(history_rows.StoredTrigger, "triggers", seqs)}
             for row in sorted(self.tables.at(history_rows.StoredRun, "runs", seqs), key=lambda row: row.seq):
-                trigger = triggers.get(row.seq, history_rows.NO_TRIGGER)
-                origin = row.instant, row.cause == causes.EXTERNAL, row.trusted, trigger.declared, row.owner
-                sources.append(
-                    views.RetrySource(row.id, row.job, row.status, row.reason, trigger.overrides, trigger.path, *origin)
-                )
+                sources.append(_retry_source(row, triggers.get(row.seq, history_rows.NO_TRIGGER)))
         return self._result(views.RetrySelection(sources, self._retry_counts(where, skips)))
+
+    @_query
+    def items_to_retry(self, groups: list[RunId], max_bytes: int) -> dict[RunId, tuple[ItemRequest, ...]]:
+        """See `HistoryQueries`."""
+        return items_to_retry(self.tables, groups, max_bytes)
 
     # The end of the period does not matter: a run from before a gap may have ended, or been retried, within it.
     def _require_rows(self, selected: views.RunFilter) -> None:
@@ -267,9 +280,10 @@ class HistoryReader:
         if self.tables.value(select, where.parameters):
             raise api.HistoryIncomplete(STILL_COPYING)
 
-    def _matches(self, selected: views.RunFilter, condition: str, limit: int, page_rows: int) -> Iterator[list[int]]:
+    def _matches(
+        self, index: str, where: history_conditions.Conditions, condition: str, limit: int, page_rows: int
+    ) -> Iterator[list[int]]:
         """The `seq` of all matching runs in pages, oldest first. Raises `HistoryTooLarge` before the first page."""
-        index, where = self._search(selected)
         where.add(condition)
         select = f"SELECT seq FROM runs {index} WHERE {where.sql} LIMIT {limit + 1}"
         # A table in SQLite's memory takes a dozen bytes per run, and a list of Python's integers forty.
@@ -331,6 +345,25 @@ class HistoryReader:
         rows = sorted(self.tables.at(history_rows.StoredChange, "changes", seqs), key=lambda row: -row.seq)
         changes = [rendering.change_json(row, internal) for row in rows]
         return self._result(changes, seqs[-1] if has_more else None)
+
+
+def _retry_source(row: history_rows.StoredRun, trigger: history_rows.StoredTrigger) -> views.RetrySource:
+    progress = final_progress(each.event for each in row.events)
+    return views.RetrySource(
+        id=row.id,
+        job=row.job,
+        status=row.status,
+        reason=row.reason,
+        overrides=trigger.overrides,
+        path=trigger.path,
+        instant=row.instant,
+        external=row.cause == causes.EXTERNAL,
+        trusted=row.trusted,
+        declared=trigger.declared,
+        owner=row.owner,
+        is_group=row.is_group,
+        failed_items=None if progress is None else progress.failed,
+    )
 
 
 def _skip_reason(skips: views.RetrySkips) -> str:

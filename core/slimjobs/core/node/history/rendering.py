@@ -32,7 +32,7 @@ from slimjobs.projections.history.statistics import Sums, percentiles
 from slimjobs.projections.queues.restrictions import without_note
 from slimjobs.projections.runs.listing import event_detail, id_or_unset, or_unset, shown_not_before
 from slimjobs.projections.runs.parameters import parameter_values, visible_values
-from slimjobs.projections.views import FollowUp, WhyKind
+from slimjobs.projections.views import FollowUp, Progress, WhyKind
 
 HISTORY_FROM: Final = "X-SlimFaas-History-From"
 HISTORY_GAPS: Final = "X-SlimFaas-History-Gaps"
@@ -68,7 +68,7 @@ class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A live or expired run. `Schedule` is empty if none triggered it. `Partial`: some of its details are unknown.
 
     `RetryOf` is the run that this one repeats, or empty. `Retried`: another run repeats this one.
-    `ScheduledTimestamp` is the instant that it is for, if any.
+    `ScheduledTimestamp` is the instant that it is for, if any. A group has `Progress`, and its items have `Group`.
     `Requeues`, `RequeuedAs` and `ReplacedBy` are as in `RunRow`. Only administrators get `ConcurrencyKey`.
     """
 
@@ -98,6 +98,8 @@ class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     requeued_as: str | msgspec.UnsetType = msgspec.UNSET
     replaced_by: str | msgspec.UnsetType = msgspec.UNSET
     concurrency_key: str | msgspec.UnsetType = msgspec.UNSET
+    group: str | msgspec.UnsetType = msgspec.UNSET
+    progress: Progress | msgspec.UnsetType = msgspec.UNSET
 
 
 class HistoryEventJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -209,7 +211,13 @@ class RecentJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 def run_json(
-    row: StoredRun, overrides: Overrides, definition: Definition | None, *, retried: bool, internal: bool
+    row: StoredRun,
+    overrides: Overrides,
+    definition: Definition | None,
+    *,
+    retried: bool,
+    internal: bool,
+    progress: Progress | None = None,
 ) -> HistoryRunJson:
     """A run in a list. Its position in the queue is -1, since only a node's state knows that."""
     definition, args = definition or _NO_DEFINITION, overrides.args
@@ -237,6 +245,8 @@ def run_json(
         partial=row.lacks_details,
         retry_of="" if row.retry_of is None else run_events.run_id_text(row.retry_of),
         retried=retried,
+        group=id_or_unset(row.group),
+        progress=progress or msgspec.UNSET,
         priority=or_unset(overrides.priority),
         not_before_timestamp=shown_not_before(overrides.not_before, due_at),
         requeues=row.requeues or msgspec.UNSET,

@@ -169,7 +169,7 @@ class Tables:
                 row.job,
                 row.definition,
                 "" if (caller := callers.number_of(row.actor, row.cause, row.owner)) is None else caller,
-                row.schedule or "",
+                row.origin or "",
                 STATUS_CODES[row.status],
                 row.reason,
                 row.enqueued_at,

@@ -1,0 +1,68 @@
+"""The queries about the items of a group.
+
+Groups can exist before a store is migrated, so items cannot have a column of their own. They have no schedule, and use
+its indexed column for the id of their group, as text (see `StoredRun.origin`). No schedule's id equals a text.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from slimjobs.core.decide.commands import ItemRequest
+from slimjobs.core.node.history.api import HistoryTooLarge
+from slimjobs.core.node.history.conditions import Conditions
+from slimjobs.core.node.history.schema import NOT_SUCCEEDED, STATUS_CODES
+from slimjobs.core.node.history.tables import Tables
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.projections.history.rows import NO_TRIGGER, StoredRun, StoredTrigger
+from slimjobs.projections.history.views import HistoryStatus
+from slimjobs.projections.runs.groups import final_progress
+from slimjobs.projections.views import Progress
+
+_ITEMS: Final = "runs AS item INDEXED BY runs_by_schedule WHERE schedule = hex({})"
+_HAS_ITEMS: Final = f"EXISTS (SELECT 1 FROM {_ITEMS.format('runs.id')})"
+_HAS_FAILED_ITEMS: Final = f"EXISTS (SELECT 1 FROM {_ITEMS.format('runs.id')} AND {NOT_SUCCEEDED})"
+_FAILED_ITEMS: Final = f"{_ITEMS.format('?')} AND {NOT_SUCCEEDED}"
+
+_PAGE_ROWS: Final = 200
+
+
+def progress_of(tables: Tables, group: StoredRun) -> Progress:
+    """The recorded progress of an ended group. That of another is counted from the items that the history has."""
+    if (recorded := final_progress(each.event for each in group.events)) is not None:
+        return recorded
+    codes = STATUS_CODES[HistoryStatus.QUEUED], STATUS_CODES[HistoryStatus.SUCCEEDED]
+    select = f"SELECT count(*), count(ended_at), total(status = ?), total(status = ?) FROM {_ITEMS.format('?')}"
+    total, ended, queued, succeeded = map(int, tables.connection.execute(select, (*codes, group.id)).fetchone())
+    return Progress(total, queued, total - ended - queued, succeeded, ended - succeeded)
+
+
+def add_group_rules(where: Conditions, index: str, is_taken: str) -> None:
+    """Leave out of a bulk retry the groups without failed items, and the items that their group's retry repeats."""
+    taken_groups = f"SELECT hex(id) FROM runs {index} WHERE {where.sql} AND {is_taken} AND {_HAS_ITEMS}"
+    where.add(f"(typeof(schedule) != 'text' OR schedule NOT IN ({taken_groups}))", *where.parameters)
+    where.add(f"(NOT {_HAS_ITEMS} OR {_HAS_FAILED_ITEMS})")
+
+
+def items_to_retry(tables: Tables, groups: list[RunId], max_bytes: int) -> dict[RunId, tuple[ItemRequest, ...]]:
+    """See `HistoryQueries`."""
+    select = f"SELECT sum(length(body)) FROM triggers WHERE seq IN (SELECT seq FROM {_FAILED_ITEMS})"
+    if len(groups) > 1 and sum(tables.number(select, (each,)) for each in groups) > max_bytes:
+        raise HistoryTooLarge(
+            f"The overrides of the items of the matching groups have more than {max_bytes} bytes "
+            "(SlimFaas__MaxBatchBytes); nothing was done. Narrow the filter."
+        )
+    return {group: _failed_items(tables, group) for group in groups}
+
+
+def _failed_items(tables: Tables, group: RunId) -> tuple[ItemRequest, ...]:
+    select, after, items = f"SELECT body FROM {_FAILED_ITEMS} AND seq > ? ORDER BY seq LIMIT ?", -1, []
+    while rows := sorted(tables.bodies(StoredRun, select, (group, after, _PAGE_ROWS)), key=lambda row: row.seq):
+        triggers = {each.seq: each for each in tables.at(StoredTrigger, "triggers", (row.seq for row in rows))}
+        for row in rows:
+            overrides = replace(triggers.get(row.seq, NO_TRIGGER).overrides, not_before=None)
+            items.append(ItemRequest(row.job, overrides, retry_of=row.id))
+        after = rows[-1].seq
+    return tuple(items)

@@ -113,3 +113,33 @@ def test_slack_gets_one_post_a_second(tmp_path):
             until(lambda: len(chat.requests) == 3, "all are posted")
     seconds = [int(each.headers["webhook-timestamp"]) for each in chat.requests]
     assert seconds[0] < seconds[1] < seconds[2]
+
+
+@pytest.mark.slow
+def test_group_and_its_requeued_item_fail_once_and_recover(tmp_path):
+    password, repaired = tmp_path / "password", tmp_path / "repaired"
+    password.write_text(VALUE)
+    notify = ["ops:FirstFailure+Recovered+OutputLines=1"]
+    item = {
+        "Command": ["/bin/sh", "-c", 'echo "signing in with $PASSWORD"; [ -e "$0" ]', str(repaired)],
+        "Environments": [{"name": "PASSWORD", "valueFrom": {"file": str(password)}}],
+        "Requeue": {"Times": 1, "DelaySeconds": 1},
+        "KeepSucceededOutputBytes": 100,
+        "Notify": notify,
+    }
+    jobs = {"item": item, "imports": {"GroupOf": ["item"], "Notify": notify, "ExpectSuccessSeconds": 1}}
+    with receiver() as ops:
+        text = json.dumps({"Webhooks": {"ops": {"Url": ops.url}}, "Configurations": jobs})
+        with node(tmp_path / "node", SlimFaas__JobsConfiguration=text) as served:
+            served.until_status("imports", served.ready().trigger("imports"), "Failed")
+            until(lambda: "Job 'imports' is overdue" in problems(served.port), "the group is overdue")
+            repaired.touch()
+            served.trigger("imports")
+            until(lambda: len(ops.requests) == 4, "both have recovered")
+            sent = {(data["Job"], data["Outcome"]): data for data in (each.json["data"] for each in ops.requests)}
+            assert json.loads(text_of(served.port, f"/runs/{sent['item', 'FirstFailure']['Id']}"))["RetryOf"]
+            assert "JobRecovered" in text_of(served.port, "/events?job=imports")
+    for outcome in ("FirstFailure", "Recovered"):
+        assert sent["item", outcome]["Output"].startswith("signing in with ")
+        assert sent["imports", outcome]["Output"] is None
+    assert not any(VALUE.encode() in each.body for each in ops.requests)

@@ -227,3 +227,15 @@ def test_gap_in_the_history_is_named_where_a_view_reaches_into_it(page, served):
         visit(page, f"{served.url}/#{view}")
         expect(notice).to_have_count(0)
     page.unroute_all(behavior="ignoreErrors")
+
+
+def test_overdue_job_says_when_it_last_succeeded(page, tmp_path):
+    with node(tmp_path, {"nightly": {**SUCCEEDS, "ExpectSuccessSeconds": 1}}) as own:
+        own.until_status("nightly", own.trigger("nightly"), "Succeeded")
+        visit(page, f"{own.url}/#/nightly")
+        expect(page.locator(".page-header")).to_contain_text("Overdue")
+        expect(page.locator(".notice")).to_have_text(re.compile(r"^A success was expected by .* The last one was at "))
+        expect(page.get_by_text("Job overdue").first).to_be_visible()
+        visit(page, f"{own.url}/#/")
+        expect(card(page, "Needs attention")).to_contain_text("Job 'nightly' is overdue")
+        page.goto("about:blank")

@@ -172,7 +172,7 @@ def _read_subscription(location: JsonLocation, default: list[NotifyOutcome]) -> 
         location.error(f"expected the name of one of the configuration's 'Webhooks', never a URL; {_NAME_RULE}")
     elif not isinstance(wanted, list) or not wanted or any(each not in _OUTCOMES for each in wanted):
         location.error(f"expected a list of outcomes, each of them {readers.alternatives(_OUTCOMES)}")
-    elif lines is not None and lines not in map(str, range(MAX_OUTPUT_LINES + 1)):
+    elif lines is not None and str(lines) not in map(str, range(MAX_OUTPUT_LINES + 1)):
         location.error(f"expected a whole number from 0 to {MAX_OUTPUT_LINES} for 'OutputLines'")
     else:
         on = tuple(outcome for outcome in NotifyOutcome if outcome in wanted)

@@ -29,6 +29,7 @@ class TriggerOptions(TypedDict, total=False):
     image: str | None
     priority: int | None
     not_before: Instant | None
+    concurrency_key: Text | None
     path: Text | None
     overrides: Mapping[str, object] | None
 
@@ -45,6 +46,7 @@ class RunFilters(TypedDict, total=False):
     schedule: str | None
     caller: str | None
     search: Text | None
+    concurrency_key: Text | None
     ids: RunLike | Iterable[RunLike] | None
 
 
@@ -57,6 +59,7 @@ def trigger_body(args: Sequence[Text] | None, options: TriggerOptions) -> dict[s
         "Environments": None if env is None else _variables(env),
         "Image": values.to_json("image", options.get("image")),
         "Priority": values.to_json("priority", options.get("priority")),
+        "ConcurrencyKey": values.to_json("concurrency_key", options.get("concurrency_key")),
         "NotBefore": future_time("not_before", options.get("not_before")),
     }
     return {**values.to_json_object("overrides", options.get("overrides")), **without_none(fields)}
@@ -93,6 +96,7 @@ def run_query(filters: RunFilters) -> dict[str, object]:
         "activeAt": past_time("active_at", filters.get("active_at")),
         "schedule": one_value("schedule", filters.get("schedule")),
         "caller": one_value("caller", filters.get("caller")),
+        "concurrencyKey": one_value("concurrency_key", filters.get("concurrency_key")),
         "q": one_value("search", filters.get("search")),
         "id": None if ids is None else _run_ids(ids),
     }

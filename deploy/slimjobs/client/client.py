@@ -138,11 +138,12 @@ class Client:
     ) -> JobRun:
         """Wait until a run has succeeded, failed or was deleted, through any outage of the service.
 
+        If its job has `Requeue`, this waits for the last try, and returns that run.
         Raises `WaitTimeout` after `timeout` seconds. Until the end, `on_status` gets the run at each change of its
         status, and every 20 s.
         """
         seconds = None if timeout is None else values.to_seconds("timeout", timeout)
-        return RunWatch(self.transport, self._ref(run), on_status, seconds).until(lambda _: False)
+        return RunWatch(self.transport, self._ref(run), on_status, seconds).last_try()
 
     def logs(self, run: RunLike, *, tail: int | None = None, attempt: int | None = None) -> str:
         """The output so far of the latest attempt. Of an expired run, only the end of a failed attempt is kept."""
@@ -189,6 +190,11 @@ class Client:
             response = self._create(f"/runs/{self._checked_id(run)}/retry", None, key)
         location = next(value for name, value in response.headers.items() if name.lower() == "location")
         return RunRef(*location.split("/")[-2:])
+
+    def start(self, run: RunLike) -> None:
+        """Make a delayed run due now. It still needs a slot and its dependencies, and respects a pause."""
+        with self._route("start delayed runs"):
+            self.request("POST", f"/runs/{self._checked_id(run)}/start")
 
     def cancel(self, run: RunLike) -> bool:
         """Stop a run and keep its record and output. It ends as `Failed` with the reason `Cancelled`.

@@ -75,6 +75,12 @@ class RunWatch:
             state = self._read(POLL_SECONDS)
         return state
 
+    def last_try(self) -> JobRun:
+        """The final state of the run, or of its last try if it is requeued. Raises `WaitTimeout`."""
+        while (state := self.until(lambda _: False)).requeued_as is not None:
+            self._run = RunRef(self._run.job, state.requeued_as)
+        return state
+
     def output(self, on_gap: OnGap) -> Iterator[bytes]:
         """The output of all attempts, in order. Waits for each attempt to start."""
         attempt = 1

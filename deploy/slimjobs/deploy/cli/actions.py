@@ -1,4 +1,4 @@
-"""`slimjobs retry`, `cancel` and `delete`: of one run, or after a confirmation of all runs that match filters."""
+"""`slimjobs start`, `retry`, `cancel` and `delete`. The last three also take filters, and then ask before they act."""
 
 from __future__ import annotations
 
@@ -106,6 +106,19 @@ def delete(
         _act_on_all(client, "delete", client.delete_runs, target, dry_run, yes, as_json)
     else:
         _report_stop(run or target, target, "deleted", client.delete(target), as_json)
+
+
+@click.command()
+@click.argument("run", metavar="[NAME/]ID")
+@client_options
+def start(*, run: str, url: str, as_json: bool) -> None:
+    """Make a delayed run due now: one with --at or --in, or the next try of a requeued one.
+
+    It still needs a slot and its dependencies, and respects a pause.
+    """
+    target = run_argument(run)
+    connect(url).start(target)
+    click.echo(json.dumps({"Id": target.rpartition("/")[2]}) if as_json else f"{run} is due")
 
 
 def _target(argument: str | None, options: RunOptions, dry_run: bool) -> str | HistoryFilter:

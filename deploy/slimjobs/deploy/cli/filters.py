@@ -31,6 +31,7 @@ class HistoryFilter(NamedTuple):
     text: str | None = None
     active_at: int | None = None
     kind: str | None = None
+    concurrency_key: str | None = None
 
     def checked(self) -> HistoryFilter:
         """Validate the filter and return it. Raises `click.UsageError`."""
@@ -52,6 +53,7 @@ class HistoryFilter(NamedTuple):
             reason=self.reason,
             schedule=self.schedule,
             search=self.text,
+            concurrency_key=self.concurrency_key,
             active_at=self.active_at,
         )
 
@@ -72,6 +74,7 @@ class RunOptions(TypedDict):
     since: int | None
     until: int | None
     caller: str | None
+    concurrency_key: str | None
 
 
 def run_filter(options: RunOptions) -> HistoryFilter:
@@ -87,6 +90,7 @@ def run_filter(options: RunOptions) -> HistoryFilter:
         reason=options["reason"],
         schedule=options["schedule"] and options["schedule"].rpartition("/")[2],
         text=options["search"],
+        concurrency_key=options["concurrency_key"],
         active_at=options["active_at"],
     ).checked()
 
@@ -103,6 +107,7 @@ run_options: Final = combine_options(
     click.option("--reason", help="Only runs with this reason, such as DeadlineExceeded."),
     click.option("--schedule", metavar="[NAME/]ID", help="Only runs of this schedule."),
     click.option("--search", "-q", help="Only runs with this text in their arguments."),
+    click.option("--concurrency-key", metavar="KEY", help="Only runs with this concurrency key."),
     click.option("--active-at", type=TimeParameter(), help="Only runs that held a slot at this time."),
 )
 """The filters that only runs have."""

@@ -44,6 +44,7 @@ SECTIONS: Final = {
         LazyCommand("show", "cli.runs:show_run", "Show the status and events of a run."),
         LazyCommand("logs", "cli.output:show_output", "Print the output of a run."),
         LazyCommand("retry", "cli.actions:retry", "Run ended runs again."),
+        LazyCommand("start", "cli.actions:start", "Make a delayed run due now."),
         LazyCommand("cancel", "cli.actions:cancel", "Stop runs, and keep their output."),
         LazyCommand("delete", "cli.actions:delete", "Delete runs, and stop them if they are running."),
         LazyCommand("queue", "cli.queues:queues", "Pause, resume and limit the queue of a job."),

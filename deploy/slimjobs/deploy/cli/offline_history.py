@@ -99,6 +99,7 @@ class OfflineHistory(HistorySource):
             schedule=None if schedule is None else ScheduleId(schedule),
             caller=where.caller,
             text=where.text,
+            concurrency_key=where.concurrency_key,
         )
         yield from self._pages(partial(self._queries.runs, run_filter), limit)
 

@@ -41,8 +41,16 @@ def run_notes(run: Row) -> Iterator[str]:
         yield f"estimated start {estimate}"
     if original := run.get("RetryOf"):
         yield f"retry of {original}"
-    if run.get("Retried"):
+    if requeues := run.get("Requeues"):
+        yield f"try {requeues + 1}"
+    if next_try := run.get("RequeuedAs"):
+        yield f"requeued as {next_try}"
+    elif run.get("Retried"):
         yield "retried"
+    if replacement := run.get("ReplacedBy"):
+        yield f"replaced by {replacement}"
+    if key := run.get("ConcurrencyKey"):
+        yield f"key {printable(key)}"
     if parent := run.get("Parent"):
         yield f"follow-up of {parent}"
 

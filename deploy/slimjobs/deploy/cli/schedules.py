@@ -62,6 +62,7 @@ def _columns(row: Row) -> tuple[str, ...]:
 @click.argument("expression")
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED, metavar="[ARGS]...")
 @click.option("--time-zone", help="Time zone of EXPRESSION, such as Europe/Paris [UTC].")
+@click.option("--concurrency-key", metavar="KEY", help="What its runs work on, such as a customer.")
 @click.option("--priority", type=options.PRIORITY, help="Runs with a higher priority start first [0].")
 @click.option("--key", help="An Idempotency-Key: repeating the command with the same key adds no second schedule.")
 @options.client_options
@@ -73,6 +74,7 @@ def add_schedule(
     *,
     time_zone: str | None,
     priority: int | None,
+    concurrency_key: str | None,
     key: str | None,
     as_json: bool,
 ) -> None:
@@ -88,6 +90,8 @@ def add_schedule(
         body["TimeZone"] = time_zone
     if priority is not None:
         body["Priority"] = priority
+    if concurrency_key is not None:
+        body["ConcurrencyKey"] = concurrency_key
     headers = {"Idempotency-Key": key} if key is not None else {}
     created = connect(url).request("POST", f"/job-schedules/{quote_segment(name)}", body, headers).body
     print_warnings(created)

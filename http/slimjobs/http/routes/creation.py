@@ -26,6 +26,7 @@ class CreatedJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=Tr
 
     It also gets the `Result` that a job with `KeepResult` returned.
 
+    If the run was requeued, these are of its latest try, which has the id `RequeuedAs`.
     `Warnings` names what was accepted but will not have its effect, such as an unknown query parameter, or a key that
     the orchestrator cannot honour.
     """
@@ -36,6 +37,7 @@ class CreatedJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=Tr
     warnings: tuple[str, ...] | None = None
     result: str | None = None
     result_truncated: bool | None = None
+    requeued_as: Id | None = None
 
 
 def created(

@@ -16,12 +16,13 @@ from slimjobs.core.decide.errors import UnknownRun
 from slimjobs.core.machine.cluster.messages import MAX_WAIT_SECONDS
 from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.node.history.api import HistoryError
-from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.eventlog.events.runs import RunId, parse_run_id, run_id_text
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.routes.creation import CreatedJson
 from slimjobs.http.routes.parameters import Parameter
 from slimjobs.http.routes.run_results import may_have_result, read_result
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES, SHORT_BYTES
+from slimjobs.projections.history.rows import StoredRun
 from slimjobs.projections.history.views import HistoryStatus
 from slimjobs.projections.views import RunDetail
 
@@ -40,8 +41,8 @@ TRIGGER_WAIT: Final[Parameter[float]] = Parameter(
     "query",
     {"type": ["number", "string"], "default": 0},
     0.05,
-    f"Respond when the run has ended, or after this many seconds (at most {MAX_WAIT_SECONDS:g}; more counts as that). "
-    "A value that is no positive number is ignored.",
+    f"Respond when the run or its last try has ended, or after this many seconds (at most {MAX_WAIT_SECONDS:g}; "
+    "more counts as that). A value that is no positive number is ignored.",
     lambda text: min(float(text), MAX_WAIT_SECONDS) if _NUMBER.fullmatch(text) else 0.0,
     0.0,
 )
@@ -60,18 +61,27 @@ async def wait_for_end(
     needs_result = False
 
     async def update(wait_seconds: float = 0.0) -> bool:
-        """Read the status, at once or after its next change. Returns whether to go on."""
-        nonlocal known, needs_result
-        query = ShowRun(job, run, caller.internal, wait_seconds, caller.grant)
-        value = api.observe(await api.service.query(query) if wait_seconds else await api.view(query, False)).value
-        if isinstance(value, UnknownRun):
-            known = CreatedJson(known.id)
-            known = await _from_history(api, context, run) or known
-        if not isinstance(value, RunDetail):
-            return False
-        needs_result = may_have_result(value)
-        known = CreatedJson(known.id, HistoryStatus(value.row.status), value.row.reason)
-        return value.row.finish_timestamp < 0
+        """Read the status of the latest try, at once or after its next change. Returns whether to go on."""
+        nonlocal known, needs_result, run
+        while True:
+            query = ShowRun(job, run, caller.internal, wait_seconds, caller.grant)
+            value = api.observe(await (api.service.query(query) if wait_seconds else api.view(query, False))).value
+            if isinstance(value, RunDetail):
+                status, reason = HistoryStatus(value.row.status), value.row.reason
+                next_try = parse_run_id(value.row.requeued_as or "")
+            elif isinstance(value, UnknownRun):
+                known = CreatedJson(known.id, requeued_as=known.requeued_as)
+                if (past := await _from_history(api, context, run)) is None:
+                    return False
+                status, reason, next_try = past.status, past.reason, past.failure.requeued_as if past.failure else None
+            else:
+                return False
+            if next_try is None:
+                break
+            run, wait_seconds, known = next_try, 0.0, CreatedJson(known.id, requeued_as=run_id_text(next_try))
+        needs_result = not isinstance(value, RunDetail) or may_have_result(value)
+        known = msgspec.structs.replace(known, status=status, reason=reason)
+        return isinstance(value, RunDetail) and value.row.finish_timestamp < 0
 
     # The first read gives a status in case the others fail. The deadline is kept here and not by the leader: a new
     # leader starts a long poll again, and does not report the changes before that.
@@ -102,10 +112,8 @@ async def _with_result(api: ApiContext, context: RequestContext, run: RunId, end
     return msgspec.structs.replace(ended, **result)
 
 
-async def _from_history(api: ApiContext, context: RequestContext, run: RunId) -> CreatedJson | None:
-    """The outcome of a run that was deleted, or has expired before its request was repeated."""
+async def _from_history(api: ApiContext, context: RequestContext, run: RunId) -> StoredRun | None:
+    """A run that was deleted, or has expired before its request was repeated."""
     with suppress(HistoryError):
-        past = await api.read_history(context, lambda history: history.row(run).value)
-        if past is not None:
-            return await _with_result(api, context, run, CreatedJson(run_id_text(run), past.status, past.reason))
+        return await api.read_history(context, lambda history: history.row(run).value)
     return None

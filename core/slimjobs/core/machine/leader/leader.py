@@ -42,7 +42,7 @@ from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.cluster import EffectsFailing, LevelRaised, SightLost
 from slimjobs.eventlog.events.record import Record
-from slimjobs.eventlog.events.runs import CANCELLED, FollowUpDropped, RunFailed, RunId, run_id_text
+from slimjobs.eventlog.events.runs import CANCELLED, FollowUpDropped, RequeueDropped, RunFailed, RunId, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason, schedule_id_text
 from slimjobs.eventlog.raft import Raft, Role, Term
 from slimjobs.projections.state import EFFECTS, Condition
@@ -354,6 +354,8 @@ class Leader:
             if type(event) is RunFailed and (run := self._journal.state.active_or_finished(event.run)) is not None:
                 failed = f"{run.job}/{run_id_text(event.run)}"
                 self._outbox.log("run failed", run=failed, reason=event.reason, detail=event.detail)
+            elif type(event) is RequeueDropped:
+                self._outbox.warn("run not requeued", run=run_id_text(event.run), detail=event.detail)
             elif type(event) is FollowUpDropped:
                 self._outbox.warn(
                     "follow-up dropped", parent=run_id_text(event.run), job=event.target, detail=event.detail

@@ -78,7 +78,12 @@ export function overrideFields(definition, { args, canDelay, more } = {}) {
       ),
     ),
   );
+  const usesKeys = Boolean(definition.ReplaceQueued || definition.NumberParallelPerKey);
+  const keyField =
+    (may("admin") || Boolean(allowed?.includes("ConcurrencyKey"))) &&
+    field("Concurrency key", input("ConcurrencyKey"), "What the run works on, such as a customer.");
   const rare = [
+    !usesKeys && keyField,
     allows("Environments") &&
       field(
         "Variables",
@@ -145,6 +150,7 @@ export function overrideFields(definition, { args, canDelay, more } = {}) {
         maxDelay > 0 &&
         timeField("Not before", "NotBefore", `At most ${duration(maxDelay)} ahead.`),
     ),
+    usesKeys && keyField,
     rare.length > 0 && h("details", null, h("summary", null, "More options"), h("div", { class: "dialog-body" }, rare)),
   ];
 }

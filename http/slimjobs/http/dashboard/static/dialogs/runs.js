@@ -40,6 +40,13 @@ export const retryRun = (run, isOpened) =>
     return [remark, `Retried ${run.Job}: `, runLink(run.Job, Id)];
   });
 
+/** Ends the delay of a run. */
+export const startRun = (run) =>
+  perform(`start ${run.Id}`, async () => {
+    await send("POST", `runs/${run.Id}/start`);
+    return "The run is due now.";
+  });
+
 function confirmRun(run, action, method, path) {
   const { verb, done, effect } = ACTIONS[action];
   const submit = async () => {

@@ -18,6 +18,11 @@ function variable({ name, value, valueFrom }) {
   return value == null ? name : `${name}=${joinWords([value])}`;
 }
 
+function requeueText({ Times: times, DelaySeconds: delay, ExceptExitCodes: codes }) {
+  const except = codes.length > 0 ? `; not after exit code ${codes.join(", ")}` : "";
+  return `${times === 1 ? "once," : `${number(times)} times, first`} after ${seconds(delay)}${except}`;
+}
+
 export function definitionFacts(definition) {
   const { Resources: resources, AllowedOverrides: allowed } = definition;
   return [
@@ -33,6 +38,8 @@ export function definitionFacts(definition) {
       ["Slots", number(definition.NumberParallelJob)],
       ["Queue limit", definition.MaxQueuedJobs && number(definition.MaxQueuedJobs)],
       ["Retries", definition.BackoffLimit],
+      ["Requeue", definition.Requeue && requeueText(definition.Requeue)],
+      ["Same key", definition.ReplaceQueued && "replaces the queued run"],
       ["Deadline", seconds(definition.ActiveDeadlineSeconds)],
       ["Overdue after", seconds(definition.ExpectSuccessSeconds)],
       ["Kept for", seconds(definition.TtlSecondsAfterFinished)],

@@ -48,6 +48,12 @@ function statusDetail(run) {
   return run.Reason === "BackoffLimitExceeded" && run.ExitCode ? `exit ${run.ExitCode}` : shorten(run.Reason, 40);
 }
 
+/** Says that another run has taken over the work of this one. */
+export function successorBadge(run) {
+  if (run.RequeuedAs || run.ReplacedBy) return badge(run.RequeuedAs ? "Requeued" : "Replaced");
+  return Boolean(run.Retried || run.Retries?.length) && badge("Retried");
+}
+
 export const RUN_COLUMNS = {
   run: { title: "Run", kind: "lead", cell: (run) => runLink(run.Job, run.Id) },
   job: { title: "Job", kind: "plain name", cell: (run) => jobLink(run.Job) },
@@ -56,7 +62,7 @@ export const RUN_COLUMNS = {
     kind: "plain",
     cell: (run) => [
       joined([status(statusOf(run)), statusDetail(run) && quiet(statusDetail(run))]),
-      run.Retried && badge("Retried"),
+      successorBadge(run),
     ],
   },
   args: { title: "Arguments", kind: "text plain wide", cell: (run) => command(run.Args, MAX_ARGUMENT_CHARACTERS) },

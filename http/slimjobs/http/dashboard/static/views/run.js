@@ -1,17 +1,17 @@
 // `#/NAME/ID` and `#runs/ID`: one run, also after its TTL.
 
 import { phasesChart } from "../charts/phases.js";
-import { cancelRun, deleteRun, retryRun } from "../dialogs/runs.js";
+import { cancelRun, deleteRun, retryRun, startRun } from "../dialogs/runs.js";
 import { openTriggerLike } from "../dialogs/trigger.js";
 import { ApiError, download, getJson } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { SECOND, elapsed, fullTime, now, number } from "../lib/format.js";
 import { isExternal, may, mayUse } from "../lib/service.js";
 import { Source } from "../lib/source.js";
-import { urlWith } from "../lib/urls.js";
+import { runsUrl, urlWith } from "../lib/urls.js";
 import { definitionFacts } from "../parts/definition.js";
 import { OutputReader, TAIL_LINES } from "../parts/output.js";
-import { isDelayed, ranFor, waitedFor } from "../parts/runs.js";
+import { isDelayed, ranFor, successorBadge, waitedFor } from "../parts/runs.js";
 import { perform } from "../parts/toasts.js";
 import {
   ago,
@@ -25,6 +25,7 @@ import {
   hasEnded,
   jobLink,
   joined,
+  link,
   note,
   notice,
   pageHeader,
@@ -73,6 +74,7 @@ function controls(run) {
     mayUse("operate") && run.live && button("Delete", () => deleteRun(run)),
     mayUse("trigger") && !hasEnded(run) && button("Cancel", () => cancelRun(run)),
     mayUse("trigger") && button("Trigger with changes", () => openTriggerLike(run)),
+    may("operate") && isDelayed(run) && button("Start now", () => startRun(run), { kind: "primary" }),
     canRetry && button("Retry", () => retryRun(run, true), { kind: "primary" }),
   ];
 }
@@ -148,9 +150,13 @@ function runFacts(run) {
     ["Caller", callerName(run.Caller)],
     ["Schedule", run.Schedule && scheduleLink(run.Job, run.Schedule)],
     ["Retry of", run.RetryOf && runLink(run.Job, run.RetryOf)],
-    ["Retried as", list(run.Retries?.map((id) => runLink(run.Job, id)))],
+    ["Try", run.Requeues && number(run.Requeues + 1)],
+    ["Requeued as", run.RequeuedAs && runLink(run.Job, run.RequeuedAs)],
+    ["Replaced by", run.ReplacedBy && runLink(run.Job, run.ReplacedBy)],
+    ["Retried as", list(run.Retries?.filter((id) => id !== run.RequeuedAs).map((id) => runLink(run.Job, id)))],
     ["Started by", run.Parent && runLink(null, run.Parent)],
     ["Followed by", list(run.FollowUps?.map(followUp))],
+    ["Key", run.ConcurrencyKey && link(runsUrl({ concurrencyKey: run.ConcurrencyKey }), run.ConcurrencyKey)],
     ["Priority", run.Priority],
     ["Triggered", at(run.InQueueTimestamp)],
     ["Not before", at(run.NotBeforeTimestamp)],
@@ -249,7 +255,7 @@ export function runView(query, job, id) {
     return [
       pageHeader(
         [jobLink(run.Job), quiet(" / "), h("span", { class: "id" }, run.Id)],
-        [status(isStopping(run) ? "Stopping" : statusOf(run)), run.Retries.length > 0 && badge("Retried")],
+        [status(isStopping(run) ? "Stopping" : statusOf(run)), successorBadge(run)],
         controls(run),
       ),
       run.live?.Why.length > 0 && whyNotice(run),

@@ -23,7 +23,19 @@ import {
 import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
 import { button, buttons, loaded, pageHeader } from "../parts/widgets.js";
 
-const FILTERS = ["q", "job", "status", "reason", "caller", "from", "to", "schedule", "activeAt", "queuedAt"];
+const FILTERS = [
+  "q",
+  "job",
+  "status",
+  "reason",
+  "caller",
+  "from",
+  "to",
+  "schedule",
+  "activeAt",
+  "queuedAt",
+  "concurrencyKey",
+];
 const STATUSES = [
   ["Queued", "Queued"],
   [ACTIVE, "Running"],
@@ -34,7 +46,7 @@ const STATUSES = [
 const RUN_ID = /^(?:.*-slimfaas-job-|[\w.-]+\/)?([a-z2-7]{16})$/;
 
 /** The filters that only links set, each with a link that removes it. */
-function linkedFilters({ schedule, activeAt, queuedAt }) {
+function linkedFilters({ schedule, concurrencyKey, activeAt, queuedAt }) {
   const chip = (name, text) =>
     h(
       "a",
@@ -48,6 +60,7 @@ function linkedFilters({ schedule, activeAt, queuedAt }) {
   const at = (ms) => (typeof ms === "number" ? fullTime(ms) : ms);
   const chips = [
     schedule && chip("schedule", `Schedule ${schedule}`),
+    concurrencyKey && chip("concurrencyKey", `Key ${concurrencyKey}`),
     activeAt && chip("activeAt", `Running at ${at(activeAt)}`),
     queuedAt && chip("queuedAt", `Queued at ${at(queuedAt)}`),
   ];

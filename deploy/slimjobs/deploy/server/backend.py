@@ -47,11 +47,12 @@ async def open_kubernetes(
     from slimjobs.core.orchestrators.kubernetes.jobs import open_jobs
     from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
 
+    def ownership() -> Ownership:
+        return Ownership(machine.state.cluster, installation, lambda run: run in machine.state.finished)
+
     async with (
         open_api(access) as api,
-        open_jobs(
-            api, namespace, lambda: Ownership(machine.state.cluster, installation), machine.attempt_starts
-        ) as jobs,
+        open_jobs(api, namespace, ownership, machine.attempt_starts) as jobs,
         open_discovery(api, namespace) as discovery,
         open_authenticator(api, namespace) as authenticator,
     ):

@@ -98,6 +98,8 @@ class KubernetesJobs:
         return PodOutput(self._api, self._namespace, self._nursery, self._output_readers, request)
 
     async def _create(self, job: ports.Job) -> ports.Outcome:
+        if from_file := next((each.name for each in job.definition.environments if each.file), ""):
+            return ports.Rejected(f"Kubernetes cannot take the variable {from_file!r} from a file; use secretKeyRef")
         try:
             body = manifest(job, self._ownership().installation)
         except TemplateUnusable as error:

@@ -13,7 +13,9 @@ from typing import Final, TypeVar
 import msgspec
 
 from slimjobs.core.configuration.job_template import KUEUE_QUEUE
+from slimjobs.core.job_context import RESULT_VARIABLE
 from slimjobs.core.orchestrators.kubernetes import objects
+from slimjobs.core.orchestrators.kubernetes.results import DEFAULT_RESULT_PATH
 from slimjobs.core.ports import Job
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, RestartPolicy, Visibility
 from slimjobs.eventlog.events.names import object_prefix
@@ -85,6 +87,8 @@ def _pod_template(job: Job, installation: str) -> tuple[JsonObject, JsonObject]:
     labels, annotations = (_child(metadata, kind, "PodTemplate.metadata") for kind in ("labels", "annotations"))
     labels.pop(objects.INSTALLATION, None)  # a template that was copied from another installation's Job has its label
     metadata["labels"] = labels = {**_recommended_labels(job), **labels, **_identity_labels(job, installation)}
+    if job.definition.keep_result:
+        annotations[objects.KEEP_RESULT] = "true"
     if job.definition.stop_sidecars:  # restarts within a pod would count against the limit that `sidecars.py` lowers
         spec["restartPolicy"], annotations[objects.STOP_SIDECARS] = RestartPolicy.NEVER.value, "true"
     metadata["annotations"] = {**_trust_annotation(job.definition), **annotations, objects.OWN_CONTAINER: main["name"]}
@@ -115,7 +119,13 @@ def _container(job: Job, container: JsonObject) -> JsonObject:
         container["args"] = definition.args if job.chosen.args is None else [*map(_escape, definition.args)]
     if resources := _resources(definition, _child(container, "resources", where), where):
         container["resources"] = resources
-    container["env"] = _environment(job, _expected(container.get("env"), list[dict[str, object]], f"{where}.env"))
+    result_path = ""
+    if definition.keep_result:
+        result_path = str(container.get("terminationMessagePath") or DEFAULT_RESULT_PATH)
+        container["terminationMessagePolicy"] = "File"  # otherwise a failure's output would pass for its result
+    container["env"] = _environment(
+        job, result_path, _expected(container.get("env"), list[dict[str, object]], f"{where}.env")
+    )
     return container
 
 
@@ -128,7 +138,7 @@ def _resources(definition: Definition, resources: JsonObject, where: str) -> Jso
     return resources
 
 
-def _environment(job: Job, template: list[JsonObject]) -> list[JsonObject]:
+def _environment(job: Job, result_path: str, template: list[JsonObject]) -> list[JsonObject]:
     """The run's identity, context and parameters, then the template's variables. The definition's replace these.
 
     Order matters: Kubernetes expands `$(NAME)` only from variables that precede the value. Nothing can override the
@@ -138,6 +148,8 @@ def _environment(job: Job, template: list[JsonObject]) -> list[JsonObject]:
         "SLIMFAAS_JOB_ID": {"name": "SLIMFAAS_JOB_ID", "value": run_id_text(job.run)},
         "SLIMFAAS_JOB_PATH": {"name": "SLIMFAAS_JOB_PATH", "value": _escape(job.path)},
     }
+    if result_path:
+        identity[RESULT_VARIABLE] = {"name": RESULT_VARIABLE, "value": _escape(result_path)}
     named = {variable.get("name"): variable for variable in template}
     overridden = {variable.name for variable in job.chosen.environments or ()}
     named.update((each.name, _variable(each, each.name in overridden)) for each in job.definition.environments)

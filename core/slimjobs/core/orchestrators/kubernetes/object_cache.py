@@ -28,7 +28,7 @@ class _LiveObject(msgspec.Struct):
 
     `lost` is how many pods it had before the first of `pods`, known once all pods were listed. `starts` are the
     attempts that the log had then. `blocked_reason` is why no pod is created, or why the latest does not start, if that
-    was reported since a pod last changed.
+    was reported since a pod last changed. `unlisted` is how many of its pods were unknown after the last list.
     """
 
     job: JobSummary | None = None
@@ -38,6 +38,7 @@ class _LiveObject(msgspec.Struct):
     starts: AttemptStarts = {}
     blocked_reason: str = ""
     reported: ObservedJob | None = None
+    unlisted: int = 0
 
     @property
     def has_running_pod(self) -> bool:
@@ -52,6 +53,14 @@ class _LiveObject(msgspec.Struct):
         """The number of pods that were never observed."""
         terminated = sum(pod.terminated for pod in self.pods.values())
         return 0 if self.job is None else self.job.pods.lost(len(self.pods), terminated)
+
+    @property
+    def reportable_job(self) -> JobSummary | None:
+        """The Job, without its end while the watch of pods has yet to report the one that has the result."""
+        job = self.job
+        if job is None or self.is_gone or not job.wants_result or len(self.pods) + self.unlisted >= job.pods.ever:
+            return job
+        return msgspec.structs.replace(job, end=None, has_succeeded=False)
 
     def mark_gone(self) -> None:
         """The Job no longer exists."""
@@ -126,6 +135,7 @@ class ObjectCache:
             if live.lost is None:
                 owner = (live.job or next(iter(live.pods.values()))).owner
                 live.lost, live.starts = live.lost_before, self._attempt_starts(owner.run)
+            live.unlisted = 0 if live.job is None else max(0, live.job.pods.ever - len(live.pods))
             self._report(uid, live)
         reported = (live.reported for live in self._live.values())
         return Listed((*self._ended.values(), *(job for job in reported if job is not None)))
@@ -137,10 +147,11 @@ class ObjectCache:
         uid = job.owner.uid
         if (ended := self._ended.get(uid)) is not None:
             # Report a new TTL, so that we do not overwrite one that another cluster has just set on its own Job.
-            ttl_seconds = job.ttl_seconds if ended.installation else ended.ttl_seconds
+            ttl_seconds = job.ttl_seconds if ended.installation or ended.result else ended.ttl_seconds
             if (ended.ending, ended.ttl_seconds) == (job.ending, ttl_seconds):
                 return None
-            self._ended[uid] = msgspec.structs.replace(ended, ending=job.ending, ttl_seconds=ttl_seconds)
+            result = ended.result if job.wants_result else None
+            self._ended[uid] = msgspec.structs.replace(ended, ending=job.ending, ttl_seconds=ttl_seconds, result=result)
             return Changed(self._ended[uid])
         live = self._live.setdefault(uid, _LiveObject())
         live.job, live.is_gone = job, False
@@ -210,7 +221,9 @@ class ObjectCache:
         before = live.reported
         if not self._is_listed or (live.job is None and not live.is_gone):
             return None
-        state = observed(live.job, list(live.pods.values()), live.lost or 0, live.blocked_reason, live.starts)
+        state = observed(
+            live.reportable_job, list(live.pods.values()), live.lost or 0, live.blocked_reason, live.starts
+        )
         if before is not None and before.phase in FINAL:
             state = msgspec.structs.replace(state, phase=before.phase, reason=before.reason, detail=before.detail)
         live.reported = state

@@ -82,6 +82,9 @@ STOP_SIDECARS: Final = "SlimFaas/StopSidecars"
 SIDECARS_STOPPED: Final = "SlimFaas/SidecarsStopped"
 """Annotations of a pod: it is to end with its main container, and it was given a deadline for that."""
 
+KEEP_RESULT: Final = "SlimFaas/KeepResult"
+"""The annotation of a pod whose main container leaves the run's result as its termination message."""
+
 SUCCEEDED: Final = "SlimFaas/Succeeded"
 """The annotation of a Job whose main container has succeeded, though its pod and the Job fail by that deadline."""
 
@@ -96,6 +99,7 @@ class Annotations(
         "stop_sidecars": STOP_SIDECARS,
         "sidecars_stopped": SIDECARS_STOPPED,
         "succeeded": SUCCEEDED,
+        "keep_result": KEEP_RESULT,
     },
 ):
     """The annotations that are read."""
@@ -105,6 +109,7 @@ class Annotations(
     stop_sidecars: str = ""
     sidecars_stopped: str = ""
     succeeded: str = ""
+    keep_result: str = ""
 
 
 class OwnerReference(msgspec.Struct, frozen=True, gc=False):
@@ -159,6 +164,7 @@ class TemplateMeta(msgspec.Struct, frozen=True):
     """The metadata that a Job gives to its pods."""
 
     labels: Labels = Labels()
+    annotations: Annotations = Annotations()
 
 
 class PodTemplate(msgspec.Struct, frozen=True):
@@ -212,13 +218,14 @@ class ContainerRunning(msgspec.Struct, frozen=True, rename="camel"):
     started_at: datetime | None = None
 
 
-class ContainerTerminated(WithMessage, frozen=True, rename="camel"):
-    """How a container ended."""
+class ContainerTerminated(msgspec.Struct, frozen=True, rename="camel"):
+    """How a container ended. `message` stays whole, since it may be a result. Nothing else keeps it."""
 
     exit_code: int
     reason: str = ""
     started_at: datetime | None = None
     finished_at: datetime | None = None
+    message: str = ""
 
 
 class ContainerState(msgspec.Struct, frozen=True):

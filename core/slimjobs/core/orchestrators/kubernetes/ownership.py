@@ -6,6 +6,7 @@ other cluster's finished Job, only its identity and its end are kept, and its po
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import NamedTuple
 
 import msgspec
@@ -13,13 +14,18 @@ import msgspec
 from slimjobs.core.orchestrators.kubernetes import phases
 from slimjobs.core.orchestrators.kubernetes.objects import JobObject, PodObject
 from slimjobs.core.ports import ObservedJob
+from slimjobs.eventlog.events.runs import RunId
 
 
 class Ownership(NamedTuple):
-    """The observer's cluster and installation. Without a `cluster`, every object is kept whole."""
+    """The observer's cluster and installation. Without a `cluster`, every object is kept whole.
+
+    `has_finished` tells whether the end of a run is in the log.
+    """
 
     cluster: str = ""
     installation: str = ""
+    has_finished: Callable[[RunId], bool] = lambda _: False
 
     def job(self, job: JobObject) -> phases.JobSummary | None:
         """Reduce a Job that has changed."""
@@ -41,8 +47,10 @@ class Ownership(NamedTuple):
         return msgspec.structs.replace(phases.observed(summary, (), 0), detail="")
 
     def listed_pod(self, pod: PodObject) -> phases.PodSummary | None:
-        """Reduce a pod in a list."""
+        """Reduce a pod in a list. The results of ten thousand finished runs would not fit into memory."""
         summary = self.pod(pod)
+        if summary is not None and summary.result is not None and self.has_finished(summary.owner.run):
+            summary = msgspec.structs.replace(summary, result=None)
         return None if summary is None or (summary.terminated and self._is_foreign(summary.owner)) else summary
 
     def _is_foreign(self, owner: phases.Owner) -> bool:

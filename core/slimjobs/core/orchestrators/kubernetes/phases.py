@@ -19,7 +19,8 @@ import msgspec
 from slimjobs.core.orchestrators.kubernetes import attempts as kubernetes_attempts
 from slimjobs.core.orchestrators.kubernetes import objects
 from slimjobs.core.orchestrators.kubernetes.numbering import NO_STARTS, AttemptStarts, number_attempts
-from slimjobs.core.ports import SIDECARS_TO_STOP, ObservedAttempt, ObservedJob, Phase
+from slimjobs.core.orchestrators.kubernetes.results import pod_result
+from slimjobs.core.ports import SIDECARS_TO_STOP, ObservedAttempt, ObservedJob, ObservedResult, Phase
 from slimjobs.core.retries import (
     BACKOFF_LIMIT_EXCEEDED,
     FIRST_BACKOFF_SECONDS,
@@ -74,6 +75,7 @@ class JobSummary(msgspec.Struct, frozen=True):
     pod, `retries` how many failed pods are followed by another. `ttl_seconds` is None until it is set.
     `has_succeeded`: its main container has, and no other pod follows, although it will say `Failed` (`sidecars.py`).
     `has_failure_policy`: some failed pods may not count against `retries`.
+    `wants_result`: its job keeps results, and its end is not known to be in the log.
     """
 
     owner: Owner
@@ -87,6 +89,7 @@ class JobSummary(msgspec.Struct, frozen=True):
     ended_at_ms: int | None = None
     has_succeeded: bool = False
     has_failure_policy: bool = False
+    wants_result: bool = False
 
 
 class PodSummary(msgspec.Struct, frozen=True):
@@ -97,6 +100,7 @@ class PodSummary(msgspec.Struct, frozen=True):
     terminated: bool
     status: PhaseStatus
     attempts: kubernetes_attempts.PodAttempts
+    result: ObservedResult | None = None
 
 
 PENDING: Final = PhaseStatus(Phase.PENDING)
@@ -138,6 +142,7 @@ def summarize_job(job: objects.JobObject) -> JobSummary | None:
         ended_at_ms=ended_at_ms,
         has_succeeded=bool(meta.annotations.succeeded),
         has_failure_policy=job.spec.pod_failure_policy is not None,
+        wants_result=ttl_if_set is None and bool(job.spec.template.metadata.annotations.keep_result),
     )
 
 
@@ -153,6 +158,7 @@ def summarize_pod(pod: objects.PodObject) -> PodSummary | None:
         pod.status.phase in kubernetes_attempts.TERMINAL_PHASES,
         _pod_status(pod),
         kubernetes_attempts.attempts_of(pod),
+        pod_result(pod),
     )
 
 
@@ -188,6 +194,7 @@ def observed(
         last, cause = attempts[-1], max(pods, key=lambda pod: pod.attempts.created_at_ms).attempts.cause
         detail = describe_exhausted(last.number, last.reason, last.exit_code)
         status = PhaseStatus(Phase.FAILED, BACKOFF_LIMIT_EXCEEDED, f"{detail} ({cause})" if cause else detail)
+    has_result = pods and status.phase in FINAL and (job is None or job.wants_result)
     return ObservedJob(
         name=owner.name,
         uid=owner.uid,
@@ -201,6 +208,7 @@ def observed(
         ttl_seconds=job.ttl_seconds if job is not None else None,
         installation=owner.installation,
         ended_at_ms=job.ended_at_ms if job is not None else None,
+        result=max(pods, key=lambda pod: pod.attempts.created_at_ms).result if has_result else None,
     )
 
 

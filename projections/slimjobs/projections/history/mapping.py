@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable, Mapping
+from itertools import takewhile
 from typing import Any, Protocol
 
 import msgspec
@@ -10,7 +12,7 @@ import msgspec
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.record import Event, Record
-from slimjobs.eventlog.events.runs import CANCELLED, RunId
+from slimjobs.eventlog.events.runs import CANCELLED, RunAdmitted, RunEnqueued, RunId
 from slimjobs.projections.history import rows
 from slimjobs.projections.history.statistics import HOUR_MS, Sums
 from slimjobs.projections.history.views import ChangeTopic, HistoryOutput, HistoryStatus
@@ -61,6 +63,7 @@ class RowMapper:
         self._versions: dict[int, tuple[str, bool] | None] = {}
         self._group_versions: set[int] = set()
         self.sums: dict[tuple[int, str, bool], Sums] = {}
+        self._started: tuple[int, dict[int, list[int]]] = -1, {}
 
     def version(self, number: int) -> tuple[str, bool] | None:
         """The name of this version of a definition, and whether it is private. None if it is unknown."""
@@ -74,6 +77,19 @@ class RowMapper:
     def is_group(self, number: int) -> bool:
         """Whether this version of a definition is known to have `GroupOf`."""
         return self.version(number) is not None and number in self._group_versions
+
+    def started_before(self, located: Located, definition: int) -> int:
+        """How many runs of this version the record enqueues before this event, but admits only after it."""
+        index, position, record, _ = located
+        if not position or not record.events or type(record.events[-1]) is not RunAdmitted:
+            return 0
+        if self._started[0] != index:
+            last = set(takewhile(lambda event: type(event) is RunAdmitted, reversed(record.events)))
+            self._started = index, {}
+            for at, each in enumerate(record.events):
+                if type(each) is RunEnqueued and RunAdmitted(each.run) in last:
+                    self._started[1].setdefault(each.definition, []).append(at)
+        return bisect_left(self._started[1].get(definition, ()), position)
 
     def count(self, row: rows.StoredRun, runs: int = 1) -> None:
         """Add an ended run to the sums of its hour; with `runs` = -1, take it back."""

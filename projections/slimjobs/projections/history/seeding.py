@@ -10,7 +10,8 @@ from collections.abc import Iterable, Iterator
 
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DependencyChanged, MemberNamed
 from slimjobs.eventlog.events.definitions import Visibility
-from slimjobs.eventlog.events.record import Record
+from slimjobs.eventlog.events.queues import PoolChanged
+from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.schedules import ScheduleAdded, schedule_id_text
 from slimjobs.projections.history.mapping import Located, NewRows
 from slimjobs.projections.history.rows import (
@@ -21,7 +22,8 @@ from slimjobs.projections.history.rows import (
     value_key,
 )
 from slimjobs.projections.history.views import ChangeTopic
-from slimjobs.projections.queues.history import as_dependency
+from slimjobs.projections.queues.history import as_dependency, pool_as_dependency
+from slimjobs.projections.queues.pools import pause_events
 from slimjobs.projections.queues.restrictions import event_of
 from slimjobs.projections.state import DEFAULT_DEFINITION, LoggedEvent, State, caller_bytes
 
@@ -50,18 +52,27 @@ def rows_of_state(state: State, first_index: int) -> Iterator[NewRows]:
     rows = NewRows()
     for name, node in state.members.items():
         rows.values[value_key(ChangeTopic.MEMBER, name)] = CurrentValue(state.index, MemberNamed(name, node))
-    restrictions = (*state.restrictions.pauses.items(), *state.restrictions.limits.items())
-    for position, (name, restriction) in enumerate(restrictions, UNKNOWN_POSITIONS + len(state.dependencies)):
-        stored = as_dependency(change := event_of(name, restriction))
-        rows.values[value_key(ChangeTopic.QUEUE, stored.name)] = CurrentValue(state.index, change)
+    first_position = UNKNOWN_POSITIONS + len(state.dependencies)
+    for position, (topic, change, stored, since) in enumerate(_restrictions(state), first_position):
+        rows.values[value_key(topic, stored.name)] = CurrentValue(state.index, change, topic is ChangeTopic.POOL)
         if first_index == state.index + 1:
             seq = state.index << POSITION_BITS | position
-            rows.dependencies.append(StoredDependency(seq, restriction.since, stored))
+            rows.dependencies.append(StoredDependency(seq, since, stored))
     if first_index == state.index + 1:
         for position, (name, known) in enumerate(sorted(state.dependencies.items()), UNKNOWN_POSITIONS):
             event = DependencyChanged(name, known.ready, known.reason)
             rows.dependencies.append(StoredDependency(state.index << POSITION_BITS | position, known.since, event))
     yield rows
+
+
+def _restrictions(state: State) -> Iterator[tuple[ChangeTopic, Event, DependencyChanged, int]]:
+    """The pauses, limits and pools, each as its event, in its stored form, and with its start."""
+    for name, restriction in (*state.restrictions.pauses.items(), *state.restrictions.limits.items()):
+        yield ChangeTopic.QUEUE, (change := event_of(name, restriction)), as_dependency(change), restriction.since
+    for name, slots in state.pools.slots.items():
+        yield ChangeTopic.POOL, (size := PoolChanged(name, slots)), pool_as_dependency(size), state.at
+    for pause in pause_events(state):
+        yield ChangeTopic.POOL, pause, pool_as_dependency(pause), state.pools.pauses[pause.pool].since
 
 
 def slices_before(runs: Iterable[list[LoggedEvent]], first_index: int) -> Iterator[tuple[list[Located], int]]:

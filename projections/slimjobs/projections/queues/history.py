@@ -14,6 +14,7 @@ import msgspec
 
 from slimjobs.eventlog.events import queues
 from slimjobs.eventlog.events.cluster import DependencyChanged
+from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.projections.definitions.history import add_dependency
 from slimjobs.projections.history.mapping import Located, RowMapper, Rules
 from slimjobs.projections.history.rows import POSITION_BITS, StoredDependency, StoredRun
@@ -93,12 +94,19 @@ RULES: Final[Rules] = {
 }
 
 
+def pools_of(definition: Definition) -> tuple[str, ...]:
+    """The pools in which the runs of a definition take a slot."""
+    return () if definition.group_of else tuple(dict.fromkeys(filter(None, (definition.pool, queues.POOL_OF_ALL))))
+
+
 def with_restrictions(
-    row: StoredRun, waits: list[HistoryWait], changes: Changes, holders: Holders
+    row: StoredRun, definition: Definition, waits: list[HistoryWait], changes: Changes, holders: Holders
 ) -> list[HistoryWait]:
     """The waits of a run with those for a pause or a limit, which replace waits for a slot while they last."""
     queue = row.queue or row.job
     pauses = list(_periods(row, WhyKind.PAUSED, changes(restriction_name(WhyKind.PAUSED, queue))))
+    for pool in pools_of(definition):
+        pauses += _periods(row, WhyKind.PAUSED, changes(pool_row_name(WhyKind.PAUSED, pool)))
     limited = list(_periods(row, WhyKind.LIMIT, changes(restriction_name(WhyKind.LIMIT, queue))))
     if not pauses and not limited:
         return waits

@@ -30,6 +30,7 @@ def _enqueue(mapper: RowMapper, located: Located, event: runs.RunEnqueued) -> No
         load = mapper.progress.loads[queue] = rows.QueueLoad()
     seq, actor = index << rows.POSITION_BITS | position, record.actor_at(position)
     is_seeded, priority = index <= mapper.progress.index, event.overrides.priority or 0
+    started = mapper.started_before(located, event.definition)
     row = mapper.rows.runs[event.run] = rows.StoredRun(
         seq=seq,
         id=event.run,
@@ -41,8 +42,8 @@ def _enqueue(mapper: RowMapper, located: Located, event: runs.RunEnqueued) -> No
         recorded_at=record.at,
         cause=record.cause,
         actor=actor,
-        ahead=-1 if is_seeded else _count_from(load.due, priority),
-        taken=-1 if is_seeded else load.taken,
+        ahead=-1 if is_seeded else max(_count_from(load.due, priority) - started, 0),
+        taken=-1 if is_seeded else load.taken + started,
         enqueued_at=record.at,
         owner=event.owner,
         group=event.group,

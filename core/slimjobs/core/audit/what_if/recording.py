@@ -25,7 +25,7 @@ from slimjobs.eventlog.events import causes, cluster, schedules
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
 from slimjobs.eventlog.events.levels import encode
-from slimjobs.eventlog.events.queues import RestrictionEvent
+from slimjobs.eventlog.events.queues import PoolChanged, PoolPaused, PoolResumed, RestrictionEvent
 from slimjobs.eventlog.events.record import Event, Record, decode_record, encode_record
 from slimjobs.eventlog.events.runs import (
     CANCELLED,
@@ -250,6 +250,8 @@ class Recording:
             ):
                 self._note_declaration(event, index, at)
                 return True
+            case PoolChanged():
+                self.reconfigured_at[index] = at
             case schedules.BackupRestored():
                 self._restored_at = at
             case cluster.ClockReset():
@@ -259,6 +261,8 @@ class Recording:
                 return isinstance(
                     event,
                     RestrictionEvent
+                    | PoolPaused
+                    | PoolResumed
                     | schedules.SchedulePaused
                     | schedules.ScheduleResumed
                     | ForeignJobsChanged

@@ -43,7 +43,7 @@ from slimjobs.eventlog.events.actors import RecordActors
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
-from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
+from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed, QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.schedules import (
     Author,
@@ -315,7 +315,7 @@ class WhatIfSimulation:
                 case cluster_events.DependencyChanged():
                     self._apply((event,))
                     self._admit_waiting()
-                case QueuePaused() | QueueResumed() | QueueLimitChanged():
+                case QueuePaused() | QueueResumed() | QueueLimitChanged() | PoolPaused() | PoolResumed():
                     self._apply((event,))
                 case ForeignJobsChanged(clusters, held):
                     self._apply((ForeignJobsChanged(clusters, tuple(e for e in held if e.definition in state.queues)),))
@@ -376,7 +376,7 @@ class WhatIfSimulation:
         watched_from = self._recording.watched_from
         self.assumed_ready = sorted(name for name in names if watched_from.get(name, _NEVER) > state.index)
         self._apply([cluster_events.DependencyChanged(name, True) for name in self.assumed_ready])
-        command = commands.Configure(definitions, given.schedules)
+        command = commands.Configure(definitions, given.schedules, pools=given.pools)
         self._apply(decide_configuration(state, command, self._timetables, state.at).events)
 
     def _declare(self, event: cluster_events.DefinitionDeclared | cluster_events.DefinitionRemoved) -> None:

@@ -10,6 +10,7 @@ from msgspec.structs import asdict, replace
 from slimjobs.core.configuration.rendering import render_definition
 from slimjobs.core.node.history import rendering
 from slimjobs.core.node.history.conditions import LAST_MS, PublicJobs, visible
+from slimjobs.core.node.history.shared_waits import with_shared_waits
 from slimjobs.core.node.history.tables import LAST_SEQ, Tables
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.cluster import ClockReset
@@ -145,7 +146,8 @@ def _waits(tables: Tables, public: PublicJobs | None, row: StoredRun, definition
     dependencies = {name: changes(name) for name in definition.depends_on}
     holders = partial(_holders, tables, public, row)
     waits = waiting.waits_of(row, definition.number_parallel_job, dependencies, holders)
-    return with_restrictions(row, waits, changes, holders)
+    waits = with_shared_waits(tables, public, row, definition, waits, changes)
+    return with_restrictions(row, definition, waits, changes, holders)
 
 
 def _holders(tables: Tables, public: PublicJobs | None, row: StoredRun, since: int, until: int) -> tuple[str, ...]:

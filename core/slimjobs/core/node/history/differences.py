@@ -13,7 +13,7 @@ from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.projections.history.rows import StoredChange
 
 _NOT_SETTINGS: Final = frozenset(
-    {"Index", "At", "Cause", "Type", "Job", "Name", "Number", "Schedule"}
+    {"Index", "At", "Cause", "Type", "Job", "Name", "Number", "Schedule", "Pool"}
     | {"NextDue", "LastFired", "PausedSince", "Unfinished"}
 )
 _UNWRAPPED: Final = ("Definition.", "Plan.Overrides.", "Plan.")

@@ -72,9 +72,13 @@ extraEgress: []
 # which the person who installs the chart must be allowed to grant.
 tokens: false
 
-# Name of a Secret whose key `tokens` has one name:token per line. Such a token makes its caller internal, in the
-# dashboard and in REST (docs/access.md). A change of the Secret takes effect without a restart.
+# Name of a Secret whose key `tokens` has one name:token per line, optionally with a role and jobs, for the
+# dashboard and for REST (docs/access.md). A change of the Secret takes effect without a restart.
 accessTokensSecret: ""
+
+# The role of the namespace's pods and service accounts: admin, operate, trigger or read (docs/access.md). Below admin,
+# `archive` and `backup` need a token with the role backup, as SLIMJOBS_TOKEN in their environmentSecret.
+internalRole: admin
 
 # Name of a Secret with tls.crt and tls.key. Port 5000 then serves only HTTPS (docs/https.md).
 httpsSecret: ""

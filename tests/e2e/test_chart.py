@@ -90,6 +90,7 @@ CHOSEN: Final[Mapping[str, Any]] = {
     "networkPolicy": False,
     "tokens": True,
     "accessTokensSecret": "team",
+    "internalRole": "read",
     "httpsSecret": "certificate",
     "peersTls": "disabled",
     "peersTlsSecret": "peers",

@@ -9,6 +9,9 @@
 {{- else if not (and $archive.claim (hasPrefix "/archive/" (printf "%s/" (clean $archive.destination)))) }}
   {{- fail "archive.destination must be s3://BUCKET/PREFIX, or a directory in /archive together with archive.claim" }}
 {{- end }}
+{{- if not (or $archive.environmentSecret (has (.Values.internalRole | default "admin") (list "admin" "backup"))) }}
+  {{- fail "with this internalRole, archive.environmentSecret must have a SLIMJOBS_TOKEN with the role backup" }}
+{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:

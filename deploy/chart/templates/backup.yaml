@@ -5,6 +5,9 @@
 {{- if gt (len $name) 45 }}
   {{- fail (printf "the release's name is too long for backups: %s has %d characters, and 45 are possible" $name (len $name)) }}
 {{- end }}
+{{- if not (or $backup.environmentSecret (has (.Values.internalRole | default "admin") (list "admin" "backup"))) }}
+  {{- fail "with this internalRole, backup.environmentSecret must have a SLIMJOBS_TOKEN with the role backup" }}
+{{- end }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:

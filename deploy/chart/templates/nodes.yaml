@@ -88,6 +88,13 @@ spec:
             - name: SlimFaas__HttpTlsKey
               value: /https/tls.key
             {{- end }}
+            {{- if ne (.Values.internalRole | default "admin") "admin" }}
+            {{- if hasKey (.Values.settings | default dict) "SlimFaas__InternalRole" }}
+            {{- fail "internalRole and settings.SlimFaas__InternalRole are both set; remove one" }}
+            {{- end }}
+            - name: SlimFaas__InternalRole
+              value: {{ .Values.internalRole | quote }}
+            {{- end }}
             {{- with .Values.publicUrl }}
             {{- if hasKey ($.Values.settings | default dict) "SlimFaas__PublicUrl" }}
             {{- fail "publicUrl and settings.SlimFaas__PublicUrl are both set; remove one" }}

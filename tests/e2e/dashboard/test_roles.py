@@ -1,0 +1,108 @@
+"""The dashboard offers each role only what it allows. No request of these tests may fail."""
+
+import hashlib
+import json
+import re
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.e2e.dashboard.support.browser import card, confirm, fact, keep_signed_in, press, visit
+from tests.e2e.dashboard.support.jobs import FAILS, WAITS
+from tests.support.nodes import node
+
+RIGHTS = {
+    "support": "read deploy-*",
+    "ci": "trigger deploy-*",
+    "ops": "operate deploy-*",
+    "vault": "backup",
+    "root": "",
+}
+TOKENS = {name: hashlib.sha256(name.encode()).hexdigest() for name in RIGHTS}
+JOBS = {
+    "deploy-web": {**FAILS, "Environments": [{"name": "REGION", "value": "hidden-value"}]},
+    "deploy-later": WAITS,
+    "payroll": FAILS,
+}
+SCHEDULES = {"deploy-web": [{"Schedule": "0 0 29 2 *"}], "payroll": [{"Schedule": "0 0 29 2 *"}]}
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory):
+    tokens = tmp_path_factory.mktemp("access") / "tokens"
+    tokens.write_text("".join(f"{name}:{TOKENS[name]} {rights}\n" for name, rights in RIGHTS.items()))
+    settings = {
+        "SlimFaas__InternalRole": "read",
+        "SlimFaas__AccessTokenFile": str(tokens),
+        "SlimFaas__JobsConfiguration": json.dumps({"Configurations": JOBS, "Schedules": SCHEDULES}),
+    }
+    with node(tmp_path_factory.mktemp("node"), **settings) as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def failed(served):
+    """An administrator's failed run of `deploy-web`. `payroll` has one too."""
+    headers = {"Authorization": f"Bearer {TOKENS['root']}"}
+    served.client.request("POST", "/job/payroll?wait=30", None, headers)
+    return served.client.request("POST", "/job/deploy-web?wait=30", None, headers).body["Id"]
+
+
+def actions(page):
+    return page.get_by_role("main").get_by_role("button").filter(has_not_text=re.compile("Download|Search"))
+
+
+def test_read_sees_its_jobs_and_has_no_actions(page, served, failed):
+    keep_signed_in(page, TOKENS["support"])
+    for view in ("/", "runs", "schedules", "changes", "/deploy-web", f"/deploy-web/{failed}"):
+        visit(page, f"{served.url}/#{view}")
+        expect(page.get_by_role("main")).to_contain_text("deploy-web")
+        assert not any(text in page.content() for text in ("payroll", "hidden-value"))
+        expect(actions(page).or_(page.get_by_role("checkbox"))).to_have_count(0)
+    expect(page.get_by_role("log")).to_contain_text("broken")
+    expect(page.get_by_role("banner").get_by_text("read", exact=True)).to_be_visible()
+
+
+def test_trigger_starts_and_cancels_its_own_run(page, served, failed):
+    keep_signed_in(page, TOKENS["ci"])
+    visit(page, served.url)
+    expect(page.locator("#sections a")).to_have_text(["Overview", "Runs"])
+    expect(card(page, "Jobs").get_by_role("link")).to_have_text(["deploy-later", "deploy-web"])
+    press(page, "Trigger deploy-later")
+    expect(page.get_by_role("dialog").locator("label")).to_have_count(0)
+    confirm(page, "Trigger")
+    expect(card(page, "Your runs").locator("tbody tr")).to_have_count(1)
+    card(page, "Your runs").locator("tbody a").first.click()
+    expect(actions(page)).to_have_text(["Cancel", "Trigger with changes"])
+    press(page, "Cancel")
+    confirm(page, "Cancel run")
+    expect(actions(page)).to_have_text(["Trigger with changes"])
+    visit(page, f"{served.url}/#runs")
+    expect(page.locator("tbody tr")).to_have_count(1)
+
+
+def test_operate_steers_its_jobs(page, served, failed):
+    keep_signed_in(page, TOKENS["ops"])
+    visit(page, f"{served.url}/#/deploy-web")
+    expect(actions(page)).to_have_text(["Pause queue", "Trigger", "Add schedule", "Run now", "Pause"])
+    visit(page, f"{served.url}/#/deploy-web/{failed}")
+    press(page, "Retry")
+    expect(fact(page, "Retry of")).to_have_text(failed)
+    visit(page, f"{served.url}/#runs")
+    expect(page.get_by_role("checkbox").first).to_be_visible()
+    expect(page.get_by_label("Caller")).to_have_count(0)
+    expect(page.locator("#nodes")).to_be_empty()
+
+
+def test_address_with_a_role_signs_in_as_administrator(page, served):
+    visit(page, f"{served.url}/#/payroll")
+    expect(actions(page)).to_have_count(0)
+    press(page.get_by_role("banner"), "Sign in")
+    page.get_by_label("Token").fill(TOKENS["vault"])
+    press(page.get_by_role("dialog"), "Sign in")
+    expect(page.get_by_role("dialog")).to_contain_text("the role backup")
+    page.get_by_label("Token").fill(TOKENS["root"])
+    confirm(page, "Sign in")
+    expect(page.locator("#nodes")).not_to_be_empty()
+    press(page, "Trigger")
+    expect(page.get_by_label("Arguments")).to_be_visible()

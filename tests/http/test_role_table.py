@@ -1,0 +1,142 @@
+"""Every route with every role, for a job inside and outside the role's patterns.
+
+The requests are derived from the table of routes. `ALLOWED` states the rights a second time, so a new route fails here
+until somebody has decided who may use it.
+"""
+
+import json
+import time
+from urllib.parse import urlencode
+
+import pytest
+
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Visibility
+from slimjobs.eventlog.events.roles import Role
+from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.http.routes.parameters import JOB, RUN
+from slimjobs.http.routes.table import ROUTES
+from tests.http.support.live_node import node_with_history
+from tests.http.support.roles import signed_in
+from tests.http.support.runs import in_status, started, trigger
+
+ALLOWED = {
+    "read trigger operate backup": """isAlive isReady showOpenApi showCaller previewSchedule showDashboard
+        showDashboardFile showDashboardFileInFolder""",
+    "read trigger operate": "listRuns showRun showOutput showStatus searchRuns showRunHistory showKeptOutput",
+    "read operate": """showSlimFaasStatus listSchedules showSchedule listFires showStats listChanges listRecentOutcomes
+        showLoadsAt readEvents showMetrics""",
+    "trigger operate": """triggerRun triggerRunWithPath triggerRunWithPathOfTwo triggerRuns dryRun dryRunWithPath
+        cancelRun""",
+    "operate": """deleteRun retryRun retryRuns cancelRuns deleteRuns pauseQueue resumeQueue limitQueue removeQueueLimit
+        addSchedule removeSchedule pauseSchedule resumeSchedule runSchedule startRun""",
+    "backup": "readRecords reportArchive backUpCluster",
+    "": "forgetArchive showCluster transferLeadership removeMember restoreSchedules resetClock",
+}
+"""The operations that these roles may use, besides `admin`."""
+
+ROLES_OF = {name: {*roles.split(), "admin"} for roles, names in ALLOWED.items() for name in names.split()}
+
+IMPOSSIBLE = {"transferLeadership": 409, "removeMember": 409, "restoreSchedules": 400, "backUpCluster": 503}
+"""What a caller with the right gets from this single node."""
+
+INSIDE, OUTSIDE = "deploy-web", ("payroll", "payroll-open")
+VALUE = "value-of-a-variable"
+COMMON = {"image": "a:1", "number_parallel_job": 100, "environments": (EnvironmentVariable("REGION", VALUE),)}
+DEFINITIONS = {
+    "default": Definition(),
+    INSIDE: Definition(**COMMON, on_failure=("payroll",)),
+    "payroll": Definition(**COMMON),
+    "payroll-open": Definition(**COMMON, visibility=Visibility.PUBLIC),
+}
+YEARLY = {"Schedule": "0 0 29 2 *"}
+
+
+class Requests:
+    """Makes a valid request for a route, with the run or schedule that it needs."""
+
+    def __init__(self, clients, orchestrator):
+        self.clients, self.orchestrator, self.outside_ids = clients, orchestrator, []
+
+    async def run(self, job, status="Running"):
+        run = await started(self.clients.trigger if job == INSIDE else self.clients.admin, job)
+        if status == "Failed":
+            self.orchestrator.end(parse_run_id(run), 1)
+            await in_status(self.clients.admin, run, status)
+        if job != INSIDE:
+            self.outside_ids.append(run)
+        return run
+
+    async def schedule(self, job):
+        return (await self.clients.admin.post(f"/job-schedules/{job}", YEARLY)).json["Id"]
+
+    async def of(self, route, job):
+        """The method, target and body. Without a job, the request is about all."""
+        values = {each.name: each.example for each in route.parameters if each.location == "path"}
+        query = {each.name: each.example for each in route.parameters if each.location == "query" and each.required}
+        if JOB in route.parameters:
+            values["name"] = job
+        if route.path.startswith("/job-schedules/{name}/{id}"):
+            values["id"] = await self.schedule(job)
+        elif route.name == "startRun":
+            values["id"] = await trigger(self.clients.admin, job, {"NotBefore": int(time.time() + 3600) * 1000})
+        elif RUN in route.parameters:
+            values["id"] = await self.run(job, "Failed" if route.name == "retryRun" else "Running")
+        if "time" in query:
+            query["time"] = int(time.time() * 1000)
+        if has_job_filter(route):
+            query |= {"job": job} if job else {"from": 0} if route.method == "POST" else {}
+        body = {
+            "triggerRuns": [{"Name": job}],
+            "addSchedule": YEARLY,
+            "limitQueue": {"Limit": 99},
+            "reportArchive": {"Through": 1},
+        }.get(route.name)
+        target = f"{route.path.format(**values)}?{urlencode(query)}"
+        return route.method, target, b"" if body is None else json.dumps(body).encode()
+
+
+def has_job_filter(route):
+    return any(each.name == "job" for each in route.parameters)
+
+
+def jobs_of(route):
+    if JOB in route.parameters or RUN in route.parameters or route.name == "triggerRuns":
+        return INSIDE, *OUTSIDE
+    return (None, INSIDE, *OUTSIDE) if has_job_filter(route) else (None,)
+
+
+def test_every_route_declares_the_right_of_the_table():
+    assert {route.name: set(route.right.value) for route in ROUTES} == ROLES_OF
+
+
+@pytest.mark.parametrize("role", Role)
+async def test_role_gets_exactly_its_routes_and_jobs(role, tmp_path, orchestrator):
+    async with (
+        node_with_history(tmp_path / "data", DEFINITIONS.items(), orchestrator) as node,
+        signed_in(node, tmp_path) as clients,
+    ):
+        requests = Requests(clients, orchestrator)
+        for job in (INSIDE, *OUTSIDE):
+            await requests.run(job, "Failed")
+            await requests.schedule(job)
+        for route in ROUTES:
+            for job in jobs_of(route):
+                method, target, body = await requests.of(route, job)
+                response = await getattr(clients, role).request(method, target, body)
+                text = response.body.decode()
+                case = f"{method} {target}: {response.status} {text[:2000]}"
+                has_right = role in ROLES_OF[route.name]
+                if has_right and (role is Role.ADMIN or job not in OUTSIDE):
+                    assert response.status < 300 or response.status == IMPOSSIBLE.get(route.name), case
+                elif has_right and route.path.startswith("/runs/{id}"):
+                    assert response.status == 404, case
+                else:
+                    assert response.status == 403, case
+                    assert f"needs the right '{route.right.value[0]}'" in text, case
+                if role is not Role.ADMIN and route.name != "readRecords":
+                    hidden = (VALUE, "payroll", *requests.outside_ids)
+                    assert not [each for each in hidden if each in text and each not in f"{target} {body}"], case
+        if role is not Role.ADMIN:
+            for job in OUTSIDE:
+                events = (await clients.admin.get(f"/events?job={job}")).body.splitlines()
+                assert {json.loads(each).get("Actor", {}).get("User") for each in events} == {None, "admin"}

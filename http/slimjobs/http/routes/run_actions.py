@@ -23,7 +23,6 @@ from slimjobs.core.decide.commands import (
     Deleted,
     EndRuns,
     IdempotencyKey,
-    RunRequest,
     RunsAccepted,
     RunsEnded,
     StartRun,
@@ -34,9 +33,9 @@ from slimjobs.core.decide.runs.delays import START_RULE
 from slimjobs.core.node.history.api import HistoryTooLarge, HistoryUnavailable
 from slimjobs.core.node.service import Reply, SelectedRuns
 from slimjobs.eventlog.events.roles import Right
-from slimjobs.eventlog.events.runs import CANCELLED, RUN_ID_BYTES, RunId, parse_run_id, run_id_text
+from slimjobs.eventlog.events.runs import CANCELLED, RUN_ID_BYTES, RunId, parse_run_id
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.http.context import ApiContext, BadRequest, RequestContext, acquire_slot, new_run_ids
+from slimjobs.http.context import ApiContext, BadRequest, RequestContext, acquire_slot
 from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response, unknown_outcome
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
 from slimjobs.http.routes import examples
@@ -55,16 +54,14 @@ from slimjobs.http.routes.history import (
 from slimjobs.http.routes.history_lists import start_headers
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
 from slimjobs.http.routes.parameters import KEY, RUN, RouteArguments, bad_request, switch
+from slimjobs.http.routes.retry_requests import RETRY_BYTES, retry_requests
 from slimjobs.http.routes.trigger_bodies import MAX_BATCH
-from slimjobs.http.routes.triggers import QUEUE_TIMEOUT_SECONDS
+from slimjobs.http.routes.triggers import QUEUE_TIMEOUT_SECONDS, one_at_a_time
 from slimjobs.projections.history import views
 from slimjobs.projections.runs.selection import needs_history
 
 MAX_SELECTED: Final = 200_000
 """The most runs that one request cancels or deletes. Selecting one takes about 25 bytes."""
-
-RETRY_BYTES: Final = 800
-"""The memory that a bulk retry takes for each run with short overrides."""
 
 MAX_SELECTIONS: Final = 5
 """How often a bulk retry selects its runs, if other requests keep retrying some of them first."""
@@ -110,7 +107,8 @@ bulk_group: Final = RouteGroup(
     refusals=(*ENQUEUE, errors.UnknownRun, errors.WrongState, 503),
     parameters=(RUN, KEY),
     description="The new run has the same overrides and path, without `NotBefore`, and today's definition. An external "
-    "caller may retry only runs that were triggered externally.",
+    "caller may retry only runs that were triggered externally. "
+    "A group is repeated with its items that did not succeed.",
 )
 async def retry_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     run, caller = parse_run_id(arguments[RUN]), context.caller
@@ -126,14 +124,25 @@ async def retry_run(api: ApiContext, context: RequestContext, arguments: RouteAr
     if not (caller.has_role or source.external):
         refusal = errors.Forbidden("External callers may retry only runs that were triggered externally.")
         return refusal_response(refusal, context.path)
-    [new] = new_run_ids(1)
+    if source.failed_items == 0:
+        rule = "all its items succeeded, and the retry of a group repeats only the others"
+        return refusal_response(errors.WrongState(run, source.status, source.reason, rule), context.path)
     key = idempotency_key(arguments[KEY], f"/runs/{arguments[RUN]}/retry", context, None)
-    reply = await api.command(
-        Trigger((_retry_request(source, new, ""),), caller.internal, key, grant=caller.grant), context
-    )
+    if not source.is_group:
+        return await _retry(api, context, source, key)
+    return await one_at_a_time(api, context, partial(_retry, api, context, source, key))
+
+
+async def _retry(
+    api: ApiContext, context: RequestContext, source: views.RetrySource, key: IdempotencyKey | None
+) -> HttpResponse:
+    requests = await retry_requests(api, context, [source], in_bulk=False)
+    if isinstance(requests, errors.NotPossible):
+        return refusal_response(requests, context.path)
+    reply = await api.command(Trigger(requests, context.caller.internal, key, grant=context.caller.grant), context)
     if isinstance(reply.value, RunsAccepted):
         return created(202, f"/job/{source.job}", reply.value.runs[0], reply.value.replayed, reply.index)
-    return not_created(api, context, _explained(reply, context), f"/job/{source.job}", new)
+    return not_created(api, context, _explained(reply, context), f"/job/{source.job}", requests[0].run)
 
 
 @group.add(
@@ -219,9 +228,9 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
     if (refusal := await check_filters(api, context, arguments, arguments[CALLER], stale=False)) is not None:
         return refusal
     requested, include_retried = _required_filter(arguments), arguments[INCLUDE_RETRIED]
-    skips = views.RetrySkips(retried=not include_retried, cancelled=requested.reason != CANCELLED)
+    skips = views.RetrySkips(retried=not include_retried, cancelled=requested.reason != CANCELLED, by_group=True)
     if requested.ids:
-        skips = views.RetrySkips()
+        skips = views.RetrySkips(by_group=True)
     # Without the switch, a key has the digest that release 0.2.0.dev0 gave it.
     content = (_for_digest(requested), INCLUDE_RETRIED.name) if include_retried else _for_digest(requested)
     key = None if arguments[DRY_RUN] else idempotency_key(arguments[KEY], "/runs/retry", context, content)
@@ -260,6 +269,7 @@ async def _select_and_retry(
     trigger_of = partial(Trigger, internal=context.caller.internal, grant=context.caller.grant, key=key)
     try:
         found = await _select_to_retry(api, context, requested, skips)
+        requests = await retry_requests(api, context, found.value.sources, in_bulk=True)
     except HistoryTooLarge as error:
         if key is None:
             raise
@@ -269,8 +279,8 @@ async def _select_and_retry(
     selection = found.value
     if not (selection.sources or key):
         return Reply(Index(found.index), RunsAccepted(())), selection.counts, found.start
-    runs = zip(selection.sources, new_run_ids(len(selection.sources)), strict=True)
-    requests = tuple(_retry_request(source, new, f"/{run_id_text(source.id)}") for source, new in runs)
+    if isinstance(requests, errors.NotPossible):
+        return Reply(Index(found.index), requests), selection.counts, found.start
     trigger = trigger_of(requests, selected_at=found.index if skips.retried and requests else None)
     return await api.command(trigger, context), selection.counts, found.start
 
@@ -421,22 +431,6 @@ async def _find(api: ApiContext, context: RequestContext, run: RunId) -> views.R
         lambda history: history.retry_sources(views.RunFilter(ids=(run,)), views.RetrySkips(), 1, 0),
     )
     return found.value.sources[0] if found.value.sources else no_such_run(run, found.start, found.index, context)
-
-
-def _retry_request(source: views.RetrySource, new: RunId, pointer: str) -> RunRequest:
-    overrides = msgspec.structs.replace(source.overrides, not_before=None)
-    return RunRequest(
-        new,
-        source.job,
-        overrides,
-        source.path,
-        pointer,
-        retry_of=source.id,
-        untrusted=not source.trusted,
-        scheduled_at=source.instant if source.instant >= 0 else None,
-        declared=source.declared,
-        owner=source.owner,
-    )
 
 
 def _explained(reply: Reply, context: RequestContext) -> Reply:

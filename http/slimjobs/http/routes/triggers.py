@@ -244,7 +244,7 @@ async def _send_single(
     async def submit_large() -> tuple[Reply, RunId, tuple[str, ...]] | HttpResponse:
         return await submit(await trio.to_thread.run_sync(_read_single, context, arguments))
 
-    return await _one_at_a_time(api, context, submit_large)
+    return await one_at_a_time(api, context, submit_large)
 
 
 def _read_single(context: RequestContext, arguments: RouteArguments) -> Trigger | Invalid:
@@ -304,10 +304,10 @@ def _read_single(context: RequestContext, arguments: RouteArguments) -> Trigger 
 async def trigger_batch(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     if len(arguments.request.body) <= PARSE_SLICE_BYTES:
         return await _trigger_batch(api, context, arguments)
-    return await _one_at_a_time(api, context, lambda: _trigger_batch(api, context, arguments))
+    return await one_at_a_time(api, context, lambda: _trigger_batch(api, context, arguments))
 
 
-async def _one_at_a_time(
+async def one_at_a_time(
     api: ApiContext, context: RequestContext, handle: Callable[[], Awaitable[_T]]
 ) -> _T | HttpResponse:
     """Handle a large batch or group after the earlier ones."""

@@ -39,7 +39,8 @@ def forbid_items(grant: Grant | None, resolved: Iterable[tuple[RunRequest, Versi
     for group, version in resolved:
         for item in group.items or (ItemRequest(),):
             if not all(map(grant.covers, (item.job,) if item.job else version.definition.group_of)):
-                jobs = f"job '{item.job}'" if item.job else f"all jobs in GroupOf of '{group.job}'"
+                is_named = item.job and item.retry_of is None
+                jobs = f"job '{item.job}'" if is_named else f"all jobs in GroupOf of '{group.job}'"
                 has = f"The caller has the role '{grant.role}' for {', '.join(grant.jobs)}."
                 return Forbidden(f"This needs the right 'trigger' for {jobs}. {has}")
     return None

@@ -13,6 +13,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
+import msgspec
+
 from slimjobs.core.configuration.follow_ups import visibility_error
 from slimjobs.core.decide.commands import RunRequest, Trigger
 from slimjobs.core.decide.decision import Decision
@@ -68,10 +70,10 @@ def decide_follow_ups(state: State, events: Sequence[Event], decide: TriggerDeci
             decided.append(runs.FollowUpDropped(due.parent, due.target, error[:MAX_DETAIL_LENGTH]))
             continue
         accepted.append(request)
-        decided.append(_enqueued(state, due, request))
-        decided.append(runs.FollowUpEnqueued(due.parent, due.target, request.run))
-        number = state.current[due.target]
-        decided += enqueue_items(GroupItems(state, [(request, state.versions[number])], (), internal=True), state.at)
+        enqueued = _enqueued(state, due, request)
+        decided += (enqueued, runs.FollowUpEnqueued(due.parent, due.target, request.run))
+        resolved = msgspec.structs.replace(request, owner=enqueued.owner), state.versions[enqueued.definition]
+        decided += enqueue_items(GroupItems(state, [resolved], (), internal=True), state.at)
     return tuple(decided)
 
 

@@ -129,7 +129,7 @@ class FollowUpRun(JsonView):
 
 
 class JobRun(JsonView):
-    """A run as it was when it was read. In lists it has no `definition`, `why`, `parent` or `follow_ups`."""
+    """A run as it was when it was read. In lists it has no `definition`, `result`, `why`, `parent` or `follow_ups`."""
 
     _SHOWN = ("job", "id", "status")
 
@@ -152,6 +152,8 @@ class JobRun(JsonView):
     concurrency_key = _optional_text("ConcurrencyKey")
     parent = _optional_text("Parent")
     follow_ups = _list("FollowUps", FollowUpRun)
+    result = _optional_text("Result")
+    result_truncated = _Field("ResultTruncated", bool)
     definition = _object("Definition")
 
     @property

@@ -8,6 +8,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from email.message import Message
 from typing import Final
 
@@ -38,17 +39,27 @@ def read_run(
     retry_seconds: float | None = None,
 ) -> JobRun:
     """A run, after its next change or `wait` seconds. One that has expired or was deleted comes from the history."""
+
+    def read(path: str) -> JobRun:
+        return JobRun(transport.request("GET", path, timeout=timeout, retry_seconds=retry_seconds).body)
+
+    history_path = f"/runs/{quote_segment(run.id)}"
     path = run_path(run) + (f"?wait={wait:.3f}" if wait else "")
     try:
-        return JobRun(transport.request("GET", path, timeout=timeout, retry_seconds=retry_seconds).body)
+        state = read(path)
     except NotFound as missing:
         if "History" not in missing.problem:
             raise
         try:
-            path = f"/runs/{quote_segment(run.id)}"
-            return JobRun(transport.request("GET", path, timeout=timeout, retry_seconds=retry_seconds).body)
+            return read(history_path)
         except NotFound:
             raise missing from None
+    # That route leaves the result out while the history is unavailable. This one fails then, and is tried again.
+    if state.has_ended and state.attempts and state.definition.get("KeepResult") and state.result is None:
+        with suppress(NotFound):
+            if (past := read(history_path)).result is not None:
+                return JobRun({**state.raw, "Result": past.result, "ResultTruncated": past.result_truncated})
+    return state
 
 
 class RunWatch:

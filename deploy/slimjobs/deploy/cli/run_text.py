@@ -17,6 +17,15 @@ def outcome_text(run: JobRun) -> str:
     return printable(f"{run.status.lower()}{f': {reason}' if reason else ''}")
 
 
+def result_lines(run: JobRun) -> list[str]:
+    """The run's result under a label, safe for a terminal. Empty if it has none."""
+    if run.result is None:
+        return []
+    label = "result (truncated):" if run.result_truncated else "result:"
+    lines = [printable(line) for line in run.result.expandtabs().splitlines()]
+    return [f"{label} {lines[0]}"] if len(lines) == 1 else [label, *(f"| {line}" for line in lines)]
+
+
 def report_status(name: str, run: JobRun) -> None:
     """Say on stderr where a run stands; while it waits, with the reason."""
     text = f"queued, number {run.position}" if run.position else run.status.lower()

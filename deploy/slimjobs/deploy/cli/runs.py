@@ -177,6 +177,7 @@ def print_run(detail: Row, as_json: bool) -> None:
 def _details(run: JobRun) -> Iterator[str]:
     """The lines that only some runs have."""
     yield from run_text.run_notes(run.raw)
+    yield from run_text.result_lines(run)
     if retries := run.raw.get("Retries"):
         yield f"retried as {' '.join(retries)}"
     for each in run.follow_ups:

@@ -14,7 +14,7 @@ from slimjobs.client import Client, ClientError, DryRunResult, JobRun, RunRef
 from slimjobs.deploy.cli import options as cli_options
 from slimjobs.deploy.cli.client import connect, print_warnings
 from slimjobs.deploy.cli.output import write_output
-from slimjobs.deploy.cli.run_text import command_text, outcome_text, report_status
+from slimjobs.deploy.cli.run_text import command_text, outcome_text, report_status, result_lines
 from slimjobs.deploy.cli.tables import local_time, print_line, truncate
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import discard_output, print_stderr
@@ -128,7 +128,10 @@ def report_new_run(client: Client, run: RunRef, *, wait: bool, logs: bool, as_js
     if as_json:
         click.echo(json.dumps(ended.raw))
     elif not logs:
-        click.echo(outcome)
+        click.echo("\n".join((outcome, *result_lines(ended))))
+    else:
+        for line in result_lines(ended):
+            print_stderr(line)
     if not ended.succeeded:
         if logs or as_json:
             raise CommandError(ExitCode.FAILED, outcome)

@@ -7,6 +7,7 @@ import { may } from "../lib/service.js";
 import { callerName, jobLink, joined, quiet, table, time } from "./widgets.js";
 
 const MAX_OPEN_FIELDS = 3;
+const VARIABLE_VALUE = /(^Environments|\.env)\..*\.value$/s;
 const TIME_FIELDS = ["Until", "NoSuccessSince", "OverdueSince"];
 const SUMMARIES = { Overdue: "Job overdue", Recovered: "Job recovered" };
 
@@ -18,7 +19,9 @@ function valueText(field, value) {
 
 function fieldChange({ Field: field, From: before, To: after }) {
   const shown = (name, value) => value != null && h(name, null, shorten(valueText(field, value), 400));
-  return h("li", null, quiet(field), " ", joined([shown("del", before), shown("ins", after)], " → "));
+  const values = joined([shown("del", before), shown("ins", after)], " → ");
+  if (VARIABLE_VALUE.test(field)) return h("li", null, h("details", null, h("summary", null, field), values));
+  return h("li", null, quiet(field), " ", values);
 }
 
 function fieldChanges({ Fields: fields }) {

@@ -5,7 +5,7 @@ import { SECOND, duration, number } from "../lib/format.js";
 import { joinWords } from "../lib/shell.js";
 import { command, facts, jobLink, joined } from "./widgets.js";
 
-const lines = (texts) => texts.length > 0 && texts.map((text) => h("div", null, h("code", null, text)));
+const line = (text) => h("div", null, h("code", null, text));
 const quantities = (byName) =>
   Object.entries(byName ?? {})
     .map((pair) => pair.join(" "))
@@ -13,9 +13,12 @@ const quantities = (byName) =>
 const jobLinks = (names) => names?.length > 0 && joined(names.map(jobLink), ", ");
 const seconds = (value) => (value == null ? null : value ? duration(value * SECOND) : "0 s");
 
+/** A literal value may be a password, so it takes a click to show it. */
 function variable({ name, value, valueFrom }) {
-  if (valueFrom) return `${name} from ${JSON.stringify(valueFrom)}`;
-  return value == null ? name : `${name}=${joinWords([value])}`;
+  if (valueFrom) return line(`${name} from ${JSON.stringify(valueFrom)}`);
+  if (value == null) return line(name);
+  const summary = h("summary", { title: "Show or hide the value" }, h("code", null, name));
+  return h("details", { key: name }, summary, line(joinWords([value])));
 }
 
 function requeueText({ Times: times, DelaySeconds: delay, ExceptExitCodes: codes }) {
@@ -29,7 +32,7 @@ export function definitionFacts(definition) {
     facts([
       ["Command", command([...definition.Command, ...definition.Args], 4000)],
       ["Image", definition.Image && h("code", null, definition.Image)],
-      ["Variables", lines(definition.Environments.map(variable))],
+      ["Variables", definition.Environments.length > 0 && definition.Environments.map(variable)],
       ["Requests", quantities(resources?.Requests)],
       ["Limits", quantities(resources?.Limits)],
       ["Depends on", definition.DependsOn.join(", ")],

@@ -263,6 +263,7 @@ export function runView(query, job, id) {
       withAside(
         [
           !run.isFromState && card("Timeline", null, phasesChart(run)),
+          run.Result && card("Result", run.ResultTruncated && badge("Truncated"), h("pre", null, run.Result)),
           outputCard(run),
           card("Events", null, eventsTable(run)),
         ],

@@ -171,7 +171,7 @@ class Client:
         on_status: Callable[[JobRun], None] | None = None,
         on_gap: Callable[[int, ClientError | None], None] | None = None,
     ) -> Iterator[bytes]:
-        """The output of all attempts as it is written, until the run ends. Resumes after any outage.
+        """The output of all attempts as it is written, until the run or its last try ends. Resumes after any outage.
 
         Of an expired run, it yields the kept end of each failed attempt. If an attempt's output is unavailable,
         `on_gap` gets its number and the error; if only a part is missing, its number and None. By default that is

@@ -93,11 +93,17 @@ class RunWatch:
         return state
 
     def output(self, on_gap: OnGap) -> Iterator[bytes]:
-        """The output of all attempts, in order. Waits for each attempt to start."""
+        """The output of all attempts, also those of later tries, in order. Waits for each attempt to start."""
         attempt = 1
-        while self._until_attempt(attempt).attempts >= attempt:
-            yield from self._attempt_output(attempt, on_gap)
-            attempt += 1
+        while True:
+            state = self._until_attempt(attempt)
+            if state.attempts >= attempt:
+                yield from self._attempt_output(attempt, on_gap)
+                attempt += 1
+            elif state.requeued_as is not None:
+                self._run, attempt = RunRef(self._run.job, state.requeued_as), 1
+            else:
+                return
 
     def _until_attempt(self, attempt: int) -> JobRun:
         return self.until(lambda state: state.attempts >= attempt)

@@ -19,7 +19,7 @@ from slimjobs.deploy.cli.tables import local_time, print_line, truncate
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import discard_output, print_stderr
 
-LEADING_OPTIONS: Final = ("--priority", "--at", "--in", "--dry-run")
+LEADING_OPTIONS: Final = ("--priority", "--concurrency-key", "--at", "--in", "--dry-run")
 """Options that count only before NAME. After it they are arguments of the job, as they were in release 0.1.0."""
 
 _MASK: Final = "\0"  # no argument of a process can contain it
@@ -61,6 +61,7 @@ class _RunCommand(click.Command):
 @click.option("--logs", is_flag=True, help="Follow the run's output until it ends.")
 @click.option("--key", help="An Idempotency-Key: repeating the command with the same key starts no second run.")
 @click.option("--priority", type=cli_options.PRIORITY, help="Runs with a higher priority start first [0].")
+@click.option("--concurrency-key", metavar="KEY", help="What the run works on, such as a customer.")
 @click.option("--at", type=cli_options.InstantParameter(), help="Start no earlier than this; UTC without an offset.")
 @click.option(
     "--in", "delay", type=cli_options.DurationParameter(), help="Start no earlier than after this, such as 1h30m."
@@ -76,6 +77,7 @@ def run_job(
     logs: bool,
     key: str | None,
     priority: int | None,
+    concurrency_key: str | None,
     at: int | None,
     delay: int | None,
     dry_run: bool,
@@ -85,7 +87,8 @@ def run_job(
 
     Unknown options are passed on as ARGS, and so is everything after `--`.
 
-    --priority, --at, --in and --dry-run must stand before NAME. After it they are passed on as ARGS too.
+    --priority, --concurrency-key, --at, --in and --dry-run must stand before NAME.
+    After it they are passed on as ARGS too.
     """
     if logs and as_json:
         raise click.UsageError("--logs and --json both write to stdout: use --wait --json, then `slimjobs logs`.")
@@ -94,9 +97,16 @@ def run_job(
     due = cli_options.instant_or_delay(at, delay, "--at and --in")
     client = connect(url)
     if dry_run:
-        _print_dry_run(client.dry_run(name, arguments or None, key=key, priority=priority, not_before=due), as_json)
+        _print_dry_run(
+            client.dry_run(
+                name, arguments or None, key=key, priority=priority, not_before=due, concurrency_key=concurrency_key
+            ),
+            as_json,
+        )
         return
-    run = client.trigger(name, arguments or None, key=key, priority=priority, not_before=due)
+    run = client.trigger(
+        name, arguments or None, key=key, priority=priority, not_before=due, concurrency_key=concurrency_key
+    )
     if due is not None:
         is_past = at is not None and at < time.time() * 1000
         print_stderr(f"{run} is due at {local_time(due, dated=True)}{', which has passed' if is_past else ''}")

@@ -267,6 +267,13 @@ def test_backups_add_only_a_cron_job() -> None:
     assert pod["volumes"][0] == {"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}}
 
 
+def test_lower_internal_role_needs_a_token_for_backups() -> None:
+    objects = release("jobs", "ops", internalRole="read")
+    assert container_environment(objects, "jobs-slimfaas")["SlimFaas__InternalRole"] == "read"
+    values = {"internalRole": "read", "backup": {"schedule": "@daily", "claim": "backups"}}
+    assert "backup.environmentSecret must have a SLIMJOBS_TOKEN" in helm("jobs", "ops", values).stderr
+
+
 def test_backups_need_a_claim_and_a_short_name() -> None:
     assert "backup.claim must name" in helm("jobs", "ops", {"backup": {"schedule": "@daily"}}).stderr
     assert "too long for backups" in helm("x" * 40, "ops", {"backup": CHOSEN["backup"]}).stderr

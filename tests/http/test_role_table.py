@@ -73,6 +73,8 @@ class Requests:
         """The method, target and body. Without a job, the request is about all."""
         values = {each.name: each.example for each in route.parameters if each.location == "path"}
         query = {each.name: each.example for each in route.parameters if each.location == "query" and each.required}
+        if "folder" in values:
+            values["file"] = "job.js"
         if JOB in route.parameters:
             values["name"] = job
         if route.path.startswith("/job-schedules/{name}/{id}"):

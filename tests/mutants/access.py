@@ -17,6 +17,34 @@ MISREAD: Final = f"{SMUGGLING}::test_ambiguous_request_is_rejected_and_closes"
 
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
+        "bulk-action-ignores-patterns",
+        "core/node/selection.py",
+        'grant.covers(state.job_of(run) or "")',
+        "True",
+        ("http/test_role_table.py",),
+    ),
+    Mutant(
+        "trigger-role-sees-runs-of-others",
+        "core/decide/access.py",
+        "caller.grant.only_owner == owner_of(state, run)",
+        "True",
+        ("http/test_roles.py::test_trigger_role_has_only_its_own_runs_and_keys",),
+    ),
+    Mutant(
+        "private-job-takes-overrides-of-roles",
+        "core/decide/runs/trigger.py",
+        "has_owner=bool(requested.owner)",
+        "has_owner=False",
+        ("http/test_roles.py::test_override_rules_hold_on_every_way_to_a_run",),
+    ),
+    Mutant(
+        "retry-forgets-the-owner",
+        "http/routes/run_actions.py",
+        "owner=source.owner",
+        'owner=""',
+        ("http/test_roles.py::test_input_of_a_role_stays_untrusted_when_an_administrator_repeats_it",),
+    ),
+    Mutant(
         "external-callers-see-private-jobs",
         "core/decide/access.py",
         "return caller.internal or is_public(state, job)",
@@ -194,7 +222,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "external-bodies-use-internal-budget",
         "http/application.py",
-        "budget = self._internal_bodies if context.caller.internal else self._external_bodies",
+        "budget = self._internal_bodies if context.caller.has_role else self._external_bodies",
         "budget = self._internal_bodies",
         ("http/routes/test_runs.py::test_external_bodies_have_a_separate_budget",),
     ),

@@ -98,7 +98,9 @@ class Node(Member):
         super().__init__(workspace, name, "serve", settings | {"SlimData__Name": name, "SlimFaas__HttpPort": str(port)})
         self._port = port
 
-    def request(self, method, path, body=None, key=None):
+    def request(self, method, path, body=None, key=None, token=None):
         """Send one request, with `key` as its Idempotency-Key."""
         headers = {} if key is None else {"Idempotency-Key": key}
+        if token is not None:
+            headers["Authorization"] = f"Bearer {token}"
         return try_request(self._port, method, path, body, headers=headers, seconds=REQUEST_TIMEOUT_SECONDS)

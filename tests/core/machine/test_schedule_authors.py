@@ -13,6 +13,7 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.backups.document import document, head_of, read, read_head
 from slimjobs.eventlog.events import schedules as schedule_events
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Source, Visibility
+from slimjobs.eventlog.events.roles import Grant, Role
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from tests.core.machine.support.requests import records_of
@@ -104,6 +105,19 @@ def test_external_author_survives_backup_and_restore():
     new = new_world(allowed_overrides=())
     new.request(commands.RestoreBackup(read(read_head(content))))
     assert new.machine.state.schedules.by_id[ID].author is schedule_events.Author.EXTERNAL
+    assert next_instant(new).reason is schedule_events.SkipReason.REFUSED
+
+
+def test_owner_survives_backup_and_restricts_every_firing():
+    old = new_world()
+    old.request(commands.AddSchedule(ID, "fib", PLAN, internal=False, grant=Grant(Role.OPERATE, "ops")))
+    content = document(head_of(old.request(ShowBackup()).backup))
+    assert json.loads(content)["Format"] == 3
+    new = new_world(visibility=Visibility.PRIVATE, allowed_overrides=("Args", "Environments"))
+    new.request(commands.RestoreBackup(read(read_head(content))))
+    run = next_instant(new).run
+    assert new.machine.state.active[run].owner == "ops"
+    redefine(new, visibility=Visibility.PRIVATE, allowed_overrides=None)
     assert next_instant(new).reason is schedule_events.SkipReason.REFUSED
 
 

@@ -7,6 +7,7 @@ import trio
 import trio.testing
 
 from slimjobs.core.node.access_tokens import MAX_FILE_BYTES, MAX_PROBLEMS, POLL_SECONDS, AccessTokens
+from slimjobs.eventlog.events.roles import Grant, Role
 
 FIRST, SECOND = "3f9a1c7e5b2d8046a1b2c3d4e5f60718", "Zm9v+YmFy/cXV4_c2Vj.cmV0~MTIz-NDU2Nzg="
 
@@ -37,13 +38,19 @@ def test_file_may_have_comments_and_several_tokens_of_a_name(file):
         (f"{FIRST[::-1]}:bobby", "32 to 512 characters"),
         (f"bob:{SECOND[:31]}", "32 to 512 characters"),
         (f"bob:{secrets.token_hex(257)}", "32 to 512 characters"),
-        (f"bob:{SECOND} # comment", "may contain only"),
+        (f"bob:{SECOND} # comment", "must be a role: read, trigger"),
+        (f"bob:{SECOND} deploy-*", "must be a role"),
+        (f"bob:{SECOND} admin deploy-*", "cannot be limited"),
+        (f"bob:{SECOND} backup deploy-*", "cannot be limited"),
+        (f"bob:{SECOND} read a,b", "job pattern 1 must be"),
+        (f"bob:{SECOND} read a [b]", "job pattern 2 must be"),
+        (f"bob:{SECOND} read{' a' * 101}", "at most 100"),
         (f'bob:"{SECOND}"', "may contain only"),
         ("bob:" + "x" * 40, "easy to guess"),
         ("bob:" + "0123456789abcdef" * 2, "easy to guess"),
         (f"bob:{FIRST}", "an earlier line has the same token"),
     ],
-    ids=range(11),
+    ids=range(17),
 )
 def test_wrong_line_is_named_but_not_quoted(file, line, error):
     file.write_text(f"# team\nalice:{FIRST}\n{line}\n")
@@ -53,7 +60,23 @@ def test_wrong_line_is_named_but_not_quoted(file, line, error):
     assert error in problem
     assert not any(part[:5] in problem.replace(str(file), "") for part in line.split(":") if part)
     assert name_of(tokens, FIRST) == "alice"
+    assert name_of(tokens, SECOND) is None
     assert name_of(tokens, line.rpartition(":")[2]) == ("alice" if FIRST in line else None)
+
+
+@pytest.mark.parametrize(
+    ("rights", "grant"),
+    [
+        ("", None),
+        (" admin", None),
+        (" read", Grant(Role.READ, "ci")),
+        (" operate smoke *", Grant(Role.OPERATE, "ci")),
+        ("\tTrigger  Deploy-* smoke ", Grant(Role.TRIGGER, "ci", ("deploy-*", "smoke"))),
+    ],
+)
+def test_line_may_end_in_a_role_and_patterns(file, rights, grant):
+    file.write_text(f"ci:{FIRST}{rights}\r\n")
+    assert AccessTokens(file).find(FIRST.encode()).grant == grant
 
 
 def test_unsuitable_file_has_few_problems(file):

@@ -89,5 +89,6 @@ def actor_text(row: Row) -> str:
         return f"schedule {actor.get('Schedule', '')}"
     name = next((actor[key] for key in ("User", "Name", "Pod", "ServiceAccount") if key in actor), "")
     node = f"on {actor['Node']}" if "Node" in actor else ""
-    where = f"{actor['Kind'].lower()} {actor.get('Address', node)}".strip()
+    kind = actor["Kind"].lower() if actor.get("Role", "admin") == "admin" else actor["Role"]
+    where = f"{kind} {actor.get('Address', node)}".strip()
     return f"{name} ({where})" if name else where

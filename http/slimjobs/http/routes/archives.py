@@ -1,7 +1,6 @@
 """The routes that an archiver uses: it reads committed records, and reports its progress.
 
-They are for internal callers only. Records contain the values of variables and kept output, which `/events` shows to
-the same callers.
+They need a right of their own, since records contain the values of variables and the kept output of all jobs.
 """
 
 from __future__ import annotations

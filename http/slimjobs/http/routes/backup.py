@@ -1,4 +1,4 @@
-"""The route of a full backup. It is for internal callers only, since a backup has the values of variables."""
+"""The route of a full backup. It needs a right of its own, since a backup has the values of variables."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ group: Final = RouteGroup(
     "backUpCluster",
     "Download a backup of the state and the history",
     ResponseSpec(200, "The backup.", {MEDIA_TYPE: ({"type": "string", "format": "binary"}, "slimjobs-backup 1\n")}),
-    refusals=READ,
+    refusals=(*READ, 503),
     description="For `slimjobs cluster backup`, which also verifies that the backup is complete. The response is 503 "
     "while this node sends another backup, or still copies history from its peers.",
 )

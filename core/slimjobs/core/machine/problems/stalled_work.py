@@ -15,7 +15,7 @@ from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
-from slimjobs.projections.queues.restrictions import needed_now
+from slimjobs.projections.queues.restrictions import is_halted, needed_now
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 
@@ -124,6 +124,8 @@ def _overdue_problems(state: State) -> Iterator[str]:
         text = f"Job '{name}' is overdue: no success since {since} (ExpectSuccessSeconds is {health.expected_seconds})"
         if state.queues[name].is_paused:
             text += ". Its queue is paused"
+        elif is_halted(state, state.queues[name]):
+            text += ". Its pool is paused"
         elif health.failing:
             text += ". Its last run failed"
         yield text

@@ -2,8 +2,10 @@
 
 A request schema may only accept more. A response schema keeps its types and required keys, and may gain keys and enum
 values. Descriptions and examples are free. Two patterns cannot be ordered by inspection, so a changed one is reported,
-unless that of a request only gains an alternative.
+unless that of a request only gains an alternative, or words in a group such as (A|B).
 """
+
+import re
 
 _ANNOTATIONS = {"description", "title", "example", "examples", "deprecated"}
 _UPPER_BOUNDS = {"maximum", "exclusiveMaximum", "maxLength", "maxItems", "maxProperties"}
@@ -120,7 +122,7 @@ class _Comparison:
     def _keyword(self, keyword, old_schema, new_schema, where, is_request):
         old, new = old_schema.get(keyword), new_schema.get(keyword)
         changed = f"{where}: {keyword} changed from {old} to {new}"
-        if keyword == "pattern" and is_request and old and (new or "").startswith(f"{old}|"):
+        if keyword == "pattern" and is_request and old and _accepts_more(old, new or ""):
             return
         if keyword == "properties":
             for name, schema in (old or {}).items():
@@ -175,3 +177,10 @@ class _Comparison:
         if keyword in _LOWER_BOUNDS:
             return new <= old
         return old == new
+
+
+def _accepts_more(old, new):
+    before, after = (re.split(r"\((\w+(?:\|\w+)+)\)", each) for each in (old, new))
+    if before[::2] != after[::2] or "(?" in old:  # in a negative lookaround, more words accept less
+        return new.startswith(f"{old}|")
+    return all(set(was.split("|")) <= set(now.split("|")) for was, now in zip(before[1::2], after[1::2], strict=True))

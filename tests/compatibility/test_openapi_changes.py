@@ -5,7 +5,7 @@ from operator import getitem
 
 import pytest
 
-from tests.compatibility.openapi_changes import breaking_changes
+from tests.compatibility.openapi_changes import _accepts_more, breaking_changes
 from tests.compatibility.releases import FIRST_RELEASE
 
 REMOVED = object()
@@ -82,3 +82,9 @@ def test_request_pattern_may_gain_an_alternative():
     old = reduce(getitem, path, FIRST_RELEASE.load("openapi.json"))
     assert changes_after(path, f"{old}|^a$") == []
     assert changes_after(path, f"{old}a") != []
+
+
+def test_request_pattern_may_gain_words():
+    assert _accepts_more("(A|C)(,(A|C))*", "(A|B|C)(,(A|B|C))*")
+    assert not _accepts_more("(A|C)(,(A|C))*", "(A|B|C)(,(A|B))*")
+    assert not _accepts_more("(A|C)*", "(A|B|C)+")

@@ -17,7 +17,7 @@ from slimjobs.client.connector import Connector
 from slimjobs.client.errors import ClientError, InvalidArgument, LimitReached, NotFound, RequestRefused, ServerTooOld
 from slimjobs.client.events import read_events
 from slimjobs.client.gaps import describe_gap, gaps_in_period
-from slimjobs.client.results import DryRunResult, JobRun, LogEvent, QueueState, RetryCount, RunRef
+from slimjobs.client.results import DryRunResult, JobRun, LogEvent, Pool, QueueState, RetryCount, RunRef
 from slimjobs.client.values import Seconds, Text
 from slimjobs.client.watch import RunWatch, read_run, run_path
 
@@ -291,6 +291,19 @@ class Client:
         """Remove the limit of a queue, if it has one."""
         return self._change_queue("DELETE", job, "limit")
 
+    def pools(self) -> list[Pool]:
+        """The pool `all`, then the others by name."""
+        with self._route("list pools"):
+            return [Pool(each) for each in self.request("GET", "/pools").body]
+
+    def pause_pool(self, pool: str, *, until: Instant | None = None, reason: str | None = None) -> QueueState:
+        """Start no more runs of a pool's jobs. Pausing `all` drains the service."""
+        return self._change_pool(pool, "pause", arguments.restriction_body(until, reason))
+
+    def resume_pool(self, pool: str) -> QueueState:
+        """End the pause of a pool, if it has one."""
+        return self._change_pool(pool, "resume")
+
     # Events -----------------------------------------------------------------------------------------------------------
 
     def events(
@@ -379,6 +392,11 @@ class Client:
         path = f"/queues/{_job_segment(job)}/{route}"
         with self._route("pause or limit queues"):
             return QueueState(self.request(method, path, body).body)
+
+    def _change_pool(self, pool: str, route: str, body: Mapping[str, object] | None = None) -> QueueState:
+        path = f"/pools/{transport.quote_segment(values.to_text('pool', pool))}/{route}"
+        with self._route("pause pools"):
+            return QueueState(self.request("POST", path, body).body)
 
     def _ref(self, run: RunLike) -> RunRef:
         job, run_id = arguments.split_run(run)

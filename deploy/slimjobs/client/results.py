@@ -226,6 +226,20 @@ class QueueRestriction(JsonView):
     reason = _text("Reason")
 
 
+class Pool(JsonView):
+    """A pool. `slots` is None if it has no limit. `holders` has the ids of up to 100 runs."""
+
+    _SHOWN = ("name", "slots", "occupied", "queued", "pause")
+
+    name = _text("Name")
+    slots: _Field[int | None] = _Field("Slots", lambda value: value)
+    occupied = _number("Occupied")
+    queued = _number("Queued")
+    pause = _optional("Pause", QueueRestriction)
+    jobs = _texts("Jobs")
+    holders = _texts("Holders")
+
+
 class QueueState(JsonView):
     """The pause and the limit of a queue; each is None if there is none."""
 

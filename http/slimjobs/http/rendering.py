@@ -149,10 +149,24 @@ class DefinitionStatusJson(msgspec.Struct, frozen=True, rename="pascal"):
     overdue_since_timestamp: int = -1
 
 
+@schema_name("Pool")
+class PoolJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """A pool. `Slots` is null if it has no limit. `Queued` counts the runs of `Jobs`; `Holders` has up to 100 ids."""
+
+    name: str
+    slots: int | None
+    occupied: int
+    queued: int
+    pause: QueuePauseJson | None
+    jobs: Sequence[str]
+    holders: Sequence[str]
+
+
 @schema_name("Status")
 class StatusJson(msgspec.Struct, frozen=True, rename="pascal"):
     definitions: Sequence[DefinitionStatusJson]
     problems: Sequence[str]
+    pools: Sequence[PoolJson] = ()
 
 
 @schema_name("Cluster")
@@ -198,7 +212,13 @@ def status_json(status: views.Status, internal: bool, *, has_role: bool = False)
     return StatusJson(
         [_definition_status(each, internal, internal or has_role) for each in status.definitions],
         status.problems if internal else (),
+        [pool_json(each, internal) for each in status.pools],
     )
+
+
+def pool_json(pool: views.PoolStatus, internal: bool) -> PoolJson:
+    """A pool, as this caller may see it."""
+    return PoolJson(**{**msgspec.structs.asdict(pool), "pause": pause_json(pool.pause, internal)})
 
 
 def definition_json(definition: Definition, internal: bool) -> DefinitionJson:

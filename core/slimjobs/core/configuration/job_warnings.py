@@ -118,6 +118,8 @@ def configuration_warnings(configuration: Configuration, orchestrator: Orchestra
         # A Default without a program is usual: it makes triggers of unknown names fail.
         if name != DEFAULT or definition.image or definition.images_whitelist or definition.command:
             found |= dict.fromkeys(job_warnings(name, definition, orchestrator))
+        if (definition.number_parallel_per_key or 0) >= (cap := definition.number_parallel_job):
+            found[f"{name}: NumberParallelPerKey has no effect, since NumberParallelJob is only {cap}"] = None
     for job, schedules in configuration.schedules.items():
         for schedule in schedules:
             found |= dict.fromkeys(step_warnings(job, schedule.expression))

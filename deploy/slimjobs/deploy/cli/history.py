@@ -29,7 +29,7 @@ DEFAULT_ROWS: Final = 50
 
 DEFAULT_TAIL_LINES: Final = 10
 MAX_TAIL_BYTES: Final = 64 * 1024
-CHANGE_KINDS: Final = ("Definition", "Schedule", "Queue", "Member", "Cluster")
+CHANGE_KINDS: Final = ("Definition", "Schedule", "Queue", "Pool", "Member", "Cluster")
 EPILOG: Final = f"{TIMES} Exits with 1 if the period begins before the history does."
 
 
@@ -278,6 +278,6 @@ def _change(change: Row) -> list[str]:
 
 
 def _value_text(change: Row, field: str, value: object) -> str:
-    if (change["Kind"], field) == ("Queue", "Until") and isinstance(value, int) and value >= 0:
+    if change["Kind"] in ("Queue", "Pool") and field == "Until" and isinstance(value, int) and value >= 0:
         return local_time(value, dated=True)
     return truncate(json.dumps(value, ensure_ascii=False))

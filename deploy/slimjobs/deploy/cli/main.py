@@ -48,6 +48,7 @@ SECTIONS: Final = {
         LazyCommand("cancel", "cli.actions:cancel", "Stop runs, and keep their output."),
         LazyCommand("delete", "cli.actions:delete", "Delete runs, and stop them if they are running."),
         LazyCommand("queue", "cli.queues:queues", "Pause, resume and limit the queue of a job."),
+        LazyCommand("pool", "cli.queues:pools", "List, pause and resume pools."),
         LazyCommand("schedule", "cli.schedules:schedules", "List, add, change and audit schedules."),
     ],
     "History": [

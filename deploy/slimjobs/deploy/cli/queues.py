@@ -1,4 +1,4 @@
-"""`slimjobs queue`: pauses, resumes and limits the queue of a job."""
+"""`slimjobs queue` and `slimjobs pool`: restrict how many runs start, for one job or for those of a pool."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from slimjobs.client import QueueState
 from slimjobs.deploy.cli import options
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.run_text import restriction_text
-from slimjobs.deploy.cli.tables import print_line
+from slimjobs.deploy.cli.tables import print_line, print_table, truncate
 
 _restriction_options: Final = options.combine_options(
     click.option("--until", type=options.InstantParameter(), help="End it at this time; UTC without an offset."),
@@ -77,6 +77,59 @@ def limit_queue(
     else:
         end = options.instant_or_delay(until, duration, "--until and --for")
         _print_state(connect(url).limit_queue(name, slots, until=end, reason=reason), as_json)
+
+
+@click.group("pool")
+def pools() -> None:
+    """List, pause and resume pools."""
+
+
+@pools.command("list")
+@options.client_options
+def list_pools(url: str, as_json: bool) -> None:
+    """Show the pools with their slots and jobs."""
+    found = connect(url).pools()
+    if as_json:
+        click.echo(json.dumps([each.raw for each in found]))
+        return
+    rows = (
+        (
+            each.name,
+            str(each.queued),
+            f"{each.occupied} of {each.slots}" if each.slots else str(each.occupied),
+            "(every job)" if each.name == "all" else truncate(", ".join(each.jobs)),
+            restriction_text(each.raw["Pause"]),
+        )
+        for each in found
+    )
+    print_table(("NAME", "QUEUED", "SLOTS HELD", "JOBS", "NOTE"), rows, empty_message="no pools", optional_last=True)
+
+
+@pools.command("pause")
+@click.argument("name")
+@_restriction_options
+def pause_pool(name: str, until: int | None, duration: int | None, reason: str | None, url: str, as_json: bool) -> None:
+    """Start no more runs of the jobs in the pool NAME.
+
+    Triggers are still accepted, and running jobs go on. Pausing the pool `all` drains the service.
+    """
+    end = options.instant_or_delay(until, duration, "--until and --for")
+    _print_pool_state(connect(url).pause_pool(name, until=end, reason=reason), as_json)
+
+
+@pools.command("resume")
+@click.argument("name")
+@options.client_options
+def resume_pool(name: str, url: str, as_json: bool) -> None:
+    """End the pause of the pool NAME. Pauses of its queues stay."""
+    _print_pool_state(connect(url).resume_pool(name), as_json)
+
+
+def _print_pool_state(state: QueueState, as_json: bool) -> None:
+    if as_json:
+        click.echo(json.dumps(state.raw))
+    else:
+        print_line(f"the pool {state.name} is {restriction_text(state.raw['Pause']) or 'not paused'}")
 
 
 def _print_state(state: QueueState, as_json: bool) -> None:

@@ -121,7 +121,7 @@ def _definition_notes(status: Row) -> Iterator[str]:
 
 
 def _definitions(reader: JsonReader, problems: list[str]) -> Iterator[Row]:
-    """The definitions of a status, without their schedules. Its problems are added to `problems`."""
+    """The definitions of a status, without their schedules. Its problems and paused pools are added to `problems`."""
     for key in reader.members():
         if key == "Definitions":
             for _ in reader.elements():
@@ -132,6 +132,9 @@ def _definitions(reader: JsonReader, problems: list[str]) -> Iterator[Row]:
                     else:
                         definition[field] = reader.value()
                 yield definition
+        elif key == "Pools":
+            paused = (each for each in reader.value() if each["Pause"])
+            problems += (f"The pool '{each['Name']}' is {run_text.restriction_text(each['Pause'])}" for each in paused)
         elif key == "Problems":
             problems += reader.value()
         else:

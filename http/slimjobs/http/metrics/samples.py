@@ -56,6 +56,12 @@ def log_samples(gauges: Gauges, now_ms: int) -> Iterator[Sample]:
         yield Sample("pending_notifications", (row.webhook,), row.pending)
         age_ms = max(0, now_ms - row.oldest_since) if row.pending else 0
         yield Sample("oldest_notification_seconds", (row.webhook,), age_ms / MS)
+    for pool in gauges.pools:
+        if pool.slots is not None:
+            yield Sample("pool_slots", (pool.name,), pool.slots)
+        yield Sample("pool_slots_held", (pool.name,), pool.occupied)
+        yield Sample("pool_queued_runs", (pool.name,), pool.queued)
+        yield Sample("pool_paused", (pool.name,), pool.pause is not None)
     yield Sample("problems", (), gauges.problems)
 
 
@@ -77,6 +83,7 @@ def _definition_samples(row: DefinitionGauges, now_ms: int) -> Iterator[Sample]:
     yield Sample("queued_runs", labels, row.queued)
     yield Sample("delayed_runs", labels, row.delayed)
     yield Sample("runs_waiting_for_dependencies", labels, row.waiting_for_dependencies)
+    yield Sample("runs_waiting_for_key", labels, row.waiting_for_key)
     yield Sample("runs_waiting_for_nothing", labels, row.startable)
     waited_ms = 0 if row.first_queued_at < 0 else max(0, now_ms - row.first_queued_at)
     yield Sample("oldest_queued_seconds", labels, waited_ms / MS)

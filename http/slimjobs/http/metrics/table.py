@@ -77,7 +77,7 @@ METRICS: Final = (
         G,
         LOG,
         BY_DEFINITION,
-        "Queued runs that wait for a dependency, except in a paused queue.",
+        "Queued runs that wait for a dependency, except in a paused queue or pool.",
     ),
     Metric(
         "runs_waiting_for_nothing",
@@ -103,6 +103,11 @@ METRICS: Final = (
         ("definition", "status"),
         "Runs that hold a slot: Pending, Running, ImagePullBackOff, or Ending if deleted.",
     ),
+    Metric("runs_waiting_for_key", G, LOG, BY_DEFINITION, "Queued runs whose key is at NumberParallelPerKey."),
+    Metric("pool_slots", G, LOG, ("pool",), "The slots of a declared pool. External callers see no pools."),
+    Metric("pool_slots_held", G, LOG, ("pool",), "The held slots of a pool."),
+    Metric("pool_queued_runs", G, LOG, ("pool",), "The queued runs of a pool's jobs."),
+    Metric("pool_paused", G, LOG, ("pool",), "1 if the pool is paused."),
     Metric("schedules", G, LOG, BY_DEFINITION, "Schedules, including paused ones."),
     Metric(
         "instants_total",

@@ -16,6 +16,7 @@ from slimjobs.http.routes import (
     identity,
     node,
     overview,
+    pools,
     queues,
     run_actions,
     runs,
@@ -33,6 +34,7 @@ ROUTES: Final = tuple(
         slimfaas_status,
         run_actions,
         queues,
+        pools,
         schedules,
         schedule_preview,
         history,
@@ -50,7 +52,7 @@ ROUTES: Final = tuple(
 
 TAGS: Final[Mapping[str, str]] = {
     "runs": "Each trigger of a job creates a run.",
-    "queues": "Pauses and limits of the queues; for internal callers only.",
+    "queues": "Pools, and the pauses and limits of queues; for internal callers only.",
     "schedules": "Schedules trigger jobs automatically.",
     "history": "Past and present runs and changes, for as long as the log is kept.",
     "events": "Everything that happened, in log order.",

@@ -105,7 +105,7 @@ class QueryServer:
         if (held_back := self._supervisor.held_back.get(run)) is not None:
             yield held_back
         runs: list[tuple[RunId, tuple[str, ...]]] = [(run, ())]
-        for text in next((why.ids for why in view.why if why.kind in (WhyKind.CAP, WhyKind.LIMIT)), ()):
+        for text in dict.fromkeys(each for why in view.why for each in why.ids):
             holder = parse_run_id(text)
             if holder is not None and holder in self._journal.state.deleted:
                 runs.append((holder, (text,)))

@@ -18,12 +18,13 @@ from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.projections.metrics.counters import OTHERS
 from slimjobs.projections.metrics.gauges import Gauges, gauges_of
+from slimjobs.projections.queues.pools import status_of_pools
 from slimjobs.projections.runs import listing
 from slimjobs.projections.runs.visibility import is_private_run
 from slimjobs.projections.schedules.backups import backup_view
 from slimjobs.projections.schedules.listing import fires_of, schedules_of
 from slimjobs.projections.state import State
-from slimjobs.projections.views import FireList, RunDetail, Status
+from slimjobs.projections.views import FireList, PoolStatus, RunDetail, Status
 
 Problems = Callable[[State], Sequence[str]]
 """Describes the known problems. Called only for queries that show them, as it looks at every schedule."""
@@ -103,12 +104,23 @@ def _status(state: State, query: queries.ShowStatus, problems: Problems, now_ms:
             )
             for each in shown
         )
-    return Status(shown, tuple(problems(state)) if query.internal else ())
+    pools = _pools(state, query, with_holders=True)
+    return Status(shown, tuple(problems(state)) if query.internal else (), pools=pools)
+
+
+def _pools(state: State, caller: access.Rights, *, with_holders: bool) -> tuple[PoolStatus, ...]:
+    """A role sees the pools of the jobs that it may read, and an external caller none."""
+    if access.is_external(caller):
+        return ()
+    shows_run = partial(access.may_use_run, state, caller, Right.READ) if with_holders else None
+    pools = status_of_pools(state, partial(access.may_use_job, state, caller, Right.READ), shows_run)
+    return tuple(each for each in pools if each.jobs or caller.internal)
 
 
 def _gauges(state: State, query: queries.ShowGauges, problems: Problems) -> Gauges:
     count = sum(not problem.endswith(NOTE_SUFFIX) for problem in problems(state))
     gauges = gauges_of(state, internal=not access.is_external(query), problems=count)
+    gauges = msgspec.structs.replace(gauges, pools=_pools(state, query, with_holders=False))
     if (grant := query.grant) is None or not grant.jobs:
         return gauges
     rows = (each for each in gauges.definitions if each.definition != OTHERS and grant.covers(each.definition))

@@ -12,6 +12,8 @@ const MAX_LINKS = 3;
 const WAITS = {
   Ahead: "Behind other runs",
   Cap: "Waiting for a slot",
+  Pool: "Waiting for a pool",
+  Key: "Waiting for its key",
   Limit: "Queue limited",
   Dependency: "Waiting for a dependency",
   Paused: "Queue paused",
@@ -23,7 +25,7 @@ function intervalsOf(run) {
   const rank = (wait) => Object.keys(WAITS).indexOf(wait.Kind);
   const intervals = [{ name: "In the queue", tone: "waiting", from: run.InQueueTimestamp, to: -1 }];
   for (const wait of run.Waits.toSorted((one, other) => rank(one) - rank(other))) {
-    const tone = wait.Kind === "Cap" || wait.Kind === "Ahead" ? "waiting" : "waiting medium";
+    const tone = ["Cap", "Ahead", "Pool", "Key"].includes(wait.Kind) ? "waiting" : "waiting medium";
     intervals.push({
       name: WAITS[wait.Kind] ?? wait.Kind,
       tone,

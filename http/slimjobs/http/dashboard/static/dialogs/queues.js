@@ -1,4 +1,4 @@
-// Pausing and limiting the queue of a job. Each function takes the job as `GET /jobs/status` has it.
+// Pausing and limiting queues and pools. Each exported function takes the job or pool as `GET /jobs/status` has it.
 
 import { send } from "../lib/api.js";
 import { h } from "../lib/dom.js";
@@ -16,23 +16,28 @@ const bodyOf = ({ Reason, Until }) => ({
   Until: Until ? new Date(Until).getTime() : undefined,
 });
 
-export function openPause({ Name: name }) {
+function openPauseOf(path, subject, action) {
   const submit = async (values) => {
-    await send("POST", `queues/${name}/pause`, { body: bodyOf(values) });
-    return `The queue of ${name} is paused.`;
+    await send("POST", `${path}/pause`, { body: bodyOf(values) });
+    return `The ${subject} is paused.`;
   };
   openDialog(
-    { title: `Pause the queue of ${name}`, action: "Pause queue", submit },
+    { title: `Pause the ${subject}`, action, submit },
     h("p", null, "No further run starts. Triggers are still accepted, and running jobs go on."),
     commonFields(),
   );
 }
 
-export const resume = ({ Name: name }) =>
-  perform(`resume ${name}`, async () => {
-    await send("POST", `queues/${name}/resume`);
-    return `The queue of ${name} is resumed.`;
+const endPause = (path, subject) =>
+  perform(`resume ${path}`, async () => {
+    await send("POST", `${path}/resume`);
+    return `The ${subject} is resumed.`;
   });
+
+export const openPause = ({ Name: name }) => openPauseOf(`queues/${name}`, `queue of ${name}`, "Pause queue");
+export const resume = ({ Name: name }) => endPause(`queues/${name}`, `queue of ${name}`);
+export const openPoolPause = ({ Name: name }) => openPauseOf(`pools/${name}`, `pool ${name}`, "Pause pool");
+export const resumePool = ({ Name: name }) => endPause(`pools/${name}`, `pool ${name}`);
 
 export function openLimit({ Name: name, NumberParallelJob: slots }) {
   const submit = async (values) => {

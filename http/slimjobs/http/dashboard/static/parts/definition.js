@@ -39,6 +39,8 @@ export function definitionFacts(definition) {
       ["Visibility", definition.Visibility],
       ["Overrides", allowed && (allowed.join(", ") || "none")],
       ["Slots", number(definition.NumberParallelJob)],
+      ["Slots per key", definition.NumberParallelPerKey && number(definition.NumberParallelPerKey)],
+      ["Pool", definition.Pool],
       ["Queue limit", definition.MaxQueuedJobs && number(definition.MaxQueuedJobs)],
       ["Retries", definition.BackoffLimit],
       ["Requeue", definition.Requeue && requeueText(definition.Requeue)],

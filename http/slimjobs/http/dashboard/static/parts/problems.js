@@ -6,6 +6,7 @@ import { count } from "../lib/format.js";
 import { isUnreachable, may, service } from "../lib/service.js";
 import { runUrl, runsUrl } from "../lib/urls.js";
 import { describeRestriction } from "./jobs.js";
+import { describePoolPause } from "./pools.js";
 import { ago, button, icon, jobLink, link, statusOf, withLocalTimes } from "./widgets.js";
 
 const MAX_OPEN = 6;
@@ -48,7 +49,7 @@ function paused(job) {
 }
 
 /** @param {(job: string) => object[]} recentOf the latest ended runs of a job */
-export function problemList({ Definitions: jobs, Problems: problems }, recentOf) {
+export function problemList({ Definitions: jobs, Problems: problems, Pools: pools = [] }, recentOf) {
   const members = service.cluster?.Leader ? service.cluster.Members : [];
   const failures = jobs.map((job) => failing(job, recentOf(job.Name))).filter(Boolean);
   const items = [
@@ -56,6 +57,7 @@ export function problemList({ Definitions: jobs, Problems: problems }, recentOf)
     ...problems.map((text) =>
       item(text, text.endsWith("(no action needed)") ? "waiting" : "bad", withLocalTimes(text)),
     ),
+    ...pools.map((pool) => pool.Pause && item(`pool ${pool.Name}`, "waiting", describePoolPause(pool))),
     ...jobs.map(notPulling),
     ...failures.toSorted((one, other) => other.isLast - one.isLast).map(({ element }) => element),
     ...jobs.map(paused),

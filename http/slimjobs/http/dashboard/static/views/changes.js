@@ -24,7 +24,7 @@ export function changesView(query) {
   const filter = filterOf(query, ["job", "kind", "caller", "from", "to"]);
   const page = new Source(() => getPage("changes", { ...filter, limit: PAGE_SIZE, continue: query.continue }));
   const names = jobNamesSource();
-  const kinds = ["Definition", "Schedule", "Queue", ...(may("admin") ? ["Member", "Cluster"] : [])];
+  const kinds = ["Definition", "Schedule", "Queue", ...(may("admin") ? ["Pool", "Member", "Cluster"] : [])];
 
   const draw = () => [
     pageHeader("Changes", null, csvButton("changes", filter)),

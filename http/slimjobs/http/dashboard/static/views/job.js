@@ -17,6 +17,7 @@ import { definitionFacts } from "../parts/definition.js";
 import { gapNotice } from "../parts/gaps.js";
 import { DEFAULT_JOB, canTrigger, describeLapse, describeRestriction, jobBadges, summary } from "../parts/jobs.js";
 import { periodChoice, periodOf, rangeOf, statsSource } from "../parts/period.js";
+import { describePoolPause } from "../parts/pools.js";
 import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
 import { ledgerTable, loadInstants, nextList, schedulesTable } from "../parts/schedules.js";
 import {
@@ -90,7 +91,7 @@ function ledgerSection(ledger) {
 
 export function jobView(query, name) {
   const period = periodOf(query);
-  const state = new Source(async () => (await getJson("jobs/status", { job: name, rows: 0 })).Definitions[0]);
+  const state = new Source(() => getJson("jobs/status", { job: name, rows: 0 }));
   const stats = statsSource(period, name);
   const timeline = new Source(
     () => getJson("runs", { job: name, started: true, from: rangeOf(period).from, limit: MAX_TIMELINE_RUNS }),
@@ -101,7 +102,8 @@ export function jobView(query, name) {
   const changes = new Source(() => getJson("changes", { job: name, limit: 8 }), 4 * SECOND);
 
   function draw() {
-    const job = state.value;
+    const [job] = state.value.Definitions;
+    const pausedPools = (state.value.Pools ?? []).filter((pool) => pool.Pause && pool.Jobs.includes(job.Name));
     const stepUrl = (from, to) => runsUrl({ job: name, from, to });
     const chart = (show) => loaded(stats, show, "for-chart");
     const { run, status, args, caller, triggered, waited, ran } = RUN_COLUMNS;
@@ -129,6 +131,7 @@ export function jobView(query, name) {
         ),
       job.OverdueSinceTimestamp >= 0 && notice("overdue", "bad", describeLapse(job)),
       job.Pause && notice("pause", "waiting", "The queue ", describeRestriction(job.Pause)),
+      ...pausedPools.map((pool) => notice(`pool ${pool.Name}`, "waiting", describePoolPause(pool))),
       job.Limit && notice("limit", "waiting", "The queue ", describeRestriction(job.Limit)),
       stats.value && gapNotice(stats.value.gaps, stats.value),
       columns(

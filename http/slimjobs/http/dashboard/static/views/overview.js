@@ -23,6 +23,7 @@ import {
   withJob,
 } from "../parts/jobs.js";
 import { periodChoice, periodOf, rangeOf, statsSource, totals } from "../parts/period.js";
+import { poolsCard } from "../parts/pools.js";
 import { problemList } from "../parts/problems.js";
 import { ACTIVE, RUN_COLUMNS, dueAt, runsTable } from "../parts/runs.js";
 import {
@@ -186,6 +187,7 @@ export function overview(query) {
           jobs.length ? "No job has such a name." : "There are no jobs that you may see.",
         ),
       ),
+      poolsCard(state.value.Pools),
       card(
         "Latest failures",
         link(runsUrl({ status: "Failed" }), "All failed runs"),

@@ -113,6 +113,7 @@ async def test_override_rules_hold_on_every_way_to_a_run(clients, orchestrator, 
     }.items():
         response = await clients.operate_all.post(target, body, headers=TRACE)
         assert response.status in ((200, 201, 202) if is_allowed else (403,)), (target, response.body)
+        assert is_allowed or "the right 'admin'" in response.json["detail"]
 
 
 async def test_operator_retries_follow_ups_and_runs_of_declared_schedules(clients, node, orchestrator):

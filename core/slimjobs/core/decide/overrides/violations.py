@@ -80,7 +80,7 @@ def override_not_listed(pointer: str, requested: str, allowed: tuple[str, ...]) 
 
 def no_overrides_listed(pointer: str, requested: str) -> FieldError:
     """A caller other than an administrator overrides something of a private job that has no `AllowedOverrides`."""
-    detail = f"overriding {_quoted(requested)} needs the right 'admin', or an entry in the job's AllowedOverrides"
+    detail = f"overriding {_quoted(requested)} needs an entry in the job's AllowedOverrides"
     return FieldError(pointer, detail)
 
 

@@ -169,7 +169,11 @@ def validate_runs(
             break
     if invalid:
         return errors.Invalid(tuple(sorted(invalid, key=_batch_index)))
-    return errors.Forbidden(forbidden[0].detail, tuple(forbidden)) if forbidden else None
+    if not forbidden:
+        return None
+    has_role = resolved[0][0].owner not in ("", EXTERNAL_OWNER)
+    rule = ". Without the right 'admin', the rules for external callers apply." if has_role else ""
+    return errors.Forbidden(forbidden[0].detail + rule, tuple(forbidden))
 
 
 def _is_trusted(requested: RunRequest, internal: bool) -> bool:

@@ -17,6 +17,7 @@ const WAITS = {
   Limit: "Queue limited",
   Dependency: "Waiting for a dependency",
   Paused: "Queue paused",
+  Group: "Waiting for its group",
   NotBefore: "Delayed",
 };
 
@@ -36,6 +37,8 @@ function intervalsOf(run) {
     });
   }
   if (run.StartTimestamp < 0) return intervals;
+  if (run.Progress)
+    return [...intervals, { name: "Running its items", tone: "busy", from: run.StartTimestamp, to: -1 }];
   intervals.push({ name: "Starting", tone: "neutral", from: run.StartTimestamp, to: -1 });
   for (const attempt of run.AttemptList.filter((each) => each.FinishTimestamp >= 0)) {
     const isLast =

@@ -6,6 +6,8 @@ import { doubtCaller, refresh } from "../lib/service.js";
 import { toast } from "../parts/toasts.js";
 import { button, buttons } from "../parts/widgets.js";
 
+const MAX_ERRORS_SHOWN = 10;
+
 /** An error in a field, found before any request. */
 export const fieldError = (name, detail) => new ApiError(400, detail, [{ pointer: `/${name}`, detail }]);
 
@@ -37,6 +39,11 @@ export function markField(control, message) {
   document.getElementById(`${control.id}-error`)?.replaceChildren(message);
 }
 
+function errorText({ pointer, detail }) {
+  const [, item] = pointer.match(/^\/Items\/(\d+)/) ?? [];
+  return item ? `Item ${Number(item) + 1}: ${detail}` : detail;
+}
+
 /** Shows each part of an error at its field and the rest below the form, or clears them all. */
 function showError(form, error) {
   const controls = controlsOf(form);
@@ -46,7 +53,8 @@ function showError(form, error) {
   const textAt = (control) =>
     errors
       .filter((each) => controlOf(each) === control)
-      .map((each) => each.detail)
+      .slice(0, MAX_ERRORS_SHOWN)
+      .map(errorText)
       .join("\n");
   for (const control of controls) markField(control, textAt(control));
   render(form.querySelector(".form-error"), textAt(undefined));

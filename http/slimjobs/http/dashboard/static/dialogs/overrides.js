@@ -4,11 +4,14 @@ import { h } from "../lib/dom.js";
 import { DAY, SECOND, duration, now, offset } from "../lib/format.js";
 import { may } from "../lib/service.js";
 import { joinWords, splitWords } from "../lib/shell.js";
+import { isGroup } from "../parts/definition.js";
 import { command, joined, select } from "../parts/widgets.js";
 import { field, fieldError, fieldRow, input } from "./dialog.js";
+import { itemsOf, parameterFields } from "./parameters.js";
 
 const MAX_PRIORITY = 9;
 const MAX_DELAY_MS = 366 * DAY;
+const PROGRAM_KEYS = ["Args", "Image", "Resources", "Environments", "BackoffLimit", "RestartPolicy"];
 const NUMBERS = ["Priority", "BackoffLimit", "TtlSecondsAfterFinished"];
 
 /** A whole number if the text is one. Other text goes to the service as it is, which says what is wrong with it. */
@@ -56,12 +59,14 @@ function argumentsField(definition, args) {
 
 /**
  * @param definition the job's, as in `GET /jobs/status`
- * @param {{args?: string[], canDelay?: boolean, more?: Node}} options `more` is added to the rarely used fields
+ * @param {{args?: string[], parameters?: object, canDelay?: boolean, items?: Node, more?: Node}} options `items` takes
+ *   the place of the arguments in a group, and `more` is added to the rarely used fields
  */
-export function overrideFields(definition, { args, canDelay, more } = {}) {
+export function overrideFields(definition, { args, parameters, canDelay, items, more } = {}) {
   const implied = definition.Visibility === "Private" ? ["Parameters"] : null;
   const allowed = may("admin") ? null : (definition.AllowedOverrides ?? implied);
-  const allows = (key) => !allowed || allowed.some((entry) => entry.split("/")[0] === key);
+  const applies = (key) => !(isGroup(definition) && PROGRAM_KEYS.includes(key));
+  const allows = (key) => applies(key) && (!allowed || allowed.some((entry) => entry.split("/")[0] === key));
   const maxPriority = may("admin") ? MAX_PRIORITY : definition.MaxPriority;
   const maxDelay = may("admin") ? MAX_DELAY_MS : definition.MaxDelaySeconds * SECOND;
   const variables = allowed
@@ -136,8 +141,11 @@ export function overrideFields(definition, { args, canDelay, more } = {}) {
     ),
     more,
   ].filter(Boolean);
+  const declared = allows("Parameters") ? parameterFields(definition.Parameters, parameters) : [];
+  const noArguments = !declared.length && h("p", null, "This job does not take arguments from you.");
   return [
-    allows("Args") ? argumentsField(definition, args) : h("p", null, "This job does not take arguments from you."),
+    declared,
+    isGroup(definition) ? items : allows("Args") ? argumentsField(definition, args) : noArguments,
     fieldRow(
       allows("Priority") &&
         field(
@@ -180,6 +188,8 @@ export function overridesOf(values) {
   for (const [name, text] of Object.entries(values).filter(([, each]) => each.trim())) {
     const [key, kind, resource] = name.split("/");
     if (key === "Args") body.Args = argumentsOf(text);
+    else if (key === "Parameters") body.Parameters = { ...body.Parameters, [kind]: text };
+    else if (key === "Items") body.Items = itemsOf(text);
     else if (key === "Environments") body.Environments = variablesOf(text);
     else if (key === "DependsOn") body.DependsOn = text.split(/[\s,]+/).filter(Boolean);
     else if (key === "NotBefore") body.NotBefore = new Date(text).getTime();

@@ -56,7 +56,7 @@ function confirmRun(run, action, method, path) {
   openDialog(
     { title: `${verb} this run?`, action: `${verb} run`, submit, isDestructive: true },
     h("p", null, h("code", null, `${run.Job}/${run.Id}`)),
-    h("p", null, effect),
+    h("p", null, effect, run.Progress && " This applies to all unfinished items of the group."),
   );
 }
 

@@ -7,9 +7,10 @@ import { perform, warn } from "../parts/toasts.js";
 import { quiet, runLink } from "../parts/widgets.js";
 import { openDialog } from "./dialog.js";
 import { overrideFields, overridesOf } from "./overrides.js";
+import { itemsField } from "./parameters.js";
 
-/** Opens the form for a job with this definition, optionally with arguments filled in. */
-export function openTrigger(job, definition, args) {
+/** Opens the form for a job with this definition, optionally with arguments and parameters filled in. */
+export function openTrigger(job, definition, args, parameters) {
   const verdict = h("div", { class: "verdict good", role: "status" });
   const check = async (values) => {
     render(verdict);
@@ -27,8 +28,10 @@ export function openTrigger(job, definition, args) {
     return [remark, `Triggered ${job}: `, runLink(job, Id)];
   };
   const options = { title: `Trigger ${job}`, action: "Trigger", submit, secondary: { text: "Check", run: check } };
-  const origin = args && h("p", null, quiet("Only the arguments are taken from the run, not its other overrides."));
-  const form = openDialog(options, origin, overrideFields(definition, { args, canDelay: true }), verdict);
+  const taken = Object.values(parameters ?? {}).some(Boolean) ? "arguments and parameters" : "arguments";
+  const origin = args && h("p", null, quiet(`Only the ${taken} are taken from the run, not its other overrides.`));
+  const fields = overrideFields(definition, { args, parameters, canDelay: true, items: itemsField() });
+  const form = openDialog(options, origin, fields, verdict);
   form?.addEventListener("input", () => render(verdict));
 }
 
@@ -37,5 +40,5 @@ export const openTriggerLike = (run) =>
   perform("trigger like", async () => {
     const isStillHere = rememberUrl();
     const [job] = (await getJson("jobs/status", { job: run.Job, rows: 0 })).Definitions;
-    if (isStillHere()) openTrigger(run.Job, job.Definition, run.Args);
+    if (isStillHere()) openTrigger(run.Job, job.Definition, run.Args, run.Parameters);
   });

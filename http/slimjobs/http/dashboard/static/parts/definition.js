@@ -2,7 +2,9 @@
 
 import { h } from "../lib/dom.js";
 import { SECOND, duration, number } from "../lib/format.js";
+import { may } from "../lib/service.js";
 import { joinWords } from "../lib/shell.js";
+import { parameterDeclarations } from "./parameters.js";
 import { command, facts, jobLink, joined } from "./widgets.js";
 
 const line = (text) => h("div", null, h("code", null, text));
@@ -26,12 +28,18 @@ function requeueText({ Times: times, DelaySeconds: delay, ExceptExitCodes: codes
   return `${times === 1 ? "once," : `${number(times)} times, first`} after ${seconds(delay)}${except}`;
 }
 
+/** Only administrators see `GroupOf`. Others know a group by its having nothing to run. */
+export const isGroup = ({ GroupOf, Command, Image, ImagesWhitelist }) =>
+  may("admin") ? GroupOf?.length > 0 : !(Command.length || Image || ImagesWhitelist.length);
+
 export function definitionFacts(definition) {
   const { Resources: resources, AllowedOverrides: allowed } = definition;
   return [
     facts([
       ["Command", command([...definition.Command, ...definition.Args], 4000)],
       ["Image", definition.Image && h("code", null, definition.Image)],
+      ["Group of", jobLinks(definition.GroupOf)],
+      ["Parameters", parameterDeclarations(definition.Parameters)],
       ["Variables", definition.Environments.length > 0 && definition.Environments.map(variable)],
       ["Requests", quantities(resources?.Requests)],
       ["Limits", quantities(resources?.Limits)],
@@ -42,7 +50,7 @@ export function definitionFacts(definition) {
       ["Slots per key", definition.NumberParallelPerKey && number(definition.NumberParallelPerKey)],
       ["Pool", definition.Pool],
       ["Queue limit", definition.MaxQueuedJobs && number(definition.MaxQueuedJobs)],
-      ["Retries", definition.BackoffLimit],
+      ["Retries", !isGroup(definition) && definition.BackoffLimit],
       ["Requeue", definition.Requeue && requeueText(definition.Requeue)],
       ["Same key", definition.ReplaceQueued && "replaces the queued run"],
       ["Deadline", seconds(definition.ActiveDeadlineSeconds)],

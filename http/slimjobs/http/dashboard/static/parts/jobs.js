@@ -4,6 +4,7 @@ import { h, svg } from "../lib/dom.js";
 import { count, elapsed, now, number, percent } from "../lib/format.js";
 import { mayUse } from "../lib/service.js";
 import { runsUrl } from "../lib/urls.js";
+import { isGroup } from "./definition.js";
 import { totals } from "./period.js";
 import { ACTIVE } from "./runs.js";
 import { badge, figures, time } from "./widgets.js";
@@ -16,8 +17,9 @@ export const DEFAULT_JOB = "default";
 export const sum = (jobs, key) => jobs.reduce((total, job) => total + job[key], 0);
 
 /** Whether a trigger could be accepted. The built-in default definition has nothing to run. */
-export function canTrigger({ Removed: isRemoved, Definition: { Command, Image, ImagesWhitelist } }) {
-  return mayUse("trigger") && !isRemoved && Boolean(Command.length || Image || ImagesWhitelist.length);
+export function canTrigger({ Name: name, Removed: isRemoved, Definition: definition }) {
+  const hasProgram = Boolean(definition.Command.length || definition.Image || definition.ImagesWhitelist.length);
+  return mayUse("trigger") && !isRemoved && (hasProgram || (name !== DEFAULT_JOB && isGroup(definition)));
 }
 
 /** A row of a definition with its job. A name that falls back to the default is never shortened in an object's name. */

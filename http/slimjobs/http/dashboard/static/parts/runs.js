@@ -1,11 +1,11 @@
 // Columns for tables of runs, as `GET /runs` and `GET /jobs/status` have them.
 
-import { duration, elapsed, now, number, relative, shorten } from "../lib/format.js";
+import { count, duration, elapsed, now, number, relative, shorten } from "../lib/format.js";
 import { scheduleUrl } from "../lib/urls.js";
+import { inputOf } from "./parameters.js";
 import {
   badge,
   callerName,
-  command,
   jobLink,
   joined,
   link,
@@ -38,10 +38,16 @@ export function waitedFor(run) {
 
 export const ranFor = (run) => between(run.StartTimestamp, run.FinishTimestamp);
 
+function progressText({ Total: total, Succeeded: succeeded, Failed: failed }) {
+  if (succeeded + failed === total) return `${failed ? `${number(failed)} of ` : ""}${count(total, "item")}`;
+  return `${number(succeeded + failed)} of ${number(total)} ended${failed ? `, ${number(failed)} failed` : ""}`;
+}
+
 /** What there is to say beside the status. */
 function statusDetail(run) {
   if (isDelayed(run)) return `due ${relative(run.NotBeforeTimestamp)}`;
   if (run.PositionInQueue > 0) return `#${number(run.PositionInQueue)}`;
+  if (run.Progress && statusOf(run) === run.Status) return progressText(run.Progress);
   if (run.Status === "Running") return run.Attempts > 1 && `attempt ${run.Attempts}`;
   if (statusOf(run) === "Retrying") return `after attempt ${run.Attempts}`;
   if (statusOf(run) !== run.Status) return "";
@@ -65,7 +71,7 @@ export const RUN_COLUMNS = {
       successorBadge(run),
     ],
   },
-  args: { title: "Arguments", kind: "text plain wide", cell: (run) => command(run.Args, MAX_ARGUMENT_CHARACTERS) },
+  args: { title: "Arguments", kind: "text plain wide", cell: (run) => inputOf(run, MAX_ARGUMENT_CHARACTERS) },
   caller: {
     title: "Caller",
     kind: "name",

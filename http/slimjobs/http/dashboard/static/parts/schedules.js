@@ -5,12 +5,12 @@ import { getJson } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { count, duration, fullTime } from "../lib/format.js";
 import { may } from "../lib/service.js";
+import { inputOf } from "./parameters.js";
 import {
   ago,
   badge,
   button,
   buttons,
-  command,
   jobLink,
   joined,
   note,
@@ -33,7 +33,7 @@ export const schedulesTable = (schedules, hasJob) =>
       },
       hasJob && { title: "Job", kind: "plain name", cell: (each) => jobLink(each.Name) },
       { title: "Time zone", kind: "plain", cell: (each) => each.TimeZone },
-      { title: "Arguments", kind: "text plain wide", cell: (each) => command(each.Args, 120) },
+      { title: "Arguments", kind: "text plain wide", cell: (each) => inputOf(each, 120) },
       {
         title: "Next",
         cell: ({ Paused, NextExecutionTimestamp: next }) => !Paused && next >= 0 && [time(next), " ", quiet(ago(next))],

@@ -10,7 +10,9 @@ import { isExternal, may, mayUse } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { runsUrl, urlWith } from "../lib/urls.js";
 import { definitionFacts } from "../parts/definition.js";
+import { failedItemsCard, loadFailedItems, progressCard } from "../parts/groups.js";
 import { OutputReader, TAIL_LINES } from "../parts/output.js";
+import { parameterValues } from "../parts/parameters.js";
 import { isDelayed, ranFor, successorBadge, waitedFor } from "../parts/runs.js";
 import { perform } from "../parts/toasts.js";
 import {
@@ -64,7 +66,7 @@ async function loadRun(id, knownJob) {
     };
   }
   const isGone = run.Events.some(({ Type }) => Type === "RunsExpired" || Type === "RunDeleted");
-  return { ...run, live: isGone ? null : await loadLive(run.Job) };
+  return { ...run, failedItems: await loadFailedItems(run), live: isGone ? null : await loadLive(run.Job) };
 }
 
 function controls(run) {
@@ -75,7 +77,9 @@ function controls(run) {
     mayUse("trigger") && !hasEnded(run) && button("Cancel", () => cancelRun(run)),
     mayUse("trigger") && button("Trigger with changes", () => openTriggerLike(run)),
     may("operate") && isDelayed(run) && button("Start now", () => startRun(run), { kind: "primary" }),
-    canRetry && button("Retry", () => retryRun(run, true), { kind: "primary" }),
+    canRetry &&
+      !(run.Progress && run.Progress.Failed === 0) &&
+      button(run.Progress ? "Retry failed items" : "Retry", () => retryRun(run, true), { kind: "primary" }),
   ];
 }
 
@@ -146,6 +150,8 @@ function runFacts(run) {
   ];
   return facts([
     ["Arguments", command(run.Args, 4000)],
+    ["Parameters", parameterValues(run.Parameters)],
+    ["Item of", run.Group && runLink(null, run.Group)],
     ["Path", run.Path && h("code", null, run.Path)],
     ["Caller", callerName(run.Caller)],
     ["Schedule", run.Schedule && scheduleLink(run.Job, run.Schedule)],
@@ -262,9 +268,11 @@ export function runView(query, job, id) {
       outcomeNotice(run),
       withAside(
         [
+          run.Progress && progressCard(run),
+          run.failedItems && failedItemsCard(run, run.failedItems),
           !run.isFromState && card("Timeline", null, phasesChart(run)),
           run.Result && card("Result", run.ResultTruncated && badge("Truncated"), h("pre", null, run.Result)),
-          outputCard(run),
+          !run.Progress && outputCard(run),
           card("Events", null, eventsTable(run)),
         ],
         [

@@ -32,6 +32,7 @@ const FILTERS = [
   "from",
   "to",
   "schedule",
+  "group",
   "activeAt",
   "queuedAt",
   "concurrencyKey",
@@ -46,7 +47,7 @@ const STATUSES = [
 const RUN_ID = /^(?:.*-slimfaas-job-|[\w.-]+\/)?([a-z2-7]{16})$/;
 
 /** The filters that only links set, each with a link that removes it. */
-function linkedFilters({ schedule, concurrencyKey, activeAt, queuedAt }) {
+function linkedFilters({ schedule, group, concurrencyKey, activeAt, queuedAt }) {
   const chip = (name, text) =>
     h(
       "a",
@@ -61,6 +62,7 @@ function linkedFilters({ schedule, concurrencyKey, activeAt, queuedAt }) {
   const chips = [
     schedule && chip("schedule", `Schedule ${schedule}`),
     concurrencyKey && chip("concurrencyKey", `Key ${concurrencyKey}`),
+    group && chip("group", `Items of ${group}`),
     activeAt && chip("activeAt", `Running at ${at(activeAt)}`),
     queuedAt && chip("queuedAt", `Queued at ${at(queuedAt)}`),
   ];

@@ -6,6 +6,7 @@ import { h } from "../lib/dom.js";
 import { SECOND, duration } from "../lib/format.js";
 import { Source } from "../lib/source.js";
 import { runsUrl } from "../lib/urls.js";
+import { parameterValues } from "../parts/parameters.js";
 import { ledgerTable, loadInstants, nextList } from "../parts/schedules.js";
 import { badge, card, columns, command, facts, jobLink, link, note, pageHeader, quiet } from "../parts/widgets.js";
 
@@ -18,6 +19,7 @@ export function scheduleView(_, job, id) {
     const settings = facts([
       ["Time zone", schedule.TimeZone],
       ["Arguments", command(schedule.Args, 4000)],
+      ["Parameters", parameterValues(schedule.Parameters)],
       ["Image", schedule.Image],
       ["Variables", schedule.Environments?.map((each) => each.name).join(", ")],
       ["Priority", schedule.Priority],

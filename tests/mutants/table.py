@@ -16,6 +16,7 @@ from tests.mutants import (
     restrictions,
     run_actions,
     schedules,
+    secret_files,
 )
 from tests.mutants.mutant import Mutant
 
@@ -30,4 +31,5 @@ MUTANTS: Final[Sequence[Mutant]] = (
     *notifications.MUTANTS,
     *run_actions.MUTANTS,
     *restrictions.MUTANTS,
+    *secret_files.MUTANTS,
 )

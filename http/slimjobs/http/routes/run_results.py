@@ -10,15 +10,9 @@ import trio
 from slimjobs.core.node.history.api import HistoryError
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.http.context import ApiContext, RequestContext
-from slimjobs.projections.views import RunDetail
 
 READ_SECONDS: Final = 3.0
 """The history follows the log, so the result of a run that has just ended may not be there yet."""
-
-
-def may_have_result(detail: RunDetail) -> bool:
-    """Whether the run has ended, and its job keeps results."""
-    return detail.definition.keep_result and detail.row.finish_timestamp >= 0
 
 
 async def read_result(

@@ -32,7 +32,7 @@ from slimjobs.http.responses import Header, HttpResponse, StreamingResponse, jso
 from slimjobs.http.routes import examples, parameters
 from slimjobs.http.routes.creation import CreatedJson
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, TEXT, WRITE, Media, ResponseSpec, RouteGroup, json_spec
-from slimjobs.http.routes.run_results import may_have_result, read_result
+from slimjobs.http.routes.run_results import read_result
 from slimjobs.projections.history.rows import StoredRun
 from slimjobs.projections.runs.listing import MAX_STATUS_ROWS
 from slimjobs.projections.views import DefinitionStatus, RunDetail, RunPage, RunRow, RunStatus, Status
@@ -128,7 +128,8 @@ async def show_run(api: ApiContext, context: RequestContext, arguments: paramete
     if not isinstance(reply.value, RunDetail):
         return await _refusal(api, reply, context)
     shown = run_json(reply.value, context.caller.internal)
-    if may_have_result(reply.value) and (result := await read_result(api, context, run, stale=stale)):
+    may_have_result = reply.value.definition.keep_result and shown.finish_timestamp >= 0
+    if may_have_result and (result := await read_result(api, context, run, stale=stale)):
         shown = msgspec.structs.replace(shown, **result)
     return json_response(200, shown, reply.index)
 

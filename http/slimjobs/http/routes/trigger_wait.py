@@ -20,7 +20,7 @@ from slimjobs.eventlog.events.runs import RunId, parse_run_id, run_id_text
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.routes.creation import CreatedJson
 from slimjobs.http.routes.parameters import Parameter
-from slimjobs.http.routes.run_results import may_have_result, read_result
+from slimjobs.http.routes.run_results import read_result
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES, SHORT_BYTES
 from slimjobs.projections.history.rows import StoredRun
 from slimjobs.projections.history.views import HistoryStatus
@@ -58,15 +58,16 @@ async def wait_for_end(
         not charged_bytes or api.waiting_bytes[caller.has_role] + charged_bytes <= BODY_BUDGET_BYTES // WAITING_SHARE
     )
     deadline = trio.current_time() + (seconds if may_wait else 0.0)
-    needs_result = False
+    keeps_result = needs_result = False
 
     async def update(wait_seconds: float = 0.0) -> bool:
         """Read the status of the latest try, at once or after its next change. Returns whether to go on."""
-        nonlocal known, needs_result, run
+        nonlocal known, keeps_result, needs_result, run
         while True:
             query = ShowRun(job, run, caller.internal, wait_seconds, caller.grant)
             value = api.observe(await (api.service.query(query) if wait_seconds else api.view(query, False))).value
             if isinstance(value, RunDetail):
+                keeps_result |= value.definition.keep_result  # a long poll returns no definition
                 status, reason = HistoryStatus(value.row.status), value.row.reason
                 next_try = parse_run_id(value.row.requeued_as or "")
             elif isinstance(value, UnknownRun):
@@ -79,7 +80,7 @@ async def wait_for_end(
             if next_try is None:
                 break
             run, wait_seconds, known = next_try, 0.0, CreatedJson(known.id, requeued_as=run_id_text(next_try))
-        needs_result = not isinstance(value, RunDetail) or may_have_result(value)
+        needs_result = not isinstance(value, RunDetail) or (keeps_result and value.row.finish_timestamp >= 0)
         known = msgspec.structs.replace(known, status=status, reason=reason)
         return isinstance(value, RunDetail) and value.row.finish_timestamp < 0
 

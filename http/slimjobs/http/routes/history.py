@@ -227,7 +227,7 @@ async def show_run(api: ApiContext, context: RequestContext, arguments: paramete
     "Show the output of a live or expired run",
     ResponseSpec(
         200,
-        "The live output while it exists, otherwise the kept end of the output of a failed attempt.",
+        "The live output while it exists, otherwise the kept end of the output of an attempt.",
         runs.OUTPUT,
         (*START_HEADERS, rendering.OUTPUT_SOURCE, rendering.OUTPUT_ATTEMPT, rendering.OUTPUT_TRUNCATED),
     ),

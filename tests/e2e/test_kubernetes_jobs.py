@@ -34,6 +34,27 @@ async def world(plane: ControlPlane, tmp_path: Path) -> AsyncIterator[JobsWorld]
 # From creation to the end ---------------------------------------------------------------------------------------------
 
 
+async def test_termination_message_is_the_result(world: JobsWorld) -> None:
+    # The nodes of this control plane have no mounts. So the pod is left unscheduled, and the test reports its end.
+    job = await world.start(shell("true", keep_result=True, pod_template=b'{"spec":{"nodeSelector":{"no":"node"}}}'))
+    await world.wait_for(lambda seen: any(each.reason == "Unschedulable" for each in jobs_in(seen)))
+    [pod] = await world.pods(job)
+    [container] = pod["spec"]["containers"]
+    assert {"name": "SLIMFAAS_RESULT_FILE", "value": container["terminationMessagePath"]} in container["env"]
+    ended = {"terminated": {"exitCode": 0, "reason": "Completed", "message": "é" * 2000}}
+    status = {"phase": "Succeeded", "containerStatuses": [{"name": container["name"], "state": ended}]}
+    assert (await world.admin("PATCH", f"pods/{pod['metadata']['name']}/status", {"status": status})).status == 200
+    assert (await world.phase(job, ports.Phase.SUCCEEDED)).result == ports.ObservedResult("é".encode() * 2000)
+    await world.jobs.carry_out(ports.Expire(job.run, job.name, job.uid, 3600))
+    await world.wait_for(lambda seen: any(each.ttl_seconds and each.result is None for each in jobs_in(seen)))
+
+
+async def test_variable_from_a_file_is_rejected(world: JobsWorld) -> None:
+    job = world.job(shell("true", environments=(EnvironmentVariable("DB", file="/run/secrets/db"),)))
+    outcome = await world.jobs.carry_out(ports.Create(job))
+    assert outcome == ports.Rejected("Kubernetes cannot take the variable 'DB' from a file; use secretKeyRef")
+
+
 async def test_job_is_created_released_and_expired(world: JobsWorld) -> None:
     job = await world.create(shell("echo done"))
     assert job.phase is ports.Phase.SUSPENDED

@@ -32,6 +32,11 @@ JOBS = {
     "parent": {**SUCCEEDS, "OnSuccess": ["child"]},
     "child": SUCCEEDS,
     "keys": SLEEPS,
+    "answer": {
+        "Command": ["/bin/sh", "-c", f"yes '{MARKUP}' | head -n 200 > $SLIMFAAS_RESULT_FILE"],
+        "Environments": [{"name": "PASSWORD", "value": "hunter2"}],
+        "KeepResult": True,
+    },
     "hostile": {**FAILS, "Command": ["/bin/sh", "-c", f"echo '{MARKUP}'; exit 1"]},
 }
 
@@ -373,3 +378,13 @@ def test_markup_stays_text(page, served):
             expect(page.get_by_role("main")).to_contain_text(MARKUP)
         expect(page.locator("main img")).to_have_count(0)
     expect(page.get_by_role("log")).to_have_text(MARKUP)
+
+
+def test_result_is_shown_and_a_literal_value_takes_a_click(page, served):
+    visit(page, f"{served.url}/#/answer/{ended(served, 'answer')}")
+    expect(card(page, "Result")).to_contain_text(MARKUP)
+    expect(card(page, "Result")).to_contain_text("Truncated")
+    value = page.get_by_text("hunter2").filter(visible=True)
+    expect(value).to_have_count(0)
+    page.get_by_text("PASSWORD", exact=True).click()
+    expect(value).to_have_count(1)

@@ -174,6 +174,9 @@ function runFacts(run) {
   ]);
 }
 
+const resultCard = (run) =>
+  card("Result", run.ResultTruncated && badge("Truncated"), h("pre", { class: "result", tabindex: 0 }, run.Result));
+
 const eventsTable = (run) =>
   table(
     [
@@ -271,7 +274,7 @@ export function runView(query, job, id) {
           run.Progress && progressCard(run),
           run.failedItems && failedItemsCard(run, run.failedItems),
           !run.isFromState && card("Timeline", null, phasesChart(run)),
-          run.Result && card("Result", run.ResultTruncated && badge("Truncated"), h("pre", null, run.Result)),
+          run.Result && resultCard(run),
           !run.Progress && outputCard(run),
           card("Events", null, eventsTable(run)),
         ],

@@ -1,8 +1,10 @@
 # Needs only Python 3.11+, pip, make and a C library. Everything else is installed from the lock files, by hash.
-# `make e2e` also needs Debian or a derivative, root, podman, runc, chromium, npm and promtool (package prometheus).
+# `make e2e` also needs Debian or a derivative, root, podman, runc, chromium, npm and promtool (package prometheus),
+# and for container jobs busybox-static, docker-registry, containernetworking-plugins, iptables and procps.
 # It, `make e2e-oldest` and `make test-newest` need micromamba. `make e2e-kubelet` needs that too, root, and the
 # packages that it names.
-# `make bench` needs wrk and the git history; its section `nomad` also needs micromamba, root and iproute2.
+# `make bench` needs wrk and the git history; its section `nomad` also needs micromamba, root and iproute2, and
+# `containers` what `make e2e` needs.
 #
 #   make demo             run three nodes and kill the leader
 #   make bench            measure the figures of docs/performance.md   (ARGS="SECTION ...")
@@ -105,7 +107,7 @@ ifeq ($(origin KUBECONFIG),command line)
 e2e: $(VENV)/.tools
 	$(BIN)/python -m pytest tests/e2e/test_any_cluster.py --kubeconfig="$(KUBECONFIG)" $(ARGS)
 else
-e2e: $(VENV)/.tools $(VENV)/.go $(VENV)/.npm $(VENV)/s3/.installed
+e2e: $(VENV)/.tools $(VENV)/.go $(VENV)/.npm $(VENV)/s3/.installed $(VENV)/docker/.installed $(VENV)/compose/.installed
 	$(BIN)/python -m tests.cluster.binary
 	$(BIN)/python -m pytest tests/e2e $(ARGS)
 endif
@@ -134,7 +136,8 @@ lock: $(VENV)/.tools
 	cd $(BROWSER_TESTS) && npm install $(NPM_FLAGS) --package-lock-only --omit-lockfile-registry-resolved --save-exact axe-core@latest
 
 # The Go compiler builds etcd and the control plane. Nomad is only installed if its section is measured.
-bench: $(VENV)/.tools $(VENV)/.go $(if $(filter nomad,$(or $(ARGS),nomad)),$(NOMAD_PREFIX)/.installed)
+bench: $(VENV)/.tools $(VENV)/.go $(if $(filter nomad,$(or $(ARGS),nomad)),$(NOMAD_PREFIX)/.installed) \
+		$(if $(filter containers,$(or $(ARGS),containers)),$(VENV)/docker/.installed)
 	PATH="$(NOMAD_PREFIX)/bin:$$PATH" $(BIN)/python tests/bench/run.py $(ARGS)
 
 clean:
@@ -192,6 +195,17 @@ $(PYTHON_PREFIX)/.installed: $(VENV)/.locked
 # SeaweedFS, an S3 server for the tests of archives.
 $(VENV)/s3/.installed: $(VENV)/.locked
 	@$(CONDA) $(abspath $(@D)) seaweedfs==4.18
+	@touch $@
+
+# Debian's Docker engine is only unpacked: an installation would start it, and could replace the machine's own.
+$(VENV)/docker/.installed: $(VENV)/.locked
+	@mkdir -p $(@D)
+	@cd $(@D) && apt-get -qq -o APT::Sandbox::User=root download docker.io containerd tini && \
+		for package in *.deb; do dpkg-deb --extract "$$package" . && rm "$$package" || exit 1; done
+	@touch $@
+
+$(VENV)/compose/.installed: $(VENV)/.locked
+	@$(CONDA) $(abspath $(@D)) docker-compose==5.5.1
 	@touch $@
 
 # axe-core, for the dashboard's tests. It is installed beside the Python packages, so that the sources stay clean.

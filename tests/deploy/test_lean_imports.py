@@ -63,3 +63,9 @@ print(quart_trio.QuartTrio("app").jinja_env.from_string("ok").render())
 """
     done = subprocess.run([sys.executable, "-c", code], check=True, capture_output=True, text=True)
     assert done.stdout.split()[-1] == "ok"
+
+
+def test_process_runner_loads_nothing_for_containers() -> None:
+    imports = "import sys, slimjobs.deploy.server.serve, slimjobs.deploy.server.runner"
+    program = f"{imports}; print(*(name for name in sys.modules if 'slimjobs' in name and 'container' in name))"
+    assert subprocess.check_output([sys.executable, "-c", program]).split() == []

@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import re
 import signal
+import subprocess
 import tempfile
 from collections.abc import Iterator, Mapping
 from importlib.metadata import Distribution, distributions
@@ -19,10 +20,13 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 from tests.cluster.control_plane import ControlPlane
+from tests.e2e.containers.support.compose import ComposeProject
+from tests.e2e.containers.support.engines import BUSYBOX, real_engine
 from tests.e2e.support.image import Image, built_image
 from tests.e2e.support.manifests import DEMO, NAMESPACE, Manifest, built, one
 from tests.e2e.support.node_pods import container_environment, service_account
 from tests.support.nodes import Node
+from tests.support.processes import until
 
 ACCOUNT_FILES: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 MAX_SIZE_MIB: Final = 100
@@ -75,6 +79,35 @@ def test_image_runs_job_as_pod_and_stops_on_sigterm(
         node.until_status("fibonacci", run, "Succeeded")
         node.signal(signal.SIGTERM)
         assert node.exit_code(GRACE_SECONDS) == 0, node.messages
+
+
+def test_compose_file_runs_jobs_and_dependencies(image: Image, tmp_path: Path) -> None:
+    name, archive = f"docker.io/library/{image.name}", tmp_path / "image.tar"
+    subprocess.run([*image.podman, "tag", image.name, name], check=True)
+    subprocess.run([*image.podman, "save", "--quiet", f"--output={archive}", name], check=True)
+    script = "trap 'wget -qO- $SLIMJOBS_URL/whoami; exit' USR1; echo ready; sleep 600 & wait"
+    with real_engine("docker") as engine:
+        engine.load(archive)
+        project = ComposeProject(engine, {"call": {"Image": BUSYBOX, "Command": ["sh", "-c", script]}})
+        project.compose("up", "--detach", "--wait", "--no-build")
+        assert "hello Ada\n" in project.in_node("slimjobs", "run", "greet", "--logs", "Ada")
+        token = project.in_node("cat", "/database/tokens").strip().removeprefix("admin:")
+        assert [project.get("/whoami", each)["Internal"] for each in ("", token)] == [False, True]
+        assert len(project.get("/job-schedules/greet", token)) == 1
+
+        project.compose("stop", "site")
+        assert "hello from the site\n" in project.in_node("slimjobs", "run", "fetch", "--logs")
+        until(lambda: not engine.inspect("slimjobs-site-1")["State"]["Running"], "the idle site stops", pause=0.2)
+
+        project.in_node("slimjobs", "run", "call")
+        [container] = until(lambda: engine.names("call"), "the job has a container", pause=0.2)
+        until(lambda: engine.call("GET", f"/containers/{container}/logs?stdout=1"), "the job is ready", pause=0.2)
+        project.compose("up", "--detach", "--wait", "--no-build", "--force-recreate", "slimfaas")
+        engine.call("POST", f"/containers/{container}/kill?signal=USR1")
+        until(lambda: project.get("/job/call", token)[0]["Status"] == "Succeeded", "the job is adopted", pause=0.2)
+        run = project.get("/job/call", token)[0]["Id"]
+        assert '"Internal":false' in project.in_node("slimjobs", "logs", f"call/{run}")
+        assert project.get("/jobs/status", token)["Problems"] == []
 
 
 def test_only_volumes_are_writable(image: Image, tmp_path: Path) -> None:

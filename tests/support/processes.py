@@ -146,10 +146,12 @@ def memory_mib(pid: int, field: str = "VmRSS") -> float:
 
 
 def environment(settings: Mapping[str, str]) -> dict[str, str]:
-    """The environment for a process, without those of the tests' own variables that would configure the service."""
-    return {name: value for name, value in os.environ.items() if not name.lower().startswith(SETTING_PREFIXES)} | dict(
-        settings
-    )
+    """The environment for a process, without those of the tests' own variables that would configure the service.
+
+    It names a container engine that does not exist, so that no test reaches the one of this machine by default.
+    """
+    inherited = {name: value for name, value in os.environ.items() if not name.lower().startswith(SETTING_PREFIXES)}
+    return {**inherited, "DOCKER_HOST": "unix:///dev/null/no-engine", **settings}
 
 
 def descendants(pid: int) -> set[int]:

@@ -267,6 +267,11 @@ OBJECTS = {
         program=Program(("a",), secret_files=(("A", "/a"),), keep_result=True),
         result=ObservedResult(b"42", truncated=True),
     ),
+    "Running/container": replace(
+        new_object(Stage.RUNNING),
+        program=Program((), working_directory="/w", container='{"job":"fib","image":"a"}'),
+        container="id",
+    ),
     "BackingOff": new_object(Stage.BACKING_OFF),
     "Succeeded": new_object(Stage.SUCCEEDED),
     "Failed": RunObject(

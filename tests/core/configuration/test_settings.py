@@ -251,3 +251,12 @@ def test_environment_is_detected(tmp_path: Path) -> None:
     (tmp_path / "token").write_text("")
     inside = detect_environment({"KUBERNETES_SERVICE_HOST": "10.96.0.1", "KUBECONFIG": "/k"}, tmp_path)
     assert (inside.in_pod, inside.kubeconfig_given, inside.namespace) == (True, True, "slimfaas-demo")
+
+
+def test_only_docker_in_a_container_listens_everywhere_and_trusts_nobody() -> None:
+    container = Environment(host_name="0123abcd", in_container=True)
+    inside = settings(container, SlimFaas__Orchestrator="Docker")
+    assert (inside.http_host, inside.trusted_networks) == (None, ())
+    for other in (settings(container), settings(SlimFaas__Orchestrator="Docker")):
+        assert (other.http_host, other.trusted_networks) == ("127.0.0.1", settings().trusted_networks)
+    assert settings(container).orchestrator is OrchestratorKind.PROCESS

@@ -278,3 +278,9 @@ def test_template_needs_no_container(empty: str) -> None:
 def test_malformed_template_error_names_its_path(written: str, where: str) -> None:
     with pytest.raises(TemplateUnusable, match=rf"^{re.escape(where)}: Expected"):
         rendered(definitions.Definition(image="a", pod_template=written.encode()))
+
+
+def test_working_directory_replaces_that_of_the_template() -> None:
+    for own, used in ((None, "/template"), ("/own", "/own")):
+        definition = definitions.Definition(pod_template=template(workingDir="/template"), working_directory=own)
+        assert container_of(definition)["workingDir"] == used

@@ -44,6 +44,7 @@ class ContainerConfig(_Part, frozen=True):
     env: list[str] | None = None
     labels: dict[str, str] | None = None
     stop_signal: str | int = ""
+    stop_timeout: int | None = None
 
 
 class HostConfig(_Part, frozen=True):

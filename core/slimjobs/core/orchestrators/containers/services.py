@@ -28,6 +28,8 @@ _log = structlog.get_logger("slimjobs.runner")
 SERVICE_LABEL: Final = "com.docker.compose.service"
 IDLE_LABEL: Final = "SlimFaas/TimeoutSecondBeforeSetReplicasMin"
 POLL_SECONDS: Final = 5.0
+STOP_SECONDS: Final = 10
+"""Compose's default `stop_grace_period`. Without one, Podman 4 would kill a service at once."""
 
 _EVENTS: Final = ["create", "start", "die", "died", "destroy", "remove", "pause", "unpause", "health_status"]
 
@@ -108,12 +110,11 @@ class ComposeServices:
             containers = self._containers.get(effect.name)
             if not containers or observed(effect.name, containers, ()).version != effect.version:
                 return ports.Missing()
-            ids = {each.id for each in containers}
             if not effect.replicas:
-                return await self._stop(effect.name, ids)
+                return await self._stop(effect.name, containers)
             _log.info("starting a service", service=effect.name)
-            for container in ids:
-                await self._engine.call("POST", f"/containers/{container}/start")
+            for each in containers:
+                await self._engine.call("POST", f"/containers/{each.id}/start")
             return ports.Accepted()
         except engine.EngineError as error:
             return ports.Unavailable(str(error))
@@ -138,7 +139,8 @@ class ComposeServices:
     async def close(self) -> None:
         """Services go on without the runner, like the jobs that use them."""
 
-    async def _stop(self, name: str, ids: set[str]) -> ports.Outcome:
+    async def _stop(self, name: str, containers: Sequence[InspectedContainer]) -> ports.Outcome:
+        ids = {each.id for each in containers}
         for other in self._in_use():
             if other != name and any(each.id in ids for each in self._containers.get(other, ())):
                 return ports.Unavailable(f"'{name}' is not stopped while a run uses its container as '{other}'")
@@ -146,8 +148,10 @@ class ComposeServices:
         self._stopping |= ids
         self._publish_list()
         try:
-            for container in ids:
-                await self._engine.call("POST", f"/containers/{container}/stop")
+            for each in containers:
+                grace = each.config.stop_timeout or STOP_SECONDS
+                seconds = max(grace, 0) + engine.TIMEOUT_SECONDS
+                await self._engine.call("POST", f"/containers/{each.id}/stop?t={grace}", seconds=seconds)
             await self._refresh()
         finally:
             self._stopping -= ids

@@ -25,7 +25,9 @@ from slimjobs.eventlog.storage.files import (
     sync_directory,
 )
 
-FORMAT: Final = 1
+FORMAT: Final = 2
+"""Only an object that an older runner would run wrongly gets format 2. All others keep format 1."""
+
 _SUFFIX: Final = ".json"
 
 
@@ -94,7 +96,8 @@ class ObjectFiles:
     def _write_temporary(self, run: RunObject, open_files: ExitStack) -> int:
         fd = os.open(self._temporary_path(run.name), os.O_WRONLY | os.O_CREAT | os.O_TRUNC, PRIVATE_FILE_MODE)
         open_files.callback(os.close, fd)
-        content = msgspec.json.encode(canonical(_File(FORMAT, run)))
+        is_newer = run.program.container or run.program.working_directory or run.program.secret_files
+        content = msgspec.json.encode(canonical(_File(FORMAT if is_newer else 1, run)))
         while content:
             content = content[os.write(fd, content) :]
         # Linux starts writing the file now, so the disk works on all files at once and their fdatasyncs overlap.

@@ -1,0 +1,69 @@
+# One node that runs its jobs as containers. docs/containers.md explains this file.
+#
+#   docker compose up --detach --wait
+#   docker compose exec slimfaas slimjobs run greet --logs Ada
+#   docker compose exec slimfaas cat /database/tokens          the token for http://127.0.0.1:5000
+
+name: slimjobs
+
+services:
+  slimfaas:
+    image: slimjobs:0.3.0
+    build:
+      context: ../..
+      dockerfile: deploy/Dockerfile
+    restart: unless-stopped
+    # Root can open the socket on any host. Another user would be no safer: the socket gives root on the host.
+    user: "0:0"
+    security_opt: [no-new-privileges]
+    # The first start creates an administrator's token.
+    entrypoint:
+      - sh
+      - -ec
+      - |
+        [ -s /database/tokens ] ||
+          (umask 077 && python -c 'import secrets; print("admin:" + secrets.token_hex(32))' > /database/tokens)
+        exec slimjobs "$$@"
+      - sh
+    command: [serve]
+    environment:
+      DOCKER_HOST: unix:///run/engine.sock
+      SlimFaas__Orchestrator: Docker
+      SlimFaas__JobsConfigurationFile: /configuration/jobs.json
+      SlimFaas__AccessTokenFile: /database/tokens
+      SlimData__Name: slimfaas
+      SlimData__Directory: /database
+      SlimData__BackupDirectory: /backup
+      SlimData__BackupIntervalSeconds: "60"
+    ports:
+      - 127.0.0.1:5000:5000
+    volumes:
+      - slimfaas_data:/database
+      - slimfaas_backup:/backup
+      - ./configuration:/configuration:ro
+      - ${ENGINE_SOCKET:-/var/run/docker.sock}:/run/engine.sock
+    healthcheck:
+      test:
+        - CMD-SHELL
+        - >-
+          python -c "import http.client as h; c = h.HTTPConnection('127.0.0.1', 5000);
+          c.request('GET', '/ready'); exit(c.getresponse().status != 200)"
+      interval: 5s
+      start_period: 60s
+
+  # The job `fetch` depends on this service. After `docker compose stop site`, it runs only while it is needed.
+  site:
+    image: busybox:1
+    command:
+      - sh
+      - -c
+      - mkdir -p /site; echo hello from the site > /site/index.html; trap exit TERM; httpd -f -p 8080 -h /site & wait
+    labels:
+      SlimFaas/TimeoutSecondBeforeSetReplicasMin: "60"
+    healthcheck:
+      test: [CMD, wget, -q, --spider, "http://127.0.0.1:8080"]
+      interval: 2s
+
+volumes:
+  slimfaas_data:
+  slimfaas_backup:

@@ -1,0 +1,140 @@
+"""What a real engine does too rarely to test: lost responses, other versions, and exits that it has not seen."""
+
+import json
+import shutil
+from contextlib import asynccontextmanager
+
+import pytest
+import trio
+
+from slimjobs.core import ports
+from slimjobs.core.orchestrators.containers import engine
+from slimjobs.core.orchestrators.containers.runner import open_container_runner, runner_id
+from slimjobs.core.orchestrators.errors import EngineAddressInvalid
+from slimjobs.core.orchestrators.process import runner as process_runner
+from slimjobs.core.orchestrators.shared import listening
+from tests.core.orchestrators.process.support.world import QUICK, open_world, until, watched
+from tests.core.orchestrators.shared.support.shared_world import free_address
+from tests.core.orchestrators.support.contract import endings, shell
+
+NEVER, LONG_AGO = "0001-01-01T00:00:00Z", "2020-01-01T00:00:00Z"
+
+
+class MockEngine:
+    """An engine for one container, whose state after a start is `started`. It drops one response for each of `lose`."""
+
+    def __init__(self):
+        self.version, self.lose, self.requests, self.container = "1.41", set(), [], None
+        self.started = {"Status": "exited", "FinishedAt": LONG_AGO}
+
+    def count(self, action):
+        return sum(path.endswith(action) for path in self.requests)
+
+    def respond(self, method, path, body):
+        self.requests.append(path)
+        if path.endswith("/create") and self.container:
+            return 500, {"message": "that name is already in use"}
+        if path.endswith("/create"):
+            state = {"Status": "created", "StartedAt": NEVER, "FinishedAt": NEVER}
+            self.container = {"Id": "id", "Name": "/name", "State": state, "Config": json.loads(body)}
+        elif path.endswith("/start"):
+            self.container["State"] |= self.started
+        elif method == "DELETE":
+            self.container = None
+        elif path.endswith(("/containers/json", "/logs")):
+            return 200, []
+        return 200 if self.container else 404, self.container
+
+    async def serve(self, stream):
+        try:
+            head, _, body = (await stream.receive_some()).partition(b"\r\n\r\n")
+            if not head:
+                return
+            method, target = head.decode().split()[:2]
+            status, value = self.respond(method, path := target.partition("?")[0], body)
+            if (action := path.rpartition("/")[2]) in self.lose:
+                self.lose.remove(action)
+            else:
+                response = f"HTTP/1.1 {status} \r\nApi-Version: {self.version}\r\n\r\n{json.dumps(value)}"
+                await stream.send_all(response.encode())
+        except trio.BrokenResourceError:
+            pass
+
+    @asynccontextmanager
+    async def world(self, directory):
+        async with (
+            open_container_runner(directory, QUICK, {"DOCKER_HOST": f"unix://{self.path}"}) as runner,
+            watched(runner) as world,
+        ):
+            yield world
+
+
+@pytest.fixture
+async def mock(monkeypatch):
+    monkeypatch.setattr(engine, "RETRY_SECONDS", 0.01)
+    made = MockEngine()
+    with free_address() as address, listening(address) as listener:
+        made.path = str(address.path)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(trio.serve_listeners, made.serve, [listener])
+            yield made
+            nursery.cancel_scope.cancel()
+
+
+def test_socket_path():
+    assert engine.socket_path({}) == engine.socket_path({"DOCKER_HOST": ""}) == "/var/run/docker.sock"
+    assert engine.socket_path({"DOCKER_HOST": "unix:///a/b.sock"}) == "/a/b.sock"
+    for address in ("tcp://engine.example:2375", "unix://", "/a/b.sock"):
+        with pytest.raises(EngineAddressInvalid, match="must name a Unix socket"):
+            engine.socket_path({"DOCKER_HOST": address})
+
+
+@pytest.mark.parametrize(("announced", "used"), [("1.41", "1.41"), ("1.52", "1.44")])
+async def test_version_is_negotiated(mock, announced, used):
+    mock.version = announced
+    assert await engine.Engine(mock.path).inspect("a") is None
+    assert mock.requests == ["/_ping", f"/v{used}/containers/a/json"]
+
+
+@pytest.mark.parametrize("action", ["create", "start", "logs"])
+async def test_lost_response_starts_the_container_once(mock, tmp_path, action):
+    mock.lose.add(action)
+    async with mock.world(tmp_path) as world:
+        assert endings(await world.run(shell("true"))) == [(0, "Completed")]
+    assert (mock.lose, mock.count("/start"), mock.container) == (set(), 1, None)
+
+
+async def test_exit_that_the_engine_has_not_seen_is_no_success(mock, tmp_path):
+    mock.started = {"Status": "exited", "ExitCode": 0}
+    async with mock.world(tmp_path) as world:
+        assert endings(await world.run(shell("true"))) == [(None, "ContainerLost")]
+
+
+async def test_exit_before_the_deadline_counts_although_it_is_noticed_after_it(mock, tmp_path, monkeypatch):
+    mock.started = {"Status": "running"}
+    async with mock.world(tmp_path) as world:
+        job = await world.start(shell("true", active_deadline_seconds=3600))
+        await until(lambda: mock.count("/wait"))
+    assert mock.count("/kill") == 0
+    mock.container["State"] |= {"Status": "exited", "FinishedAt": LONG_AGO}
+    later_ms = process_runner.wall_clock_ms() + 7_200_000
+    monkeypatch.setitem(process_runner.load_context.__kwdefaults__, "now_ms", lambda: later_ms)
+    async with mock.world(tmp_path) as world:
+        assert (await world.ended(job)).phase is ports.Phase.SUCCEEDED
+
+
+async def test_process_runner_does_not_run_a_container_job(mock, tmp_path):
+    async with mock.world(tmp_path) as world:
+        job = await world.create(shell(f"touch {tmp_path}/ran"))
+    assert json.loads((tmp_path / f"objects/{job.name}.json").read_text())["format"] == 2  # released runners read 1
+    async with open_world(tmp_path) as world:
+        await world.release(job)
+        assert "the orchestrator was changed" in (await world.ended(job)).detail
+    assert not (tmp_path / "ran").exists()
+
+
+def test_copy_of_a_directory_has_another_runner_id(tmp_path):
+    (original := tmp_path / "original").mkdir()
+    first = runner_id(original)
+    assert runner_id(shutil.copytree(original, tmp_path / "copy")) != first
+    assert runner_id(original.rename(tmp_path / "moved")) == first

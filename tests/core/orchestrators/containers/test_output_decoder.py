@@ -1,0 +1,33 @@
+"""Overlapping responses of the engine become one output."""
+
+from slimjobs.core.orchestrators.containers.output import OutputDecoder
+
+
+def frames(*lines):
+    contents = ((stream, b"2030-01-01T00:00:%sZ %s" % (second, text)) for stream, second, text in lines)
+    return b"".join(bytes([stream, 0, 0, 0]) + len(content).to_bytes(4) + content for stream, content in contents)
+
+
+LINES = [(1, b"01", b"a\n"), (1, b"02", b"a\n"), (2, b"01.999999999", b"b\n"), (1, b"02", b"a\n"), (2, b"03", b"c")]
+
+
+def test_connection_may_break_at_any_byte():
+    whole = frames(*LINES)
+    for cut in range(len(whole)):
+        decoder = OutputDecoder([])
+        output = b"".join(decoder.feed(bytes([byte])) for byte in whole[:cut])
+        decoder.restart()
+        assert output + decoder.feed(whole) == b"a\na\nb\na\nc"
+
+
+def test_rotation_of_copied_lines_loses_nothing():
+    decoder = OutputDecoder([])
+    decoder.feed(frames(*LINES[:3]))
+    decoder.restart()
+    assert decoder.feed(frames(*LINES[1:])) == b"a\nc"
+
+
+def test_secret_is_masked_across_frames_of_the_other_stream():
+    decoder = OutputDecoder([b"secret"])
+    output = decoder.feed(frames((1, b"01", b"sec"), (2, b"01", b"warning\n"), (1, b"01", b"ret sec")))
+    assert output + decoder.finish() == b"warning\n*** sec"

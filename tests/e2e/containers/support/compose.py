@@ -1,0 +1,40 @@
+"""A copy of `deploy/compose`, run by Docker Compose on a test's own engine."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import sys
+from pathlib import Path
+from typing import Any, Final
+
+from tests.e2e.containers.support.engines import RealEngine
+from tests.e2e.support.image import PROJECT_ROOT
+
+COMPOSE: Final = Path(sys.prefix, "compose/bin/docker-compose")
+
+
+class ComposeProject:
+    """The project with further jobs. Its service `site` is idle after 1 s."""
+
+    def __init__(self, engine: RealEngine, jobs: dict[str, Any]) -> None:
+        self._engine = engine
+        self._folder = shutil.copytree(PROJECT_ROOT / "deploy/compose", engine.directory / "compose")
+        file = self._folder / "configuration/jobs.json"
+        configuration = json.loads(file.read_text())
+        configuration["Configurations"] |= jobs
+        file.write_text(json.dumps(configuration))
+        site = {"labels": {"SlimFaas/TimeoutSecondBeforeSetReplicasMin": "1"}}
+        (self._folder / "compose.override.yaml").write_text(json.dumps({"services": {"site": site}}))
+
+    def compose(self, *arguments: str) -> str:
+        socket = str(self._engine.socket)
+        return self._engine.run(COMPOSE, f"--project-directory={self._folder}", *arguments, ENGINE_SOCKET=socket)
+
+    def in_node(self, *command: str) -> str:
+        return self.compose("exec", "-T", "slimfaas", *command)
+
+    def get(self, path: str, token: str = "") -> Any:
+        """The response to a request to the published port."""
+        header = ("--header", f"Authorization: Bearer {token}") if token else ()
+        return json.loads(self._engine.run("busybox", "wget", "-qO-", *header, f"http://127.0.0.1:5000{path}"))

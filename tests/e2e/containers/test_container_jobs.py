@@ -1,0 +1,244 @@
+"""Jobs in real containers, through the port."""
+
+import base64
+import json
+
+import msgspec
+import pytest
+import trio
+
+from slimjobs.core import ports
+from slimjobs.core.orchestrators.containers import attempts, creation, executor
+from slimjobs.core.orchestrators.process import RunnerSettings
+from slimjobs.eventlog.events.definitions import EnvironmentVariable, Resources
+from tests.core.orchestrators.process.support.world import QUICK, until
+from tests.core.orchestrators.support import contract
+from tests.core.orchestrators.support.contract import UNTIL_TERMINATED, endings, job_of, shell, started
+from tests.e2e.containers.support.engines import BUSYBOX, REGISTRY, kill_inside
+from tests.e2e.containers.support.worlds import open_world
+from tests.timing import HANG_SECONDS
+
+UNTIL_GO = "echo ready; until [ -e /shared/go ]; do sleep 0.05; done"
+LOGIN = {"username": "ci", "password": "pass:word"}
+HTPASSWD = "ci:$2b$04$3Uyx05tzaDElSkzBZR3T/e2om6puXE.4saWlec/ib/DypnT5d9dRW"
+
+
+@pytest.fixture
+async def world(engine, tmp_path):
+    async with open_world(engine, tmp_path / "runner") as opened:
+        yield opened
+
+
+@pytest.fixture
+def contract_world(world):
+    return world
+
+
+def options(**keys):
+    return json.dumps(keys).encode()
+
+
+def sharing(folder, script, **fields):
+    return shell(script, container=options(Mounts=[f"{folder}:/shared"]), **fields)
+
+
+class TestContract(contract.OrchestratorContract):
+    pass
+
+
+async def test_command_and_args_replace_those_of_the_image(engine, world):
+    engine.load_busybox("greeter:1", "echo", "hello")
+    variables = (EnvironmentVariable("WHO", "Ada"),)
+    for fields, output in (
+        ({"image": "greeter:1", "args": ("$(WHO)", "$$(WHO)"), "environments": variables}, b"hello Ada $(WHO)\n"),
+        ({"image": "greeter:1", "command": ("printf", "no line end")}, b"no line end"),
+        ({"command": ("pwd",), "working_directory": "/new/folder"}, b"/new/folder\n"),
+        ({"command": ("echo",)}, b"\n"),
+    ):
+        assert await world.output(await world.run(job_of(**fields))) == output
+
+
+async def test_container_is_confined_as_defined(engine, world, tmp_path):
+    script = "id -u; grep NoNewPrivs /proc/self/status; ls /sys/class/net; touch /in/x 2>&1; cd /sys/fs/cgroup; "
+    script += "cat cpu.max cpu/cpu.cfs_quota_us memory.max memory/memory.limit_in_bytes 2>/dev/null | cut -d' ' -f1"
+    tmp_path.chmod(0o777)
+    container = options(Mounts=[f"{tmp_path}:/in:ro"], User="1234", Network="none")
+    limits = Resources(limits={"cpu": "500m", "memory": "32Mi"})
+    lines = (await world.output(await world.run(shell(script, container=container, resources=limits)))).decode()
+    assert lines.startswith("1234\nNoNewPrivs:\t1\n")
+    assert "eth0" not in lines
+    assert lines.endswith(f"Read-only file system\n50000\n{32 << 20}\n")
+
+
+async def test_memory_limit_kills(engine, world):
+    job = await world.run(shell("sleep 0.5; exec tail /dev/zero", resources=Resources(limits={"memory": "16Mi"})))
+    assert endings(job) == [(137, "OOMKilled")] or (engine.kind, endings(job)) == ("podman", [(137, "Error")])
+
+
+async def test_each_attempt_has_a_container_that_is_removed(engine, world):
+    job = await world.run(shell("ls /mark 2>/dev/null; touch /mark; [ $SLIMFAAS_JOB_ATTEMPT = 2 ]", backoff_limit=3))
+    assert endings(job) == [(1, "Error"), (0, "Completed")]
+    assert await world.output(job) == b""
+    await until(lambda: not engine.names(job.name))
+
+
+async def test_start_error_has_the_engines_message(engine, world):
+    for fields in ({"command": ("absent",)}, {"container": options(Network="absent")}):
+        job = await world.run(job_of(**fields))
+        assert endings(job) == [(128, "StartError")]
+        assert b"absent" in await world.output(job)
+        await until(lambda job=job: not engine.names(job.name))
+
+
+async def test_stopped_job_gets_sigterm_and_is_followed_to_its_end(world):
+    job = await started(world, shell(UNTIL_TERMINATED))
+    await world.runner.carry_out(ports.Stop(job.run, job.name, job.uid))
+    assert await world.output(job, follow=True) == b"ready\nstopping\n"
+    assert endings(await world.ended(job)) == [(7, "Error")]
+
+
+async def test_deadline_kills_after_the_grace_period(engine, tmp_path):
+    async with open_world(engine, tmp_path, RunnerSettings(grace_seconds=0.1)) as world:
+        job = await world.run(shell("trap '' TERM; sleep 600", active_deadline_seconds=3))
+    assert (job.reason, endings(job)) == ("DeadlineExceeded", [(137, "DeadlineExceeded")])
+
+
+async def test_long_output_keeps_its_head_and_tail(engine, tmp_path):
+    async with open_world(engine, tmp_path, msgspec.structs.replace(QUICK, max_output_bytes=4096)) as world:
+        output = await world.output(await world.run(shell("seq 5000; sleep 0.6; seq 5001 10000")))
+    whole = b"".join(b"%d\n" % number for number in range(1, 10001))
+    assert output == whole[:2048] + b"\n[... %d bytes left out ...]\n" % (len(whole) - 4096) + whole[-2048:]
+
+
+async def test_secret_is_masked_in_output_and_result_after_adoption_and_rotation(engine, tmp_path):
+    (secret := tmp_path / "secret").write_text("correct-horse\n")
+    tmp_path.chmod(0o755)
+    fields = {
+        "environments": (EnvironmentVariable("KEY", file=str(secret)),),
+        "container": options(Mounts=[f"{tmp_path}:/shared"], User="1234"),
+    }
+    script = f'{UNTIL_GO}; echo "${{#KEY}} $KEY"; printf "is $KEY" > $SLIMFAAS_RESULT_FILE'
+    async with open_world(engine, tmp_path / "runner") as world:
+        job = await started(world, shell(script, keep_result=True, **fields))
+    secret.unlink()
+    async with open_world(engine, tmp_path / "runner") as world:
+        (tmp_path / "go").touch()
+        assert (await world.ended(job)).result == ports.ObservedResult(b"is ***")
+        assert await world.output(job) == b"ready\n13 ***\n"
+        without = await world.run(shell("true", **fields))
+        assert without.phase is ports.Phase.FAILED
+        assert b"KEY" in await world.output(without)
+    assert not [each for each in tmp_path.rglob("*") if each.is_file() and b"correct-horse" in each.read_bytes()]
+
+
+async def test_containers_that_ended_or_vanished_without_a_runner(engine, tmp_path):
+    async with open_world(engine, tmp_path / "runner") as world:
+        ended = await started(world, sharing(tmp_path, f"{UNTIL_GO}; echo late; exit 5"))
+        removed = await started(world, shell(UNTIL_TERMINATED))
+    (tmp_path / "go").touch()
+    engine.call("POST", f"/containers/{ended.name}-1/wait")
+    engine.call("DELETE", f"/containers/{removed.name}-1?force=1")
+    async with open_world(engine, tmp_path / "runner") as world:
+        assert endings(await world.ended(ended)) == [(5, "Error")]
+        assert await world.output(ended) == b"ready\nlate\n"
+        assert endings(await world.ended(removed)) == [(None, "ContainerLost")]
+        assert await world.output(removed) == b"ready\n"
+
+
+async def test_adopted_container_is_never_started(engine, tmp_path, monkeypatch):
+    async def hang(*_):
+        await trio.sleep_forever()
+
+    monkeypatch.setattr(attempts, "LATE_START_SECONDS", 0)
+    with monkeypatch.context() as patch, trio.CancelScope() as crash:
+        patch.setattr(attempts.ContainerAttempt, "start", hang)
+        async with open_world(engine, tmp_path / "runner") as world:
+            job = await world.start(sharing(tmp_path, "echo $SLIMFAAS_JOB_ATTEMPT >> /shared/ran", backoff_limit=1))
+            await world.reached(job, ports.Phase.RUNNING)
+            crash.cancel()
+    async with open_world(engine, tmp_path / "runner") as world:
+        assert endings(await world.ended(job)) == [(None, "ContainerLost"), (0, "Completed")]
+    assert (tmp_path / "ran").read_text() == "2\n"
+
+
+async def test_only_own_leftovers_are_removed(engine, tmp_path, monkeypatch):
+    monkeypatch.setattr(executor, "SWEEP_SECONDS", 0.1)
+    async with open_world(engine, tmp_path) as world:
+        job = await started(world, shell(UNTIL_TERMINATED))
+        labels = engine.inspect(f"{job.name}-1")["Config"]["Labels"] | {creation.UID_LABEL: "gone"}
+        blocked = shell("true")
+        for name, changes in {
+            f"{blocked.name}-1": {creation.RUNNER_LABEL: "other"},
+            "left-by-other-cluster": {creation.CLUSTER_LABEL: "other"},
+            "left-by-us": {},
+        }.items():
+            engine.call("POST", f"/containers/create?name={name}", {"Image": BUSYBOX, "Labels": labels | changes})
+        await until(lambda: not engine.names("left-by-us"))
+        assert endings(await world.run(blocked)) == [(128, "StartError")]
+        assert {f"{job.name}-1", f"{blocked.name}-1", "left-by-other-cluster"} <= {*engine.names()}
+        await world.delete(job)
+        await world.gone(job)
+
+
+@pytest.fixture
+def registry(engine, tmp_path):
+    (tmp_path / "htpasswd").write_text(HTPASSWD)
+    auth = {"htpasswd": {"realm": "test", "path": f"{tmp_path}/htpasswd"}}
+    configuration = {"version": "0.1", "storage": {"inmemory": {}}, "http": {"addr": REGISTRY}, "auth": auth}
+    (tmp_path / "registry.yml").write_text(json.dumps(configuration))
+    process = engine.process("docker-registry", "serve", f"{tmp_path}/registry.yml").start()
+    process.wait_for_output("listening on")
+    yield
+    kill_inside(process)
+
+
+async def test_images_are_pulled_by_policy_with_credentials(engine, registry, world):
+    image, header = f"{REGISTRY}/report", base64.urlsafe_b64encode(json.dumps(LOGIN).encode()).decode()
+    for tag in ("1", "latest"):
+        engine.load_busybox(f"{image}:{tag}", "echo", "pushed")
+        engine.call("POST", f"/images/{image}/push?tag={tag}", headers={"X-Registry-Auth": header})
+        engine.load_busybox(f"{image}:{tag}", "echo", "local")
+    assert await world.output(await world.run(job_of(image=f"{image}:1"))) == b"local\n"
+    engine.call("DELETE", f"/images/{image}:1?force=1")
+
+    given_up, *jobs = [await world.start(job_of(image=image + tag)) for tag in (":2", ":1", "")]
+    for job in (given_up, *jobs):
+        assert "auth" in (await world.reached(job, ports.Phase.WAITING_FOR_IMAGE)).detail
+    await world.runner.carry_out(ports.GiveUp(given_up.run, given_up.name, given_up.uid))
+    assert endings(await world.ended(given_up)) == []
+
+    auth = base64.b64encode(":".join(LOGIN.values()).encode()).decode()
+    (engine.directory / "client/config.json").write_text(json.dumps({"auths": {REGISTRY: {"auth": auth}}}))
+    assert [await world.output(await world.ended(job)) for job in jobs] == [b"pushed\n"] * 2
+
+
+async def test_services_of_the_own_project_are_started_and_stopped(engine, tmp_path):
+    def create(project, service, **labels):
+        keys = {"project": project, "service": service, "container-number": "1"}
+        labels |= {f"com.docker.compose.{key}": value for key, value in keys.items()}
+        request = {"Image": BUSYBOX, "Cmd": ["sh", "-c", UNTIL_TERMINATED], "Labels": labels}
+        return engine.call("POST", "/containers/create", request)["Id"]
+
+    async def listed(is_ready):
+        with trio.fail_after(HANG_SECONDS):
+            while True:
+                found = {each.name: each for each in getattr(await watch.next({}), "services", ())}
+                if found and (found["my-db"].ready, found["my-db"].replicas) == (is_ready, is_ready):
+                    return found
+
+    own, database = create("ours", "node"), create("ours", "my_db", app="mysql")
+    create("theirs", "cache")
+    async with open_world(engine, tmp_path, own_container=own) as world:
+        watch = world.runner.watch_services()
+        asleep = await listed(False)
+        assert asleep.keys() == {"node", "my-db", "mysql"}
+        assert await world.runner.scale(ports.Scale("my-db", asleep["my-db"].version, 1)) == ports.Accepted()
+        stop = ports.Scale("my-db", (await listed(True))["my-db"].version, 0)
+        assert await world.runner.scale(ports.Scale("my-db", asleep["my-db"].version, 0)) == ports.Missing()
+        user = await started(world, shell(UNTIL_TERMINATED, depends_on=("mysql",)))
+        assert "as 'mysql'" in (await world.runner.scale(stop)).detail
+        await world.delete(user)
+        await world.gone(user)
+        assert await world.runner.scale(stop) == ports.Accepted()
+        await listed(False)
+    assert engine.inspect(database)["State"]["ExitCode"] == 7

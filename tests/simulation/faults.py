@@ -513,6 +513,7 @@ def reload(simulation: Simulation) -> None:
     }
     caps = {name: each.number_parallel_job for name, each in definitions.items()}
     simulation.world.record_line("the configuration is read again:", caps)
+    definitions = simulation.requeues.with_policies(definitions)
     simulation.world.reload(with_follow_ups(simulation.scenario.seed, definitions, simulation.world.timeline.now_ns))
 
 

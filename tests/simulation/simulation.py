@@ -36,6 +36,7 @@ from tests.simulation.notifications import Receivers
 from tests.simulation.ordering import RunOrdering
 from tests.simulation.predecessor import unsettled_foreign_jobs
 from tests.simulation.queue_operator import QueueOperator, with_follow_ups
+from tests.simulation.requeues import Requeues
 from tests.simulation.scenario import ELECTION_SECONDS, Scenario, ScenarioResult
 from tests.simulation.schedules import draw_command, draw_declared, removals
 from tests.simulation.server import INSTALLATION, FaultyOrchestrator
@@ -68,6 +69,8 @@ class Simulation(Chaos):
         self.calls = 0
         self.is_stored = rng.random() < STORED_SHARE
         self.definitions = with_follow_ups(scenario.seed, self._draw_definitions(rng), "first")
+        self.requeues = Requeues(scenario.seed)
+        self.definitions = self.requeues.with_policies(self.definitions)
         names = [f"node-{number}" for number in range(rng.choice(NODES))]
         kind = SimulatedStoredWorld if self.is_stored else SimulatedWorld
         super().__init__(kind(names, dict(self.definitions), scenario.seed), {})
@@ -173,6 +176,8 @@ class Simulation(Chaos):
             self.calls += 1
             if self.has_schedules and self.schedules.random() < 0.1:
                 self._call_about_schedules(name)
+            elif start := self.requeues.draw_start(self.world.consistency.state):
+                self.world.call(name, start)
             else:
                 super()._call(name)
 
@@ -189,7 +194,7 @@ class Simulation(Chaos):
             self._call(self.random.choice(live).name)
 
     def _trigger(self) -> Trigger:
-        trigger = self.ordering.applied_to(super()._trigger())
+        trigger = self.ordering.applied_to(self.requeues.with_keys(super()._trigger()))
         if (
             not trigger.key
             and self.schedules.random() < CRON_JOB_SHARE

@@ -130,10 +130,8 @@ def report_new_run(client: Client, run: RunRef, *, wait: bool, logs: bool, as_js
         click.echo(json.dumps({"Id": run.id}) if as_json else str(run))
         return
     print_stderr(f"{run} was accepted")
-    try:
-        ended = _wait_for_run(client, run, logs=logs)
-    except KeyboardInterrupt:
-        raise CommandError(ExitCode.INTERRUPTED, f"{run} continues; `slimjobs delete {run}` stops it") from None
+    ended = _wait_for_run(client, run, logs=logs)
+    run = RunRef(run.job, ended.id)
     outcome = f"{run} {outcome_text(ended)}"
     if as_json:
         click.echo(json.dumps(ended.raw))
@@ -153,6 +151,8 @@ def report_new_run(client: Client, run: RunRef, *, wait: bool, logs: bool, as_js
 
 def _wait_for_run(client: Client, run: RunRef, *, logs: bool) -> JobRun:
     def on_status(state: JobRun) -> None:
+        nonlocal run
+        run = RunRef(run.job, state.id)  # it may be a later try
         report_status(str(run), state)
 
     def on_gap(attempt: int, error: ClientError | None) -> None:
@@ -161,9 +161,12 @@ def _wait_for_run(client: Client, run: RunRef, *, logs: bool) -> JobRun:
         else:
             print_stderr(f"slimjobs: the output of attempt {attempt} is not available: {error}")
 
-    if logs:
-        try:
-            write_output(client.follow_logs(run, on_status=on_status, on_gap=on_gap))
-        except BrokenPipeError:  # nobody reads the output any more, but the exit code still depends on the run
-            discard_output()
-    return client.wait(run, on_status=on_status)
+    try:
+        if logs:
+            try:
+                write_output(client.follow_logs(run, on_status=on_status, on_gap=on_gap))
+            except BrokenPipeError:  # nobody reads the output any more, but the exit code still depends on the run
+                discard_output()
+        return client.wait(run, on_status=on_status)
+    except KeyboardInterrupt:
+        raise CommandError(ExitCode.INTERRUPTED, f"{run} continues; `slimjobs delete {run}` stops it") from None

@@ -13,7 +13,7 @@ def check_follow_ups(record, definition_of):
         match event:
             case runs.RunSucceeded(run):
                 owed.update((run, target) for target in definition_of(run).on_success)
-            case runs.RunFailed(run, reason) if reason != runs.CANCELLED:
+            case runs.RunFailed(run, reason, requeued_as=None) if reason != runs.CANCELLED:
                 owed.update((run, target) for target in definition_of(run).on_failure)
             case runs.FollowUpEnqueued(run, target, follow_up):
                 decided[run, target] += 1

@@ -15,6 +15,7 @@ from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.projections.state import State
 from tests.core.decide.support.follow_up_checker import check_follow_ups
+from tests.core.decide.support.requeue_checker import RequeueChecker
 from tests.core.decide.support.restriction_checker import RestrictionChecker
 
 
@@ -35,6 +36,9 @@ class LogChecker:
         self.deleting: set[run_events.RunId] = set()
         self.removed: set[str] = set()
         self.restrictions = RestrictionChecker()
+        self.requeues = RequeueChecker(self)
+        self.start_requested: set[run_events.RunId] = set()
+        self.started_early: set[run_events.RunId] = set()
         self.cancelled: set[run_events.RunId] = set()
 
     def read(self, record: Record, observed: Collection[str]) -> None:
@@ -44,6 +48,11 @@ class LogChecker:
             self._check_restrictions(event, record)
             self._check_event(event, observed)
         self._check_follow_ups(record)
+        self._check_requeues(record)
+
+    def _check_requeues(self, record: Record) -> None:
+        self.requeues.check_requeues(record)
+        self.requeues.check_replacements(record)
 
     def _check_restrictions(self, event: Event, record: Record) -> None:
         self.restrictions.read(event, record, self.removed.__contains__)
@@ -75,6 +84,9 @@ class LogChecker:
             case run_events.RunDue(run):
                 self._end_delay(run)
             case ClockReset():
+                tries = {run for run, each in self.enqueued.items() if each.requeues}
+                self.start_requested |= tries  # the wrong clock may have timed them
+                self.started_early |= tries - self.delayed
                 self.delayed.update(run for queue in self.queues.values() for run in queue if self._is_early(run))
             case run_events.RunAdmitted(run):
                 self._admit(run, observed)
@@ -88,6 +100,8 @@ class LogChecker:
                 if reason == run_events.CANCELLED:
                     self.cancelled.add(run)
             case run_events.RunFailed(run, reason) if reason == run_events.CANCELLED:
+                if event.replaced_by is not None:
+                    self._pass_place(run, event.replaced_by)
                 self._cancel(run)
             case run_events.RunSucceeded(run) | run_events.RunFailed(run):
                 assert run not in self.cancelled, "a cancelled run ends as cancelled"
@@ -104,10 +118,12 @@ class LogChecker:
                 pass
 
     def _is_early(self, run: run_events.RunId) -> bool:
-        return self.at < (self.enqueued[run].overrides.not_before or 0)
+        return run not in self.started_early and self.at < (self.enqueued[run].overrides.not_before or 0)
 
     def _end_delay(self, run: run_events.RunId) -> None:
         assert run in self.queues[self.queue_of(run)], "only a queued run becomes due"
+        if run in self.start_requested and self._is_early(run):
+            self.started_early.add(run)
         assert not self._is_early(run), f"{run.hex()} is due before its NotBefore"
         self.delayed.remove(run)
 
@@ -125,6 +141,13 @@ class LogChecker:
     def _end(self, run: run_events.RunId, outcome: str) -> None:
         assert run not in self.outcomes, f"{run.hex()} ends twice: {self.outcomes.get(run)}, {outcome}"
         self.outcomes[run] = outcome
+
+    def _pass_place(self, old: run_events.RunId, new: run_events.RunId) -> None:
+        queue = self.queues[self.queue_of(old)]
+        assert old in queue, "only a queued run is replaced"
+        kinds = {(each.definition, each.overrides.priority or 0) for each in (self.enqueued[old], self.enqueued[new])}
+        if len(kinds) == 1 and (first := queue.index(old)) < (second := queue.index(new)):
+            queue[first], queue[second] = new, old
 
     def _cancel(self, run: run_events.RunId) -> None:
         assert run in self.cancelled or run not in self.bound, "a bound run is stopped before it ends as cancelled"

@@ -69,7 +69,7 @@ class AuditChecker:
                     "schedule "
                 ):
                     self._check_caller(actor, self._requests.get((type(event), run), set()), record)
-                case run_events.RunStopping(run, reason) | run_events.RunFailed(run, reason):
+                case run_events.RunStopping(run, reason) | run_events.RunFailed(run, reason, replaced_by=None):
                     if reason == run_events.CANCELLED and (
                         type(event) is run_events.RunStopping or run not in self._stopping
                     ):

@@ -83,6 +83,8 @@ class ClientChecker:
         match message:
             case commands.Trigger(runs=runs, key=key) if key is not None:
                 self._keys.update((each.run, (key.key, runs[0].run)) for each in runs)
+            case commands.StartRun(run):
+                self._consistency.log_checker.start_requested.add(run)
             case commands.EndRuns(runs, delete=True):
                 self.deletion_requested.update(runs)
                 self._deletions.update({run: self._deletions.get(run, 0) + 1 for run in runs})

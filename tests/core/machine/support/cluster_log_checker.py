@@ -56,6 +56,16 @@ class ClusterLogChecker(LogChecker):
             self._checked.count(Invariant.RESTRICTED)
         super()._check_restrictions(event, record)
 
+    def _check_requeues(self, record: Record) -> None:
+        checks = {
+            Invariant.REQUEUED: self.requeues.check_requeues,
+            Invariant.REPLACED: self.requeues.check_replacements,
+        }
+        for invariant, check in checks.items():
+            self._checked.last = invariant
+            if count := check(record):
+                self._checked.counts[invariant] += count
+
     def _check_follow_ups(self, record: Record) -> int:
         self._checked.last = Invariant.FOLLOW_UPS
         count = super()._check_follow_ups(record)

@@ -18,6 +18,8 @@ class Invariant(enum.StrEnum):
     NO_IDLE_SLOT = "no due run without dependencies waits while its queue has a free slot"
     RESTRICTED = "no run is admitted while its queue is paused or at its limit, and neither ends early"
     FOLLOW_UPS = "each follow-up is enqueued once with the end of its parent, or recorded as dropped"
+    REQUEUED = "each failure with tries left is requeued once, in its own record, or recorded as dropped"
+    REPLACED = "only a queued run with the same key is replaced, none is left over, and no delay exceeds its bound"
     INSTANTS = "every instant of a schedule fires once, or is skipped with a recorded reason"
     MADE_UP = "only a past instant without a run is made up for, and a scheduled run knows its instant"
     START_DEADLINE = "a run fails its start deadline only when that has passed and no attempt runs"

@@ -75,6 +75,8 @@ class ScheduleChecker:
                     self._skipped(event, record.at, fires=fires, may_fire=may_fire, pauses=pause)
                 case RunSucceeded(run) | RunFailed(run) | RunDeleted(run):
                     for expected in self.schedules.values():
+                        if run in expected.runs and isinstance(event, RunFailed) and event.requeued_as is not None:
+                            expected.runs.add(event.requeued_as)
                         expected.runs.discard(run)
 
     def overdue(self, at: int) -> list[schedules.ScheduleId]:

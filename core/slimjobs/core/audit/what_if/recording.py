@@ -21,6 +21,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from slimjobs.core.audit.what_if.figures import DurationCounts, JobFigures, PeriodMeter
+from slimjobs.core.decide.runs.requeue import delay_ms
 from slimjobs.eventlog.events import causes, cluster, schedules
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
@@ -67,7 +68,7 @@ CREATE INDEX timers_by_due ON timers (kind, due, position);
 CREATE INDEX unobserved_by_name ON unobserved (name, position);
 """
 
-_IGNORED: Final = frozenset({AttemptStarted, AttemptEnded, RunsExpired})
+_IGNORED: Final = frozenset({AttemptStarted, RunsExpired})
 """The most frequent of the events that do not matter here."""
 
 
@@ -92,6 +93,7 @@ class RecordedRun(msgspec.Struct, array_like=True, gc=False):
     """Times are Unix ms, and -1 if it did not happen. `stopped_at`: when it was cancelled or deleted.
 
     `ended_at` and `end_index` are those of the record that released its slot. `held_ms` allows for clock resets.
+    `clock_lag_ms`: how far the leader's clock, which timed its next try, was behind the log's time.
     """
 
     admitted_at: int = -1
@@ -101,6 +103,8 @@ class RecordedRun(msgspec.Struct, array_like=True, gc=False):
     end_index: int = 0
     held_ms: int = 0
     end: RecordedEnd = RecordedEnd.UNKNOWN
+    exit_code: int | None = None
+    clock_lag_ms: int = 0
 
 
 class RecordedTimer(NamedTuple):
@@ -137,7 +141,7 @@ class Recording:
         self._meter = PeriodMeter(state, defined)
         self._durations = defaultdict[str, DurationCounts](DurationCounts)
         self._medians: dict[str, int] = {}
-        self._depends_on = {number: version.definition.depends_on for number, version in state.versions.items()}
+        self._definitions = {number: version.definition for number, version in state.versions.items()}
         self._sources = {name: state.versions[number].source for name, number in state.current.items()}
         self._declared = {key for key, each in state.schedules.by_id.items() if each.source is Source.CONFIGURATION}
         self._observed_in: dict[str, int] = {}
@@ -196,7 +200,7 @@ class Recording:
             case RunEnqueued(run):
                 live = self._enter(run, event.job, event.definition, event.overrides)
                 live.instant = event.scheduled_at
-                return not _is_decided_by_leader(run, record)
+                return not event.requeues and not _is_decided_by_leader(run, record)
             case RunAdmitted(run):
                 live = self._live[run]
                 live.facts.admitted_at = live.held_since = at
@@ -210,10 +214,14 @@ class Recording:
                 return is_late or record.cause == causes.LEADER
             case RunBound(run):
                 self._live[run].facts.is_bound = True
+            case AttemptEnded(run):
+                self._live[run].facts.exit_code = event.exit_code
             case RunSucceeded(run):
                 self._leave(run, RecordedEnd.SUCCEEDED, index, at)
             case RunFailed(run, reason):
-                is_request = reason == CANCELLED and not self._live[run].facts.is_bound
+                if event.requeued_as is not None:
+                    self._live[run].facts.clock_lag_ms = self._clock_lag_ms(event.requeued_as, record)
+                is_request = reason == CANCELLED and event.replaced_by is None and not self._live[run].facts.is_bound
                 self._leave(run, RecordedEnd.CANCELLED if reason == CANCELLED else RecordedEnd.FAILED, index, at)
                 return is_request
             case RunStopping(run, reason) if reason == CANCELLED:
@@ -228,7 +236,7 @@ class Recording:
                 self._leave(run, RecordedEnd.DELETED, index, at)
             case RunDue(run):
                 self._note_due(run, index, record)
-                return record.cause != causes.TIME  # it was due when it was triggered
+                return record.cause != causes.TIME  # it was due when it was triggered, or was started early
             case schedules.ScheduleFired(_, instant, run):
                 self._note_timer(instant, index, at)
                 if run in self._live:
@@ -271,9 +279,16 @@ class Recording:
         return False
 
     def _enter(self, run: RunId, job: str, definition: int, overrides: Overrides) -> _LiveRun:
-        names = self._depends_on[definition] if overrides.depends_on is None else overrides.depends_on
+        names = self._definitions[definition].depends_on if overrides.depends_on is None else overrides.depends_on
         live = self._live[run] = _LiveRun(job, names, overrides.not_before, RecordedRun())
         return live
+
+    def _clock_lag_ms(self, next_try: RunId, record: Record) -> int:
+        event = next(each for each in record.events if type(each) is RunEnqueued and each.run == next_try)
+        policy, not_before = self._definitions[event.definition].requeue, event.overrides.not_before
+        if policy is None or not_before is None:
+            raise BrokenLog(f"a run is requeued without a policy or a delay: {event}")
+        return record.at - not_before + delay_ms(policy, event.requeues - 1, next_try)
 
     def _leave(self, run: RunId, end: RecordedEnd, index: int, at: int) -> None:
         live = self._live.pop(run)
@@ -312,7 +327,7 @@ class Recording:
         match event:
             case cluster.DefinitionDeclared(number, name, source, definition):
                 is_configured = Source.CONFIGURATION in (source, self._sources.get(name))
-                self._depends_on[number], self._sources[name] = definition.depends_on, source
+                self._definitions[number], self._sources[name] = definition, source
                 self._meter.defined.add(name)
                 for dependency in definition.depends_on:
                     self.watched_from.setdefault(dependency, index)

@@ -28,9 +28,10 @@ from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.decide.recovery import recover
 from slimjobs.core.decide.runs.admission import admit
 from slimjobs.core.decide.runs.cancellation import decide_ending
-from slimjobs.core.decide.runs.delays import end_delays, next_delay_end
+from slimjobs.core.decide.runs.delays import decide_start, end_delays, next_delay_end
 from slimjobs.core.decide.runs.eviction import with_evictions
 from slimjobs.core.decide.runs.follow_ups import decide_follow_ups, due_follow_ups
+from slimjobs.core.decide.runs.requeue import with_requeues
 from slimjobs.core.decide.runs.trigger import decide_trigger
 from slimjobs.core.decide.schedules.management import decide_declared, decide_pause, decide_remove_schedule
 from slimjobs.core.machine.inputs import Now
@@ -224,11 +225,11 @@ class WhatIfSimulation:
 
     # Runs that hold slots -------------------------------------------------------------------------------------------
 
-    def _apply(self, events: Sequence[Event]) -> None:
+    def _apply(self, events: Sequence[Event], *, admits: bool = True) -> None:
         """Fold decided events, admit what can start, and react to them as an orchestrator would."""
         state = self.state
         apply_events(state, events)
-        events = (*events, *admit(state, self._observed))
+        events = (*events, *admit(state, self._observed)) if admits else events
         self.meter.read(events, state.at)
         if self._listener is not None:
             self._listener(events)
@@ -290,7 +291,11 @@ class WhatIfSimulation:
             end = runs.RunFailed(run, runs.CANCELLED)
             self.cut_short[self.meter.name_of(state.active[run].job)] += 1
         events = with_evictions(state, (end,), self._limits)
-        if due_follow_ups(state, (end,)):
+        if type(end) is runs.RunFailed:
+            attempt = runs.AttemptEnded(run, 1, state.at, holder.facts.exit_code, "")  # read, but not applied
+            wall_ms = state.at - (holder.facts.clock_lag_ms if holder.is_as_recorded else 0)
+            events = with_requeues(state, (attempt, *events), self.decide_new_work, wall_ms)[1:]
+        if due_follow_ups(state, events):
             events += decide_follow_ups(state, events, self._decide_follow_up)
         self._apply(events)
 
@@ -308,6 +313,9 @@ class WhatIfSimulation:
             match event:
                 case runs.RunEnqueued():
                     self._trigger(event, internal=record.cause != causes.EXTERNAL, was_due=event.run in due)
+                case runs.RunDue(run):
+                    if isinstance(started := decide_start(state, commands.StartRun(run, internal=True)), Decision):
+                        self._apply(started.events, admits=False)
                 case runs.RunDeleted(run) | runs.RunStopping(run) | runs.RunFailed(run):
                     withdrawn.append(run)
                 case runs.RunAdmitted() if event is events[-1]:  # a leader has observed a dependency, or caught up
@@ -331,6 +339,8 @@ class WhatIfSimulation:
                     self._admit_waiting()
                 case cluster_events.ClockReset():
                     self._reset_clock(event)
+        if state.changed_queues:
+            self._apply(())  # only now, since the runs of a batch may replace each other
         while withdrawn:
             command = commands.EndRuns(tuple(withdrawn), delete=type(events[0]) is runs.RunDeleted, keep_slots=False)
             decision = decide_ending(state, command, self._limits)
@@ -345,12 +355,20 @@ class WhatIfSimulation:
         if not_before is not None and not was_due:  # the leader's clock may have been behind the log's time
             wall_ms = min(wall_ms, not_before - 1)
         request = commands.RunRequest(
-            event.run, event.job, event.overrides, event.path, scheduled_at=event.scheduled_at
+            event.run,
+            event.job,
+            event.overrides,
+            event.path,
+            scheduled_at=event.scheduled_at,
+            owner=event.owner if event.overrides.concurrency_key else "",
         )
         trigger = commands.Trigger((request,), internal)
-        decision = decide_trigger(self.state, trigger, self._limits, False, wall_ms, author=Author.INTERNAL)
+        replaces = event.retry_of is None and event.scheduled_at is None
+        decision = decide_trigger(
+            self.state, trigger, self._limits, False, wall_ms, author=Author.INTERNAL, replaces=replaces
+        )
         if isinstance(decision, Decision):
-            self._apply(decision.events)
+            self._apply(decision.events, admits=False)
         else:
             self.meter.count_refusal(event.job)
             self.refusals.setdefault(self.meter.name_of(event.job), decision.detail)

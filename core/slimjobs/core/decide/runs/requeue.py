@@ -58,8 +58,7 @@ def _next_try(state: State, failed: runs.RunFailed, events: Sequence[Event], wal
     if _exit_code(run, events) in policy.except_exit_codes:
         return None
     new = follow_up_id(state.cluster, run.run, target="")
-    shortest, longest = delay_range(policy, enqueued.requeues)
-    not_before = wall_ms + shortest + int.from_bytes(new) % (longest - shortest + 1)  # the id is a hash
+    not_before = wall_ms + delay_ms(policy, enqueued.requeues, new)
     return replace(
         enqueued,
         run=new,
@@ -68,6 +67,12 @@ def _next_try(state: State, failed: runs.RunFailed, events: Sequence[Event], wal
         requeues=enqueued.requeues + 1,
         debounce_until=None,
     )
+
+
+def delay_ms(policy: Requeue, requeues: int, next_try: runs.RunId) -> int:
+    """The delay of a try. Its id is a hash, and supplies the jitter."""
+    shortest, longest = delay_range(policy, requeues)
+    return shortest + int.from_bytes(next_try) % (longest - shortest + 1)
 
 
 def delay_range(policy: Requeue, requeues: int) -> tuple[int, int]:

@@ -146,6 +146,13 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
         return next((each.event.uid for each in self.events if isinstance(each.event, RunBound)), "")
 
     @property
+    def is_external(self) -> bool:
+        """Whether an external caller is known to have triggered it, or its first try."""
+        if self.requeues:
+            return self.actor is not None and self.actor.kind is ActorKind.EXTERNAL
+        return self.cause == causes.EXTERNAL
+
+    @property
     def failure(self) -> RunFailed | None:
         """The event with which it failed."""
         return next((each.event for each in self.events if isinstance(each.event, RunFailed)), None)

@@ -16,7 +16,6 @@ from slimjobs.core.node.history.details import result_fields, run_detail
 from slimjobs.core.node.history.groups import add_group_rules, items_to_retry, progress_of
 from slimjobs.core.node.history.schema import NOT_SUCCEEDED, is_damage
 from slimjobs.core.node.history.tables import EACH, Tables, json_array, within
-from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections.history import rows as history_rows
@@ -357,7 +356,7 @@ def _retry_source(row: history_rows.StoredRun, trigger: history_rows.StoredTrigg
         overrides=trigger.overrides,
         path=trigger.path,
         instant=row.instant,
-        external=row.cause == causes.EXTERNAL,
+        external=row.is_external,
         trusted=row.trusted,
         declared=trigger.declared,
         owner=row.owner,

@@ -28,6 +28,7 @@ from tests.core.machine.support.timeline import MILLISECOND
 from tests.core.machine.support.world import definition
 from tests.simulation.cron_jobs import NAMES as CRON_JOBS
 from tests.simulation.expiry_checker import TIMES_TO_LIVE
+from tests.simulation.groups import with_groups
 from tests.simulation.notifications import break_receiver
 from tests.simulation.predecessor import delete_left_job, leave_jobs
 from tests.simulation.queue_operator import with_follow_ups
@@ -514,7 +515,8 @@ def reload(simulation: Simulation) -> None:
     caps = {name: each.number_parallel_job for name, each in definitions.items()}
     simulation.world.record_line("the configuration is read again:", caps)
     definitions = simulation.requeues.with_policies(definitions)
-    simulation.world.reload(with_follow_ups(simulation.scenario.seed, definitions, simulation.world.timeline.now_ns))
+    definitions = with_follow_ups(simulation.scenario.seed, definitions, simulation.world.timeline.now_ns)
+    simulation.world.reload(with_groups(simulation.scenario.seed, definitions, simulation.world.timeline.now_ns))
 
 
 def break_configuration(simulation: Simulation) -> None:

@@ -32,6 +32,7 @@ from tests.simulation.clock_reset import ClockOperator
 from tests.simulation.cron_jobs import OWN, CronJobs
 from tests.simulation.expiry_checker import TIMES_TO_LIVE, ExpiryChecker
 from tests.simulation.faults import TABLE, Disks, Fault, restore_service
+from tests.simulation.groups import GroupTriggers, with_groups
 from tests.simulation.notifications import Receivers
 from tests.simulation.ordering import RunOrdering
 from tests.simulation.predecessor import unsettled_foreign_jobs
@@ -71,6 +72,7 @@ class Simulation(Chaos):
         self.definitions = with_follow_ups(scenario.seed, self._draw_definitions(rng), "first")
         self.requeues = Requeues(scenario.seed)
         self.definitions = self.requeues.with_policies(self.definitions)
+        self.definitions = with_groups(scenario.seed, self.definitions, "first")
         names = [f"node-{number}" for number in range(rng.choice(NODES))]
         kind = SimulatedStoredWorld if self.is_stored else SimulatedWorld
         super().__init__(kind(names, dict(self.definitions), scenario.seed), {})
@@ -90,6 +92,7 @@ class Simulation(Chaos):
         self.start_deadlines = StartDeadlineChecker(self.world.consistency.checked)
         self.small_disks = SmallDisks(self)
         self.ordering = RunOrdering(scenario.seed, self.world)
+        self.groups = GroupTriggers(self)
         self.receivers = Receivers(self.world, scenario.seed)
         self.world.consistency.on_read = self._read
         self._overdue: dict[ScheduleId, int] = {}
@@ -201,7 +204,7 @@ class Simulation(Chaos):
             and not self.world.discovery.declared.keys().isdisjoint(OWN)
         ):
             trigger = self._of_cron_job(trigger)
-        self._last_trigger = trigger
+        trigger = self._last_trigger = self.groups.applied_to(trigger)
         return trigger
 
     def _of_cron_job(self, trigger: Trigger) -> Trigger:

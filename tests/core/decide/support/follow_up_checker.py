@@ -27,7 +27,9 @@ def check_follow_ups(record, definition_of):
     assert decided == owed, f"follow-ups {list(decided)} are decided instead of {list(owed)}"
     if decided:
         enqueued = {
-            (each.run, each.job, each.overrides) for each in record.events if isinstance(each, runs.RunEnqueued)
+            (each.run, each.job, each.overrides)
+            for each in record.events
+            if isinstance(each, runs.RunEnqueued) and not each.group
         }
         assert enqueued == announced, f"{enqueued} are enqueued, but {announced} are the follow-ups"
     return len(decided)

@@ -15,6 +15,7 @@ from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.projections.state import State
 from tests.core.decide.support.follow_up_checker import check_follow_ups
+from tests.core.decide.support.group_checker import GroupChecker
 from tests.core.decide.support.requeue_checker import RequeueChecker
 from tests.core.decide.support.restriction_checker import RestrictionChecker
 
@@ -36,6 +37,7 @@ class LogChecker:
         self.deleting: set[run_events.RunId] = set()
         self.removed: set[str] = set()
         self.restrictions = RestrictionChecker()
+        self.groups = GroupChecker(self)
         self.requeues = RequeueChecker(self)
         self.start_requested: set[run_events.RunId] = set()
         self.started_early: set[run_events.RunId] = set()
@@ -47,6 +49,7 @@ class LogChecker:
         for event in record.events:
             self._check_restrictions(event, record)
             self._check_event(event, observed)
+            self.groups.read(event, record.cause)
         self._check_follow_ups(record)
         self._check_requeues(record)
 
@@ -94,7 +97,7 @@ class LogChecker:
                 assert run not in self.bound, "a run is bound once"
                 self.bound[run] = uid
             case run_events.RunStopping(run, reason):
-                assert run in self.bound, "only a bound run is stopped"
+                assert run in self.bound or run in self.groups.items, "only a bound run or a group is stopped"
                 assert run not in self.outcomes, "an ended run is not stopped"
                 assert run not in self.cancelled, "a cancellation is final"
                 if reason == run_events.CANCELLED:
@@ -163,7 +166,7 @@ class LogChecker:
             self._end(run, "RunDeleted")
         if run in queue:
             queue.remove(run)
-        elif run in self.bound:
+        if run in self.bound or run in self.groups.items:
             self.deleting.add(run)
         elif held_slot:
             holders.remove(run)
@@ -174,6 +177,8 @@ class LogChecker:
 
     def could_start(self, run: run_events.RunId, observed: Collection[str]) -> bool:
         """Whether the run waits only for a slot."""
+        if self.groups.is_held(run):
+            return False
         enqueued = self.enqueued[run]
         names = enqueued.overrides.depends_on
         if names is None:
@@ -197,6 +202,7 @@ class LogChecker:
             assert (set() if queue is None else set(queue.holders)) == self.holders.get(name, set())
         assert set(state.queued) == {run for runs in self.queues.values() for run in runs}
         assert set(state.deleted) == self.deleting
+        self.groups.assert_matches(state)
         for run in state.finished:
             assert self.outcomes[run] in ("RunSucceeded", "RunFailed")
         for run in state.active:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from slimjobs.core.decide.commands import CancelRun, Command, DeleteRun, EndRuns, RunSchedule, Trigger
 from slimjobs.core.ports import ObservedJob
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import ClusterFounded, LevelRaised
@@ -65,6 +66,13 @@ class AuditChecker:
                 case ScheduleFired(schedule, instant) if self._level > FIRST_LEVEL:
                     self._checked.count(Invariant.ACTOR)
                     assert actor == Actor(ActorKind.SCHEDULE, schedule=schedule, instant=instant), record
+                case run_events.RunEnqueued(group=bytes() as group) if not event.requeues:
+                    first = next(at for at, each in enumerate(record.events) if getattr(each, "run", None) == group)
+                    assert actor == record.actor_at(first), "an item has another actor than its group"
+                case run_events.RunStopping() | run_events.RunFailed() | run_events.RunDeleted() if (
+                    record.cause == causes.GROUP  # nobody requests these, and `GroupChecker` checks their reason
+                ):
+                    self._stopping.add(event.run)
                 case run_events.RunEnqueued(run) | run_events.RunDeleted(run) if not record.cause.startswith(
                     "schedule "
                 ):

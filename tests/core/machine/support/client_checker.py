@@ -16,6 +16,7 @@ from slimjobs.core.decide import commands, errors
 from slimjobs.core.machine.inputs import Token
 from slimjobs.core.machine.outputs import Response
 from slimjobs.core.machine.requests.queries import ListRuns, Query, ShowCluster, ShowRun
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import RunDeleted, RunEnqueued, RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleFired
@@ -231,7 +232,8 @@ class ClientChecker:
                 self._enqueue_key(event.run)
             elif isinstance(event, RunDeleted):
                 replaced = event.run in self._fired and record.cause.startswith("schedule ")
-                assert replaced or self._deletions.get(event.run), f"{event.run.hex()} is deleted without a request"
+                by_leader = replaced or record.cause == causes.GROUP
+                assert by_leader or self._deletions.get(event.run), f"{event.run.hex()} is deleted without a request"
                 self.deletion_requested.add(event.run)
             elif isinstance(event, ScheduleFired):
                 self._fired.add(event.run)

@@ -31,12 +31,19 @@ class ClusterLogChecker(LogChecker):
         self._checked.count(Invariant.FIFO)
         assert self.could_start(run, self.ready), "a run is admitted before its dependencies are ready"
         needs = self.needs_of(run)
-        ahead = [
-            each for each in queue[: queue.index(run)] if each not in self.delayed and self.needs_of(each) <= needs
-        ]
+        ahead = [each for each in queue[: queue.index(run)] if self._is_released(each) and self.needs_of(each) <= needs]
         assert not ahead, f"{run.hex()} is admitted before {[each.hex() for each in ahead]}, which are ahead of it"
         queue.remove(run)
         holders.add(run)
+
+    def _is_released(self, run: RunId) -> bool:
+        return run not in self.delayed and not self.groups.is_held(run)
+
+    def assert_groups_match(self, state: State) -> None:
+        """After a record, the counts of each group must equal the states of its items."""
+        if state.groups or self.groups.items:
+            self._checked.count(Invariant.GROUPS)
+            self.groups.assert_matches(state)
 
     def _end_delay(self, run: RunId) -> None:
         self._checked.count(Invariant.NOT_EARLY)
@@ -48,7 +55,7 @@ class ClusterLogChecker(LogChecker):
             if runs:
                 self._checked.count(Invariant.NO_IDLE_SLOT)
                 if state.queues[name].free > 0:
-                    waiting = [run.hex() for run in runs if run not in self.delayed and not self.needs_of(run)]
+                    waiting = [run.hex() for run in runs if self._is_released(run) and not self.needs_of(run)]
                     assert not waiting, f"{waiting} wait although '{name}' has a free slot"
 
     def _check_restrictions(self, event: Event, record: Record) -> None:

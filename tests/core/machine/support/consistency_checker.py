@@ -109,6 +109,7 @@ class ConsistencyChecker:
         self.on_read(record)
         apply(self.state, entry.index, entry.payload, record)
         self.log_checker.assert_no_idle_slot(self.state)
+        self.log_checker.assert_groups_match(self.state)
         self._chains[entry.index] = self.state.chain
         for event in record.events:
             if isinstance(event, RunEnqueued):

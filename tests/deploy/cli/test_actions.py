@@ -19,6 +19,8 @@ FAIL = {"Command": ["sh", "-c", "echo no $0; exit 3"], "BackoffLimit": 0}
 DEFINITIONS = {
     "echo": {"Command": ["echo", "said:"]},
     "parent": {"Command": ["true"], "OnSuccess": ["echo"]},
+    "requeued": {"Command": FAIL["Command"], "Requeue": {"Times": 1, "DelaySeconds": 1}},
+    "index": {"Command": ["true"], "ReplaceQueued": True},
     "wide": {**SLEEP, "NumberParallelJob": 3},
     **dict.fromkeys(("fail", "flaky"), FAIL),
     **dict.fromkeys(("sleep", "backlog", "asked"), SLEEP),
@@ -258,3 +260,22 @@ def test_schedule_takes_a_priority_and_an_instant(served, command):
     assert command("schedule", "run", schedule, "--for", "2025-01-01").out == made_up
     assert served.client.get(made_up.strip()).priority == 4
     assert "must be an instant of" in command("schedule", "run", schedule, "--for", "2025-01-02", code=2).err
+
+
+@pytest.mark.slow
+def test_run_follows_its_tries(served, command):
+    printed = command("run", "requeued", "luck", "--logs", code=1)
+    last, first = served.client.runs(job="requeued")
+    assert (printed.out, served.client.wait(first).id) == ("no luck\n" * 2, last.id)
+    assert f"{last.ref} failed" in printed.err
+    assert f"requeued as {last.id}" in command("show", first.ref).out
+
+
+def test_run_with_a_key_replaces_and_start_ends_its_delay(served, command):
+    old, _, new = (command("run", "--concurrency-key", key, "--in", "1h", "index").out.strip() for key in "aba")
+    assert command("start", new).out == f"{new} is due\n"
+    assert served.client.wait(new, TIMEOUT_SECONDS).succeeded
+    assert new.partition("/")[2] in command("start", old, code=1).err
+    for source in ((), ("--directory", served.directory)):
+        listed = command("history", "--concurrency-key", "a", *source).out
+        assert (listed.count("key a"), "key b" in listed, "replaced by" in listed) == (2, False, True)

@@ -22,6 +22,7 @@ JOBS = {
     "retried": FAILS,
     "again": FAILS,
     "flaky": {**FAILS, "Command": ["/bin/sh", "-c", "exit $0"]},
+    "requeued": {"Command": ["false"], "Requeue": {"Times": 1, "DelaySeconds": 3000}, "ReplaceQueued": True},
     "stopped": SLEEPS,
     "selected": WAITS,
     "many": WAITS,
@@ -388,3 +389,18 @@ def test_result_is_shown_and_a_literal_value_takes_a_click(page, served):
     expect(value).to_have_count(0)
     page.get_by_text("PASSWORD", exact=True).click()
     expect(value).to_have_count(1)
+
+
+def test_requeued_run_is_started_early_and_found_by_its_key(page, served):
+    form = open_form(page, served, "requeued")
+    form.get_by_label("Concurrency key").fill(MARKUP)
+    confirm(page, "Trigger")
+    until(lambda: len(runs_of(served, "requeued")) == 2, "the run is requeued")
+    _, first = served.client.runs(job="requeued")
+    visit(page, f"{served.url}/#/{first.ref}")
+    fact(page, "Requeued as").get_by_role("link").click()
+    press(page, "Start now")
+    expect(status_of(page)).to_have_text("Failed")
+    fact(page, "Key").get_by_role("link").click()
+    expect(card(page, "Results").locator("tbody tr")).to_have_count(2)
+    expect(row(page, "Requeued").last).to_contain_text("Requeued")

@@ -22,6 +22,7 @@ import msgspec
 
 from slimjobs.core.audit.what_if.figures import DurationCounts, JobFigures, PeriodMeter
 from slimjobs.core.decide.runs.requeue import delay_ms
+from slimjobs.core.machine.leader.follow_ups import DISK_FULL
 from slimjobs.eventlog.events import causes, cluster, schedules
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
@@ -33,6 +34,7 @@ from slimjobs.eventlog.events.runs import (
     AttemptEnded,
     AttemptStarted,
     FollowUpEnqueued,
+    RequeueDropped,
     RunAdmitted,
     RunBound,
     RunDeleted,
@@ -94,6 +96,7 @@ class RecordedRun(msgspec.Struct, array_like=True, gc=False):
 
     `ended_at` and `end_index` are those of the record that released its slot. `held_ms` allows for clock resets.
     `clock_lag_ms`: how far the leader's clock, which timed its next try, was behind the log's time.
+    `lacked_disk`: a full disk dropped its next try, which no configuration would have changed.
     """
 
     admitted_at: int = -1
@@ -105,6 +108,7 @@ class RecordedRun(msgspec.Struct, array_like=True, gc=False):
     end: RecordedEnd = RecordedEnd.UNKNOWN
     exit_code: int | None = None
     clock_lag_ms: int = 0
+    lacked_disk: bool = False
 
 
 class RecordedTimer(NamedTuple):
@@ -219,6 +223,8 @@ class Recording:
             case RunSucceeded(run):
                 self._leave(run, RecordedEnd.SUCCEEDED, index, at)
             case RunFailed(run, reason):
+                if reason != CANCELLED:
+                    self._live[run].facts.lacked_disk = RequeueDropped(run, DISK_FULL) in record.events
                 if event.requeued_as is not None:
                     self._live[run].facts.clock_lag_ms = self._clock_lag_ms(event.requeued_as, record)
                 is_request = reason == CANCELLED and event.replaced_by is None and not self._live[run].facts.is_bound

@@ -291,7 +291,7 @@ class WhatIfSimulation:
             end = runs.RunFailed(run, runs.CANCELLED)
             self.cut_short[self.meter.name_of(state.active[run].job)] += 1
         events = with_evictions(state, (end,), self._limits)
-        if type(end) is runs.RunFailed:
+        if type(end) is runs.RunFailed and not (holder.is_as_recorded and holder.facts.lacked_disk):
             attempt = runs.AttemptEnded(run, 1, state.at, holder.facts.exit_code, "")  # read, but not applied
             wall_ms = state.at - (holder.facts.clock_lag_ms if holder.is_as_recorded else 0)
             events = with_requeues(state, (attempt, *events), self.decide_new_work, wall_ms)[1:]

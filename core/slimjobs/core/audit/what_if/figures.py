@@ -92,6 +92,8 @@ class PeriodMeter:
         for run, job, is_bound in holders:
             self._runs[run] = _Run(self.name_of(job), is_bound=is_bound)
             self._take_slot(self._runs[run])
+        for run in state.groups.keys() & self._runs.keys():  # like a bound run, a deleted group keeps its slot
+            self._runs[run].is_bound = True
 
     def name_of(self, job: str) -> str:
         """The name under which a job is reported."""
@@ -110,7 +112,7 @@ class PeriodMeter:
                 run = runs[event.run]
                 self._jobs[run.job].waits.add(at - (at if run.since is None else run.since))
                 self._take_slot(run)
-            elif type(event) is run_events.RunBound:
+            elif type(event) is run_events.RunBound or type(event) is run_events.GroupEnqueued:
                 runs[event.run].is_bound = True
             elif (
                 type(event) is run_events.RunSucceeded

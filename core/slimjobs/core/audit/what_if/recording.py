@@ -6,6 +6,7 @@ database lets it do so in constant memory. The tables:
     inputs      the events that came from outside the rules: triggers, cancellations, pauses, readiness, CronJobs
     runs        how long each run held its slot, and how it ended
     timers      the record in which the leader handled a scheduled instant or a `NotBefore`
+    steps       the records in which the leader ended a group or its items, and since when that was due
     outages     the periods in which the leader evidently fired no schedule
     unobserved  the periods in which the leader may not have known a dependency's readiness
 """
@@ -28,12 +29,13 @@ from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.queues import PoolChanged, PoolPaused, PoolResumed, RestrictionEvent
-from slimjobs.eventlog.events.record import Event, Record, decode_record, encode_record
+from slimjobs.eventlog.events.record import Event, Record, decode_record, encode_record, runs_of
 from slimjobs.eventlog.events.runs import (
     CANCELLED,
     AttemptEnded,
     AttemptStarted,
     FollowUpEnqueued,
+    GroupEnqueued,
     RequeueDropped,
     RunAdmitted,
     RunBound,
@@ -59,6 +61,7 @@ PRAGMA journal_mode = OFF;
 CREATE TABLE inputs (position INTEGER PRIMARY KEY, record BLOB);
 CREATE TABLE runs (run BLOB, job TEXT, instant INTEGER, facts BLOB);
 CREATE TABLE timers (kind INTEGER, due INTEGER, position INTEGER, at INTEGER, wall INTEGER);
+CREATE TABLE steps (run BLOB, position INTEGER, since INTEGER, PRIMARY KEY (run, position));
 CREATE TABLE outages (position INTEGER PRIMARY KEY, at INTEGER, since INTEGER);
 CREATE TABLE unobserved (name TEXT, position INTEGER, at INTEGER, after INTEGER);
 """
@@ -126,6 +129,8 @@ class _LiveRun(msgspec.Struct, gc=False):
     facts: RecordedRun
     instant: int | None = None
     held_since: int = -1
+    group: RunId | None = None
+    last_item_at: int = -1
 
 
 _decode_run = msgspec.msgpack.Decoder(RecordedRun).decode
@@ -167,6 +172,10 @@ class Recording:
         for deleted in state.deleted.values():
             if deleted.holds_slot:
                 self._live[deleted.run] = _LiveRun(deleted.job, (), None, RecordedRun(0, True), held_since=state.at)
+        for run, group in state.groups.items():
+            self._live.setdefault(run, _LiveRun("", (), None, RecordedRun())).facts.is_bound = True
+            for item in (*group.running, *group.queued_items(state.queued)):
+                self._live[item].group = run
 
     def close(self) -> None:
         self._database.close()
@@ -184,10 +193,12 @@ class Recording:
             if events := [event for event in record.events if type(event) not in _IGNORED]:
                 try:
                     self._meter.read(events, record.at)
+                    if record.cause == causes.GROUP:
+                        self._note_step(next(runs_of(record)), index)
                     inputs = [event for event in events if self._read_event(event, index, record)]
                 except KeyError as missing:
                     raise BrokenLog(f"the record at index {index} names {missing}, which is unknown") from None
-                if inputs:
+                if inputs or record.cause == causes.GROUP:
                     payload = encode_record(Record(record.at, record.cause, tuple(inputs)))
                     self._database.execute("INSERT INTO inputs VALUES (?, ?)", (index, payload))
             self._at = record.at
@@ -204,6 +215,7 @@ class Recording:
             case RunEnqueued(run):
                 live = self._enter(run, event.job, event.definition, event.overrides)
                 live.instant = event.scheduled_at
+                live.group = event.group
                 return not event.requeues and not _is_decided_by_leader(run, record)
             case RunAdmitted(run):
                 live = self._live[run]
@@ -216,7 +228,7 @@ class Recording:
                 for name in live.depends_on:
                     self._note_observed(name, index, at, is_new=is_late)
                 return is_late or record.cause == causes.LEADER
-            case RunBound(run):
+            case RunBound(run) | GroupEnqueued(run):  # a group is cancelled and deleted like a bound run
                 self._live[run].facts.is_bound = True
             case AttemptEnded(run):
                 self._live[run].facts.exit_code = event.exit_code
@@ -299,6 +311,8 @@ class Recording:
     def _leave(self, run: RunId, end: RecordedEnd, index: int, at: int) -> None:
         live = self._live.pop(run)
         facts = live.facts
+        if live.group in self._live:
+            self._live[live.group].last_item_at = at
         if live.held_since >= 0:
             facts.held_ms = at - live.held_since
             if end is not RecordedEnd.UNKNOWN:
@@ -308,6 +322,12 @@ class Recording:
         elif index and live.not_before is not None and live.not_before <= at:  # withdrawn before a leader saw it due
             self._add_timer(TimerKind.DELAY, live.not_before, RecordedTimer(index, at, live.not_before))
         self._database.execute("INSERT INTO runs VALUES (?, ?, ?, ?)", (run, live.job, live.instant, encode(facts)))
+
+    def _note_step(self, run: RunId, index: int) -> None:
+        """Note a record that ends this group, or this item and others of its group."""
+        group = self._live[run].group or run
+        since = max(self._live[group].facts.stopped_at, self._live[run].last_item_at)
+        self._database.execute("INSERT INTO steps VALUES (?, ?, ?)", (group, index, since))
 
     def _note_due(self, run: RunId, index: int, record: Record) -> None:
         due, self._live[run].not_before = self._live[run].not_before, None
@@ -388,6 +408,11 @@ class Recording:
             AND (:due <= at OR position > :index) ORDER BY position LIMIT 1"""
         row = self._database.execute(query, {"index": index, "due": due}).fetchone()
         return None if row is None else RecordedTimer(*row)
+
+    def has_due_step(self, group: RunId, index: int, at: int) -> bool:
+        """Whether a step of this group was due at this time, which the leader took only after this index."""
+        query = "SELECT 1 FROM steps WHERE run = ? AND position > ? AND since <= ?"
+        return self._database.execute(query, (group, index, at)).fetchone() is not None
 
     def next_unobserved(self, name: str, index: int) -> tuple[int, int, int] | None:
         """The next record after this index by which the leader had newly observed a dependency.

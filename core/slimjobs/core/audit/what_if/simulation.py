@@ -31,6 +31,7 @@ from slimjobs.core.decide.runs.cancellation import decide_ending
 from slimjobs.core.decide.runs.delays import decide_start, end_delays, next_delay_end
 from slimjobs.core.decide.runs.eviction import with_evictions
 from slimjobs.core.decide.runs.follow_ups import decide_follow_ups, due_follow_ups
+from slimjobs.core.decide.runs.group_ends import next_group_step
 from slimjobs.core.decide.runs.requeue import with_requeues
 from slimjobs.core.decide.runs.trigger import decide_trigger
 from slimjobs.core.decide.schedules.management import decide_declared, decide_pause, decide_remove_schedule
@@ -144,7 +145,7 @@ class WhatIfSimulation:
         for active in list(state.active.values()):
             self._start(active)
         for deleted in state.deleted.values():
-            if deleted.holds_slot:
+            if deleted.holds_slot and deleted.run not in state.groups:
                 facts = recording.run(deleted.run, deleted.job, None)
                 self._hold(deleted.run, _Holder(facts, is_as_recorded=True), 0)
         if state.configured:
@@ -179,6 +180,8 @@ class WhatIfSimulation:
         """Let everything happen that comes before the record with this index and time."""
         state, by_position, by_time = self.state, self._ends_by_position, self._ends_by_time
         while True:
+            if state.groups.ending and not self._awaits_recorded_step() and self._take_group_step():
+                continue
             position, position_at = by_position[0][:2] if by_position and by_position[0][0] < index else (index, at)
             time, timer_at_position, timer_at_time = by_time[0][0] if by_time else _NEVER, None, None
             for kind, due in (
@@ -246,6 +249,8 @@ class WhatIfSimulation:
         self._apply(())
 
     def _start(self, run: Run) -> None:
+        if run.run in self.state.groups:
+            return
         facts = self._recording.run(run.run, run.job, run.scheduled_at)
         is_as_recorded = facts.admitted_at == run.admitted_at and not 0 < facts.end_index < self.state.index
         duration_ms = facts.held_ms
@@ -299,20 +304,37 @@ class WhatIfSimulation:
             events += decide_follow_ups(state, events, self._decide_follow_up)
         self._apply(events)
 
+    def _awaits_recorded_step(self) -> bool:
+        state = self.state
+        return any(self._recording.has_due_step(run, state.index, state.at) for run in state.groups.ending)
+
+    def _take_group_step(self) -> bool:
+        """End a group, or items of a cancelled one. Returns whether there was anything to end."""
+        if events := next_group_step(self.state, self._limits):
+            self._apply(events + decide_follow_ups(self.state, events, self._decide_follow_up))
+        return bool(events)
+
     def _decide_follow_up(self, trigger: commands.Trigger, internal: bool) -> Decision | Refusal:
         return decide_trigger(self.state, trigger, self._limits.of(internal), False, self.state.at)
 
     # Inputs ---------------------------------------------------------------------------------------------------------
 
     def _play(self, record: Record) -> None:
+        if record.cause == causes.GROUP:
+            self._take_group_step()
+            return
         state, events = self.state, record.events
         due = {event.run for event in events if type(event) is runs.RunDue}
+        items: dict[runs.RunId | None, list[runs.RunEnqueued]] = {}
+        for event in events:
+            if type(event) is runs.RunEnqueued:
+                items.setdefault(event.group, []).append(event)
         withdrawn: list[runs.RunId] = []
         has_declared_schedules = False
         for event in events:
             match event:
-                case runs.RunEnqueued():
-                    self._trigger(event, internal=record.cause != causes.EXTERNAL, was_due=event.run in due)
+                case runs.RunEnqueued(run, group=None):
+                    self._trigger(event, items.get(run, ()), due, internal=record.cause != causes.EXTERNAL)
                 case runs.RunDue(run):
                     if isinstance(started := decide_start(state, commands.StartRun(run, internal=True)), Decision):
                         self._apply(started.events, admits=False)
@@ -350,16 +372,20 @@ class WhatIfSimulation:
         if has_declared_schedules:
             self._declare_cron_job_schedules(events)
 
-    def _trigger(self, event: runs.RunEnqueued, *, internal: bool, was_due: bool) -> None:
-        wall_ms, not_before = self.state.at, event.overrides.not_before
-        if not_before is not None and not was_due:  # the leader's clock may have been behind the log's time
-            wall_ms = min(wall_ms, not_before - 1)
+    def _trigger(
+        self, event: runs.RunEnqueued, items: Sequence[runs.RunEnqueued], due: set[runs.RunId], *, internal: bool
+    ) -> None:
+        wall_ms = self.state.at
+        for each in (event, *items):  # the leader's clock may have been behind the log's time
+            if each.overrides.not_before is not None and each.run not in due:
+                wall_ms = min(wall_ms, each.overrides.not_before - 1)
         request = commands.RunRequest(
             event.run,
             event.job,
             event.overrides,
             event.path,
             scheduled_at=event.scheduled_at,
+            items=tuple(commands.ItemRequest(each.job, each.overrides) for each in items),
             owner=event.owner if event.overrides.concurrency_key else "",
         )
         trigger = commands.Trigger((request,), internal)

@@ -51,7 +51,8 @@ def read_environments(location: JsonLocation) -> tuple[EnvironmentVariable, ...]
     def read_variable(item: JsonLocation) -> EnvironmentVariable | None:
         fields = readers.JsonObject(item, _ALL_KEYS)
         name = fields.require("name", _read_name)
-        value, reference = fields.get("value", readers.read_text), fields.get("valueFrom", _read_reference)
+        value = fields.get("value", readers.read_text)
+        reference: bytes | str | None = fields.get("valueFrom", _read_reference)
         if value is not None and reference is not None:
             item.error("a variable can have a value or a valueFrom, not both")
         given = [key for key, member in fields.members.items() if key not in _NO_REFERENCE and member.value is not None]

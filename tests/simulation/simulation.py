@@ -35,6 +35,7 @@ from tests.simulation.faults import TABLE, Disks, Fault, restore_service
 from tests.simulation.groups import GroupTriggers, with_groups
 from tests.simulation.notifications import Receivers
 from tests.simulation.ordering import RunOrdering
+from tests.simulation.pool_operator import PoolOperator
 from tests.simulation.predecessor import unsettled_foreign_jobs
 from tests.simulation.queue_operator import QueueOperator, with_follow_ups
 from tests.simulation.requeues import Requeues
@@ -89,6 +90,7 @@ class Simulation(Chaos):
         self.expiry_checker = ExpiryChecker(self.world.consistency.checked, self.max_finished)
         self.clock_operator = ClockOperator(self)
         self.queue_operator = QueueOperator(self)
+        self.pool_operator = PoolOperator(self)
         self.start_deadlines = StartDeadlineChecker(self.world.consistency.checked)
         self.small_disks = SmallDisks(self)
         self.ordering = RunOrdering(scenario.seed, self.world)
@@ -164,6 +166,7 @@ class Simulation(Chaos):
         self.world.timeline.after(0, self._call_next)
         self.world.timeline.after(0, self._inject_next)
         self.queue_operator.start()
+        self.pool_operator.start()
         self.world.run_for(self.scenario.seconds)
         self.faults_active = False
         self._end_faults()
@@ -197,7 +200,7 @@ class Simulation(Chaos):
             self._call(self.random.choice(live).name)
 
     def _trigger(self) -> Trigger:
-        trigger = self.ordering.applied_to(self.requeues.with_keys(super()._trigger()))
+        trigger = self.ordering.applied_to(self.requeues.with_keys(self.pool_operator.with_keys(super()._trigger())))
         if (
             not trigger.key
             and self.schedules.random() < CRON_JOB_SHARE
@@ -326,6 +329,7 @@ class Simulation(Chaos):
         pending += self.clock_operator.unsettled()
         pending += self.receivers.unsettled()
         pending += self.queue_operator.unsettled()
+        pending += self.pool_operator.unsettled()
         return super().unsettled() + pending + self.cron_jobs.unsettled(state, frozenset(self.world.definitions))
 
     def heal_disk(self, host: Host) -> None:

@@ -1,4 +1,4 @@
-"""The runs of a queue by their concurrency key, in 15 bytes a run, and which of them may start next.
+"""The due runs of a queue by their concurrency key, in 15 bytes a run, and which of them may start next.
 
 A key is *full* while its runs hold `NumberParallelPerKey` slots. The *candidates* of a lane are its runs without a key,
 and the first run of each key that is not full. So the next run to start is the first candidate, and when a key becomes
@@ -22,10 +22,7 @@ Lane = tuple[str, ...]
 
 
 class KeyIndex:
-    """The keys of one queue. `lanes` are those of the queue, which calls `add` and `remove` before it changes them.
-
-    A lane of None stands for the delayed and held runs.
-    """
+    """The keys of one queue. `lanes` are those of the queue, which calls `add` and `remove` before changing them."""
 
     __slots__ = ("_candidates", "_lanes", "_queued", "_taken", "cap")
 
@@ -33,7 +30,7 @@ class KeyIndex:
         self.cap: int | None = None
         self._lanes = lanes
         self._candidates: dict[Lane, PlaceSet] | None = None  # created for the first run with a key
-        self._queued: dict[Lane | None, SortedPairs] = {}
+        self._queued: dict[Lane, SortedPairs] = {}
         self._taken: dict[int, int] = {}
 
     @property
@@ -43,7 +40,7 @@ class KeyIndex:
 
     @property
     def has_queued_runs(self) -> bool:
-        """Whether any queued run has a key."""
+        """Whether any run in the lanes has a key."""
         return bool(self._queued)
 
     def is_full(self, key: str | None) -> bool:
@@ -57,9 +54,9 @@ class KeyIndex:
 
     # Queued runs ----------------------------------------------------------------------------------------------------
 
-    def add(self, lane: Lane | None, place: int, key: str | None) -> None:
+    def add(self, lane: Lane, place: int, key: str | None) -> None:
         if key is None:
-            if self._candidates is not None and lane is not None:
+            if self._candidates is not None:
                 add_place(self._candidates, lane, place)
             return
         if self._candidates is None:
@@ -71,7 +68,7 @@ class KeyIndex:
         if not self._is_full(digest) and (before is None or place < before):
             self._replace(lane, before, place)
 
-    def remove(self, lane: Lane | None, place: int, key: str | None) -> None:
+    def remove(self, lane: Lane, place: int, key: str | None) -> None:
         if key is None:
             self._replace(lane, place, None)
             return
@@ -106,11 +103,11 @@ class KeyIndex:
     def _is_full(self, digest: int) -> bool:
         return self.cap is not None and self._taken.get(digest, 0) >= self.cap
 
-    def _candidate(self, lane: Lane | None, digest: int) -> int | None:
+    def _candidate(self, lane: Lane, digest: int) -> int | None:
         return None if self._is_full(digest) else next(self._queued[lane].places_of(digest), None)
 
-    def _replace(self, lane: Lane | None, old: int | None, new: int | None) -> None:
-        if lane is None or self._candidates is None:
+    def _replace(self, lane: Lane, old: int | None, new: int | None) -> None:
+        if self._candidates is None:
             return
         if new is not None:
             add_place(self._candidates, lane, new)

@@ -23,12 +23,10 @@ def enter_lane(state: State, queue: Queue, place: int, definition: int, queued: 
     if queued.debounce_until is not None:
         queue.replaceable.add(_subject(queued.job, key), place)
     if (instant := queued.overrides.not_before) is not None and queued.due is None:
-        queue.keys.add(None, place, key)
         add_place(queue.delayed_lanes, names, place)
         queue.delays.add(instant, place)
         state.delaying.add(queue.name)
     elif place in queue.held:
-        queue.keys.add(None, place, key)
         add_place(queue.held_lanes, names, place)
     else:
         queue.keys.add(names, place, key)
@@ -44,13 +42,11 @@ def leave_lane(state: State, queue: Queue, place: int, definition: int, queued: 
     if queued.debounce_until is not None:
         queue.replaceable.remove(_subject(queued.job, key), place)
     if (instant := queued.overrides.not_before) is not None and queued.due is None:
-        queue.keys.remove(None, place, key)
         remove_place(queue.delayed_lanes, names, place)
         queue.delays.remove(instant, place)
         if not queue.delays:
             state.delaying.remove(queue.name)
     elif place in queue.held:
-        queue.keys.remove(None, place, key)
         remove_place(queue.held_lanes, names, place)
     else:
         queue.keys.remove(names, place, key)

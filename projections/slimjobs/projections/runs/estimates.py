@@ -79,7 +79,7 @@ class StartEstimates:
         state, queue, mean = self._state, self._queue, self._mean
         if mean is None or self._pools is None:
             return None
-        if queue.keys.has_queued_runs and (queue.keys.cap or queue.cap) < queue.cap:
+        if (queue.keys.has_queued_runs or queue.delays) and (queue.keys.cap or queue.cap) < queue.cap:
             return None
         if not_ready(state, state.depends_on(numbers.definition, queued.overrides), state.dependencies):
             return None

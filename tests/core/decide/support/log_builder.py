@@ -91,11 +91,12 @@ class LogBuilder:
 
     # Commands -------------------------------------------------------------------------------------------------------
 
-    def configure(self, definitions: Mapping[str, Definition]) -> commands.Configured:
+    def configure(self, definitions: Mapping[str, Definition], **pools: int) -> commands.Configured:
         """Put these definitions in force, with `DEFAULT` if they have no default of their own."""
         everything = {"default": DEFAULT, **definitions}
         command = commands.Configure(
-            {name: commands.DeclaredDefinition(each, Source.CONFIGURATION) for name, each in everything.items()}
+            {name: commands.DeclaredDefinition(each, Source.CONFIGURATION) for name, each in everything.items()},
+            pools=tuple(pools.items()),
         )
         decision = decide_configuration(self.state, command, TimetableCache(), self.now)
         self.append(decision.events)

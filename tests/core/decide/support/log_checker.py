@@ -16,6 +16,7 @@ from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.projections.state import State
 from tests.core.decide.support.follow_up_checker import check_follow_ups
 from tests.core.decide.support.group_checker import GroupChecker
+from tests.core.decide.support.pool_checker import PoolChecker
 from tests.core.decide.support.requeue_checker import RequeueChecker
 from tests.core.decide.support.restriction_checker import RestrictionChecker
 
@@ -37,6 +38,7 @@ class LogChecker:
         self.deleting: set[run_events.RunId] = set()
         self.removed: set[str] = set()
         self.restrictions = RestrictionChecker()
+        self.pools = PoolChecker(self)
         self.groups = GroupChecker(self)
         self.requeues = RequeueChecker(self)
         self.start_requested: set[run_events.RunId] = set()
@@ -48,6 +50,7 @@ class LogChecker:
         self.at = record.at
         for event in record.events:
             self._check_restrictions(event, record)
+            self.pools.read(event, record)
             self._check_event(event, observed)
             self.groups.read(event, record.cause)
         self._check_follow_ups(record)
@@ -136,8 +139,11 @@ class LogChecker:
         assert len(holders) < self.caps[name], f"{name} is above its cap"
         assert not self._is_early(run), "a run is admitted before its NotBefore"
         assert self.could_start(run, observed), "a run is admitted before it is due and its dependencies are ready"
-        ahead = [each for each in queue[: queue.index(run)] if self.could_start(each, observed)]
+        ahead = [
+            each for each in queue[: queue.index(run)] if self.could_start(each, observed) and self.pools.allows(each)
+        ]
         assert not ahead, "a run is admitted before one that has a higher priority, or was there first"
+        self.pools.check_admission(run, observed)
         queue.remove(run)
         holders.add(run)
 
@@ -151,6 +157,7 @@ class LogChecker:
         kinds = {(each.definition, each.overrides.priority or 0) for each in (self.enqueued[old], self.enqueued[new])}
         if len(kinds) == 1 and (first := queue.index(old)) < (second := queue.index(new)):
             queue[first], queue[second] = new, old
+            self.pools.pass_age(old, new)
 
     def _cancel(self, run: run_events.RunId) -> None:
         assert run in self.cancelled or run not in self.bound, "a bound run is stopped before it ends as cancelled"
@@ -190,7 +197,7 @@ class LogChecker:
         for name, queue in self.queues.items():
             held = len(self.holders.get(name, ()))
             if held < self.caps[name] and self.restrictions.allows(name, held):
-                yield from (run for run in queue if self.could_start(run, observed))
+                yield from (run for run in queue if self.could_start(run, observed) and self.pools.allows(run))
 
     def assert_matches(self, state: State) -> None:
         """The state must agree on the order and positions of each queue, on who holds a slot, and on how runs ended."""

@@ -31,8 +31,14 @@ class ClusterLogChecker(LogChecker):
         self._checked.count(Invariant.FIFO)
         assert self.could_start(run, self.ready), "a run is admitted before its dependencies are ready"
         needs = self.needs_of(run)
-        ahead = [each for each in queue[: queue.index(run)] if self._is_released(each) and self.needs_of(each) <= needs]
+        ahead = [
+            each
+            for each in queue[: queue.index(run)]
+            if self._is_released(each) and self.needs_of(each) <= needs and self.pools.key_allows(each)
+        ]
         assert not ahead, f"{run.hex()} is admitted before {[each.hex() for each in ahead]}, which are ahead of it"
+        self._checked.count(Invariant.POOLS)
+        self.pools.check_admission(run, observed)
         queue.remove(run)
         holders.add(run)
 
@@ -55,7 +61,11 @@ class ClusterLogChecker(LogChecker):
             if runs:
                 self._checked.count(Invariant.NO_IDLE_SLOT)
                 if state.queues[name].free > 0:
-                    waiting = [run.hex() for run in runs if self._is_released(run) and not self.needs_of(run)]
+                    waiting = [
+                        run.hex()
+                        for run in runs
+                        if self._is_released(run) and not self.needs_of(run) and self.pools.allows(run)
+                    ]
                     assert not waiting, f"{waiting} wait although '{name}' has a free slot"
 
     def _check_restrictions(self, event: Event, record: Record) -> None:

@@ -140,6 +140,7 @@ class ClusterWorld:
     def __init__(self, names: Sequence[str], definitions: dict[str, Definition], seed: int = 0) -> None:
         self.random = Random(seed)
         self.timeline = Timeline()
+        self.pools: tuple[tuple[str, int], ...] = ()
         self.plans: dict[str, tuple[Plan, ...]] = {}
         self.definitions = {"default": DEFAULT, **definitions}
         caps = {name: each.number_parallel_job for name, each in definitions.items()}
@@ -661,7 +662,7 @@ class ClusterWorld:
             return
         if proposed is None or response is not None:
             declared = {name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in self.definitions.items()}
-            proposed = self.call(host.name, Configure(declared, self.plans))
+            proposed = self.call(host.name, Configure(declared, self.plans, pools=self.pools))
         self.timeline.after(SECOND, partial(self._configure, host, generation, proposed))
 
     def reload(self, definitions: dict[str, Definition]) -> None:

@@ -27,7 +27,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "follow-up-is-lost-on-a-full-disk",
         "core/machine/leader/follow_ups.py",
-        "journal.record(events + dropped, ",
+        "journal.record(final + dropped, ",
         "journal.record(events, ",
         ("core/machine/test_follow_ups.py::test_full_disk_still_ends_the_parent",),
     ),

@@ -79,8 +79,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "ended-runs-count-as-active",
         "projections/runs/folds.py",
-        "    state.schedules.finished(run.run)\n    tables.enter_finished",
-        "    tables.enter_finished",
+        "state.schedules.finished(run.run, next_try)",
+        "pass",
         (f"{FIRING}::test_forbid_skips_while_run_is_active",),
     ),
     Mutant(

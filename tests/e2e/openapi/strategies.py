@@ -37,6 +37,7 @@ LINES: Final = st.lists(st.sampled_from(['{"Name":"fibonacci"}', '{"Name":"nobod
 FORMATS: Final = {
     "cron": st.tuples(ENTRY, ENTRY, ENTRY, ENTRY, ENTRY).map(" ".join) | st.just("@hourly"),
     "time-zone": st.sampled_from(["UTC", "Europe/Paris", "Asia/Kolkata"]),
+    "concurrency-key": st.sampled_from(["acme", "7", "é" * 64]),  # the limit counts bytes
     "resource-name": st.sampled_from(["cpu", "memory"]),
     "quantity": st.sampled_from(["1", "1000m", "1e0"]),  # equal amounts: a request above a limit would be refused
     "instant": st.sampled_from(["0", "2026-03-01", "2026-03-01T03:00:00+01:00", "4102444800000"]),

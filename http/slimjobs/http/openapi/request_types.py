@@ -49,6 +49,7 @@ ConcurrencyKey = Annotated[
         pattern=WITHOUT_NUL,
         min_length=1,
         max_length=MAX_CONCURRENCY_KEY_BYTES,
+        extra_json_schema={"format": "concurrency-key"},
     ),
 ]
 Instant = (

@@ -101,8 +101,12 @@ def test_stream_postpones_by_ten_times_the_first_delay():
 
 def test_last_line_of_a_batch_wins_and_lists_stay_bounded():
     log = busy(finished_jobs=10)
-    last = send(log, "admin", *[A] * 600, replace(A, priority=5))
+    last = send(log, "admin", *[A] * 30, replace(A, priority=5))
     assert (order(log), len(log.state.finished)) == ([last], 10)
+
+
+def test_batch_with_too_many_replacements_is_refused():
+    assert "at most 1000 runs" in busy().trigger(*["fib"] * 1002, overrides=A).detail
 
 
 def test_full_queue_accepts_a_replacement():

@@ -6,7 +6,6 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import chain, islice
 
-from slimjobs.core.decide.commands import MAX_RUNS_TO_END
 from slimjobs.core.decide.decision import Limits
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunFailed, RunId, RunsExpired, RunSucceeded
@@ -30,27 +29,18 @@ def with_cancellation_evictions(
 ) -> list[Event]:
     """Cancellations, each given with the name of its queue, and the expiries that make room for them.
 
-    They may be more than a list holds, so some of their own runs may have to leave. That happens in steps, which bounds
-    the memory that applying the record takes.
+    They may be more than a list holds, so some of their own runs may have to leave.
     """
-    events: list[Event] = []
-    ended: dict[str, list[RunId]] = {}
-    expired, left = list[RunId](), Counter[str]()
-    for start in range(0, len(cancelled), MAX_RUNS_TO_END):
-        for name, event in cancelled[start : start + MAX_RUNS_TO_END]:
-            events.append(event)
-            ended.setdefault(name, []).append(event.run)
-        step: list[RunId] = []
-        for name, runs in ended.items():
-            listed = state.queues[name].finished
-            surplus = max(0, len(listed) + len(runs) - max(limits.finished_jobs, 1))
-            step += islice(chain(listed, runs), left[name], surplus)
-            left[name] = surplus
-        expired += step
-        if start + MAX_RUNS_TO_END >= len(cancelled):
-            step += over_byte_limit(state, limits, [run for run in expired if run in state.finished])
-        events += _expired(step)
-    return events
+    ending: dict[str, list[RunId]] = {}
+    for name, event in cancelled:
+        ending.setdefault(name, []).append(event.run)
+    expired: list[RunId] = []
+    for name, ended in ending.items():
+        listed = state.queues[name].finished
+        expired += islice(chain(listed, ended), max(0, len(listed) + len(ended) - max(limits.finished_jobs, 1)))
+    if ending:
+        expired += over_byte_limit(state, limits, [run for run in expired if run in state.finished])
+    return [*(event for _, event in cancelled), *_expired(expired)]
 
 
 def expire_surplus(state: State, limits: Limits) -> tuple[RunsExpired, ...]:

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import Trigger
 from slimjobs.core.decide.decision import Limits
+from slimjobs.core.decide.errors import FieldError, Invalid
 from slimjobs.core.decide.runs.eviction import with_cancellation_evictions
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.roles import EXTERNAL_OWNER
@@ -26,10 +27,13 @@ from slimjobs.projections.state import State, queued_numbers, unpack_queued
 DEBOUNCE_FACTOR: Final = 10
 """A series of replacements postpones the work by at most this many times the delay of its first run."""
 
+MAX_REPLACED: Final = 1000
+"""For one request. A record is applied at once, and ten times as many would stall every node for seconds."""
+
 
 def with_replacements(
     state: State, command: Trigger, events: list[Event], limits: Limits, wall_ms: int
-) -> tuple[list[Event], Sequence[RunEnqueued]]:
+) -> tuple[list[Event], Sequence[RunEnqueued]] | Invalid:
     """The trigger's events with the replacements, and the runs that these remove from the present queues."""
     new = {event.run: event for event in events if type(event) is RunEnqueued and _may_replace(state, event)}
     if not new:
@@ -46,6 +50,10 @@ def with_replacements(
         queue = state.versions[event.definition].name
         cancelled += ((queue, RunFailed(each.run, CANCELLED, replaced_by=event.run)) for each in replaced)
         leaving += (each for each in replaced if each.run not in new)
+        if len(cancelled) > MAX_REPLACED:
+            return Invalid(
+                (FieldError("", f"a request may replace at most {MAX_REPLACED} runs; send smaller batches"),)
+            )
     decided: list[Event] = []
     for each in events:
         if type(each) is RunEnqueued and (final := new.get(each.run)) is not None:

@@ -84,7 +84,10 @@ def decide_trigger(
     if refused is not None:
         return refused
     events = _enqueue(state, resolved, wall_ms)
-    events, leaving = with_replacements(state, command, events, limits, wall_ms) if replaces else (events, ())
+    replaced = with_replacements(state, command, events, limits, wall_ms) if replaces else (events, ())
+    if isinstance(replaced, errors.Invalid):
+        return replaced
+    events, leaving = replaced
     if full := over_limits(state, command, all_runs, limits.of(not access.is_external(command)), wall_ms, leaving):
         return full
     if items is not None:

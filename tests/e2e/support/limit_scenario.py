@@ -12,15 +12,20 @@ from tests.e2e.support.request_filling import RequestFiller
 FOLLOWER = NAMES[1]
 
 
+def grant_access(plane):
+    """Create the namespace, and the account and rights of the nodes."""
+    objects, admin = built(DEMO), plane.api("admin")
+    access = [("Namespace", NAMESPACE), *((kind, ACCOUNT) for kind in ("ServiceAccount", "Role", "RoleBinding"))]
+    apply(admin, [one(objects, *each) for each in access])
+    await_account(admin, NAMESPACE)
+
+
 def run_scenario(plane, directory, limit_mib, report):
     """Returns the `Outcome` of the limits one at a time, and of all at once. Fails if a node is OOM-killed.
 
     Calls `report` with each stage and the peak of each node in it.
     """
-    objects, admin = built(DEMO), plane.api("admin")
-    access = [("Namespace", NAMESPACE), *((kind, ACCOUNT) for kind in ("ServiceAccount", "Role", "RoleBinding"))]
-    apply(admin, [one(objects, *each) for each in access])
-    await_account(admin, NAMESPACE)
+    grant_access(plane)
     with ExitStack() as stack:
         cluster = LimitedCluster(plane, directory, limit_mib, stack)
         cluster.lead_with(LEADER)

@@ -23,14 +23,14 @@ TRANSFER_SECONDS = 5
 class LimitedCluster:
     """The nodes and their control groups, by name."""
 
-    def __init__(self, plane, directory, limit_mib, stack):
+    def __init__(self, plane, directory, limit_mib, stack, configuration=CONFIGURATION):
         self._plane, self._directory, self._stack = plane, directory, stack
         self.groups = {name: stack.enter_context(memory_group(limit_mib)) for name in NAMES}
         tls = stack.enter_context(Authority.temporary()).files(*NAMES)
         peers = zip(NAMES, free_ports(len(NAMES)), strict=True)
         self._settings = {
             "MALLOC_ARENA_MAX": "2",  # as in the image
-            "SlimFaas__JobsConfiguration": CONFIGURATION,
+            "SlimFaas__JobsConfiguration": configuration,
             "SlimFaas__HttpPort": "0",
             "SlimFaas__TrustedNetworks": INTERNAL_NETWORK,
             "SlimData__Peers": ",".join(f"{name}=127.0.0.1:{port}" for name, port in peers),

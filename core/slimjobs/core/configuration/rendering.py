@@ -47,12 +47,12 @@ class ParameterJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=
     """The declaration of a parameter."""
 
     type: definitions.ParameterType
-    required: bool = False
+    required: bool | None = None
     default: str | int | bool | None = None
-    enum: Sequence[str | int | bool] = ()
+    enum: Sequence[str | int | bool] | None = None
     minimum: int | None = None
     maximum: int | None = None
-    description: str = ""
+    description: str | None = None
 
 
 def render_parameters(parameters: Sequence[definitions.Parameter | definitions.ParameterValue]) -> dict[str, object]:
@@ -70,12 +70,12 @@ def _render_parameter(parameter: definitions.Parameter) -> ParameterJson:
 
     return ParameterJson(
         type=parameter.type,
-        required=parameter.required,
+        required=parameter.required or None,
         default=None if parameter.default is None else typed(parameter.default),
-        enum=tuple(map(typed, parameter.choices)),
+        enum=tuple(map(typed, parameter.choices)) or None,
         minimum=parameter.minimum,
         maximum=parameter.maximum,
-        description=parameter.description,
+        description=parameter.description or None,
     )
 
 

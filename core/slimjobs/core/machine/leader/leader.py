@@ -57,7 +57,7 @@ REASON_MIN_AGE_MS = 10_000
 """The minimum time between two records of one condition. An error text that keeps changing would fill the log."""
 
 GROUP_EVENTS_PER_CALL = 250
-"""After this many events, ending groups pauses for `MIN_WAIT_NS` or until the next input, so that others are served."""
+"""After this many events, ending groups waits for their commit, so that requests and followers keep up."""
 
 MAX_REASON_LENGTH = 500
 
@@ -107,6 +107,7 @@ class Leader:
         follow_ups = FollowUpRecorder(journal, memory, settings)
         self._follow_ups, self._memory = follow_ups, memory
         self._has_group_steps = False
+        self._group_steps_index = 0
         self._reconciler = RunReconciler(
             journal=journal,
             supervisor=supervisor,
@@ -157,6 +158,7 @@ class Leader:
         """Start to lead."""
         self._term = self._raft.term
         self._elected_ns = now.monotonic_ns
+        self._group_steps_index = 0
         self._needs_catch_up = self._journal.is_admission_due = True
         self._watching = self._is_clock_trusted = False
         self.services.on_elected()
@@ -245,10 +247,12 @@ class Leader:
     def _end_groups(self, now: Now) -> None:
         """End the groups whose items have ended, and some items of those that were cancelled or deleted."""
         state, room = self._journal.state, GROUP_EVENTS_PER_CALL
+        if self._journal.committed < self._group_steps_index:
+            return
         self._has_group_steps = False
         while state.groups.ending and (events := next_group_step(state, self._memory.limits_for_ended_runs())):
             if room <= 0 or not self._follow_ups.record(events, causes.GROUP, now):
-                self._has_group_steps = True
+                self._has_group_steps, self._group_steps_index = True, state.index
                 return
             room -= len(events)
 

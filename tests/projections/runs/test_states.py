@@ -34,6 +34,7 @@ EVENTS: dict[type[Event], Callable[[runs.RunId], Event]] = {
     runs.RunGone: runs.RunGone,
     runs.FollowUpEnqueued: lambda run: runs.FollowUpEnqueued(run, "next", run_of(99)),
     runs.FollowUpDropped: lambda run: runs.FollowUpDropped(run, "next", "full"),
+    runs.RequeueDropped: lambda run: runs.RequeueDropped(run, "full"),
     runs.RunsExpired: lambda run: runs.RunsExpired((run,)),
 }
 

@@ -24,13 +24,13 @@ ALLOWED = {
         showDashboardFile showDashboardFileInFolder""",
     "read trigger operate": "listRuns showRun showOutput showStatus searchRuns showRunHistory showKeptOutput",
     "read operate": """showSlimFaasStatus listSchedules showSchedule listFires showStats listChanges listRecentOutcomes
-        showLoadsAt readEvents showMetrics""",
+        showLoadsAt readEvents showMetrics listPools""",
     "trigger operate": """triggerRun triggerRunWithPath triggerRunWithPathOfTwo triggerRuns dryRun dryRunWithPath
         cancelRun""",
     "operate": """deleteRun retryRun retryRuns cancelRuns deleteRuns pauseQueue resumeQueue limitQueue removeQueueLimit
         addSchedule removeSchedule pauseSchedule resumeSchedule runSchedule startRun""",
     "backup": "readRecords reportArchive backUpCluster",
-    "": "forgetArchive showCluster transferLeadership removeMember restoreSchedules resetClock",
+    "": "forgetArchive showCluster transferLeadership removeMember restoreSchedules resetClock pausePool resumePool",
 }
 """The operations that these roles may use, besides `admin`."""
 
@@ -111,7 +111,9 @@ def test_every_route_declares_the_right_of_the_table():
     assert {route.name: set(route.right.value) for route in ROUTES} == ROLES_OF
 
 
-@pytest.mark.parametrize("role", Role)
+@pytest.mark.parametrize(
+    "role", [each if each is Role.OPERATE else pytest.param(each, marks=pytest.mark.slow) for each in Role]
+)
 async def test_role_gets_exactly_its_routes_and_jobs(role, tmp_path, orchestrator):
     async with (
         node_with_history(tmp_path / "data", DEFINITIONS.items(), orchestrator) as node,

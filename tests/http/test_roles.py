@@ -5,18 +5,16 @@ import msgspec
 import pytest
 import trio
 
-from slimjobs.core import ports
 from slimjobs.core.decide.commands import Configure, DeclaredDefinition
 from slimjobs.core.node import access_tokens
-from slimjobs.core.orchestrators.kubernetes.manifest import manifest
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.roles import Role
-from slimjobs.eventlog.events.runs import parse_run_id, run_id_text
+from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.runs import listing
 from tests.http.support.event_client import open_event_stream
-from tests.http.support.live_node import FakeOrchestrator, node_with_history
-from tests.http.support.roles import signed_in, write_tokens
+from tests.http.support.live_node import node_with_history
+from tests.http.support.roles import TrustRecorder, signed_in, write_tokens
 from tests.http.support.runs import in_status, started, trigger
 
 DEFINITIONS = {
@@ -31,21 +29,6 @@ ARGS = {"Args": ["1"]}
 UNSAFE = {"Environments": [{"name": "BASH_ENV", "value": "x"}]}
 YEARLY = {"Schedule": "0 0 29 2 *"}
 TRACE = {"traceparent": f"00-{'a' * 32}-{'b' * 16}-01"}
-
-
-class TrustRecorder(FakeOrchestrator):
-    """`untrusted` has the runs whose pod would be annotated so."""
-
-    def __init__(self):
-        super().__init__()
-        self.untrusted = set()
-
-    async def carry_out(self, effect):
-        if isinstance(effect, ports.Create):
-            annotations = manifest(effect.job)["spec"]["template"]["metadata"]["annotations"]
-            if annotations.get("SlimFaas/DefaultTrust") == "Untrusted":
-                self.untrusted.add(run_id_text(effect.job.run))
-        return await super().carry_out(effect)
 
 
 @pytest.fixture

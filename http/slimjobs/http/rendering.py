@@ -212,7 +212,7 @@ def status_json(status: views.Status, internal: bool, *, has_role: bool = False)
     return StatusJson(
         [_definition_status(each, internal, internal or has_role) for each in status.definitions],
         status.problems if internal else (),
-        [pool_json(each, internal) for each in status.pools],
+        [pool_json(each, internal or has_role) for each in status.pools],
     )
 
 

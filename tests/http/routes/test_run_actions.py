@@ -225,7 +225,7 @@ async def test_retries_give_external_text_no_internal_rights(node, client, exter
     for run in (theirs, retried, scheduled):
         response = await client.post(f"/runs/{run}/retry")
         assert response.status == 403
-        assert "An external caller may have written" in response.json["detail"]
+        assert "An external caller or a restricted role may have written" in response.json["detail"]
     assert (await client.post(f"/runs/{ours}/retry")).status == 202
 
 

@@ -4,10 +4,14 @@ import hashlib
 from contextlib import asynccontextmanager
 from types import SimpleNamespace
 
+from slimjobs.core import ports
 from slimjobs.core.node.access_tokens import AccessTokens
+from slimjobs.core.orchestrators.kubernetes.manifest import manifest
 from slimjobs.eventlog.events.roles import Role
+from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.http.context import ApiSettings
 from tests.http.support.client import LOOPBACK, NONE, Client, running
+from tests.http.support.live_node import FakeOrchestrator
 
 RIGHTS = {
     "read": "read deploy-* smoke",
@@ -28,6 +32,21 @@ def write_tokens(path, **changes):
     new = path.with_suffix(".new")
     new.write_text("".join(f"{name}:{token_of(name)} {rights}\n" for name, rights in (RIGHTS | changes).items()))
     return new.rename(path)
+
+
+class TrustRecorder(FakeOrchestrator):
+    """`untrusted` has the runs whose pod would be annotated so."""
+
+    def __init__(self):
+        super().__init__()
+        self.untrusted = set()
+
+    async def carry_out(self, effect):
+        if isinstance(effect, ports.Create):
+            annotations = manifest(effect.job)["spec"]["template"]["metadata"]["annotations"]
+            if annotations.get("SlimFaas/DefaultTrust") == "Untrusted":
+                self.untrusted.add(run_id_text(effect.job.run))
+        return await super().carry_out(effect)
 
 
 class SignedInClient(Client):

@@ -54,7 +54,7 @@ async def list_pools(api: ApiContext, context: RequestContext, arguments: RouteA
     reply = await api.view(ShowStatus(caller.internal, rows=0, grant=caller.grant), arguments[STALE])
     if not isinstance(reply.value, Status):
         return api.refusal(reply, context)
-    return json_response(200, [pool_json(each, caller.internal) for each in reply.value.pools], reply.index)
+    return json_response(200, [pool_json(each, caller.has_role) for each in reply.value.pools], reply.index)
 
 
 @group.add(

@@ -19,6 +19,7 @@ from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.projections.metrics.counters import OTHERS
 from slimjobs.projections.metrics.gauges import Gauges, gauges_of
 from slimjobs.projections.queues.pools import status_of_pools
+from slimjobs.projections.queues.slots import pool_holders
 from slimjobs.projections.runs import listing
 from slimjobs.projections.runs.visibility import is_private_run
 from slimjobs.projections.schedules.backups import backup_view
@@ -114,7 +115,13 @@ def _pools(state: State, caller: access.Rights, *, with_holders: bool) -> tuple[
         return ()
     shows_run = partial(access.may_use_run, state, caller, Right.READ) if with_holders else None
     pools = status_of_pools(state, partial(access.may_use_job, state, caller, Right.READ), shows_run)
-    return tuple(each for each in pools if each.jobs or caller.internal)
+    shown = tuple(each for each in pools if each.jobs or caller.internal)
+    if caller.grant is None or not caller.grant.jobs:
+        return shown
+    may_read = partial(access.may_use_run, state, caller, Right.READ)
+    return tuple(
+        msgspec.structs.replace(each, occupied=sum(map(may_read, pool_holders(state, each.name)))) for each in shown
+    )
 
 
 def _gauges(state: State, query: queries.ShowGauges, problems: Problems) -> Gauges:

@@ -43,8 +43,6 @@ export const may = (right) => !isExternal() && Boolean(RIGHTS[service.caller.Rol
 /** The same for something that external callers may do with a public job too. */
 export const mayUse = (right) => isExternal() || may(right);
 
-export const isInternal = () => may("admin");
-
 export const canSignIn = () => service.caller.SignIn && !may("admin") && !storedToken();
 
 export const isUnreachable = (member) =>

@@ -17,6 +17,7 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 
 from slimjobs.deploy.server.assembly import SWITCH_INTERVAL_SECONDS
 from tests.bench import (
+    admission,
     against_release,
     archive,
     bulk,
@@ -41,6 +42,7 @@ PARTS: Final[Mapping[str, tuple[str, Callable[[], list[Row]]]]] = {
     "memory": ("Memory of the whole node", memory.main),
     "pauses": ("The snapshot of a long queue", pauses.main),
     "queue": ("Short and long queues", queue_lengths.main),
+    "admission": (admission.TITLE, admission.main),
     "bulk": ("Many runs at once", bulk.main),
     "groups": ("Groups", groups.main),
     "notifications": ("Notifications of one node", notifications.main),

@@ -24,9 +24,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "slot-is-freed-when-deletion-is-requested",
-        "core/decide/runs/deletion.py",
-        "if active is not None and not active.uid:",
-        "if active is not None:",
+        "projections/runs/folds.py",
+        "if run.uid or is_group:",
+        "if is_group:",
         ("core/decide/runs/test_deletion.py::test_deleted_bound_run_holds_slot_until_gone",),
     ),
     Mutant(
@@ -45,10 +45,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "cap-is-counted-from-watch",
-        "core/decide/runs/trigger.py",
-        "if queue.free <= taken or",
-        "shown = sum(1 for run in queue.holders if run in state.active and state.active[run].uid)\n"
-        "        if queue.cap - shown <= taken or",
+        "core/decide/runs/admission.py",
+        "if queue.lanes and queue.free > 0 and",
+        "if queue.cap > sum(1 for each in queue.holders if each in state.active and state.active[each].uid) and",
         ("core/decide/runs/test_trigger.py::test_undefined_names_share_default_queue",),
     ),
     Mutant(
@@ -61,9 +60,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "run-is-released-before-its-binding-is-committed",
         "core/machine/leader/reconciler.py",
-        "        if not self._follow_ups.record(all_events, causes.ORCHESTRATOR, dependencies_seen, now):\n"
+        "        if not self._follow_ups.record(all_events, causes.ORCHESTRATOR, now):\n"
         "            self._supervisor.requeue(run)",
-        "        if not self._follow_ups.record(all_events, causes.ORCHESTRATOR, dependencies_seen, now):\n"
+        "        if not self._follow_ups.record(all_events, causes.ORCHESTRATOR, now):\n"
         "            self._supervisor.requeue(run)\n"
         "        else:\n"
         "            from slimjobs.eventlog.events.record import Record\n"

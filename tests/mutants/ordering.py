@@ -12,23 +12,23 @@ ORDER: Final = "core/decide/runs/test_order.py"
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "batch-ignores-priorities",
-        "core/decide/runs/trigger.py",
-        "key=lambda each: band_of(each[0].overrides))",
-        "key=lambda each: 0)",
+        "core/decide/runs/admission.py",
+        "lane.lowest() for",
+        "min(lane.after(-1), key=lambda place: (place & 0xFFFF, -place)) for",
         (f"{ORDER}::test_urgent_items_of_a_batch_get_the_free_slots",),
     ),
     Mutant(
         "run-is-due-a-second-early",
         "core/decide/runs/trigger.py",
-        "            if not_before > wall_ms:",
-        "            if not_before > wall_ms + 1000:",
+        "not_before <= wall_ms:",
+        "not_before <= wall_ms + 1000:",
         (f"{ORDER}::test_due_runs_are_recorded_in_bounded_records",),
     ),
     Mutant(
         "due-run-is-not-admitted",
-        "core/decide/runs/delays.py",
-        "heapq.merge(startable(state, queue, observed), ready)",
-        "startable(state, queue, observed)",
+        "projections/queues/lanes.py",
+        "if queue.free > 0:",
+        "if queue.free > 0 and queued.due is None:",
         (f"{ORDER}::test_delayed_run_starts_at_its_instant",),
     ),
 )

@@ -12,9 +12,9 @@ RESTRICTIONS: Final = "core/machine/test_restrictions.py"
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "changed-definition-ignores-the-limit",
-        "projections/state.py",
-        "return (cap if self.operator_limit is None else min(cap, self.operator_limit)) - self.taken",
-        "return cap - self.taken",
+        "projections/definitions/folds.py",
+        "queue.cap = event.definition.number_parallel_job",
+        "queue.cap, queue.operator_limit = event.definition.number_parallel_job, None",
         (f"{RESTRICTIONS}::test_restriction_outlasts_a_changed_definition",),
     ),
     Mutant(

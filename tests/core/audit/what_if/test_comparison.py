@@ -3,6 +3,7 @@
 import json
 from itertools import count
 
+import msgspec
 import pytest
 
 from slimjobs.core.audit.what_if.comparison import compare_period
@@ -125,6 +126,11 @@ def test_higher_cap_shortens_waits(serial, slots, expected):
     job = serial.compare(cap(slots))["job"]
     assert (waits(job.recorded), job.recorded.peak_slots) == ((9, 28, 28), 1)
     assert (waits(job.simulated), job.simulated.peak_slots, job.estimated_runs) == (expected, slots, 0)
+
+
+@pytest.mark.parametrize(("slots", "expected"), [(1, (9, 28, 28)), (2, (0, 8, 8)), (8, (0, 0, 0))])
+def test_size_of_a_pool_changes_waits(slots, expected):
+    assert waits(parallel().simulated(msgspec.structs.replace(cap(3), pools=(("all", slots),)))) == expected
 
 
 def test_lower_cap_lengthens_waits():

@@ -16,7 +16,7 @@ from slimjobs.core.node.backups.folder import BackupFolder
 from slimjobs.core.node.backups.reading import read_summary
 from slimjobs.eventlog.events.cluster import ClusterFounded, DefinitionDeclared, LevelRaised
 from slimjobs.eventlog.events.definitions import Definition, Source
-from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
+from slimjobs.eventlog.events.queues import PoolPaused, QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.fold import apply
@@ -115,3 +115,11 @@ def test_restored_pause_waits_for_its_definition():
     assert state.queues["discovered"].is_paused
     assert next_restriction_end(state) == AT + DEFINITION_WAIT_MS
     assert end_due_restrictions(state, AT + DEFINITION_WAIT_MS) == (QueueResumed("gone"),)
+
+
+def test_pause_of_a_pool_is_restored_once():
+    pause = PoolPaused("db", AT + 1000, "upgrade")
+    backup, state = read(read_head(document(head_of(backup_of(write(cluster(), pause)))))), cluster()
+    assert pause not in restore(cluster(), backup, AT + 1000)
+    assert pause in restore(state, backup)
+    assert restore(state, backup) == ()

@@ -1,0 +1,29 @@
+"""Pools on the overview and on a job's page."""
+
+import json
+
+from playwright.sync_api import expect
+
+from tests.e2e.dashboard.support.browser import card, confirm, fact, press, visit
+from tests.e2e.dashboard.support.jobs import SLEEPS
+from tests.support.nodes import node
+
+
+def test_pool_is_shown_paused_and_resumed(page, tmp_path):
+    configuration = {"Pools": {"db": {"Slots": 2}}, "Configurations": {"import": {**SLEEPS, "Pool": "db"}}}
+    with node(tmp_path, SlimFaas__JobsConfiguration=json.dumps(configuration)) as served:
+        served.trigger("import")
+        visit(page, f"{served.url}/#/")
+        expect(card(page, "Pools")).to_contain_text("1 of 2")
+        press(page, "Pause pool db")
+        page.get_by_role("dialog").get_by_label("Reason").fill("<b>upgrade</b>")
+        confirm(page, "Pause pool")
+        expect(card(page, "Needs attention")).to_contain_text("<b>upgrade</b>")
+        card(page, "Pools").get_by_role("link", name="import").click()
+        expect(fact(page, "Pool")).to_have_text("db")
+        expect(page.get_by_text("The pool db is paused since")).to_be_visible()
+        page.go_back()
+        press(page, "Resume pool db")
+        expect(page.get_by_role("button", name="Pause pool db")).to_be_visible()
+        assert served.client.pools()[1].pause is None
+        page.goto("about:blank")

@@ -1,0 +1,48 @@
+"""Mutants of pools and caps per key: slots that leak, stay idle, or go to the wrong run."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from tests.mutants.mutant import Mutant
+
+POOLS: Final = "core/decide/runs/test_pools.py"
+
+MUTANTS: Final[Sequence[Mutant]] = (
+    Mutant(
+        "pool-ignores-priorities",
+        "core/decide/runs/admission.py",
+        "(place >> ORDINAL_BITS, ",
+        "(0, ",
+        (f"{POOLS}::test_pool_admits_by_priority_then_age",),
+    ),
+    Mutant(
+        "pool-slot-is-offered-to-one-job",
+        "projections/queues/slots.py",
+        "state.changed_queues.add(EVERY_QUEUE)",
+        "pass",
+        (f"{POOLS}::test_pool_admits_by_priority_then_age",),
+    ),
+    Mutant(
+        "pool-slot-stays-when-a-job-moves",
+        "projections/queues/slots.py",
+        "_count_in_pools(state, queue, -taken)",
+        "taken = 0",
+        (f"{POOLS}::test_admission_equals_the_naive_model",),
+    ),
+    Mutant(
+        "key-cap-is-one-too-high",
+        "projections/queues/keys.py",
+        ">= self.cap",
+        "> self.cap",
+        (f"{POOLS}::test_blocked_key_holds_back_nobody",),
+    ),
+    Mutant(
+        "key-of-deleted-run-is-not-saved",
+        "projections/runs/folds.py",
+        "concurrency_key=queue.holders.get(run.run)",
+        "concurrency_key=None",
+        (f"{POOLS}::test_deleted_run_of_removed_job_keeps_its_slots_in_a_snapshot",),
+    ),
+)

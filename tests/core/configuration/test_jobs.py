@@ -100,6 +100,7 @@ def test_definition_keys_are_case_insensitive() -> None:
     body = """{
       "IMAGE": "a/b:1", "imageswhitelist": ["a/*"], "resources": {"requests": {"CPU": 1, "memory": "1024Mi"}},
       "dependson": ["db", "web.internal"], "environments": [{"name": "A", "value": "1"}], "backofflimit": 0,
+      "keepresult": false, "keepsucceededoutputbytes": 0,
       "onsuccess": [], "onfailure": [], "allowpublicparents": false,
       "startdeadlineseconds": 90, "stopsidecars": true,
       "visibility": "Public", "numberparalleljob": 3, "ttlsecondsafterfinished": 0, "restartpolicy": "OnFailure",

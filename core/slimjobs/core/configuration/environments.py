@@ -52,8 +52,8 @@ def read_environments(location: JsonLocation) -> tuple[EnvironmentVariable, ...]
         fields = readers.JsonObject(item, _ALL_KEYS)
         name = fields.require("name", _read_name)
         value = fields.get("value", readers.read_text)
-        reference: bytes | str | None = fields.get("valueFrom", _read_reference)
-        if value is not None and reference is not None:
+        reference, file = fields.get_or("valueFrom", _read_reference, (None, ""))
+        if value is not None and (reference or file):
             item.error("a variable can have a value or a valueFrom, not both")
         given = [key for key, member in fields.members.items() if key not in _NO_REFERENCE and member.value is not None]
         if len(given) > 1:
@@ -67,14 +67,14 @@ def read_environments(location: JsonLocation) -> tuple[EnvironmentVariable, ...]
             item.error(f"the variable '{printable(name)}' is set twice")
             return None
         names.add(name)
-        if isinstance(reference, str):
-            return EnvironmentVariable(name, file=reference)
+        if file:
+            return EnvironmentVariable(name, file=file)
         return EnvironmentVariable(name, (value or "") if reference is None else None, reference)
 
     return readers.read_array(location, read_variable, "variables")
 
 
-def _read_reference(location: JsonLocation) -> bytes | str | None:
+def _read_reference(location: JsonLocation) -> tuple[bytes | None, str] | None:
     """Exactly one reference: Kubernetes' as canonical JSON, or the path of a file."""
     kinds = readers.JsonObject(location, _REFERENCE_KINDS)
     references = {}
@@ -88,9 +88,9 @@ def _read_reference(location: JsonLocation) -> bytes | str | None:
             file.error(FILE_RULE)
             return None
         if not references:
-            return _read_path(file)
+            return None, _read_path(file) or ""
     elif len(references) == 1:
-        return msgspec.json.encode(references, order="sorted")
+        return msgspec.json.encode(references, order="sorted"), ""
     if kinds.is_object:
         location.error(f"must have exactly one of {', '.join(REFERENCES if is_body else _REFERENCE_KINDS.values())}")
     return None

@@ -65,7 +65,7 @@ def test_list_holds_no_result_that_is_in_the_log():
     assert Ownership(has_finished=lambda run: run == objects.RUN).listed_pod(ended_pod("42")).result is None
 
 
-@pytest.mark.parametrize("path", [None, "/work/end"])
+@pytest.mark.parametrize("path", [None, "/data/end"])
 def test_variable_names_the_termination_message(path):
     own = {"terminationMessagePath": path, "terminationMessagePolicy": "FallbackToLogsOnError"}
     definition = Definition(

@@ -19,8 +19,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "bulk-action-ignores-patterns",
         "core/node/selection.py",
-        'grant.covers(state.job_of(run) or "")',
-        "True",
+        "run, where, grant)",
+        "run, where)",
         ("http/test_role_table.py",),
     ),
     Mutant(

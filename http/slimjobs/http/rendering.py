@@ -216,9 +216,9 @@ def status_json(status: views.Status, internal: bool, *, has_role: bool = False)
     )
 
 
-def pool_json(pool: views.PoolStatus, internal: bool) -> PoolJson:
+def pool_json(pool: views.PoolStatus, with_notes: bool) -> PoolJson:
     """A pool, as this caller may see it."""
-    return PoolJson(**{**msgspec.structs.asdict(pool), "pause": pause_json(pool.pause, internal)})
+    return PoolJson(**{**msgspec.structs.asdict(pool), "pause": pause_json(pool.pause, with_notes)})
 
 
 def definition_json(definition: Definition, internal: bool) -> DefinitionJson:

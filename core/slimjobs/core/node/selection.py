@@ -33,7 +33,7 @@ async def select_runs(
     ids = candidates(state, where)
     for number, start in enumerate(range(0, len(ids), RUN_ID_BYTES), 1):
         run = RunId(bytes(ids[start : start + RUN_ID_BYTES]))
-        if matches(state, run, where) and (grant is None or grant.covers(state.job_of(run) or "")):
+        if matches(state, run, where, grant):
             selected += run
         if len(selected) > limit * RUN_ID_BYTES:
             return Invalid((FieldError("", f"More than {limit} runs match; nothing was done. Narrow the filter."),))

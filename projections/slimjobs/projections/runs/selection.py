@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import chain
 
+from slimjobs.eventlog.events.roles import Grant
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history.views import HistoryStatus, RunFilter
 from slimjobs.projections.state import Run, State, queued_events, queued_numbers, unpack_queued
@@ -23,11 +24,15 @@ def candidates(state: State, where: RunFilter) -> bytearray:
     return ids
 
 
-def matches(state: State, run_id: RunId, where: RunFilter) -> bool:
-    """Whether a run is in the lists and matches a filter that does not need the history."""
+def matches(state: State, run_id: RunId, where: RunFilter, grant: Grant | None = None) -> bool:
+    """Whether a run is in the lists and matches a filter that does not need the history.
+
+    Without a `grant`, the caller is an administrator.
+    """
     run = _as_run(state, run_id)
     return (
         run is not None
+        and (grant is None or grant.covers(run.job))
         and where.job in (None, run.job)
         and (not where.statuses or HistoryStatus(run.status) in where.statuses)
         and (not where.reason or where.reason == run.reason)
@@ -35,7 +40,7 @@ def matches(state: State, run_id: RunId, where: RunFilter) -> bool:
         and where.started in (None, run.admitted_at >= 0)
         and (where.group is None or (where.group == run.group and run.requeued_as is None))
         and _matches_times(run, where)
-        and (not where.text or where.text.casefold() in _arguments(state, run).casefold())
+        and (not where.text or _has_text(state, run, where.text.casefold(), with_hidden=grant is None))
     )
 
 
@@ -76,6 +81,10 @@ def _matches_times(run: Run, where: RunFilter) -> bool:
     return True
 
 
-def _arguments(state: State, run: Run) -> str:
-    args = run.overrides.args
-    return " ".join(state.versions[run.definition].definition.args if args is None else args)
+def _has_text(state: State, run: Run, text: str, *, with_hidden: bool) -> bool:
+    """`with_hidden`: also search what only administrators see: parameters, and the arguments beside a pod template."""
+    definition, args = state.versions[run.definition].definition, run.overrides.args
+    if args is None:
+        args = definition.args if with_hidden or definition.pod_template is None else ()
+    parameters = (f"{each.name}={each.value}" for each in run.overrides.parameters or () if with_hidden)
+    return any(text in each.casefold() for each in (" ".join(args), *parameters))

@@ -1,6 +1,6 @@
 """Turns filters and a caller's rights into SQL conditions. Users' values are always bound parameters.
 
-`public` is None for an administrator, who sees all rows.
+`scope` is None for an administrator, who sees all rows.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ MAX_INDEXED_CALLERS: Final = 32
 """A name that more callers have, such as `Internal`, is found faster by a scan."""
 
 
-class PublicJobs(NamedTuple):
+class Scope(NamedTuple):
     """The rows that a caller may see: those that its `grant` covers.
 
     An external caller has none. It sees the public rows of these `names`, or with `inverted` of all other jobs.
@@ -49,29 +49,29 @@ class Conditions:
         self.parameters += map(bindable, parameters)
 
 
-def visible(public: PublicJobs | None) -> Conditions:
+def visible(scope: Scope | None) -> Conditions:
     """Selects the rows that a caller may see. A row of a private job stays hidden when the job becomes public."""
     where = Conditions()
-    if public is not None and (grant := public.grant) is not None:
+    if scope is not None and (grant := scope.grant) is not None:
         patterns = grant.jobs or ("?*",)  # changes of the cluster have no job
         where.add(f"({' OR '.join(['+job GLOB ?'] * len(patterns))})", *patterns)
         if grant.only_owner is not None:
             where.add("+caller IN (SELECT caller FROM callers WHERE name = ?)", OWNER_PREFIX + grant.only_owner)
-    elif public is not None:
-        among = "NOT IN" if public.inverted else "IN"
-        where.add(f"NOT private AND +job {among} {EACH}", json_array(public.names))
+    elif scope is not None:
+        among = "NOT IN" if scope.inverted else "IN"
+        where.add(f"NOT private AND +job {among} {EACH}", json_array(scope.names))
     return where
 
 
-def add_caller(where: Conditions, public: PublicJobs | None, name: str) -> None:
+def add_caller(where: Conditions, scope: Scope | None, name: str) -> None:
     """Select the rows that this name requested. For any caller but an administrator, that matches none."""
-    if public is None:
+    if scope is None:
         where.add("caller IN (SELECT caller FROM callers WHERE name = ?)", name.casefold())
     else:
         where.add("caller IS NOT NULL AND caller IS NULL")
 
 
-def index_for(tables: Tables, public: PublicJobs | None, where: RunFilter) -> str:
+def index_for(tables: Tables, scope: Scope | None, where: RunFilter) -> str:
     """The index that probably leaves the fewest rows. The file has no statistics for SQLite's planner."""
     if where.ids:
         return "INDEXED BY runs_by_id"
@@ -81,16 +81,16 @@ def index_for(tables: Tables, public: PublicJobs | None, where: RunFilter) -> st
         return "INDEXED BY runs_by_reason"
     if where.statuses and HistoryStatus.SUCCEEDED not in where.statuses:
         return "INDEXED BY runs_by_status"
-    if where.caller is not None and public is None:
+    if where.caller is not None and scope is None:
         count = "SELECT count(*) FROM callers WHERE name = ?"
         if tables.number(count, (bindable(where.caller.casefold()),)) <= MAX_INDEXED_CALLERS:
             return "INDEXED BY runs_by_caller"
     return "NOT INDEXED" if where.job is None else "INDEXED BY runs_by_job"
 
 
-def of_runs(tables: Tables, public: PublicJobs | None, selected: RunFilter, before: int | None = None) -> Conditions:
+def of_runs(tables: Tables, scope: Scope | None, selected: RunFilter, before: int | None = None) -> Conditions:
     """Selects the visible runs that match a filter and have a `seq` below `before`."""
-    where = visible(public)
+    where = visible(scope)
     for column, value in (
         ("job", selected.job),
         ("reason", selected.reason or None),
@@ -107,15 +107,15 @@ def of_runs(tables: Tables, public: PublicJobs | None, selected: RunFilter, befo
         if HistoryStatus.SUCCEEDED not in selected.statuses:
             where.add(NOT_SUCCEEDED)
     if selected.caller is not None:
-        add_caller(where, public, selected.caller)
+        add_caller(where, scope, selected.caller)
     if (key := selected.concurrency_key) is not None:
         # The search in the bytes is fast, and leaves few rows to decode.
         decoded = "CASE WHEN instr(body, CAST(? AS BLOB)) THEN concurrency_key(body) END"
         where.add(f"(SELECT {decoded} FROM triggers WHERE triggers.seq = runs.seq) = ?", key, key)
     if selected.text:
-        shown = "1" if public is None else "NOT has_template"
+        shown = "1" if scope is None else "NOT has_template"
         # `tables` explains the letters. Only administrators may learn anything about the values of parameters.
-        given = "args" if public is None else "substr(args, 1, instr(args || 'P', 'P'))"
+        given = "args" if scope is None else "substr(args, 1, instr(args || 'P', 'P'))"
         where.add(
             f"""coalesce(
                 (SELECT CASE WHEN instr({given}, ?) THEN 1 WHEN substr(args, 1, 1) != 'D' THEN 0 END

@@ -9,7 +9,7 @@ from msgspec.structs import asdict, replace
 
 from slimjobs.core.configuration.rendering import render_definition
 from slimjobs.core.node.history import rendering
-from slimjobs.core.node.history.conditions import LAST_MS, PublicJobs, visible
+from slimjobs.core.node.history.conditions import LAST_MS, Scope, visible
 from slimjobs.core.node.history.shared_waits import with_shared_waits
 from slimjobs.core.node.history.tables import LAST_SEQ, Tables
 from slimjobs.eventlog.events import causes
@@ -41,13 +41,13 @@ MAX_RETRIES_SHOWN: Final = 100
 
 def run_detail(
     tables: Tables,
-    public: PublicJobs | None,
+    scope: Scope | None,
     row: StoredRun,
     defined: Definition | None,
     summary: rendering.HistoryRunJson,
 ) -> rendering.HistoryRunDetailJson:
     """Extend the `summary` that lists show of a run. `defined` is its definition without overrides, if known."""
-    internal, trigger = public is None, next(iter(tables.at(StoredTrigger, "triggers", [row.seq])), NO_TRIGGER)
+    internal, trigger = scope is None, next(iter(tables.at(StoredTrigger, "triggers", [row.seq])), NO_TRIGGER)
     definition = None if defined is None else effective(defined, trigger.overrides)
     resets = _clock_resets(tables, row)
     events = _events(row, trigger, resets, internal)
@@ -57,7 +57,7 @@ def run_detail(
         delay += held
     waits = [waiting.rebased(wait, resets) for wait in delay]
     if definition is not None and due is not None and (due.events or row.reason != OUTCOME_UNKNOWN):
-        waits += (waiting.rebased(wait, resets) for wait in _waits(tables, public, due, definition))
+        waits += (waiting.rebased(wait, resets) for wait in _waits(tables, scope, due, definition))
         waits += waiting.overtaking_of(due)
     kept = tables.tuples(tuple[int], "attempt", "SELECT attempt FROM outputs WHERE seq = ? AND NOT failed", (row.seq,))
     left_queue_at = row.admitted_at if row.admitted_at >= 0 else row.ended_at
@@ -73,7 +73,7 @@ def run_detail(
         parent=run_id_text(row.parent) if internal and row.parent is not None else "",
         follow_ups=follow_ups_of(each.event for each in events),
         log_events=[rendering.log_event_json(each, row.job, internal) for each in events],
-        retries=_retries(tables, public, row.id),
+        retries=_retries(tables, scope, row.id),
     )
 
 
@@ -112,8 +112,8 @@ def _events(
     ]
 
 
-def _retries(tables: Tables, public: PublicJobs | None, run: RunId) -> list[str]:
-    where = visible(public)
+def _retries(tables: Tables, scope: Scope | None, run: RunId) -> list[str]:
+    where = visible(scope)
     where.add("retry_of = ?", run)
     select = f"SELECT * FROM runs INDEXED BY runs_by_original WHERE {where.sql} ORDER BY seq DESC LIMIT ?"
     rows = tables.tuples(tuple[int, str], "seq, hex(id)", select, (*where.parameters, MAX_RETRIES_SHOWN))
@@ -132,7 +132,7 @@ def _clock_resets(tables: Tables, row: StoredRun) -> list[HistoryRunEvent]:
     ]
 
 
-def _waits(tables: Tables, public: PublicJobs | None, row: StoredRun, definition: Definition) -> list[HistoryWait]:
+def _waits(tables: Tables, scope: Scope | None, row: StoredRun, definition: Definition) -> list[HistoryWait]:
     left = waiting.queue_exit(row)
     first, end = row.index + 1 << POSITION_BITS, LAST_SEQ if left is None else left[0] + 1 << POSITION_BITS
     select = """SELECT body FROM dependencies WHERE name = ?1 AND seq < ?3
@@ -144,17 +144,17 @@ def _waits(tables: Tables, public: PublicJobs | None, row: StoredRun, definition
         return sorted(found, key=lambda change: change.seq)
 
     dependencies = {name: changes(name) for name in definition.depends_on}
-    holders = partial(_holders, tables, public, row)
+    holders = partial(_holders, tables, scope, row)
     waits = waiting.waits_of(row, definition.number_parallel_job, dependencies, holders)
-    waits = with_shared_waits(tables, public, row, definition, waits, changes)
+    waits = with_shared_waits(tables, scope, row, definition, waits, changes)
     return with_restrictions(row, definition, waits, changes, holders)
 
 
-def _holders(tables: Tables, public: PublicJobs | None, row: StoredRun, since: int, until: int) -> tuple[str, ...]:
+def _holders(tables: Tables, scope: Scope | None, row: StoredRun, since: int, until: int) -> tuple[str, ...]:
     holders: list[StoredRun] = []
     ended = ("ended_at BETWEEN ? AND ?", since, LAST_MS if until < 0 else until)
     for sql, *parameters in (ended,) if until >= 0 else (ended, ("ended_at IS NULL",)):
-        where = visible(public)
+        where = visible(scope)
         where.add(str(sql), *parameters)
         where.add("admitted_at <= ? AND id != ?", since, row.id)
         where.add("definition IN (SELECT number FROM definitions WHERE name = ?)", row.queue or row.job)

@@ -22,7 +22,7 @@ from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.machine.inputs import HistoryReport
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.node.history import api, schema, transfer
-from slimjobs.core.node.history.conditions import PublicJobs
+from slimjobs.core.node.history.conditions import Scope
 from slimjobs.core.node.history.limits import BoundedWriter, NodeState, NoSpace, StoreDisplaced, ballast_of
 from slimjobs.core.node.history.problems import NO_SPACE, Losses, StoreFacts
 from slimjobs.core.node.history.reader import HistoryReader
@@ -120,14 +120,14 @@ class LiveHistory:
         index = max(self._machine.settled, 1) if stale else await self._node.read_index()
         if isinstance(index, Refusal):
             raise api.HistoryRefused(index)
-        public = None if grant is None else PublicJobs(grant=grant)
+        scope = None if grant is None else Scope(grant=grant)
         with trio.move_on_after(CATCH_UP_SECONDS if wait else BATCH_SECONDS) as waiting:
             await self._reach(index)
             if not internal and grant is None:
-                public = await self._committed_public_jobs()
+                scope = await self._committed_public_jobs()
         if waiting.cancelled_caught:
             raise api.HistoryUnavailable(self._why_behind(index))
-        return await self._query(query, public, index)
+        return await self._query(query, scope, index)
 
     async def _reach(self, index: int) -> None:
         while self._index < index:
@@ -136,7 +136,7 @@ class LiveHistory:
             self._query_waiting.set()
             await self._advanced.park()
 
-    async def _query(self, query: Callable[[HistoryReader], _T], public: PublicJobs | None, index: int) -> _T:
+    async def _query(self, query: Callable[[HistoryReader], _T], scope: Scope | None, index: int) -> _T:
         generation, is_copying, is_cancelled = self._generation, self._awaits_rows, [False]
 
         def in_thread() -> _T:
@@ -148,11 +148,11 @@ class LiveHistory:
                 )
                 raise kind(f"The history cannot be opened: {error}.") from error
             with closing(connection):
-                return query(HistoryReader(connection, public, lambda: is_cancelled[0], index, is_copying))
+                return query(HistoryReader(connection, scope, lambda: is_cancelled[0], index, is_copying))
 
         try:
             with trio.move_on_after(QUERY_SECONDS):
-                async with nullcontext() if public is None or public.grant else self._external_reading:
+                async with nullcontext() if scope is None or scope.grant else self._external_reading:
                     return await trio.to_thread.run_sync(in_thread, abandon_on_cancel=True, limiter=self._reading)
             raise api.HistoryTimeout(api.TOO_SLOW)
         except api.HistoryDamaged as damage:
@@ -164,14 +164,14 @@ class LiveHistory:
             is_cancelled[0] = True
 
     # A leader's state is ahead of what is committed. It may call a job public because of a record that is then lost.
-    async def _committed_public_jobs(self) -> PublicJobs:
+    async def _committed_public_jobs(self) -> Scope:
         while True:
             state = self._machine.state
-            public, index = public_jobs(state), state.index
+            scope, index = public_jobs(state), state.index
             while self._machine.state is state and self._machine.settled < index:
                 await self._node.next_turn()
             if self._machine.state is state and state.configured:
-                return public
+                return scope
             await self._node.next_turn()
 
     def _why_behind(self, index: int) -> str:
@@ -445,8 +445,8 @@ class LiveHistory:
                 writer.close()
 
 
-def public_jobs(state: State) -> PublicJobs:
+def public_jobs(state: State) -> Scope:
     """The jobs that are public now. Names that the state does not know are as public as the default definition."""
     known = {version.name for version in state.versions.values()} | state.schedules.by_job.keys()
     others_are_public = is_public(state, "")
-    return PublicJobs(frozenset(job for job in known if is_public(state, job) != others_are_public), others_are_public)
+    return Scope(frozenset(job for job in known if is_public(state, job) != others_are_public), others_are_public)

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
 from slimjobs.core.node.history.api import TOO_SLOW, HistoryTimeout, HistoryTooLarge
-from slimjobs.core.node.history.conditions import LAST_MS, Conditions, PublicJobs, of_runs, visible
+from slimjobs.core.node.history.conditions import LAST_MS, Conditions, Scope, of_runs, visible
 from slimjobs.core.node.history.rendering import OutcomeJson, RecentJson, StatsJson, stats_json
 from slimjobs.core.node.history.schema import IS_OUTCOME
 from slimjobs.core.node.history.tables import Tables
@@ -34,9 +34,9 @@ _OUTCOMES: Final = f"""SELECT * FROM runs INDEXED BY runs_by_outcome WHERE {IS_O
 ) ORDER BY ended_at DESC LIMIT ?3"""
 
 
-def recent_outcomes(tables: Tables, public: PublicJobs | None, limit: int) -> list[RecentJson]:
+def recent_outcomes(tables: Tables, scope: Scope | None, limit: int) -> list[RecentJson]:
     """See `HistoryQueries.recent`."""
-    is_visible = (public or PublicJobs(frozenset(), inverted=True)).includes
+    is_visible = (scope or Scope(frozenset(), inverted=True)).includes
     names = [name for (name,) in tables.tuples(tuple[str], "name", "SELECT DISTINCT name FROM definitions")]
     names = sorted(filter(is_visible, names))
     limit = max(1, min(limit, MAX_OUTCOMES // max(1, len(names))))
@@ -46,7 +46,7 @@ def recent_outcomes(tables: Tables, public: PublicJobs | None, limit: int) -> li
             tuple[int, int, str, str, int, str, int],
             "ended_at, seq, hex(id), job, status, coalesce(reason, ''), coalesce(admitted_at, -1)",
             _OUTCOMES,
-            (name, public is None or public.grant is not None, limit),
+            (name, scope is None or scope.grant is not None, limit),
         )
         if outcomes := [
             OutcomeJson(run_id_text(RunId(bytes.fromhex(run))), job, _STATUSES[status], reason, admitted_at, ended_at)
@@ -57,11 +57,11 @@ def recent_outcomes(tables: Tables, public: PublicJobs | None, limit: int) -> li
     return recent
 
 
-def loads_at(tables: Tables, public: PublicJobs | None, at: int, only_job: str | None) -> list[JobLoad]:
+def loads_at(tables: Tables, scope: Scope | None, at: int, only_job: str | None) -> list[JobLoad]:
     """See `HistoryQueries.loads`."""
     queued, occupied, before = Counter[str](), Counter[str](), None
     while True:
-        where = of_runs(tables, public, RunFilter(only_job, from_ms=at + 1, to_ms=at + 1), before)
+        where = of_runs(tables, scope, RunFilter(only_job, from_ms=at + 1, to_ms=at + 1), before)
         chunk = f"""SELECT seq, job, coalesce(admitted_at <= ?, 0) AS held FROM runs NOT INDEXED WHERE {where.sql}
             ORDER BY seq DESC LIMIT {CHUNK_ROWS}"""
         rows = tables.tuples(
@@ -80,9 +80,7 @@ def loads_at(tables: Tables, public: PublicJobs | None, at: int, only_job: str |
         before = min(rows)[0]
 
 
-def stats(
-    tables: Tables, public: PublicJobs | None, where: StatsFilter, is_cancelled: Callable[[], bool]
-) -> list[StatsJson]:
+def stats(tables: Tables, scope: Scope | None, where: StatsFilter, is_cancelled: Callable[[], bool]) -> list[StatsJson]:
     """See `HistoryQueries.stats`."""
     step = where.step_ms
     start = min(LAST_MS, max(0, where.from_ms) // step * step)
@@ -93,7 +91,7 @@ def stats(
     def next_chunk() -> Conditions:
         if is_cancelled():
             raise HistoryTimeout(TOO_SLOW)
-        conditions = visible(public)
+        conditions = visible(scope)
         if where.job is not None:
             conditions.add("job = ?", where.job)
         return conditions

@@ -47,7 +47,7 @@ def _query(method: Callable[Concatenate[HistoryReader, _P], _T]) -> Callable[Con
 
 
 class HistoryReader:
-    """The queries of one caller, who is an administrator unless `public` is given.
+    """The queries of one caller, who is an administrator unless `scope` is given.
 
     A query is interrupted once `is_cancelled` says so, and refused while the store is before `min_index`. While
     the store `is_copying`, a selection of runs for an action is refused if the copy may still change it.
@@ -56,13 +56,13 @@ class HistoryReader:
     def __init__(
         self,
         connection: sqlite3.Connection,
-        public: history_conditions.PublicJobs | None = None,
+        scope: history_conditions.Scope | None = None,
         is_cancelled: Callable[[], bool] = bool,
         min_index: int = 0,
         is_copying: bool = False,
     ) -> None:
         self.tables = Tables(connection)
-        self._public, self._is_cancelled, self._min_index = public, is_cancelled, min_index
+        self._scope, self._is_cancelled, self._min_index = scope, is_cancelled, min_index
         self._is_copying = is_copying
         self._definitions: dict[int, Definition | None] = {}
         connection.set_progress_handler(is_cancelled, _CHECK_STEPS)
@@ -98,8 +98,8 @@ class HistoryReader:
         self, selected: views.RunFilter, before: int | None = None
     ) -> tuple[str, history_conditions.Conditions]:
         """The INDEXED BY clause and the conditions that find these runs."""
-        return history_conditions.index_for(self.tables, self._public, selected), history_conditions.of_runs(
-            self.tables, self._public, selected, before
+        return history_conditions.index_for(self.tables, self._scope, selected), history_conditions.of_runs(
+            self.tables, self._scope, selected, before
         )
 
     def _page(self, select: str, where: history_conditions.Conditions, limit: int) -> tuple[list[int], bool]:
@@ -146,13 +146,13 @@ class HistoryReader:
                 self._definition(row.definition),
                 retried=(row.seq,) in retried,
                 progress=progress_of(self.tables, row) if row.is_group else None,
-                internal=self._public is None,
+                internal=self._scope is None,
             )
             for row in rows
         ]
 
     def _find(self, run: RunId) -> history_rows.StoredRun | None:
-        where = history_conditions.visible(self._public)
+        where = history_conditions.visible(self._scope)
         where.add("id = ?", run)
         select = f"SELECT body FROM runs INDEXED BY runs_by_id WHERE {where.sql} ORDER BY seq DESC LIMIT 1"
         return next(iter(self.tables.bodies(history_rows.StoredRun, select, where.parameters)), None)
@@ -168,7 +168,7 @@ class HistoryReader:
         if (row := self._find(run)) is None:
             return self._result(None)
         (summary,) = self._runs_json([row])
-        return self._result(run_detail(self.tables, self._public, row, self._definition(row.definition), summary))
+        return self._result(run_detail(self.tables, self._scope, row, self._definition(row.definition), summary))
 
     @_query
     def output(self, run: RunId, attempt: int | None = None) -> views.HistoryResult[views.HistoryOutput | None]:
@@ -301,24 +301,24 @@ class HistoryReader:
     def last_ended(self) -> views.HistoryResult[dict[str, history_rows.StoredRun]]:
         """See `HistoryQueries`."""
         rows = self.tables.runs(self.progress.last_ended.values())
-        if (public := self._public) is not None:
-            rows = [row for row in rows if public.includes_run(row)]
+        if (scope := self._scope) is not None:
+            rows = [row for row in rows if scope.includes_run(row)]
         return self._result({row.queue or row.job: row for row in rows})
 
     @_query
     def recent(self, limit: int) -> views.HistoryResult[list[rendering.RecentJson]]:
         """See `HistoryQueries`."""
-        return self._result(overview.recent_outcomes(self.tables, self._public, limit))
+        return self._result(overview.recent_outcomes(self.tables, self._scope, limit))
 
     @_query
     def loads(self, at: int, job: str | None = None) -> views.HistoryResult[list[views.JobLoad]]:
         """See `HistoryQueries`."""
-        return self._result(overview.loads_at(self.tables, self._public, at, job))
+        return self._result(overview.loads_at(self.tables, self._scope, at, job))
 
     @_query
     def stats(self, where: views.StatsFilter) -> views.HistoryResult[list[rendering.StatsJson]]:
         """See `HistoryQueries`."""
-        return self._result(overview.stats(self.tables, self._public, where, self._is_cancelled))
+        return self._result(overview.stats(self.tables, self._scope, where, self._is_cancelled))
 
     # Changes --------------------------------------------------------------------------------------------------------
 
@@ -327,7 +327,7 @@ class HistoryReader:
         self, where: views.ChangeFilter, limit: int, before: int | None = None
     ) -> views.HistoryResult[list[rendering.ChangeJson]]:
         """See `HistoryQueries`."""
-        conditions, internal = history_conditions.visible(self._public), self._public is None
+        conditions, internal = history_conditions.visible(self._scope), self._scope is None
         for sql, value in (
             ("job = ?", where.job),
             ("kind = ?", where.kind and where.kind.value),
@@ -338,7 +338,7 @@ class HistoryReader:
             if value is not None:
                 conditions.add(sql, value)
         if where.caller is not None:
-            history_conditions.add_caller(conditions, self._public, where.caller)
+            history_conditions.add_caller(conditions, self._scope, where.caller)
         # As fields, a change takes several times the memory of its row.
         seqs, has_more = self._page("SELECT seq, 4 * length(body) AS size FROM changes", conditions, limit)
         rows = sorted(self.tables.at(history_rows.StoredChange, "changes", seqs), key=lambda row: -row.seq)

@@ -85,7 +85,7 @@ def test_compose_file_runs_jobs_and_dependencies(image: Image, tmp_path: Path) -
     name, archive = f"docker.io/library/{image.name}", tmp_path / "image.tar"
     subprocess.run([*image.podman, "tag", image.name, name], check=True)
     subprocess.run([*image.podman, "save", "--quiet", f"--output={archive}", name], check=True)
-    script = "trap 'wget -qO- $SLIMJOBS_URL/whoami; exit' USR1; echo ready; sleep 600 & wait"
+    script = "trap 'wget -qO- $SLIMJOBS_URL/whoami; exit $?' USR1; echo ready; sleep 600 & wait"
     with real_engine("docker") as engine:
         engine.load(archive)
         project = ComposeProject(engine, {"call": {"Image": BUSYBOX, "Command": ["sh", "-c", script]}})

@@ -51,7 +51,7 @@ def test_only_the_definition_expands_secrets():
 
 def test_plain_job_keeps_the_images_defaults_and_gets_nothing_of_the_host():
     request = request_for(job_of())
-    assert request.keys() == {"Image", "Env", "Healthcheck", "HostConfig", "Labels"}
+    assert request.keys() == {"Image", "Env", "HostConfig", "Labels"}
     assert variables(request).keys() == {"SLIMFAAS_JOB_ID", "SLIMFAAS_JOB_PATH", "SLIMFAAS_JOB_ATTEMPT"}
     del request["HostConfig"]["LogConfig"]
     assert request["HostConfig"] == {

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Awaitable, Callable
 from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
 from urllib.parse import quote
 
 import msgspec
@@ -30,6 +31,8 @@ LATE_START_SECONDS: Final = 5.0
 
 INSPECTION_SECONDS: Final = 30.0
 _FOLLOW_AFTER_SECONDS: Final = 0.25
+
+T = TypeVar("T")
 
 
 def exit_of(state: objects.EngineState) -> states.Exit:
@@ -106,11 +109,8 @@ class ContainerAttempt:
         else:
             self.failure = None  # it has started, whatever the response said
             exit = await self._watch_started(run, found, output, limit)
-        while exit is CONTAINER_LOST and found is not None:  # it must not start or go on beside the next attempt
-            with suppress(engine.EngineError):
-                await self._engine.remove(run.container)
-                break
-            await trio.sleep(engine.RETRY_SECONDS)
+        if exit is CONTAINER_LOST and found is not None:  # it must not start or go on beside the next attempt
+            await _until_done("remove", self._engine.remove, run.container)
         return exit
 
     async def _watch_started(
@@ -149,32 +149,13 @@ class ContainerAttempt:
         while found is not None and not (found.state.has_ended or found.state.is_unstarted):
             await trio.sleep_until(next_wait_at)
             next_wait_at = trio.current_time() + engine.RETRY_SECONDS
-            async with trio.open_nursery() as nursery:
-                nursery.start_soon(self._poll, found.id, nursery.cancel_scope)
-                # One request for the whole time: Podman goes on polling for each one that is abandoned.
-                with suppress(engine.EngineError):
-                    await self._engine.call("POST", f"/containers/{found.id}/wait", seconds=math.inf)
-                nursery.cancel_scope.cancel()
+            with suppress(engine.EngineError):
+                await self._engine.call("POST", f"/containers/{found.id}/wait", seconds=INSPECTION_SECONDS)
             found = await self._inspect(found.id)
         return CONTAINER_LOST if found is None else exit_of(found.state)
 
-    async def _poll(self, container: str, waiting: trio.CancelScope) -> None:
-        """End the wait if the engine has missed the exit."""
-        while not waiting.cancel_called:
-            await trio.sleep(INSPECTION_SECONDS)
-            if (found := await self._inspect(container)) is None or found.state.has_ended:
-                waiting.cancel()
-
     async def _inspect(self, container: str) -> objects.InspectedContainer | None:
-        logged = False
-        while True:
-            try:
-                return await self._engine.inspect(container)
-            except engine.EngineError as error:
-                if not (logged or isinstance(error, engine.EngineUnreachable)):
-                    _log.warning("cannot inspect a container", id=container, error=str(error))
-                    logged = True
-            await trio.sleep(engine.RETRY_SECONDS)
+        return await _until_done("inspect", self._engine.inspect, container)
 
     async def _follow(self, container: str, copy: OutputCopy) -> None:
         await trio.sleep(_FOLLOW_AFTER_SECONDS)  # a short job needs only the request after its exit
@@ -207,3 +188,16 @@ class ContainerAttempt:
     def _on_output(self) -> None:
         self._new_output.set()
         self._new_output = trio.Event()
+
+
+async def _until_done(action: str, request: Callable[[str], Awaitable[T]], container: str) -> T:
+    """Repeat a request without which the attempt cannot end, even if the engine refuses it."""
+    logged = False
+    while True:
+        try:
+            return await request(container)
+        except engine.EngineError as error:
+            if not (logged or isinstance(error, engine.EngineUnreachable)):
+                _log.warning(f"cannot {action} a container; trying again", id=container, error=str(error))
+                logged = True
+        await trio.sleep(engine.RETRY_SECONDS)

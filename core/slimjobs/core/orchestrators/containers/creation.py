@@ -59,7 +59,6 @@ def create_request(run: RunObject, runner: str, placement: Placement, secrets: M
         "Env": [f"{name}={value}" for name, value in variables.items()],
         "WorkingDir": run.program.working_directory,
         "User": spec.options.user,
-        "Healthcheck": {"Test": ["NONE"]},
         "HostConfig": host,
         "Labels": {
             "slimfaas-job-name": spec.job,

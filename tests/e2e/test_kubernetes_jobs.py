@@ -16,7 +16,9 @@ from slimjobs.core.orchestrators.kubernetes.objects import MAX_TTL_SECONDS
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, RestartPolicy
 from slimjobs.eventlog.events.runs import run_id_text
 from tests.cluster.control_plane import ControlPlane
-from tests.e2e.support.kubernetes_jobs import JobsWorld, jobs_in, shell, world_of
+from tests.core.orchestrators.process.support.world import World, watched
+from tests.core.orchestrators.support.contract import OrchestratorContract
+from tests.e2e.support.kubernetes_jobs import JobsWorld, jobs_in, jobs_of, shell, world_of
 from tests.e2e.support.webhooks import silent_webhook
 from tests.support.processes import until
 
@@ -29,6 +31,14 @@ FOREGROUND: Final = {"apiVersion": "v1", "kind": "DeleteOptions", "propagationPo
 async def world(plane: ControlPlane, tmp_path: Path) -> AsyncIterator[JobsWorld]:
     async with world_of(plane, tmp_path) as running:
         yield running
+
+
+class TestContract(OrchestratorContract):
+    @pytest.fixture
+    async def contract_world(self, plane: ControlPlane) -> AsyncIterator[World]:
+        async with jobs_of(plane) as (_, _, jobs), watched(jobs) as watching:
+            await watching.listed()
+            yield watching
 
 
 # From creation to the end ---------------------------------------------------------------------------------------------

@@ -144,17 +144,20 @@ def jobs_in(observation: ports.Observation) -> tuple[ports.ObservedJob, ...]:
 
 
 @asynccontextmanager
-async def world_of(plane: ControlPlane, directory: Path) -> AsyncIterator[JobsWorld]:
-    """A new namespace, observed through the port."""
+async def jobs_of(plane: ControlPlane) -> AsyncIterator[tuple[str, kubernetes.Api, KubernetesJobs]]:
+    """A new namespace, and the orchestrator on it."""
     access = find_access({"KUBECONFIG": str(plane.kubeconfig("admin"))}, Path("/none"))
     with temporary_namespace(plane.api("admin")) as namespace:
-        async with (
-            kubernetes.open_api(access) as api,
-            open_jobs(api, namespace) as jobs,
-            trio.open_nursery() as nursery,
-        ):
-            world = JobsWorld(plane, directory, namespace, api, jobs)
-            nursery.start_soon(world.watch)
-            await world.listed()
-            yield world
-            nursery.cancel_scope.cancel()
+        async with kubernetes.open_api(access) as api, open_jobs(api, namespace) as jobs:
+            yield namespace, api, jobs
+
+
+@asynccontextmanager
+async def world_of(plane: ControlPlane, directory: Path) -> AsyncIterator[JobsWorld]:
+    """A new namespace, observed through the port."""
+    async with jobs_of(plane) as opened, trio.open_nursery() as nursery:
+        world = JobsWorld(plane, directory, *opened)
+        nursery.start_soon(world.watch)
+        await world.listed()
+        yield world
+        nursery.cancel_scope.cancel()

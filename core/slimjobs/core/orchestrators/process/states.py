@@ -158,7 +158,7 @@ NODE_LOST: Final = Exit(None, "NodeLost")
 KEEPER_LOST: Final = Exit(None, "KeeperLost")
 """The keeper process of the attempt was killed, and the attempt with it."""
 
-DETACHED: Final = Exit(None, "Detached")
+DETACHED: Final = Exit(None, "")
 """The runner closes, and the attempt goes on without it. This is never recorded."""
 
 IMAGE_PULL_BACK_OFF: Final = "ImagePullBackOff"

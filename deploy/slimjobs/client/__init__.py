@@ -34,6 +34,7 @@ from slimjobs.client.errors import (
 from slimjobs.client.results import (
     DryRunResult,
     FollowUpRun,
+    GroupProgress,
     JobRun,
     LogEvent,
     Pool,
@@ -54,6 +55,7 @@ __all__ = [
     "Connector",
     "DryRunResult",
     "FollowUpRun",
+    "GroupProgress",
     "Instant",
     "InvalidArgument",
     "InvalidField",

@@ -23,8 +23,13 @@ _MILLISECOND: Final = timedelta(milliseconds=1)
 
 
 class TriggerOptions(TypedDict, total=False):
-    """What a trigger may set besides its arguments. `overrides` takes any other key of the REST body."""
+    """What a trigger may set besides its arguments. `overrides` takes any other key of the REST body.
 
+    Each of a group's `items` is one argument, a list of arguments, or a mapping with the keys of the REST body.
+    """
+
+    parameters: Mapping[str, Text | bool | None] | None
+    items: Iterable[Text | Sequence[Text] | Mapping[str, object]] | None
     env: Mapping[str, Text] | None
     image: str | None
     priority: int | None
@@ -47,16 +52,19 @@ class RunFilters(TypedDict, total=False):
     caller: str | None
     search: Text | None
     concurrency_key: Text | None
+    group: RunLike | None
     ids: RunLike | Iterable[RunLike] | None
 
 
 def trigger_body(args: Sequence[Text] | None, options: TriggerOptions) -> dict[str, object]:
     """The JSON of a trigger."""
     _reject_unknown(options, TriggerOptions.__annotations__)
-    env = options.get("env")
+    env, items = options.get("env"), options.get("items")
     fields = {
         "Args": None if args is None else _argument_list(args),
         "Environments": None if env is None else _variables(env),
+        "Parameters": values.to_json_object("parameters", options.get("parameters")) or None,
+        "Items": None if items is None else _items(items),
         "Image": values.to_json("image", options.get("image")),
         "Priority": values.to_json("priority", options.get("priority")),
         "ConcurrencyKey": values.to_json("concurrency_key", options.get("concurrency_key")),
@@ -74,6 +82,13 @@ def _argument_list(args: object) -> object:
     return values.to_json("args", values.to_list("args", args, "a list of strings"))
 
 
+def _items(items: object) -> list[object]:
+    if isinstance(items, str | bytes | Mapping):  # each character or key would become an item
+        raise values.wrong_type("items", "a list", items)
+    given = (values.to_json(f"items[{at}]", each) for at, each in enumerate(values.to_list("items", items, "a list")))
+    return [each if isinstance(each, dict) else {"Args": each if isinstance(each, list) else [each]} for each in given]
+
+
 def _variables(env: object) -> list[dict[str, object]]:
     return [{"name": name, "value": value} for name, value in values.to_json_object("env", env).items()]
 
@@ -86,7 +101,7 @@ def restriction_body(until: Instant | None, reason: str | None) -> dict[str, obj
 def run_query(filters: RunFilters) -> dict[str, object]:
     """The query parameters of these filters."""
     _reject_unknown(filters, RunFilters.__annotations__)
-    ids = filters.get("ids")
+    ids, group = filters.get("ids"), filters.get("group")
     return {
         "job": one_value("job", filters.get("job")),
         "status": comma_separated("status", filters.get("status")),
@@ -98,6 +113,7 @@ def run_query(filters: RunFilters) -> dict[str, object]:
         "caller": one_value("caller", filters.get("caller")),
         "concurrencyKey": one_value("concurrency_key", filters.get("concurrency_key")),
         "q": one_value("search", filters.get("search")),
+        "group": None if group is None else split_run(group)[1],
         "id": None if ids is None else _run_ids(ids),
     }
 

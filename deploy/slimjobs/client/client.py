@@ -17,7 +17,7 @@ from slimjobs.client.connector import Connector
 from slimjobs.client.errors import ClientError, InvalidArgument, LimitReached, NotFound, RequestRefused, ServerTooOld
 from slimjobs.client.events import read_events
 from slimjobs.client.gaps import describe_gap, gaps_in_period
-from slimjobs.client.results import DryRunResult, JobRun, LogEvent, Pool, QueueState, RetryCount, RunRef
+from slimjobs.client.results import DryRunResult, GroupProgress, JobRun, LogEvent, Pool, QueueState, RetryCount, RunRef
 from slimjobs.client.values import Seconds, Text
 from slimjobs.client.watch import RunWatch, read_run, run_path
 
@@ -134,16 +134,21 @@ class Client:
         return read_run(self.transport, self._ref(run))
 
     def wait(
-        self, run: RunLike, timeout: Seconds | None = None, *, on_status: Callable[[JobRun], None] | None = None
+        self,
+        run: RunLike,
+        timeout: Seconds | None = None,
+        *,
+        on_status: Callable[[JobRun], None] | None = None,
+        on_progress: Callable[[GroupProgress], None] | None = None,
     ) -> JobRun:
         """Wait until a run has succeeded, failed or was deleted, through any outage of the service.
 
         If its job has `Requeue`, this waits for the last try, and returns that run.
         Raises `WaitTimeout` after `timeout` seconds. Until the end, `on_status` gets the run at each change of its
-        status, and every 20 s.
+        status, and every 20 s. For a group, `on_progress` gets the counts of its items every second, and at its end.
         """
         seconds = None if timeout is None else values.to_seconds("timeout", timeout)
-        return RunWatch(self.transport, self._ref(run), on_status, seconds).last_try()
+        return RunWatch(self.transport, self._ref(run), on_status, seconds, on_progress).last_try()
 
     def logs(self, run: RunLike, *, tail: int | None = None, attempt: int | None = None) -> str:
         """The output so far of the latest attempt. Of an expired run, only the end of a failed attempt is kept."""

@@ -128,6 +128,22 @@ class FollowUpRun(JsonView):
     error = _optional_text("Error")
 
 
+class GroupProgress(JsonView):
+    """The items of a group by state. Cancelled and deleted ones count as `failed`."""
+
+    _SHOWN = ("total", "queued", "running", "succeeded", "failed")
+
+    total = _number("Total")
+    queued = _number("Queued")
+    running = _number("Running")
+    succeeded = _number("Succeeded")
+    failed = _number("Failed")
+
+    @property
+    def ended(self) -> int:
+        return self.succeeded + self.failed
+
+
 class JobRun(JsonView):
     """A run as it was when it was read. In lists it has no `definition`, `result`, `why`, `parent` or `follow_ups`."""
 
@@ -150,6 +166,9 @@ class JobRun(JsonView):
     requeued_as = _optional_text("RequeuedAs")
     replaced_by = _optional_text("ReplacedBy")
     concurrency_key = _optional_text("ConcurrencyKey")
+    parameters = _object("Parameters")
+    group = _optional_text("Group")
+    progress = _optional("Progress", GroupProgress)
     parent = _optional_text("Parent")
     follow_ups = _list("FollowUps", FollowUpRun)
     result = _optional_text("Result")

@@ -13,12 +13,13 @@ from email.message import Message
 from typing import Final
 
 from slimjobs.client.errors import ClientError, NotFound, RequestRefused, WaitTimeout
-from slimjobs.client.results import JobRun, RunRef
+from slimjobs.client.results import GroupProgress, JobRun, RunRef
 from slimjobs.client.transport import Backoff, HttpTransport, quote_segment
 
 TRUNCATED_HEADER: Final = "X-SlimFaas-Truncated"
 
 POLL_SECONDS: Final = 20.0
+PROGRESS_SECONDS: Final = 1.0
 FIRST_DELAY_SECONDS: Final = 1.0
 
 LAST_REQUEST_SECONDS: Final = 1.0
@@ -71,7 +72,9 @@ class RunWatch:
         run: RunRef,
         on_status: Callable[[JobRun], None] | None,
         timeout: float | None = None,
+        on_progress: Callable[[GroupProgress], None] | None = None,
     ) -> None:
+        self._on_progress = on_progress
         self._transport, self._run, self._on_status = transport, run, on_status
         self._deadline = math.inf if timeout is None else time.monotonic() + timeout
 
@@ -83,8 +86,25 @@ class RunWatch:
                 raise WaitTimeout(f"{self._run} has not ended in time: it is {state.status}")
             if self._on_status is not None:
                 self._on_status(state)
-            state = self._read(POLL_SECONDS)
+            state = self._next(state)
+        self._report_progress(state)
         return state
+
+    def _next(self, state: JobRun) -> JobRun:
+        """The state at its next change, or after `POLL_SECONDS`. Progress ends no long poll, so it needs short ones."""
+        status, end = state.status, min(time.monotonic() + POLL_SECONDS, self._deadline)
+        while self._report_progress(state):
+            state = self._read(PROGRESS_SECONDS)
+            if state.status != status or time.monotonic() >= end:
+                return state
+        return self._read(POLL_SECONDS)
+
+    def _report_progress(self, state: JobRun) -> bool:
+        """Returns whether the run is a group whose progress the caller wants."""
+        if self._on_progress is None or state.progress is None:
+            return False
+        self._on_progress(state.progress)
+        return True
 
     def last_try(self) -> JobRun:
         """The final state of the run, or of its last try if it is requeued. Raises `WaitTimeout`."""

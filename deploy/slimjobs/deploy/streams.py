@@ -69,17 +69,25 @@ def progress(unit: str, verb: str = "reading") -> Iterator[Callable[[int, int | 
     due = time.monotonic() + PROGRESS_SECONDS if os.isatty(STDERR) else float("inf")
 
     def report(done: int, total: int | None) -> None:
-        global _progress_shown
         nonlocal due
         if (now := time.monotonic()) >= due:
-            due, _progress_shown = now + PROGRESS_SECONDS, True
+            due = now + PROGRESS_SECONDS
             of_total = f" of {total:,} ({min(100, 100 * done // total)}%)" if total else ""
-            _write(f"\r{verb} {unit}: {done:,}{of_total}\x1b[K")
+            show_progress(f"{verb} {unit}: {done:,}{of_total}")
 
     try:
         yield report
     finally:
         clear_progress()
+
+
+def show_progress(line: str) -> None:
+    """Replace the line of progress on a terminal. It is cut to fit, since a wrapped line could not be replaced."""
+    global _progress_shown
+    _progress_shown = True
+    with contextlib.suppress(OSError):
+        line = line[: (os.get_terminal_size(STDERR).columns or 80) - 1]
+    _write(f"\r{line}\x1b[K")
 
 
 def clear_progress() -> None:

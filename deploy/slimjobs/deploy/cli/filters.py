@@ -32,6 +32,7 @@ class HistoryFilter(NamedTuple):
     active_at: int | None = None
     kind: str | None = None
     concurrency_key: str | None = None
+    group: str | None = None
 
     def checked(self) -> HistoryFilter:
         """Validate the filter and return it. Raises `click.UsageError`."""
@@ -53,6 +54,7 @@ class HistoryFilter(NamedTuple):
             reason=self.reason,
             schedule=self.schedule,
             search=self.text,
+            group=self.group,
             concurrency_key=self.concurrency_key,
             active_at=self.active_at,
         )
@@ -75,6 +77,7 @@ class RunOptions(TypedDict):
     until: int | None
     caller: str | None
     concurrency_key: str | None
+    group: str | None
 
 
 def run_filter(options: RunOptions) -> HistoryFilter:
@@ -90,6 +93,7 @@ def run_filter(options: RunOptions) -> HistoryFilter:
         reason=options["reason"],
         schedule=options["schedule"] and options["schedule"].rpartition("/")[2],
         text=options["search"],
+        group=options["group"] and options["group"].rpartition("/")[2],
         concurrency_key=options["concurrency_key"],
         active_at=options["active_at"],
     ).checked()
@@ -106,7 +110,8 @@ run_options: Final = combine_options(
     ),
     click.option("--reason", help="Only runs with this reason, such as DeadlineExceeded."),
     click.option("--schedule", metavar="[NAME/]ID", help="Only runs of this schedule."),
-    click.option("--search", "-q", help="Only runs with this text in their arguments."),
+    click.option("--group", metavar="[NAME/]ID", help="Only the items of this group."),
+    click.option("--search", "-q", help="Only runs with this text in their arguments or parameters."),
     click.option("--concurrency-key", metavar="KEY", help="Only runs with this concurrency key."),
     click.option("--active-at", type=TimeParameter(), help="Only runs that held a slot at this time."),
 )

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import codecs
 import json
-import shlex
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final, Unpack
@@ -19,7 +18,7 @@ from slimjobs.deploy.cli.history_source import HistorySource, Listing, OutputNot
 from slimjobs.deploy.cli.json_stream import print_array
 from slimjobs.deploy.cli.options import LogLocation, combine_options, history_options
 from slimjobs.deploy.cli.output import write_output
-from slimjobs.deploy.cli.run_text import actor_text, run_notes
+from slimjobs.deploy.cli.run_text import actor_text, input_text, run_notes
 from slimjobs.deploy.cli.tables import duration_text, local_time, print_line, print_table, truncate
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable, progress
@@ -212,7 +211,7 @@ def _run_columns(run: Row) -> tuple[str, ...]:
         _duration(started, ended),
         run["Reason"] + (f" (exit {run['ExitCode']})" if run["ExitCode"] else ""),
         actor_text(run),
-        truncate(shlex.join(run["Args"]), 60),
+        truncate(input_text(run), 60),
         ", ".join(run_notes(run)),
     )
 
@@ -231,7 +230,7 @@ def _failure(source: HistorySource, run: Row, tail: int) -> list[str]:
         "reason": detail.failure,
         "caller": actor_text(run),
         "image": run["Image"],
-        "args": shlex.join(run["Args"]),
+        "args": input_text(run),
     }
     fields["about"] = ", ".join(run_notes(detail.raw))
     lines += (f"  {f'{name}:':7} {truncate(text)}" for name, text in fields.items() if text)

@@ -89,6 +89,9 @@ class OfflineHistory(HistorySource):
             raise CommandError(
                 ExitCode.USAGE, f"'{where.schedule}' is not a schedule id; 'slimjobs schedule list' shows them"
             )
+        group = None if where.group is None else parse_run_id(where.group)
+        if group is None and where.group is not None:
+            raise CommandError(ExitCode.USAGE, f"'{where.group}' is not the id of a group")
         run_filter = views.RunFilter(
             job=where.job and parse_job_name(where.job),
             statuses=tuple(map(views.HistoryStatus, where.statuses)),
@@ -99,6 +102,7 @@ class OfflineHistory(HistorySource):
             schedule=None if schedule is None else ScheduleId(schedule),
             caller=where.caller,
             text=where.text,
+            group=group,
             concurrency_key=where.concurrency_key,
         )
         yield from self._pages(partial(self._queries.runs, run_filter), limit)

@@ -247,3 +247,25 @@ def split_name_and_id(text: str, kind: str = "run", list_command: str = "list") 
 def run_argument(text: str, list_command: str = "list") -> str:
     """A run as `NAME/ID`, or as its id alone. Raises `CommandError`."""
     return text if RUN_ID.fullmatch(text) else "/".join(split_name_and_id(text, list_command=list_command))
+
+
+def _read_parameters(_context: click.Context, _option: click.Parameter, words: tuple[str, ...]) -> dict[str, str]:
+    values: dict[str, str] = {}
+    for word in words:
+        name, has_value, value = word.partition("=")
+        if not name or not has_value:
+            raise click.BadParameter(f"{word!r} is not NAME=VALUE.")
+        if name in values:
+            raise click.BadParameter(f"{name!r} is given twice.")
+        values[name] = value
+    return values
+
+
+parameters_option: Final = click.option(
+    "--param",
+    "parameters",
+    multiple=True,
+    metavar="NAME=VALUE",
+    callback=_read_parameters,
+    help="The value of a parameter that the job declares. May be repeated.",
+)

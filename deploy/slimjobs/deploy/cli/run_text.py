@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator
 
-from slimjobs.client import JobRun
+from slimjobs.client import GroupProgress, JobRun
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.tables import local_time
 from slimjobs.deploy.streams import print_stderr, printable
@@ -36,12 +36,34 @@ def report_status(name: str, run: JobRun) -> None:
 
 def command_text(definition: Row) -> str:
     """The image, command and arguments of a definition."""
+    if jobs := definition.get("GroupOf"):
+        return f"group of {', '.join(jobs)}"
     words = (*definition.get("Command", ()), *definition["Args"])
     return " ".join(filter(None, (definition["Image"], shlex.join(words))))
 
 
+def parameter_words(row: Row) -> list[str]:
+    """`NAME=value` for each parameter of a run or schedule; only the name if its value is hidden."""
+    values = row.get("Parameters") or {}
+    return [name if value is None else f"{name}={shlex.quote(value)}" for name, value in values.items()]
+
+
+def input_text(run: Row) -> str:
+    """The arguments and parameters of a run of the history."""
+    return " ".join((*map(shlex.quote, run["Args"]), *parameter_words(run)))
+
+
+def progress_text(progress: GroupProgress) -> str:
+    counts = ((progress.failed, "failed"), (progress.running, "running"))
+    return f"{progress.ended:,} of {progress.total:,} ended" + "".join(f", {n:,} {state}" for n, state in counts if n)
+
+
 def run_notes(run: Row) -> Iterator[str]:
     """The fields that only some runs have."""
+    if progress := run.get("Progress"):
+        yield progress_text(GroupProgress(progress))
+    if group := run.get("Group"):
+        yield f"item of {group}"
     if priority := run.get("Priority"):
         yield f"priority {priority}"
     if due := local_time(run.get("NotBeforeTimestamp", -1)):

@@ -179,6 +179,7 @@ def print_run(detail: Row, as_json: bool) -> None:
 
 def _details(run: JobRun) -> Iterator[str]:
     """The lines that only some runs have."""
+    yield from (f"parameter {truncate(word)}" for word in run_text.parameter_words(run.raw))
     yield from run_text.run_notes(run.raw)
     yield from run_text.result_lines(run)
     if retries := run.raw.get("Retries"):

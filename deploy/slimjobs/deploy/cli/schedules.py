@@ -13,6 +13,7 @@ from slimjobs.client.transport import quote_segment, with_query
 from slimjobs.deploy.cli import options
 from slimjobs.deploy.cli.client import Row, connect, print_warnings
 from slimjobs.deploy.cli.json_stream import print_array
+from slimjobs.deploy.cli.run_text import parameter_words
 from slimjobs.deploy.cli.tables import local_time, print_table
 
 COLUMNS: Final = ("SCHEDULE", "WHEN", "NEXT", "LAST", "FROM", "ARGS", "PRIORITY")
@@ -52,7 +53,7 @@ def _columns(row: Row) -> tuple[str, ...]:
     when = row["Schedule"] if row["TimeZone"] == "UTC" else f"{row['Schedule']} {row['TimeZone']}"
     next_time = "paused" if row["Paused"] else local_time(row["NextExecutionTimestamp"], dated=True)
     last = local_time(row["LastExecutionTimestamp"], dated=True)
-    arguments, priority = " ".join(row["Args"] or ()), str(row.get("Priority") or "")
+    arguments, priority = " ".join((*(row["Args"] or ()), *parameter_words(row))), str(row.get("Priority") or "")
     return f"{row['Name']}/{row['Id']}", when, next_time, last, row["Source"], arguments, priority
 
 
@@ -61,6 +62,7 @@ def _columns(row: Row) -> tuple[str, ...]:
 @click.argument("name")
 @click.argument("expression")
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED, metavar="[ARGS]...")
+@options.parameters_option
 @click.option("--time-zone", help="Time zone of EXPRESSION, such as Europe/Paris [UTC].")
 @click.option("--concurrency-key", metavar="KEY", help="What its runs work on, such as a customer.")
 @click.option("--priority", type=options.PRIORITY, help="Runs with a higher priority start first [0].")
@@ -72,6 +74,7 @@ def add_schedule(
     expression: str,
     arguments: Sequence[str],
     *,
+    parameters: dict[str, str],
     time_zone: str | None,
     priority: int | None,
     concurrency_key: str | None,
@@ -86,6 +89,8 @@ def add_schedule(
     body: dict[str, object] = {"Schedule": expression}
     if arguments:
         body["Args"] = list(arguments)
+    if parameters:
+        body["Parameters"] = parameters
     if time_zone is not None:
         body["TimeZone"] = time_zone
     if priority is not None:

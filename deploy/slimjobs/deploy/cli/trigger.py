@@ -10,16 +10,18 @@ from typing import Final
 
 import click
 
-from slimjobs.client import Client, ClientError, DryRunResult, JobRun, RunRef
+from slimjobs.client import Client, ClientError, DryRunResult, JobRun, RequestRefused, RunRef, TriggerOptions
 from slimjobs.deploy.cli import options as cli_options
 from slimjobs.deploy.cli.client import connect, print_warnings
+from slimjobs.deploy.cli.group_progress import ProgressBar, report_failed_items
+from slimjobs.deploy.cli.items_file import read_items
 from slimjobs.deploy.cli.output import write_output
 from slimjobs.deploy.cli.run_text import command_text, outcome_text, report_status, result_lines
 from slimjobs.deploy.cli.tables import local_time, print_line, truncate
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.deploy.streams import discard_output, print_stderr
+from slimjobs.deploy.streams import clear_progress, discard_output, print_stderr
 
-LEADING_OPTIONS: Final = ("--priority", "--concurrency-key", "--at", "--in", "--dry-run")
+LEADING_OPTIONS: Final = ("--param", "--items", "--priority", "--concurrency-key", "--at", "--in", "--dry-run")
 """Options that count only before NAME. After it they are arguments of the job, as they were in release 0.1.0."""
 
 _MASK: Final = "\0"  # no argument of a process can contain it
@@ -59,6 +61,13 @@ class _RunCommand(click.Command):
     "--wait", is_flag=True, help="Wait for the run to end, even if the service restarts; exit 1 if it failed."
 )
 @click.option("--logs", is_flag=True, help="Follow the run's output until it ends.")
+@cli_options.parameters_option
+@click.option(
+    "--items",
+    type=click.Path(allow_dash=True),
+    metavar="FILE",
+    help="The items of a group: NDJSON, or lines of text as one argument each. - is stdin.",
+)
 @click.option("--key", help="An Idempotency-Key: repeating the command with the same key starts no second run.")
 @click.option("--priority", type=cli_options.PRIORITY, help="Runs with a higher priority start first [0].")
 @click.option("--concurrency-key", metavar="KEY", help="What the run works on, such as a customer.")
@@ -75,6 +84,8 @@ def run_job(
     *,
     wait: bool,
     logs: bool,
+    parameters: dict[str, str],
+    items: str | None,
     key: str | None,
     priority: int | None,
     concurrency_key: str | None,
@@ -87,26 +98,34 @@ def run_job(
 
     Unknown options are passed on as ARGS, and so is everything after `--`.
 
-    --priority, --concurrency-key, --at, --in and --dry-run must stand before NAME.
+    --param, --items, --priority, --concurrency-key, --at, --in and --dry-run must stand before NAME.
     After it they are passed on as ARGS too.
     """
     if logs and as_json:
         raise click.UsageError("--logs and --json both write to stdout: use --wait --json, then `slimjobs logs`.")
+    if logs and items is not None:
+        raise click.UsageError("A group has no output of its own: use --wait instead of --logs.")
     if key is not None and delay is not None:
         raise click.UsageError("With --key, use --at: --in gives each repetition another time, which the key refuses.")
     due = cli_options.instant_or_delay(at, delay, "--at and --in")
     client = connect(url)
-    if dry_run:
-        _print_dry_run(
-            client.dry_run(
-                name, arguments or None, key=key, priority=priority, not_before=due, concurrency_key=concurrency_key
-            ),
-            as_json,
-        )
-        return
-    run = client.trigger(
-        name, arguments or None, key=key, priority=priority, not_before=due, concurrency_key=concurrency_key
+    file = None if items is None else read_items(items)
+    options = TriggerOptions(
+        parameters=parameters,
+        items=None if file is None else file.items,
+        priority=priority,
+        not_before=due,
+        concurrency_key=concurrency_key,
     )
+    try:
+        if dry_run:
+            _print_dry_run(client.dry_run(name, arguments or None, key=key, **options), as_json)
+            return
+        run = client.trigger(name, arguments or None, key=key, **options)
+    except RequestRefused as refused:
+        if file is None or not refused.errors:
+            raise
+        raise file.explain(refused) from None
     if due is not None:
         is_past = at is not None and at < time.time() * 1000
         print_stderr(f"{run} is due at {local_time(due, dated=True)}{', which has passed' if is_past else ''}")
@@ -141,6 +160,8 @@ def report_new_run(client: Client, run: RunRef, *, wait: bool, logs: bool, as_js
         for line in result_lines(ended):
             print_stderr(line)
     if not ended.succeeded:
+        if ended.reason == "ItemsFailed":
+            report_failed_items(client, ended)
         if logs or as_json:
             raise CommandError(ExitCode.FAILED, outcome)
         has_output = ended.attempts and ended.status == "Failed"
@@ -153,7 +174,8 @@ def _wait_for_run(client: Client, run: RunRef, *, logs: bool) -> JobRun:
     def on_status(state: JobRun) -> None:
         nonlocal run
         run = RunRef(run.job, state.id)  # it may be a later try
-        report_status(str(run), state)
+        if state.progress is None or state.status != "Running":
+            report_status(str(run), state)
 
     def on_gap(attempt: int, error: ClientError | None) -> None:
         if error is None:
@@ -167,6 +189,8 @@ def _wait_for_run(client: Client, run: RunRef, *, logs: bool) -> JobRun:
                 write_output(client.follow_logs(run, on_status=on_status, on_gap=on_gap))
             except BrokenPipeError:  # nobody reads the output any more, but the exit code still depends on the run
                 discard_output()
-        return client.wait(run, on_status=on_status)
+        return client.wait(run, on_status=on_status, on_progress=ProgressBar().show)
     except KeyboardInterrupt:
         raise CommandError(ExitCode.INTERRUPTED, f"{run} continues; `slimjobs delete {run}` stops it") from None
+    finally:
+        clear_progress()

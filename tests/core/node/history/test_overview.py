@@ -73,7 +73,7 @@ def test_external_caller_sees_no_private_outcomes_or_loads(log, builder):
     builder.configure({"fib": ONE_SLOT, "secret": PRIVATE})
     public = ended(builder, "fib")
     builder.enqueue("fib"), builder.enqueue("secret")
-    with log.history(public=public_jobs(builder.state)) as history:
+    with log.history(scope=public_jobs(builder.state)) as history:
         assert recent_ids(history, 9) == {"fib": [public]}
         assert history.loads(builder.now).value == [JobLoad("fib", 0, 1)]
 

@@ -108,7 +108,7 @@ def test_no_filter_needs_an_unbounded_sort(log, builder):
         for statement in (each for each in statements if each.startswith("SELECT")):
             plan = history.tables.connection.execute(f"EXPLAIN QUERY PLAN {statement}").fetchall()
             assert "LIMIT" in statement or not any("TEMP B-TREE" in step[3] for step in plan), statement
-    with log.history(public=public_jobs(builder.state)) as history:
+    with log.history(scope=public_jobs(builder.state)) as history:
         for name, value in conditions.items():
             assert found(history, **{name: value, "caller": "alice"}) == []
 
@@ -281,7 +281,7 @@ def test_changes_are_listed_field_by_field(log, builder):
             ("Removed", {"Node": (7, None)}),
             ("Added", {"Node": (None, 7)}),
         ]
-    with log.history(public=public_jobs(builder.state)) as history:
+    with log.history(scope=public_jobs(builder.state)) as history:
         shown = all_pages(history.changes, views.ChangeFilter())
         assert {each.kind for each in shown} == {views.ChangeTopic.DEFINITION, views.ChangeTopic.SCHEDULE}
         assert not any(text in repr(shown) for text in ("slow", "fast", "Alice"))
@@ -300,7 +300,7 @@ def test_external_callers_see_nothing_private(log, builder):
     builder.configure({"fib": templated, "secret": PRIVATE, "later": PRIVATE})
     with log.history() as history:
         assert found(history, text="token") == [public]
-    with log.history(public=public_jobs(builder.state)) as history:
+    with log.history(scope=public_jobs(builder.state)) as history:
         assert found(history) == [public]
         assert found(history, text="token") == []
         assert [(history.run(run).value, history.output(run).value) for run in hidden] == [(None, None)] * 3
@@ -331,7 +331,7 @@ def test_schedule_of_formerly_private_job_is_hidden(log, builder, later, from_sn
     schedules = views.ChangeFilter(kind=views.ChangeTopic.SCHEDULE)
     with log.history() as history:
         assert history.changes(schedules, 1).value[0].action == action
-    with log.history(public=public_jobs(builder.state)) as history:
+    with log.history(scope=public_jobs(builder.state)) as history:
         assert history.changes(schedules, 10).value == []
 
 

@@ -31,7 +31,7 @@ def test_one_row_lists_an_operation_for_those_who_may_see_its_job(tmp_path, monk
     with closing(LoggedDirectory(tmp_path, builder)) as log:
         with log.history() as history:
             assert [each.name for each in history.changes(of_queues, 10).value] == ["secret", "fib"]
-        with log.history(public=public_jobs(builder.state)) as history:
+        with log.history(scope=public_jobs(builder.state)) as history:
             (change,) = history.changes(of_queues, 10).value
     assert (change.name, change.job, change.action) == ("fib", "fib", "Throttled")
     assert {each.field: each.after for each in change.fields}["Limit"] == 1

@@ -1,0 +1,91 @@
+"""Whole nodes with the Docker orchestrator, while they and their engine are killed."""
+
+from collections import Counter
+
+from tests.core.orchestrators.shared.support.shared_world import free_address
+from tests.e2e.containers.support.engines import BUSYBOX
+from tests.e2e.containers.support.worlds import node_on
+from tests.support.nodes import Node
+from tests.support.processes import memory_mib, until
+from tests.timing import HANG_SECONDS
+
+RUNS = {"podman": 40, "docker": 200}
+CAP = 4
+UNKNOWN_EXITS = (None, 255)
+"""Of a container that started or exited just as the engine died: `ContainerLost`, and Docker's code for unknown."""
+
+
+def job(folder, script, **keys):
+    container = {"Mounts": [f"{folder}:/shared"], "Network": "host"}
+    return {"Image": BUSYBOX, "Command": ["sh", "-c", script], "Container": container, **keys}
+
+
+def get(node, path):
+    return node.client.request("GET", path).body
+
+
+def test_no_run_is_lost_or_doubled_when_node_and_engine_are_killed(engine, tmp_path):
+    (marks := tmp_path / "marks").touch()
+    script = "echo $SLIMFAAS_JOB_ID $SLIMFAAS_JOB_ATTEMPT >> /shared/marks"
+    jobs = {
+        "mark": job(tmp_path, script, NumberParallelJob=CAP, BackoffLimit=3, TtlSecondsAfterFinished=3600),
+        "long": job(tmp_path, "echo before; until [ -e /shared/go ]; do sleep 0.5; done; echo after", BackoffLimit=0),
+    }
+
+    def start_node():
+        return node_on(engine, tmp_path / "node", jobs, SlimFaas__BackoffSeconds="0.1")
+
+    def until_marked(share):
+        for count in range(int(share * len(runs))):
+            until(lambda count=count: marks.read_text().count("\n") > count, f"more than {count} runs have run")
+
+    def is_outage_listed():
+        return any("container engine" in each for each in get(node, "/jobs/status")["Problems"])
+
+    with start_node() as node:
+        long = node.trigger("long")
+        node.until_status("long", long, "Running")
+        runs = [node.trigger("mark") for _ in range(RUNS[engine.kind])]
+        until_marked(0.2)
+    with start_node() as node:
+        until_marked(0.4)
+        engine.kill()
+        try:
+            until(is_outage_listed, "the outage is listed", pause=0.1)
+        finally:
+            engine.start()
+        until_marked(0.6)
+        engine.kill()
+    with start_node() as node:
+        node.ready()
+        engine.start()
+        until_marked(1)
+        (tmp_path / "go").touch()
+        for name, run in (*(("mark", run) for run in runs), ("long", long)):
+            node.until_status(name, run, "Succeeded")
+        assert node.client.logs(long) == "before\nafter\n"
+        codes = {run: [each["ExitCode"] for each in get(node, f"/runs/{run}")["AttemptList"]] for run in runs}
+        until(lambda: not engine.names(), "no container is left", 2 * HANG_SECONDS, pause=0.5)
+        until(lambda: not is_outage_listed(), "the outage is over", pause=0.1)
+        assert memory_mib(node.pid, "VmHWM") < 76
+
+    # No attempt ran twice, and only one whose exit the engine has lost was followed by another.
+    ran = Counter(marks.read_text().splitlines())
+    ends = {f"{run} {number}": code for run in runs for number, code in enumerate(codes[run], 1)}
+    assert set(ran.values()) == {1}
+    assert {each for each in ran if ends[each] not in UNKNOWN_EXITS} == {f"{run} {len(codes[run])}" for run in runs}
+    assert len(ends) <= len(runs) + 3 * CAP
+
+
+def test_shared_runner_takes_container_jobs_only_with_the_docker_orchestrator(engine, tmp_path):
+    jobs = {"where": job(tmp_path, f"touch {tmp_path}/on-host || touch /shared/in-container")}
+    with free_address() as address:
+        shared = {"SlimFaas__Runner": f"unix:{address.path}"}
+        settings = shared | engine.environment | {"SlimData__Directory": str(tmp_path / "runner")}
+        with node_on(engine, tmp_path / "node", jobs, **shared) as node:
+            for orchestrator, status in (("Process", "Failed"), ("Docker", "Succeeded")):
+                with Node(settings | {"SlimFaas__Orchestrator": orchestrator}, "runner") as runner:
+                    node.until_status("where", node.trigger("where"), status)
+                    assert runner.stop() == 0
+    assert (tmp_path / "in-container").exists()
+    assert not (tmp_path / "on-host").exists()

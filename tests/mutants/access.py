@@ -21,7 +21,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/node/selection.py",
         "run, where, grant)",
         "run, where)",
-        ("http/test_role_table.py",),
+        ("http/test_role_table.py::test_role_gets_exactly_its_routes_and_jobs[operate]",),
     ),
     Mutant(
         "trigger-role-sees-runs-of-others",
@@ -39,7 +39,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "retry-forgets-the-owner",
-        "http/routes/run_actions.py",
+        "http/routes/retry_requests.py",
         "owner=source.owner",
         'owner=""',
         ("http/test_roles.py::test_input_of_a_role_stays_untrusted_when_an_administrator_repeats_it",),

@@ -209,7 +209,7 @@ def _parse(group: click.Group, arguments: list[str]) -> None:
 
 def test_documented_configurations_and_json_parse() -> None:
     readings = [read_configuration(text) for page in GUIDES for text in blocks(page, "jsonc")]
-    assert len(readings) == 3  # in the tour, and on the pages about dependencies and schedules
+    assert len(readings) == 4  # in the tour, and on the pages about containers, dependencies and schedules
     for reading in readings:
         assert reading.configuration is not None, reading.problems
     results = [found for page in GUIDES for text in blocks(page, "console") for found in RESULT.findall(text)]

@@ -145,8 +145,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "external-overrides-are-trusted",
         "core/decide/runs/trigger.py",
-        "internal=is_trusted",
-        "internal=True",
+        "internal=is_trusted, wall_ms",
+        "internal=True, wall_ms",
         ("http/test_external_overrides.py::test_unsafe_variable_is_refused_if_external",),
     ),
     Mutant(

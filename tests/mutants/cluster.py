@@ -60,15 +60,15 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "deletion-is-acknowledged-before-effect",
         "core/machine/requests/executor.py",
-        "if self._journal.is_committed(wait.index, wait.term) and self._supervisor.deletion_accepted(run):",
+        "if self._journal.is_committed(wait.index, wait.term) and self._is_stopped(run):",
         "if self._journal.is_committed(wait.index, wait.term):",
         ("core/machine/test_machine.py::test_bound_run_deletion_waits_for_orchestrator",),
     ),
     Mutant(
         "deletion-is-acknowledged-before-commit",
         "core/machine/requests/executor.py",
-        "if self._journal.is_committed(wait.index, wait.term) and self._supervisor.deletion_accepted(run):",
-        "if self._supervisor.deletion_accepted(run):",
+        "if self._journal.is_committed(wait.index, wait.term) and self._is_stopped(run):",
+        "if self._is_stopped(run):",
         ("core/machine/test_machine.py::test_deletion_without_job_confirmed_when_durable",),
     ),
     Mutant(

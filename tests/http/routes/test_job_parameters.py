@@ -35,6 +35,7 @@ JOBS = {
         },
     },
     "all": {"GroupOf": ["bill"], "Parameters": {"CUSTOMER": {}}},
+    "large": {"Image": "a", "Parameters": {"TEXT": {"Default": "x" * 16000}}},
 }
 ACME = {"Parameters": {"CUSTOMER": "Acme"}}
 
@@ -188,3 +189,9 @@ async def test_follow_up_that_refuses_a_value_is_dropped(admin, orchestrator):
 async def test_own_value_of_an_item_wins(admin):
     group = (await post(admin, "/job/all", {**ACME, "Items": [{}, {"Parameters": {"CUSTOMER": "own"}}]}))["Id"]
     assert [each["Parameters"]["CUSTOMER"] for each in await get(admin, f"/runs?group={group}")] == ["own", "Acme"]
+
+
+async def test_defaults_count_towards_the_size_of_a_page(admin):
+    await post(admin, "/jobs", [{"Name": "large"}] * 100)
+    assert 0 < len(await get(admin, "/runs?limit=100")) < 40
+    assert await get(admin, "/runs?q=xxx") == []

@@ -23,7 +23,7 @@ MAX_ERRORS_SHOWN: Final = 20
 _JSON_LINE: Final = re.compile(
     r"""^[^\S\n]*(?:[{\[][^\S\n]*(?:["'\u201c\u201e{}\]]|$)|\{[^\S\n]*\w+ *:)""", re.MULTILINE
 )
-_BETWEEN_ITEMS: Final = re.compile(r"(?:[\s,]+|(?:#|//).*)*+")
+_BETWEEN_ITEMS: Final = re.compile(r"[\s,]+|(?:#|//).*")
 _EXAMPLE: Final = '{"Args": ["a"]}'
 
 Item = dict[str, object]
@@ -110,8 +110,9 @@ def _json_items(text: str) -> Iterator[tuple[int, Item]]:
 
 
 def _next_value(text: str, position: int) -> int:
-    match = _BETWEEN_ITEMS.match(text, position)
-    return match.end() if match else position
+    while match := _BETWEEN_ITEMS.match(text, position):
+        position = match.end()
+    return position
 
 
 def _object_at(text: str, position: int) -> tuple[Item, int]:

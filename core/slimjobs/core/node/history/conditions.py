@@ -115,12 +115,13 @@ def of_runs(tables: Tables, scope: Scope | None, selected: RunFilter, before: in
     if selected.text:
         shown = "1" if scope is None else "NOT has_template"
         # `tables` explains the letters. Only administrators may learn anything about the values of parameters.
-        given = "args" if scope is None else "substr(args, 1, instr(args || 'P', 'P'))"
+        arguments = "substr(args, 1, instr(args || 'P', 'P'))"
+        given = "args" if scope is None else arguments
         where.add(
             f"""coalesce(
                 (SELECT CASE WHEN instr({given}, ?) THEN 1 WHEN substr(args, 1, 1) != 'D' THEN 0 END
                     FROM triggers WHERE triggers.seq = runs.seq),
-                definition IN (SELECT number FROM definitions WHERE {shown} AND instr(args, ?)))""",
+                definition IN (SELECT number FROM definitions WHERE {shown} AND instr({arguments}, ?)))""",
             *[selected.text.casefold()] * 2,
         )
     ended_from, enqueued_before = selected.from_ms, selected.to_ms

@@ -22,7 +22,7 @@ from slimjobs.core.node.history.migrations import is_known
 from slimjobs.core.node.history.schema import PERIOD_MS, STATUS_CODES
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
-from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.definitions import Definition, Overrides, ParameterValue
 from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history.mapping import NewRows
@@ -196,7 +196,7 @@ class Tables:
                 number,
                 each.name,
                 each.definition.pod_template is not None,
-                _searchable(each.definition.args),
+                _default_input(each.definition),
                 _encode(each),
             )
             for number, each in rows.definitions.items()
@@ -328,6 +328,12 @@ def _searchable_input(overrides: Overrides) -> str | None:
         return args
     values = (f"{each.name}={each.value}".casefold() for each in overrides.parameters)
     return "P".join(("D" if args is None else args, *values))
+
+
+def _default_input(definition: Definition) -> str | None:
+    """The same for a run without overrides. Defaults are not searched, but count towards the size of a page."""
+    defaults = tuple(ParameterValue(each.name, each.default or "") for each in definition.parameters)
+    return _searchable_input(Overrides(args=definition.args, parameters=defaults))
 
 
 def _periods(runs: Iterable[StoredRun]) -> list[tuple[int, int, int]]:

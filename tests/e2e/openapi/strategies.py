@@ -104,9 +104,9 @@ def after_call(_: schemathesis.HookContext, case: schemathesis.Case[Any], respon
 def filter_failure(
     _: schemathesis.HookContext, failure: object, case: schemathesis.Case[Any], response: schemathesis.Response
 ) -> bool:
-    """Keep a failure, unless it is one of the two differences between the node and the schemas that are intended."""
+    """Keep a failure, unless it is one of the differences between the node and the schemas that are intended."""
     if isinstance(failure, RejectedPositiveData):
-        return not ("for" in case.query and _is_no_past_instant(response))
+        return not ("for" in case.query and _is_no_past_instant(response)) and not _needs_other_definition(response)
     return not (isinstance(failure, AcceptedNegativeData) and _has_lenient_form(case.body))
 
 
@@ -114,6 +114,12 @@ def _is_no_past_instant(response: schemathesis.Response) -> bool:
     """A schema cannot say "a past instant of this schedule"."""
     details = [each["detail"] for each in response.json().get("errors", ())]
     return len(details) == 1 and details[0].startswith(("'for' must be in the past", "'for' must be an instant of"))
+
+
+def _needs_other_definition(response: schemathesis.Response) -> bool:
+    """A schema cannot say "a parameter that this job declares", or "Items only for a group"."""
+    details = [each["detail"] for each in response.json().get("errors", ())]
+    return bool(details) and all("the job has no parameter" in each or "it has no GroupOf" in each for each in details)
 
 
 def _has_lenient_form(value: object, key: str = "") -> bool:

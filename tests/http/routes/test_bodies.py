@@ -93,6 +93,8 @@ def test_keys_ignore_case_and_order(keys: list[str], chance: Any) -> None:
         "RestartPolicy": "Never",
         "Priority": 5,
         "NotBefore": 1_800_000_000_000,
+        "ConcurrencyKey": "acme",
+        "Parameters": {"DAYS": 7},
     }
     usual = {key: values[key] for key in keys}
     shuffled = chance.sample(keys, len(keys))

@@ -5,6 +5,7 @@ import pytest
 
 from slimjobs.core.decide.commands import Configure, DeclaredDefinition, QueueRestricted, ResetClock, RestrictQueue
 from slimjobs.core.decide.errors import Invalid, NotPossible, OutcomeUnknown, UnknownQueue
+from slimjobs.core.machine.disk_gauge import FLOOR_SHARE, HEADROOM_BYTES
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.requests.queries import CheckTrigger, ShowGauges
 from slimjobs.core.ports import Unavailable
@@ -50,6 +51,18 @@ def test_pause_holds_queued_runs_only(world):
     assert active(world) == [2, 3, 4]
     world.settle()
     world.check()
+
+
+def test_admissions_that_lack_disk_space_follow_later():
+    world, runs = World({"fib": definition(cap=100)}), list(range(1, 101))
+    world.settle()
+    change(world, PAUSE)
+    world.request(trigger(*runs))
+    world.turn(world.disk.grow(HEADROOM_BYTES // FLOOR_SHARE + 700 - world.disk.writable_bytes))
+    assert change(world, RESUME) == QueueRestricted(None, None)
+    assert 16 <= len(active(world)) < 100
+    world.turn(world.disk.grow(HEADROOM_BYTES))
+    assert active(world) == runs
 
 
 def test_limit_names_the_holder_that_cannot_be_deleted(world):

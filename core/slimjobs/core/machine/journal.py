@@ -43,6 +43,9 @@ ENQUEUE_EVENTS = frozenset[type[Event]]({RunEnqueued, KeyUsed})
 ADMISSION_BYTES = 16
 """The most that a `RunAdmitted` adds to a record."""
 
+ADMISSION_RESERVE_BYTES = footprint(16 * ADMISSION_BYTES, 1)
+"""While runs are queued, a record needs this much more space. Further admissions may have to wait for a later one."""
+
 TIMED_CHECKPOINTS = 3
 """After this many checkpoints, `retention` can remove the segment of a record."""
 
@@ -190,7 +193,8 @@ class Journal:
         events = decided.events
         payload = encode_record(decided)
         size = footprint(len(payload), 1)
-        if not self.disk.accepts(size, len(events), new_work=new_work) or (new_work and self.quorum_lacks_space):
+        needed = size + ADMISSION_RESERVE_BYTES if not new_work and self.state.queued else size
+        if not self.disk.accepts(needed, len(events), new_work=new_work) or (new_work and self.quorum_lacks_space):
             return None
         enqueue_only = _is_enqueue_only(events)
         if not (enqueue_only and self._can_share_record(decided, size)):

@@ -29,9 +29,10 @@ from slimjobs.deploy.cli.log import LOG_ERRORS, open_replayer, retry_if_compacte
 from slimjobs.deploy.cli.options import FileName, client_options, directory_options
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable
+from slimjobs.eventlog.events.queues import PoolPaused
 from slimjobs.eventlog.events.schedules import BackupRestored, schedule_id_text
 from slimjobs.eventlog.storage.files import write_atomically
-from slimjobs.projections.queues.restrictions import describe_restriction, restriction_of
+from slimjobs.projections.queues.restrictions import describe_pool_pause, describe_restriction, restriction_of
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule, backup_of
 from slimjobs.projections.state import State
 
@@ -139,7 +140,9 @@ def restore_backup(url: str, file: Path, *, dry_run: bool, edited: bool, as_json
     else:
         _restore(client, head, as_json)
     for each in backup.restrictions:
-        if (restriction := restriction_of(each, backup.at)) is not None:
+        if isinstance(each, PoolPaused):
+            print_stderr(printable(f"slimjobs: in the backup: {describe_pool_pause(each)}"))
+        elif (restriction := restriction_of(each, backup.at)) is not None:
             print_stderr(printable(f"slimjobs: in the backup: {describe_restriction(each.job, restriction)}"))
     for warning in warnings_of(head):
         print_stderr(f"slimjobs: warning: {warning}")

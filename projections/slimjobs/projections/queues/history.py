@@ -20,8 +20,8 @@ from slimjobs.projections.history.mapping import Located, RowMapper, Rules
 from slimjobs.projections.history.rows import POSITION_BITS, StoredDependency, StoredRun
 from slimjobs.projections.history.views import ChangeTopic, HistoryWait
 from slimjobs.projections.history.waiting import Holders, queue_exit
-from slimjobs.projections.queues.restrictions import describe_restriction, kind_of, restriction_of
-from slimjobs.projections.views import Restriction, WhyKind
+from slimjobs.projections.queues.restrictions import describe_pool_pause, describe_restriction, kind_of, restriction_of
+from slimjobs.projections.views import WhyKind
 
 Changes = Callable[[str], Sequence[StoredDependency]]
 """The changes of a dependency: the last one before a run was enqueued, and those until it left the queue."""
@@ -70,8 +70,7 @@ def pool_as_dependency(event: queues.PoolEvent) -> DependencyChanged:
     name = pool_row_name(WhyKind.PAUSED, event.pool)
     if isinstance(event, queues.PoolResumed):
         return DependencyChanged(name, ready=True)
-    reason = describe_restriction(event.pool, Restriction(0, 0, event.until_ms, event.note), "The pool")
-    return DependencyChanged(name, ready=False, reason=reason)
+    return DependencyChanged(name, ready=False, reason=describe_pool_pause(event))
 
 
 def _change_pool(mapper: RowMapper, located: Located, event: queues.PoolEvent) -> None:

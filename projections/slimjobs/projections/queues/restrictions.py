@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator
 from datetime import UTC, datetime
 from typing import Final
 
-from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed, RestrictionEvent
+from slimjobs.eventlog.events.queues import PoolPaused, QueueLimitChanged, QueuePaused, QueueResumed, RestrictionEvent
 from slimjobs.projections.queues.lanes import count_names
 from slimjobs.projections.state import Queue, State
 from slimjobs.projections.views import Restriction, Why, WhyKind
@@ -78,6 +78,10 @@ def describe_restriction(name: str, restriction: Restriction, subject: str = "Th
     if restriction.until is not None:
         text += f" until {datetime.fromtimestamp(restriction.until // 1000, UTC).isoformat()}"
     return f"{text}.{NOTE_PREFIX}{restriction.note}" if restriction.note else f"{text}."
+
+
+def describe_pool_pause(event: PoolPaused) -> str:
+    return describe_restriction(event.pool, Restriction(0, 0, event.until_ms, event.note), "The pool")
 
 
 def without_note(detail: str) -> str:

@@ -87,9 +87,9 @@ class PackedTable(MutableMapping[RunId, bytes]):
             yield from chunk.rows()
         yield from self._newest.items()
 
-    def precedes(self, first: RunId, second: RunId) -> bool:
-        """Whether one run of the table was added before another."""
-        return self._rank(first) < self._rank(second)
+    def compare(self, first: RunId, second: RunId) -> int:
+        """For two different runs of the table: -1 if the first was added earlier, otherwise 1."""
+        return -1 if self._rank(first) < self._rank(second) else 1
 
     def _rank(self, run: RunId) -> tuple[int, int]:
         if (entry := self._entry(run)) is None:

@@ -51,9 +51,12 @@ def would_start(state: State, version: Version, overrides: Overrides, observed: 
 
 
 def _admissions(state: State, observed: Collection[str]) -> Iterator[RunAdmitted]:
-    """The admissions in their order. The caller applies each before it asks for the next."""
+    """The admissions in their order. The caller applies each before it asks for the next.
+
+    Each queue offers its first run. Applying an admission marks its queue as changed, which then offers the next.
+    """
     changed, queued = state.changed_queues, state.queued
-    by_arrival = cmp_to_key(lambda one, other: -1 if queued.precedes(one, other) else 1)  # within one record
+    by_arrival = cmp_to_key(queued.compare)  # within one record
     heap: list[tuple[int, int, Any, RunId, Version]] = []
     offered: set[str] = set()
     while changed or heap:

@@ -6,9 +6,9 @@ import pytest
 
 from slimjobs.core.configuration.groups import GROUP_KEYS
 from slimjobs.core.configuration.job_fields import JOB_FIELDS
-from slimjobs.core.configuration.job_warnings import configuration_warnings
 from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.configuration.settings import OrchestratorKind
+from slimjobs.deploy.cli.check_warnings import warnings_about
 
 WORK = {"Command": ["true"]}
 GROUP = {"GroupOf": ["Work"]}
@@ -40,10 +40,19 @@ def test_error_is_at_its_key(jobs, key, text):
 
 
 def test_group_needs_no_command():
-    configuration = read({"g": GROUP}).configuration
+    configuration = read(
+        {"g": {**GROUP, "Visibility": "Public"}, "work": {**WORK, "AllowPublicParents": True}}
+    ).configuration
     assert configuration.definitions["g"].group_of == ("work",)
-    assert list(configuration_warnings(configuration, OrchestratorKind.PROCESS)) == []
+    assert list(warnings_about(configuration, OrchestratorKind.PROCESS)) == []
 
 
 def test_keys_of_groups_exist():
     assert {field.key for field in JOB_FIELDS} >= GROUP_KEYS
+
+
+def test_check_warns_of_a_schedule_whose_items_lack_a_parameter():
+    jobs = {"work": {**WORK, "Parameters": {"DAY": {"Type": "string", "Required": True}}}, "g": GROUP}
+    text = json.dumps({"Configurations": jobs, "Schedules": {"g": [{"Schedule": "@daily"}]}})
+    [warning] = warnings_about(read_configuration(text).configuration, None)
+    assert "would never start a run: the parameter 'DAY' is required" in warning

@@ -99,7 +99,15 @@ def _recover(storage: Storage, name: str, is_backup: bool) -> Recovered:
     numbered = enumerate(payloads, storage.last_index + 1)
     storage.append(None, [Entry(Index(index), term, kind, payload) for index, (kind, payload) in numbered])
     paused = tuple(event.job for event in held if isinstance(event, QueuePaused))
-    return Recovered(cluster, name, state.cluster, storage.last_index, len(state.queued), len(state.active), paused)
+    return Recovered(
+        cluster,
+        name,
+        state.cluster,
+        storage.last_index,
+        len(state.queued),
+        len(state.active.keys() - state.groups),
+        paused,
+    )
 
 
 def _user() -> str:

@@ -16,6 +16,7 @@ from slimjobs.core.configuration.webhooks import WebhookFormat
 from slimjobs.core.decide.commands import RunRequest
 from slimjobs.core.decide.overrides.references import defined_variables, first_container, is_confidential
 from slimjobs.core.decide.overrides.unsafe_variables import is_unsafe
+from slimjobs.core.decide.runs.inheritance import inherit
 from slimjobs.core.decide.runs.trigger import validate_runs
 from slimjobs.core.node.notifications.endpoints import WebhookError, load_endpoint
 from slimjobs.eventlog.events.definitions import Definition, Visibility
@@ -57,7 +58,11 @@ def _rejected_schedules(configuration: Configuration) -> Iterator[str]:
         version = Version(0, name, configuration.source_of(name), definitions[name])
         for schedule in schedules:
             request = RunRequest(RunId(b""), job, schedule.overrides)
-            rejection = validate_runs([(request, version)], (), image_required=False, names=definitions, internal=True)
+            runs = [(request, version)]
+            for each in version.definition.group_of:
+                item = inherit(RunRequest(RunId(b""), each), definitions[each], request, version.definition)
+                runs.append((item, Version(0, each, version.source, definitions[each])))
+            rejection = validate_runs(runs, (), image_required=False, names=definitions, internal=True)
             if rejection is not None:
                 yield f"the schedule {schedule.expression.text!r} of {job} would never start a run: {rejection.detail}"
 
@@ -85,7 +90,7 @@ def _unsafe_parameters(configuration: Configuration) -> Iterator[str]:
 def _unrestricted_jobs(configuration: Configuration) -> Iterator[str]:
     """Public jobs in which an external caller's overrides can do the most harm."""
     for name, definition in configuration.definitions.items():
-        if definition.visibility is not Visibility.PUBLIC:
+        if definition.visibility is not Visibility.PUBLIC or definition.group_of:
             continue
         has_command = bool(definition.command or first_container(definition.pod_template).command)
         if definition.allowed_overrides is not None:

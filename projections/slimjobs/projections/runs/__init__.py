@@ -7,6 +7,8 @@ remembers its job and why it left; only the latest ones are kept. A deleted run 
 object is gone. `states` says which event may follow in each state, `folds` applies the events, and `tables` moves a run
 and updates the indexes.
 
+A group is a run that waits for other runs. `group_table` tracks its items, and `groups` has its part of the folds.
+
 `desired` tells the supervisor which objects should exist, and `effective` merges a run's overrides into its definition.
 `listing`, `why`, `estimates`, `waits`, `visibility` and `selection` answer queries. `packed_table` and
 `idempotency_keys` are compact data structures that can be read alone.

@@ -64,11 +64,10 @@ def final_progress(events: Iterable[Event]) -> Progress | None:
     return None
 
 
-_GroupRow = tuple[RunId, int, int, bool, bool]
-
-
-def _rows(state: State) -> Iterator[_GroupRow]:
+def _rows(state: State) -> Iterator[tuple[RunId, int, int, bool, bool]]:
     return ((run, each.total, each.succeeded, each.is_open, each.is_stopping) for run, each in state.groups.items())
 
 
-GROUPS: Final = SnapshotTable(116, _GroupRow, _rows, lambda state, row: state.groups.add(row[0], Group(*row[1:])))
+GROUPS: Final = SnapshotTable(
+    116, tuple[RunId, int, int, bool, bool], _rows, lambda state, row: state.groups.add(row[0], Group(*row[1:]))
+)

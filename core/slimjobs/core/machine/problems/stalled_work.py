@@ -9,6 +9,7 @@ from typing import Final
 
 from slimjobs.core.decide import access
 from slimjobs.core.decide.commands import RunRequest, Trigger
+from slimjobs.core.decide.runs.group_items import GroupItems
 from slimjobs.core.decide.runs.trigger import validate_runs
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.definitions import Source
@@ -111,8 +112,9 @@ class StalledWork:
             return ""
         requested = RunRequest(RunId(schedule.schedule), schedule.job, schedule.plan.overrides, owner=schedule.owner)
         internal = schedule.author is not Author.EXTERNAL
+        items = GroupItems(state, [(requested, version)], (), internal=internal)
         refusal = access.forbid_job(state, Trigger((), internal), Right.TRIGGER, schedule.job) or validate_runs(
-            [(requested, version)], (), self._settings.image_required, (), internal=internal
+            [(requested, version), *items], items.problems, self._settings.image_required, (), internal=internal
         )
         return "" if refusal is None else refusal.detail
 

@@ -48,7 +48,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/decide/runs/admission.py",
         "if queue.lanes and queue.free > 0 and",
         "if queue.cap > sum(1 for each in queue.holders if each in state.active and state.active[each].uid) and",
-        ("core/decide/runs/test_trigger.py::test_undefined_names_share_default_queue",),
+        ("core/decide/runs/test_trigger.py::test_batch_fills_free_slots_in_order",),
     ),
     Mutant(
         "forgotten-run-is-enqueued-again",

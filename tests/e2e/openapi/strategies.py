@@ -76,7 +76,8 @@ def before_call(_: schemathesis.HookContext, case: schemathesis.Case[Any], __: M
         _used_keys.add(key)
     _replace_undeclared_name(case.path_parameters, "name")
     body: object = case.body
-    for each in body if isinstance(body, list) else [body]:
+    items = body.get("Items") if isinstance(body, dict) else body
+    for each in [body, *items] if isinstance(items, list) else [body]:
         if isinstance(each, dict):
             _replace_undeclared_name(each, "Name")
         if isinstance(each, dict) and isinstance(each.get("Environments"), list):
@@ -107,6 +108,8 @@ def filter_failure(
     """Keep a failure, unless it is one of the differences between the node and the schemas that are intended."""
     if isinstance(failure, RejectedPositiveData):
         return not ("for" in case.query and _is_no_past_instant(response)) and not _needs_other_definition(response)
+    if isinstance(failure, AcceptedNegativeData) and response.status_code == 413:
+        return False  # too many Items make the body too large, which is a refusal as well
     return not (isinstance(failure, AcceptedNegativeData) and _has_lenient_form(case.body))
 
 
@@ -128,7 +131,7 @@ def _has_lenient_form(value: object, key: str = "") -> bool:
         return any(_has_lenient_form(each, name) for name, each in value.items())
     if isinstance(value, list):
         return any(_has_lenient_form(each, f"{key}[]") for each in value)
-    if key in ("Args[]", "value"):
+    if key in ("Args[]", "value", "ConcurrencyKey"):
         return isinstance(value, int | float)
     return isinstance(value, str) and re.fullmatch("(?i) *[+-]?[0-9]+ *|true|false", value) is not None and key in TYPED
 

@@ -34,10 +34,13 @@ def cancel(client, group):
 
 
 def microseconds_per_end(size):
-    """The processor time to fold an item's end, admit the next one and look at its group; the mean of `ITEMS` items."""
+    """The processor time to fold an item's end, admit the next one and look at its group.
+
+    It is the mean of `ITEMS` items, which are all enqueued first, so the queue is as long for every size of group.
+    """
     log, limits, spent = LogBuilder(), Limits(), 0.0
     log.append((LevelRaised(3),))
-    log.configure({"fib": FIB, "batch": Definition(group_of=("fib",))})
+    log.configure({"fib": FIB, "batch": Definition(group_of=("fib",), number_parallel_job=ITEMS)})
     state = log.state
 
     def record(events):
@@ -47,6 +50,7 @@ def microseconds_per_end(size):
     for group in map(run_of, range(ITEMS // size)):
         trigger = Trigger((RunRequest(group, "batch", items=(ItemRequest(),) * size),), internal=True)
         record(decide_trigger(state, trigger, limits, False, state.at).events)
+    for group in list(state.groups):
         began, end = time.process_time(), ()
         while not end:
             item = next(iter(state.groups[group].running))

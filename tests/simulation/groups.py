@@ -4,12 +4,14 @@ from random import Random
 
 from msgspec.structs import replace
 
-from slimjobs.core.decide.commands import ItemRequest
+from slimjobs.core.decide.commands import CancelRun, DeleteRun, ItemRequest
 from slimjobs.core.decide.runs.group_items import item_id
 from slimjobs.eventlog.events.definitions import Definition, Visibility
+from tests.core.machine.support.timeline import MILLISECOND
 
 GROUP = "batch"
 GROUP_SHARE = 0.3
+STOPPED_SHARE = 0.4
 
 
 def has_groups(seed):
@@ -49,4 +51,14 @@ class GroupTriggers:
         cluster = self._simulation.world.consistency.state.cluster
         del triggered[-len(trigger.runs) :]
         triggered += [(GROUP, first.run), (first.job, item_id(cluster, first.run, first.job, 1))]
+        if random.random() < STOPPED_SHARE:
+            self._simulation.world.timeline.after(random.randint(50, 2000) * MILLISECOND, self._stop_a_group)
         return replace(trigger, runs=(replace(first, job=GROUP, items=items),))
+
+    def _stop_a_group(self):
+        """Cancel or delete the group with most running items. Random callers seldom find one that has any."""
+        world = self._simulation.world
+        if (groups := world.consistency.state.groups) and world.live:
+            run = max(groups, key=lambda each: len(groups[each].running))
+            command = self._random.choice([CancelRun(run, True), DeleteRun(GROUP, run, True)])
+            world.call(self._random.choice(world.live).name, command)

@@ -232,8 +232,9 @@ class ClientChecker:
                 self._enqueue_key(event.run)
             elif isinstance(event, RunDeleted):
                 replaced = event.run in self._fired and record.cause.startswith("schedule ")
-                by_leader = replaced or record.cause == causes.GROUP
-                assert by_leader or self._deletions.get(event.run), f"{event.run.hex()} is deleted without a request"
+                if record.cause == causes.GROUP:  # the request to delete a group counts for its items
+                    self._deletions[event.run] = self._deletions.get(event.run, 0) + 1
+                assert replaced or self._deletions.get(event.run), f"{event.run.hex()} is deleted without a request"
                 self.deletion_requested.add(event.run)
             elif isinstance(event, ScheduleFired):
                 self._fired.add(event.run)

@@ -29,6 +29,8 @@ FOR_BOTH = {
     *("Args", "DependsOn", "BackoffLimit", "Visibility", "NumberParallelJob", "TtlSecondsAfterFinished", "Notify"),
     *("MaxQueuedJobs", "ActiveDeadlineSeconds", "AllowedOverrides", "KeepFailedOutputBytes", "OnSuccess", "OnFailure"),
     *("AllowPublicParents", "StartDeadlineSeconds", "MaxPriority", "MaxDelaySeconds"),
+    *("ExpectSuccessSeconds", "GroupOf", "KeepResult", "KeepSucceededOutputBytes", "NumberParallelPerKey"),
+    *("Parameters", "Pool", "ReplaceQueued", "Requeue"),
 }
 
 

@@ -107,7 +107,10 @@ def test_definition_keys_are_case_insensitive() -> None:
       "args": ["x", ""], "command": ["/bin/run", "-v"], "podtemplate": {"spec": {"b": 1, "a": [true, null, 0.5]}},
       "maxqueuedjobs": 7, "activedeadlineseconds": 60, "imagepulldeadlineseconds": 30, "allowreferenceoverrides": true,
       "allowedoverrides": ["args"], "keepfailedoutputbytes": 100, "notify": [], "jobmetadata": {},
-      "podfailurepolicy": null, "maxpriority": 0, "maxdelayseconds": 0
+      "podfailurepolicy": null, "maxpriority": 0, "maxdelayseconds": 0,
+      "pool": null, "numberparallelperkey": null, "requeue": null, "replacequeued": null,
+      "expectsuccessseconds": null, "workingdirectory": null, "container": null, "groupof": null,
+      "parameters": null
     }"""
     assert {key.casefold() for key in json.loads(body)} == set(DEFINITION_KEYS)
     assert definition(body) == definitions.Definition(

@@ -317,7 +317,7 @@ def test_invalid_job_name_is_refused(name: str) -> None:
         (
             '{"fib": {"Command": ["fib"]}}',
             "$.fib",
-            "unknown key 'fib' (known: Configurations, Schedules, Dependencies, Webhooks)",
+            "unknown key 'fib' (known: Configurations, Schedules, Dependencies, Webhooks, Pools)",
         ),
         ('{"Dependencies": {"Db": {"Command": [], "ReadyPort": 1}}}', "$.Dependencies.Db.Command", "needs a program"),
         ('{"Dependencies": {"db": {"Command": ["x"]}}}', "$.Dependencies.db", "'ReadyPort' is missing"),

@@ -59,7 +59,8 @@ async def test_pools_are_listed_and_measured(clients):
     everything, database, _ = (await clients.admin.get("/pools")).json
     assert (everything["Name"], everything["Slots"], everything["Occupied"]) == ("all", None, 2)
     assert database == pool | {"Jobs": ["deploy-web", "payroll"], "Holders": runs[:2]}
-    assert (await clients.read.get("/pools")).json[1:] == [pool | {"Jobs": ["deploy-web"], "Holders": runs[1:2]}]
+    own = {"Occupied": 1, "Jobs": ["deploy-web"], "Holders": runs[1:2]}
+    assert (await clients.read.get("/pools")).json[1:] == [pool | own]
     assert (await clients.external.get("/pools")).status == 403
     assert (await clients.external.get("/jobs/status")).json["Pools"] == []
     metrics = (await clients.admin.get("/metrics")).body.decode()

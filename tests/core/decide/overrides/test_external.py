@@ -30,6 +30,8 @@ EVERY_OVERRIDE = {
     "RestartPolicy": "Never",
     "Priority": -1,
     "NotBefore": NOW,
+    "ConcurrencyKey": "acme",
+    "Parameters": {"CUSTOMER": "acme"},
 }
 
 
@@ -196,12 +198,12 @@ def test_every_override_has_a_key():
 def test_list_allows_exactly_its_keys(key):
     refused = violations(EVERY_OVERRIDE, AllowedOverrides=[key]).forbidden
     assert {each.pointer.split("/")[1] for each in refused} == EVERY_OVERRIDE.keys() - {key}
-    assert violations({key: EVERY_OVERRIDE[key]}, AllowedOverrides=[key]) is NO_VIOLATIONS
+    assert violations({key: EVERY_OVERRIDE[key]}, AllowedOverrides=[key], Parameters={"CUSTOMER": {}}) is NO_VIOLATIONS
 
 
 def test_empty_list_restricts_only_external_callers():
     assert len(violations(EVERY_OVERRIDE, AllowedOverrides=[]).forbidden) == len(EVERY_OVERRIDE)
-    assert violations(EVERY_OVERRIDE, internal=True, AllowedOverrides=[]) is NO_VIOLATIONS
+    assert violations(EVERY_OVERRIDE, internal=True, AllowedOverrides=[], Parameters={"CUSTOMER": {}}) is NO_VIOLATIONS
     assert violations({"Environments": [], "Resources": {}, "Image": ""}, AllowedOverrides=[]) is NO_VIOLATIONS
 
 

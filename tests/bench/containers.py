@@ -35,7 +35,7 @@ def _through_node(engine: RealEngine, node: Node) -> float:
     began = time.monotonic()
     for run in [node.trigger("true") for _ in range(RUNS)]:
         until(lambda run=run: node.row("true", run)["Status"] == "Succeeded", "the run succeeds", pause=0.1)
-    until(lambda: not engine.names(), "the containers are removed", pause=0.05)
+    until(engine.has_none, "the containers are removed", pause=0.05)
     return time.monotonic() - began
 
 

@@ -2,6 +2,7 @@
 
 import base64
 import json
+from unittest.mock import AsyncMock
 
 import msgspec
 import pytest
@@ -9,6 +10,7 @@ import trio
 
 from slimjobs.core import ports
 from slimjobs.core.orchestrators.containers import attempts, creation, executor
+from slimjobs.core.orchestrators.containers.engine import Engine, EngineError
 from slimjobs.core.orchestrators.process import RunnerSettings
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Resources
 from tests.core.orchestrators.process.support.world import QUICK, until
@@ -79,7 +81,7 @@ async def test_each_attempt_has_a_container_that_is_removed(engine, world):
     job = await world.run(shell("ls /mark 2>/dev/null; touch /mark; [ $SLIMFAAS_JOB_ATTEMPT = 2 ]", backoff_limit=3))
     assert endings(job) == [(1, "Error"), (0, "Completed")]
     assert await world.output(job) == b""
-    await until(lambda: not engine.names(job.name))
+    await until(lambda: engine.has_none(job.name))
 
 
 async def test_start_error_has_the_engines_message(engine, world):
@@ -87,7 +89,7 @@ async def test_start_error_has_the_engines_message(engine, world):
         job = await world.run(job_of(**fields))
         assert endings(job) == [(128, "StartError")]
         assert b"absent" in await world.output(job)
-        await until(lambda job=job: not engine.names(job.name))
+        await until(lambda job=job: engine.has_none(job.name))
 
 
 async def test_stopped_job_gets_sigterm_and_is_followed_to_its_end(world):
@@ -173,11 +175,30 @@ async def test_only_own_leftovers_are_removed(engine, tmp_path, monkeypatch):
             "left-by-us": {},
         }.items():
             engine.call("POST", f"/containers/create?name={name}", {"Image": BUSYBOX, "Labels": labels | changes})
-        await until(lambda: not engine.names("left-by-us"))
+        await until(lambda: engine.has_none("left-by-us"))
         assert endings(await world.run(blocked)) == [(128, "StartError")]
         assert {f"{job.name}-1", f"{blocked.name}-1", "left-by-other-cluster"} <= {*engine.names()}
         await world.delete(job)
         await world.gone(job)
+
+
+async def test_container_is_removed_after_the_engine_died_while_removing_it(engine, tmp_path, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(Engine, "remove", AsyncMock(side_effect=EngineError))
+        async with open_world(engine, tmp_path) as world:
+            job = await world.run(shell("true"))
+    container = engine.inspect(f"{job.name}-1")["Id"]
+    if engine.kind == "podman":  # it removes the layer first, and can then list no containers
+        storage = engine.directory / "var/lib/containers/storage"
+        engine.kill()
+        stored = json.loads((storage / "vfs-containers/containers.json").read_text())
+        [layer] = (each["layer"] for each in stored if each["id"] == container)
+        layers = storage / "vfs-layers/layers.json"
+        layers.write_text(json.dumps([each for each in json.loads(layers.read_text()) if each["id"] != layer]))
+        engine.start()
+        assert not engine.has_none(job.name)
+    async with open_world(engine, tmp_path):
+        await until(lambda: engine.has_none(job.name))
 
 
 @pytest.fixture

@@ -65,7 +65,7 @@ def test_no_run_is_lost_or_doubled_when_node_and_engine_are_killed(engine, tmp_p
             node.until_status(name, run, "Succeeded")
         assert node.client.logs(long) == "before\nafter\n"
         codes = {run: [each["ExitCode"] for each in get(node, f"/runs/{run}")["AttemptList"]] for run in runs}
-        until(lambda: not engine.names(), "no container is left", 2 * HANG_SECONDS, pause=0.5)
+        until(engine.has_none, "no container is left", 2 * HANG_SECONDS, pause=0.5)
         until(lambda: not is_outage_listed(), "the outage is over", pause=0.1)
         assert memory_mib(node.pid, "VmHWM") < 76
 

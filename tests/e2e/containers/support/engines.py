@@ -118,6 +118,12 @@ class RealEngine:
         names = (each["Names"][0][1:] for each in self.call("GET", "/containers/json?all=1") if each["Names"])
         return sorted(name for name in names if name.startswith(prefix))
 
+    def has_none(self, prefix: str = "") -> bool:
+        """Whether it is certain that there is no such container. Podman cannot list while one is half removed."""
+        with suppress(AssertionError):
+            return not self.names(prefix)
+        return False
+
     def inspect(self, name: str) -> dict[str, Any]:
         return self.call("GET", f"/containers/{name}/json")
 

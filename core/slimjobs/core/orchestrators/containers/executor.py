@@ -51,6 +51,7 @@ class ContainerExecutor:
         self._own = own
         self._outage = outage
         self._clusters = {run.cluster for run in context.store}
+        self._unremoved = {run.container for run in context.store if run.container and not run.running}
         self._creating = trio.Semaphore(_PARALLEL_CREATIONS)
 
     def program(self, job: ports.Job) -> states.Program | ports.Rejected | ports.Unavailable:
@@ -111,8 +112,10 @@ class ContainerExecutor:
     async def clean_up(self, run: states.RunObject) -> None:
         """Remove the attempt's container. If that fails, a sweep does it."""
         if run.container and not self._is_needed(run.name, run.uid, str(run.last_attempt)):
-            with suppress(engine.EngineError):
+            try:
                 await self._engine.remove(run.container)
+            except engine.EngineError:
+                self._unremoved.add(run.container)
 
     async def run(self) -> None:
         """Remove the containers that crashes, outages and cancellations have left behind, for ever."""
@@ -125,17 +128,31 @@ class ContainerExecutor:
     async def _sweep(self, logged: set[str]) -> set[str]:
         """Returns the containers that the engine refuses to remove."""
         refused = set()
-        for each in await self._engine.labelled(creation.RUNNER_LABEL, self._runner):
-            labels = each.labels or {}
-            keys = creation.OBJECT_LABEL, creation.UID_LABEL, creation.ATTEMPT_LABEL
-            if self._is_ours(labels) and not self._is_needed(*(labels.get(key, "") for key in keys)):
-                try:
-                    await self._engine.remove(each.id)
-                except engine.EngineRefusal as refusal:
-                    refused.add(each.id)
-                    if each.id not in logged and refusal.status != 409:  # 409: it is being removed
-                        _log.warning("cannot remove a container", id=each.id, error=str(refusal))
+        for container in await self._leftovers():
+            try:
+                await self._engine.remove(container)
+                self._unremoved.discard(container)
+            except engine.EngineRefusal as refusal:
+                refused.add(container)
+                if container not in logged and refusal.status != 409:  # 409: it is being removed
+                    _log.warning("cannot remove a container", id=container, error=str(refusal))
         return refused
+
+    async def _leftovers(self) -> set[str]:
+        known = set(self._unremoved)
+        try:
+            listed = await self._engine.labelled(creation.RUNNER_LABEL, self._runner)
+        except engine.EngineRefusal:  # after Podman has died amid a removal, it cannot list until that is repeated
+            return known
+        keys = creation.OBJECT_LABEL, creation.UID_LABEL, creation.ATTEMPT_LABEL
+        leftovers = {
+            each.id
+            for each in listed
+            if self._is_ours(labels := each.labels or {})
+            and not self._is_needed(*(labels.get(key, "") for key in keys))
+        }
+        self._unremoved = (self._unremoved - known) | leftovers
+        return leftovers
 
     def _is_ours(self, labels: Mapping[str, str]) -> bool:
         cluster, runner = labels.get(creation.CLUSTER_LABEL), labels.get(creation.RUNNER_LABEL)

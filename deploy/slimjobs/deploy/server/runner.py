@@ -76,7 +76,7 @@ def open_own_runner(
     from slimjobs.core.orchestrators.containers.own_container import own_container_id
     from slimjobs.core.orchestrators.containers.runner import open_container_runner
 
-    raise_descriptor_limit(settings.max_connections + DESCRIPTORS)
+    raise_descriptor_limit(DESCRIPTORS)  # a running container takes three
     own = own_container_id(Path("/proc/self/mountinfo").read_text(errors="replace"))
     return open_container_runner(directory, options, os.environ, own_container=own, volume=volume, closing=closing)
 

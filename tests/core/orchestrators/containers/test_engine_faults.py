@@ -118,7 +118,7 @@ async def test_exit_before_the_deadline_counts_although_it_is_noticed_after_it(m
     assert mock.count("/kill") == 0
     mock.container["State"] |= {"Status": "exited", "FinishedAt": LONG_AGO}
     later_ms = process_runner.wall_clock_ms() + 7_200_000
-    monkeypatch.setitem(process_runner.load_context.__kwdefaults__, "now_ms", lambda: later_ms)
+    monkeypatch.setattr(process_runner, "wall_clock_ms", lambda: later_ms)
     async with mock.world(tmp_path) as world:
         assert (await world.ended(job)).phase is ports.Phase.SUCCEEDED
 

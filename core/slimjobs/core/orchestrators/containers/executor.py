@@ -18,7 +18,8 @@ from slimjobs.core.orchestrators.containers.own_container import OwnContainer
 from slimjobs.core.orchestrators.process import attempt_files, states
 from slimjobs.core.orchestrators.process.attempts import write_output
 from slimjobs.core.orchestrators.process.executor import Report
-from slimjobs.core.orchestrators.process.run_drivers import RunnerContext
+from slimjobs.core.orchestrators.process.outputs import Outputs
+from slimjobs.core.orchestrators.process.store import ObjectStore
 
 _log = structlog.get_logger("slimjobs.runner")
 
@@ -36,22 +37,28 @@ class ContainerExecutor:
 
     def __init__(
         self,
-        context: RunnerContext,
         client: engine.Engine,
         *,
+        store: ObjectStore,
+        outputs: Outputs,
+        closing: trio.Event,
+        backoff_seconds: float,
         runner: str,
         puller: images.ImagePuller,
         own: OwnContainer,
         outage: Callable[[], str],
     ) -> None:
-        self._context = context
+        self._store = store
+        self._outputs = outputs
+        self._closing = closing
+        self._backoff_seconds = backoff_seconds
         self._engine = client
         self._runner = runner
         self._puller = puller
         self._own = own
         self._outage = outage
-        self._clusters = {run.cluster for run in context.store}
-        self._unremoved = {run.container for run in context.store if run.container and not run.running}
+        self._clusters = {run.cluster for run in store}
+        self._unremoved = {run.container for run in store if run.container and not run.running}
         self._creating = trio.Semaphore(_PARALLEL_CREATIONS)
 
     def program(self, job: ports.Job) -> states.Program | ports.Rejected | ports.Unavailable:
@@ -80,7 +87,7 @@ class ContainerExecutor:
                 attempt.fail("create", refusal)
             except images.PullFailed as error:
                 await report(states.IMAGE_PULL_BACK_OFF, str(error))
-                seconds = retries.backoff(next(failed_pulls), self._context.settings.backoff_seconds)
+                seconds = retries.backoff(next(failed_pulls), self._backoff_seconds)
                 await trio.sleep(min(max(seconds, engine.RETRY_SECONDS), MAX_PULL_BACKOFF_SECONDS))
             except engine.EngineError as error:
                 await report("EngineUnavailable", str(error))
@@ -89,7 +96,7 @@ class ContainerExecutor:
 
     async def execute(self, attempt: ContainerAttempt, run: states.RunObject, limit: int) -> states.Exit:
         """See `Executor`."""
-        closing, output = self._context.closing, self._context.outputs.path(run.uid, attempt.number)
+        closing, output = self._closing, self._outputs.path(run.uid, attempt.number)
 
         async def detach_at_closing(watching: trio.CancelScope) -> None:
             await closing.wait()
@@ -160,7 +167,7 @@ class ContainerExecutor:
 
     def _is_needed(self, name: str, uid: str, attempt: str) -> bool:
         """Whether this attempt runs or is the next to start, according to the disk."""
-        run = self._context.store.get(name, uid)
+        run = self._store.get(name, uid)
         return run is not None and not run.removable and attempt == str(run.last_attempt + (not run.running))
 
     async def _pull_and_create(self, attempt: ContainerAttempt, run: states.RunObject) -> str:

@@ -16,7 +16,7 @@ from slimjobs.core.orchestrators.containers.executor import ContainerExecutor
 from slimjobs.core.orchestrators.containers.own_container import OwnContainer
 from slimjobs.core.orchestrators.containers.services import ComposeServices
 from slimjobs.core.orchestrators.process import runner, states
-from slimjobs.core.orchestrators.process.run_drivers import RunnerSettings
+from slimjobs.core.orchestrators.process.run_drivers import RunnerContext, RunnerSettings
 from slimjobs.core.orchestrators.process.store import ObjectStore
 from slimjobs.eventlog.storage.files import Volume, sync_directory
 
@@ -37,20 +37,25 @@ async def open_container_runner(
     the container that this process is in. Raises `EngineAddressInvalid`, `DamagedObject`, OSError.
     """
     client = engine.Engine(engine.socket_path(environment))
-    context = await runner.load_context(directory, settings, volume=volume, closing=closing)
+    store, outputs, budget = await runner.load_directory(directory, settings, volume)
+    closing = trio.Event() if closing is None else closing
     own = OwnContainer(client, own_container)
-    services = ComposeServices(client, own, partial(_dependencies, context.store))
+    services = ComposeServices(client, own, partial(_dependencies, store))
     executor = ContainerExecutor(
-        context,
         client,
+        store=store,
+        outputs=outputs,
+        closing=closing,
+        backoff_seconds=settings.backoff_seconds,
         runner=await trio.to_thread.run_sync(runner_id, directory),
         puller=images.ImagePuller(client, images.credentials_path(environment)),
         own=own,
         outage=lambda: services.error,
     )
+    context = RunnerContext(store, outputs, budget, executor, settings, runner.wall_clock_ms, closing)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(services.run)
-        async with runner.ProcessRunner(context, executor, services, nursery).running() as running:
+        async with runner.ProcessRunner(context, services, nursery).running() as running:
             yield running
 
 

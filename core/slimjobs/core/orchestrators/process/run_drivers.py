@@ -46,6 +46,7 @@ class RunnerContext:
     store: ObjectStore
     outputs: Outputs
     output_budget: OutputBudget
+    executor: Executor[Any]
     settings: RunnerSettings
     now_ms: Callable[[], int]
     closing: trio.Event
@@ -67,9 +68,9 @@ class RunnerContext:
 class RunDriver:
     """Drives one object. `attempt` is the one that runs, or else the next whose process is to be started."""
 
-    def __init__(self, context: RunnerContext, executor: Executor[Any], name: str, uid: str, next_attempt: int) -> None:
+    def __init__(self, context: RunnerContext, name: str, uid: str, next_attempt: int) -> None:
         self._context = context
-        self._executor = executor
+        self._executor = context.executor
         self._name = name
         self._uid = uid
         self._interrupted = trio.Event()
@@ -77,7 +78,7 @@ class RunDriver:
         self._overdue = False
         self._due: dict[int, float] = {}
         self._disk_error = ""
-        self.attempt: LiveAttempt = executor.new_attempt(next_attempt)
+        self.attempt: LiveAttempt = context.executor.new_attempt(next_attempt)
 
     def interrupt(self) -> None:
         """Wake the driver, because the object is to be stopped or removed, or the node closes."""

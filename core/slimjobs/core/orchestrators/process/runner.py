@@ -15,7 +15,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, Protocol
+from typing import Final, Protocol
 
 import structlog
 import trio
@@ -24,13 +24,12 @@ from slimjobs.core import ports
 from slimjobs.core.orchestrators.process import attempt_files, states
 from slimjobs.core.orchestrators.process.attempts import Guard
 from slimjobs.core.orchestrators.process.collector import Collector
-from slimjobs.core.orchestrators.process.executor import Executor
 from slimjobs.core.orchestrators.process.output_budget import OutputBudget
 from slimjobs.core.orchestrators.process.outputs import Outputs, OutputStream
 from slimjobs.core.orchestrators.process.process_executor import ProcessExecutor
 from slimjobs.core.orchestrators.process.run_drivers import RunDriver, RunnerContext, RunnerSettings
 from slimjobs.core.orchestrators.process.service_manager import ServiceManager, prepare
-from slimjobs.core.orchestrators.process.store import Step, open_store
+from slimjobs.core.orchestrators.process.store import ObjectStore, Step, open_store
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume
 
 _log = structlog.get_logger("slimjobs.runner")
@@ -65,7 +64,8 @@ async def open_runner(
     they are killed at once. Attempts of jobs that this ends count as `NodeLost` at the next start, whatever their exit
     code. Raises `DamagedObject`, OSError.
     """
-    context = await load_context(directory, settings, volume=volume, now_ms=now_ms, closing=closing)
+    store, outputs, budget = await load_directory(directory, settings, volume)
+    closing = trio.Event() if closing is None else closing
     services = (directory / "services").resolve()
     await trio.to_thread.run_sync(prepare, services)
     results = (directory / "results").resolve()
@@ -74,29 +74,25 @@ async def open_runner(
     await guard.start()
     try:
         async with trio.open_nursery() as nursery:
-            executor = ProcessExecutor(guard, context.outputs, results)
+            executor = ProcessExecutor(guard, outputs, results)
+            context = RunnerContext(store, outputs, budget, executor, settings, now_ms, closing)
             manager = ServiceManager(context, guard, services, nursery)
-            async with ProcessRunner(context, executor, manager, nursery).running() as runner:
+            async with ProcessRunner(context, manager, nursery).running() as runner:
                 yield runner
     finally:
         with trio.CancelScope(shield=True):
             await guard.close()
 
 
-async def load_context(
-    directory: Path,
-    settings: RunnerSettings,
-    *,
-    volume: Callable[[], Volume] | None,
-    closing: trio.Event | None,
-    now_ms: Callable[[], int] = wall_clock_ms,
-) -> RunnerContext:
+async def load_directory(
+    directory: Path, settings: RunnerSettings, volume: Callable[[], Volume] | None
+) -> tuple[ObjectStore, Outputs, OutputBudget]:
     """Load the objects and outputs of this directory. See `open_runner`."""
     outputs = Outputs(directory / "outputs", settings.max_output_bytes)
     budget = OutputBudget(settings.max_output_bytes, volume or DirectoryOnDisk(directory).volume)
     store = await open_store(directory / "objects")
     await trio.to_thread.run_sync(outputs.prepare, {run.uid for run in store})
-    return RunnerContext(store, outputs, budget, settings, now_ms, trio.Event() if closing is None else closing)
+    return store, outputs, budget
 
 
 class _Services(ports.ServiceHost, Protocol):
@@ -107,11 +103,9 @@ class _Services(ports.ServiceHost, Protocol):
 class ProcessRunner:
     """The port `Orchestrator` for an executor, and a host of services (`ports.Runner`). Made by `open_runner`."""
 
-    def __init__(
-        self, context: RunnerContext, executor: Executor[Any], services: _Services, nursery: trio.Nursery
-    ) -> None:
-        self.abilities = executor.abilities
-        self._executor = executor
+    def __init__(self, context: RunnerContext, services: _Services, nursery: trio.Nursery) -> None:
+        self.abilities = context.executor.abilities
+        self._executor = context.executor
         self._context = context
         self._services = services
         self._nursery = nursery
@@ -281,7 +275,7 @@ class ProcessRunner:
         self._collector.schedule(run)
 
     def _start_driver(self, run: states.RunObject, next_attempt: int) -> None:
-        self._drivers[run.uid] = RunDriver(self._context, self._executor, run.name, run.uid, next_attempt)
+        self._drivers[run.uid] = RunDriver(self._context, run.name, run.uid, next_attempt)
         self._nursery.start_soon(self._drive, run.name, run.uid)
 
     async def _drive(self, name: str, uid: str) -> None:

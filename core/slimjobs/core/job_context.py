@@ -20,13 +20,16 @@ CONTEXT_VARIABLES: Final = frozenset(
 )
 """Jobs rely on these variables, so external callers may not override them."""
 
+_UNBUFFERED: Final = ("PYTHONUNBUFFERED", "1")
+"""Without it, Python holds back output that goes to a pipe, and loses it if the job is killed."""
+
 Variables = tuple[tuple[str, str], ...]
 
 
 def run_context(job: str, scheduled_at: int | None, service: Variables) -> Variables:
     """The context that all attempts of a run share. `service` are the variables by which it reaches the service."""
     scheduled = () if scheduled_at is None else ((SCHEDULED_AT_VARIABLE, instant_text(scheduled_at)),)
-    return ((NAME_VARIABLE, job), *scheduled, *service)
+    return ((NAME_VARIABLE, job), *scheduled, *service, _UNBUFFERED)
 
 
 def instant_text(instant_ms: int) -> str:

@@ -13,7 +13,7 @@ from slimjobs.core.node.history.api import HistoryError, HistoryRefused, History
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId
-from slimjobs.http.responses import Header, HttpResponse, StreamingResponse
+from slimjobs.http.responses import Header, HttpResponse, StreamingResponse, json_body
 
 PROBLEM_JSON: Final = b"application/problem+json"
 EXAMPLE_ID: Final = RunId(bytes(10))
@@ -138,7 +138,7 @@ def with_reason(response: HttpResponse | StreamingResponse, reason: str) -> Http
     document = msgspec.json.decode(response.body)
     if reason not in document["detail"]:
         document["detail"] += f" {reason}"
-    return msgspec.structs.replace(response, body=msgspec.json.encode(document))
+    return msgspec.structs.replace(response, body=json_body(document))
 
 
 def with_token_error(response: HttpResponse | StreamingResponse, reason: str) -> HttpResponse | StreamingResponse:
@@ -209,7 +209,7 @@ def _encode(kind: ProblemType, detail: str, instance: str, members: Mapping[str,
     }
     if instance:
         document["instance"] = instance
-    return msgspec.json.encode({**document, **members})
+    return json_body({**document, **members})
 
 
 def _error(problem: errors.FieldError, lines: Sequence[int] | None) -> Mapping[str, str | int]:

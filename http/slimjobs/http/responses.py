@@ -69,9 +69,14 @@ class StreamingResponse(msgspec.Struct, frozen=True):
         return [(b"content-type", self.content_type), (b"x-slimfaas-index", b"%d" % self.index), *self.headers]
 
 
+def json_body(value: object) -> bytes:
+    """The value as one line of JSON. It ends in a newline, so that `curl` leaves a clean prompt."""
+    return msgspec.json.encode(value) + b"\n"
+
+
 def json_response(status: int, value: object, index: int, headers: tuple[Header, ...] = ()) -> HttpResponse:
     """A response with this value as JSON."""
-    return HttpResponse(status, msgspec.json.encode(value), JSON, headers, index)
+    return HttpResponse(status, json_body(value), JSON, headers, index)
 
 
 def json_array_response(items: Iterable[object], index: int) -> HttpResponse | StreamingResponse:
@@ -97,4 +102,4 @@ def _array_chunks(items: Iterable[object]) -> Iterator[bytes]:
         if len(chunk) >= CHUNK_BYTES:
             yield bytes(chunk)
             chunk.clear()
-    yield bytes(chunk + b"]")
+    yield bytes(chunk + b"]\n")

@@ -538,7 +538,7 @@ def test_check_prints_summary_or_problems(tmp_path: Path) -> None:
     )
     [_, warning] = slimjobs("check", "-", stdin=schedules).stdout.splitlines()
     assert warning.startswith(
-        "warning: the schedule '@daily' of ecko would never start a run: 'ecko' is not defined (did you"
+        "warning: the schedule '@daily' of ecko would never start a run: 'ecko' is not defined; did you"
     )
     (tmp_path / "jobs.json").write_text("{")
     run_name = slimjobs("check", str(tmp_path / "jobs.json"))

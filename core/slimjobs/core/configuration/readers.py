@@ -36,6 +36,13 @@ _KEYS_OF_RUNS: Final = {
 }
 """Hints for keys that are easily put into a definition or a schedule, where they have no meaning."""
 
+_USUAL_NAMES: Final = {
+    "ActiveDeadlineSeconds": "timeout timeoutseconds deadline",
+    "BackoffLimit": "retries retry maxretries",
+    "Environments": "env envs variables",
+}
+"""What other job systems call these keys."""
+
 T = TypeVar("T")
 _T_co = TypeVar("_T_co", covariant=True)
 E = TypeVar("E", bound=StrEnum)
@@ -106,11 +113,21 @@ class Field(msgspec.Struct, Generic[_T_co], frozen=True):
 
 def report_unknown(member: JsonLocation, noun: str, key: str, known: Collection[str]) -> None:
     """Report an unknown key, with the most similar known one, or with all of them if they are few."""
-    hint = _KEYS_OF_RUNS.get(key.lower(), "") if noun == "key" else ""
+    hint = _key_hint(key.lower(), known) if noun == "key" else ""
     if not hint and member.document.suggestions_left:
         member.document.suggestions_left -= 1
         hint = did_you_mean(key, known) or (f" (known: {', '.join(known)})" if len(known) <= 5 else "")
     member.error(f"unknown {noun} '{printable(key)}'{hint}", at_key=True)
+
+
+def _key_hint(key: str, known: Collection[str]) -> str:
+    """Advice for a key that is no typo: it belongs elsewhere, or has another name here. Empty for other keys."""
+    if key in ("schedule", "schedules", "cron") and "NumberParallelJob" in known:
+        return '; put it beside "Configurations", as "Schedules": {"JOB": [{"Schedule": "0 2 * * *"}]}'
+    for meant, names in _USUAL_NAMES.items():
+        if meant in known and key in names.split():
+            return f"; did you mean '{meant}'?"
+    return _KEYS_OF_RUNS.get(key, "")
 
 
 def read_array(location: JsonLocation, reader: Reader[T], noun: str = "strings") -> tuple[T, ...] | None:

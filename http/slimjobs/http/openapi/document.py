@@ -22,6 +22,7 @@ from slimjobs.core.node.history.rendering import (
 from slimjobs.core.version import VERSION
 from slimjobs.http.openapi.refusals import SCHEMAS, name_of, response_of, status_of
 from slimjobs.http.openapi.schemas import schemas_of
+from slimjobs.http.responses import json_body
 from slimjobs.http.routes.declaration import WITH_BODY, Media, RefusalKind, ResponseSpec, Route
 from slimjobs.http.routes.parameters import Parameter, Schema
 from slimjobs.http.routes.table import ROUTES, TAGS
@@ -115,7 +116,7 @@ ERROR_HEADERS: Final[Mapping[str, frozenset[int]]] = {
 @cache
 def document() -> bytes:
     """The document as JSON, built at the first request for it."""
-    return msgspec.json.encode(build(ROUTES))
+    return json_body(build(ROUTES))
 
 
 def build(routes: Sequence[Route]) -> Schema:

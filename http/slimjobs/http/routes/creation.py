@@ -11,7 +11,7 @@ from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import unknown_outcome
-from slimjobs.http.responses import JSON, HttpResponse, schema_name
+from slimjobs.http.responses import JSON, HttpResponse, json_body, schema_name
 from slimjobs.http.routes.idempotency import replayed
 from slimjobs.http.routes.parameters import Id
 from slimjobs.projections.history.views import HistoryStatus
@@ -46,7 +46,7 @@ def created(
     """The response with the id and the location of a new run or schedule."""
     text = run_id_text(RunId(resource)).encode()
     headers = ((b"location", b"%b/%b" % (parent_path.encode(), text)), *replayed(is_replayed))
-    body = msgspec.json.encode(CreatedJson(text.decode(), warnings=warnings or None))
+    body = json_body(CreatedJson(text.decode(), warnings=warnings or None))
     return HttpResponse(status, body, JSON, headers, index)
 
 

@@ -128,7 +128,7 @@ class EventStreamer:
         streams, internal = self._api.streams, self._context.caller.has_role
         if streams[internal] >= MAX_STREAMS:
             problem = _too_many(self._context).body
-            yield b"event: refused\ndata: %b\n\n" % problem if self._live else problem + b"\n"
+            yield b"event: refused\ndata: %b\n" % problem if self._live else problem
             return
         streams[internal] += 1
         try:
@@ -147,7 +147,7 @@ class EventStreamer:
         while self._remaining and self.index and self._cursor.index <= self.index:
             page = await self._next_page()
             if isinstance(page, EventsGone):
-                return self._end(page) + b"\n"
+                return self._end(page)
             events = [event for event in self._consume(page) if event.cursor.index <= self.index]
             if events:
                 return b"".join([event.json + b"\n" for event in events])
@@ -163,7 +163,7 @@ class EventStreamer:
             if self._api.is_stopping:
                 return b""
             if isinstance(page, EventsGone):
-                return b"event: gone\ndata: %b\n\n" % self._end(page)
+                return b"event: gone\ndata: %b\n" % self._end(page)
             if page is not None and (events := self._consume(page)):
                 return b"".join([b"id: %b\ndata: %b\n\n" % (str(each.cursor).encode(), each.json) for each in events])
             if trio.current_time() >= heartbeat_at:

@@ -308,7 +308,7 @@ async def show_stats(api: ApiContext, context: RequestContext, arguments: parame
     def encoded(history: HistoryQueries) -> HttpResponse:  # in the query's thread: there may be 10,000 steps
         result = history.stats(where)
         steps = b",".join(msgspec.json.encode(step) for step in result.value)
-        return HttpResponse(200, b"[%b]" % steps, JSON, start_headers(result.start), result.index)
+        return HttpResponse(200, b"[%b]\n" % steps, JSON, start_headers(result.start), result.index)
 
     return await api.read_history(context, encoded, stale=stale)
 

@@ -137,7 +137,7 @@ class HistoryList(msgspec.Struct, Generic[_Item], frozen=True):
         except HistoryError as error:
             # The last line marks a saved file as incomplete. The exception makes the server omit the last chunk.
             detail = f"This export is incomplete. {error}"
-            yield csv_rows([[f"ERROR: {detail}"]]) if as_csv else plain_problem(503, detail, context.path).body + b"\n"
+            yield csv_rows([[f"ERROR: {detail}"]]) if as_csv else plain_problem(503, detail, context.path).body
             raise OutputUnavailable(detail) from None
         finally:
             api.exports[context.caller.has_role] -= 1

@@ -32,7 +32,7 @@ from slimjobs.http.context import ApiContext, RequestContext, acquire_slot, new_
 from slimjobs.http.middleware.tracing import with_trace, within_size_limit
 from slimjobs.http.problems import refusal_response, unknown_outcomes
 from slimjobs.http.rendering import DefinitionJson, definition_json
-from slimjobs.http.responses import NDJSON, HttpResponse, json_response, schema_name
+from slimjobs.http.responses import NDJSON, HttpResponse, json_body, json_response, schema_name
 from slimjobs.http.routes import declaration, examples
 from slimjobs.http.routes.bodies import BadBody
 from slimjobs.http.routes.creation import REPLAYABLE, CreatedJson, created, not_created
@@ -167,7 +167,7 @@ async def trigger(api: ApiContext, context: RequestContext, arguments: RouteArgu
         return response
     [run], body_bytes = reply.value.runs, len(arguments.request.body)
     outcome = await wait_for_end(api, context, job, run, arguments[TRIGGER_WAIT], body_bytes)
-    body = msgspec.json.encode(msgspec.structs.replace(outcome, warnings=warnings + (outcome.warnings or ()) or None))
+    body = json_body(msgspec.structs.replace(outcome, warnings=warnings + (outcome.warnings or ()) or None))
     return msgspec.structs.replace(response, body=body, index=api.newest_index)
 
 

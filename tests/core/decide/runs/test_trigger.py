@@ -166,15 +166,16 @@ def test_invalid_overrides_refuse_whole_batch() -> None:
     assert [problem.pointer for problem in refused.problems] == ["/0/Image", "/1/Image"]
 
 
-def test_misspelled_name_error_mentions_default() -> None:
+def test_misspelled_name_is_not_told_to_change_default() -> None:
     builder = builder_of(fib=FIB, default=Definition())
     refused = builder.trigger("fbi", "default")
     assert isinstance(refused, errors.Invalid)
-    misspelt, suggestion = refused.problems
-    assert misspelt.detail == f"'fbi' is not defined, so the definition 'default' is used: {suggestion.detail}"
+    misspelt, default = refused.problems
+    assert misspelt.detail == "'fbi' is not defined; check the name, or add the job to the configuration"
+    assert default.detail.startswith("the job's definition has no ")
     alone = builder.trigger("fbi")
     assert isinstance(alone, errors.Invalid)
-    assert alone.problems[0].detail.startswith("'fbi' is not defined (did you mean 'fib'?), so ")
+    assert alone.problems[0].detail == "'fbi' is not defined; did you mean 'fib'?"
 
 
 # Idempotency keys ---------------------------------------------------------------------------------------------------

@@ -31,6 +31,11 @@ def no_image(pointer: str, allowed: tuple[str, ...], *, command_suffices: bool =
     return FieldError(pointer, detail)
 
 
+def is_nothing_to_run(violation: FieldError) -> bool:
+    """Whether this is a `no_image` that only a change of the definition can correct."""
+    return violation in (no_image(violation.pointer, ()), no_image(violation.pointer, (), command_suffices=True))
+
+
 def unknown_resource(pointer: str, requested: str, known: tuple[str, ...]) -> FieldError:
     """The definition does not mention this resource."""
     detail = f"resource {_quoted(requested)} is not in the job's definition; it has: {_listed(known)}"

@@ -16,6 +16,7 @@ from slimjobs.core.decide import access, errors
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, check
+from slimjobs.core.decide.overrides.violations import is_nothing_to_run
 from slimjobs.core.decide.runs.group_items import GroupItems, forbid_items
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
 from slimjobs.core.decide.runs.replacement import with_replacements
@@ -201,7 +202,12 @@ def undefined_name(job: str, pointer: str = "", names: Collection[str] = ()) -> 
 
 
 def _field_error(job: str, version: Version, violation: errors.FieldError, suggestion: str | None) -> errors.FieldError:
-    """The problem to report. If the name was misspelled, it says that another definition is used."""
+    """The problem to report. If the name was misspelled, it says so, and which definition is used."""
+    if job != version.name and is_nothing_to_run(violation):
+        advice = (
+            f"did you mean '{suggestion}'?" if suggestion else "check the name, or add the job to the configuration"
+        )
+        return errors.FieldError(violation.pointer, f"'{job}' is not defined; {advice}")
     suggested = f" (did you mean '{suggestion}'?)" if suggestion else ""
     instead = f"'{job}' is not defined{suggested}, so the definition '{version.name}' is used: "
     return errors.FieldError(violation.pointer, violation.detail if job == version.name else instead + violation.detail)

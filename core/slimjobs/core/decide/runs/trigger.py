@@ -291,8 +291,9 @@ def _limit_message(usage: str, limit: int, setting: str) -> str:
 
 
 # The urgent runs of a batch are enqueued first, in the order in which they will start. The sort is stable.
+# Which run replaces which depends on the order of the request, so the log keeps that order for what-if simulations.
 def _enqueue(state: State, resolved: ResolvedRequest, wall_ms: int) -> list[Event]:
-    if len(resolved) > 1:
+    if len(resolved) > 1 and not any(version.definition.replace_queued for _, version in resolved):
         resolved = sorted(resolved, key=lambda each: band_of(each[0].overrides))
     return _enqueue_in_order(resolved, wall_ms)
 

@@ -79,6 +79,8 @@ async def test_group_ends_with_its_last_item(client, orchestrator, end):
     assert ended["Events"][-2]["Detail"] == "ItemsFailed: 1 of 3 items did not succeed"
     assert await progress(client, group) == (0, 0, 2, 1)
     assert len(orchestrator.jobs) == 3
+    for path in ("/runs", "/job/album"):
+        assert f"/runs?group={group}" in (await client.get(f"{path}/{group}/logs")).json["detail"]
     assert (await client.get(f"/runs/{first}")).json["LogEvents"][0]["Group"] == group
 
 
@@ -185,6 +187,7 @@ async def test_invalid_trigger_names_its_field_and_enqueues_nothing(client):
         ("album", {"Parameters": {"CUSTOMER": "x" * 10_000}, "Items": [{}] * 200}, "", "would inherit"),
         ("both", {"Items": [{}]}, "/Items/0/Name", "Name is required"),
         ("both", {"Items": [{"Name": "resiz"}]}, "/Items/0/Name", "did you mean 'resize'"),
+        ("both", {"Items": [{"Name": "a b"}]}, "/Items/0/Name", "not a valid job name"),
         ("resize", items(1), "/Items", "not a group"),
     ):
         response = await client.post(f"/job/{job}", body)

@@ -19,7 +19,7 @@ from slimjobs.core.node.history.api import HistoryQueries
 from slimjobs.core.node.history.csv_export import change_csv, run_csv
 from slimjobs.core.ports import OutputMissing, OutputUnavailable
 from slimjobs.eventlog.events.roles import Right
-from slimjobs.eventlog.events.runs import RunId, job_object_name, parse_run_id
+from slimjobs.eventlog.events.runs import RunId, job_object_name, parse_run_id, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import PROBLEM_TYPES, plain_problem, problem, refusal_response
@@ -243,6 +243,8 @@ async def show_output(
         return found
     run, uid, attempt, headers = found.value, found.value.uid, arguments[runs.ATTEMPT], start_headers(found.start)
     missing = None
+    if run.is_group:
+        return runs.no_output_of_group(run_id_text(run.id), context)
     if run.listed and uid:
         try:
             chunks = await runs.live_output(api, arguments, job_object_name(run.job, run.id), uid)

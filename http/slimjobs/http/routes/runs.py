@@ -178,6 +178,8 @@ async def run_output(
     reply = await api.view(ShowRun(job, run, context.caller.internal, grant=context.caller.grant), stale)
     if not isinstance(reply.value, RunDetail):
         return await _refusal(api, reply, context)
+    if reply.value.row.progress:
+        return no_output_of_group(reply.value.row.id, context)
     if not reply.value.uid:
         detail = _no_output_reason(reply.value, context.caller.internal)
         return msgspec.structs.replace(plain_problem(404, detail, context.path), index=reply.index)
@@ -208,6 +210,10 @@ async def live_output(
     with trio.move_on_after(IDLE_SECONDS if follow else math.inf):
         first = await anext(chunks, b"")
     return _chain(first, chunks)
+
+
+def no_output_of_group(run: str, context: RequestContext) -> HttpResponse:
+    return plain_problem(404, f"A group has no output, but its items do: see GET /runs?group={run}.", context.path)
 
 
 def output_problem(missing: OutputMissing, context: RequestContext, advice: str = "") -> HttpResponse:

@@ -38,7 +38,7 @@ class Installation:
     def refusal(self, *request):
         with pytest.raises(RequestRefused) as refused:
             self.request(*request)
-        return str(refused.value)
+        return f"{refused.value.status} {refused.value}"
 
     def declared(self):
         return [each["Name"] for each in self.request("GET", "/jobs/status").body["Definitions"]]

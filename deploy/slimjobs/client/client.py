@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import itertools
+import math
 import os
+import time
 import urllib.parse
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -149,6 +151,15 @@ class Client:
         """
         seconds = None if timeout is None else values.to_seconds("timeout", timeout)
         return RunWatch(self.transport, self._ref(run), on_status, seconds, on_progress).last_try()
+
+    def wait_all(self, runs: Iterable[RunLike], timeout: Seconds | None = None) -> list[JobRun]:
+        """`wait` for each run, whatever the others' outcomes, and return them in order. `timeout` is for all."""
+        given: object = runs
+        if isinstance(given, str | RunRef) or not isinstance(given, Iterable):
+            raise values.wrong_type("runs", "a list of runs", runs)
+        deadline = time.monotonic() + (math.inf if timeout is None else values.to_seconds("timeout", timeout))
+        refs = [self._ref(run) for run in runs]  # if a generator triggers them, they still run side by side
+        return [RunWatch(self.transport, ref, None, deadline - time.monotonic()).last_try() for ref in refs]
 
     def logs(self, run: RunLike, *, tail: int | None = None, attempt: int | None = None) -> str:
         """The output so far of the latest attempt. Of an expired run, only the end of a failed attempt is kept."""

@@ -131,7 +131,7 @@ class RequestRefused(ClientError):
                 detail = f"{errors[0].pointer[1:]} {detail}".strip()
             errors = ()
         lines = (f"  {each.pointer or '/'}: {each.detail}" for each in errors)
-        return "\n".join((f"{self.status} {self.title}: {detail}".strip(), *lines))
+        return "\n".join((f"{detail or self.title} (HTTP {self.status})".strip(), *lines))
 
 
 class RequestInvalid(RequestRefused):

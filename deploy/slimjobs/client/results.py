@@ -6,6 +6,7 @@ server does not send have their defaults. Statuses and kinds are plain strings, 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, ClassVar, Final, Generic, NamedTuple, Self, TypeVar, overload
@@ -197,6 +198,16 @@ class JobRun(JsonView):
         """Why it failed, with the orchestrator's details if this view has them; None unless it failed."""
         details = [event["Detail"] for event in self.raw.get("Events", ()) if event["Type"] == "RunFailed"]
         return (details[-1] if details else self.reason) if self.status == "Failed" else None
+
+    @property
+    def exit_code(self) -> int | None:
+        """The exit code of the last attempt; None if that has not exited, and in `current_runs`."""
+        if (code := self.raw.get("ExitCode")) is not None:
+            return int(code)
+        # Only the history has that key. The events of a current run have the code in every release.
+        ends = [event["Detail"] for event in self.raw.get("Events", ()) if event["Type"] == "AttemptEnded"]
+        found = re.match(rf"attempt {self.attempts}, exit code (-?\d+)", ends[-1]) if ends else None
+        return int(found[1]) if found else None
 
     @property
     def args(self) -> Sequence[str]:

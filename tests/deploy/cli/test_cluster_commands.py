@@ -174,9 +174,7 @@ async def test_refusal_exits_1_with_its_reason(service: MemoryService, url: str)
     for command in ("transfer", "remove"):
         result = await run_command(url, "cluster", command, "c")
         assert (result.returncode, result.stdout) == (1, "")
-        assert (
-            result.stderr == "slimjobs: 409 The current state of the cluster does not allow this: 'c' is no member.\n"
-        )
+        assert result.stderr == "slimjobs: 'c' is no member. (HTTP 409)\n"
     service.refusal = OutcomeUnknown()
     assert "may or may not have been carried out" in (await run_command(url, "cluster", "remove", "c")).stderr
 
@@ -192,7 +190,7 @@ async def test_status_is_forbidden_to_external_callers(service: MemoryService) -
     async with running(service, ApiSettings()) as client:
         result = await run_command(f"http://127.0.0.1:{client.port}", "cluster", "status")
     assert (result.returncode, result.stdout) == (1, "")
-    assert result.stderr.startswith("slimjobs: 403 ")
+    assert result.stderr.endswith(" (HTTP 403)\n")
 
 
 # Several nodes --------------------------------------------------------------------------------------------------------

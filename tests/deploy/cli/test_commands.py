@@ -156,7 +156,7 @@ def wait_for_stderr(command: subprocess.Popen[str], words: str) -> str:
 def test_run_reports_an_invalid_name(served: Node) -> None:
     result = run_command(served, "run", "a_name")
     assert result.returncode == 2
-    assert result.stderr.startswith("slimjobs: 400 ")
+    assert result.stderr.endswith(" (HTTP 400)\n")
     assert "a_name" in result.stderr
 
 
@@ -228,7 +228,7 @@ def test_show_says_why_a_run_waits(served: Node) -> None:
     shown = run_command(served, "show", run_name).stdout
     assert "/bin/sh -c 'echo begun; exec sleep 1000'" in shown
     assert "queued" in shown
-    assert "waiting (Cap)" in shown
+    assert "waiting: 1 of 1 slots" in shown
     assert "Cap" in {why["Kind"] for why in json.loads(run_command(served, "show", run_name, "--json").stdout)["Why"]}
 
 
@@ -277,11 +277,11 @@ def test_second_delete_fails(served: Node) -> None:
     assert json.loads(run_command(served, "delete", run_name, "--json").stdout)["Certain"] is True
     again = run_command(served, "delete", run_name)
     assert (again.returncode, again.stdout) == (1, "")
-    assert again.stderr.startswith("slimjobs: 404 ")
+    assert again.stderr.endswith(" (HTTP 404)\n")
 
 
 def test_run_id_without_job_is_bad_usage(served: Node) -> None:
-    for command in ("show", "logs", "delete"):
+    for command in ("wait", "delete"):
         result = run_command(served, command, "just-an-id")
         assert result.returncode == 2
         assert result.stderr == "slimjobs: 'just-an-id' is not NAME/ID; 'slimjobs list NAME' shows the ids\n"
@@ -760,7 +760,7 @@ def test_run_logs_survives_proxy_and_output_errors(other_server: str) -> None:
     result = slimjobs("run", "echo", "--logs", "--url", other_server)
     assert (result.returncode, result.stdout) == (0, "")
     assert "(it answered 502); check --url; retrying" in result.stderr
-    assert "the output of attempt 1 is not available: 503 Away: its machine is lost" in result.stderr
+    assert "the output of attempt 1 is not available: its machine is lost (HTTP 503)" in result.stderr
 
 
 class _OtherJson(_OtherServer):

@@ -41,7 +41,9 @@ _action_options: Final = combine_options(
 @click.command(epilog=EPILOG)
 @click.option("--wait", is_flag=True, help="Wait for the new run to end; exit 1 if it failed.")
 @click.option("--logs", is_flag=True, help="Follow the new run's output until it ends.")
-@click.option("--key", help="An Idempotency-Key: repeating the command with the same key starts no further run.")
+@click.option(
+    "--key", help="Any text, such as an order number: repeating the command with the same key starts no further run."
+)
 @click.option("--include-retried", is_flag=True, help="With filters, also take runs that have a retry already.")
 @_action_options
 def retry(
@@ -59,7 +61,7 @@ def retry(
 ) -> None:
     """Run an ended run again, or all that match the filters.
 
-    The new run has the same overrides and today's definition. Also works for expired and deleted runs.
+    The new run has the same input and today's configuration. Also works for expired and deleted runs.
 
     Filters leave out unsuccessful runs that have a retry already, so the command can be repeated until the work is
     done. They also leave out cancelled runs, unless you give --reason Cancelled.
@@ -83,7 +85,7 @@ def cancel(
 ) -> None:
     """Stop a run and keep its output, or all that match the filters.
 
-    The run ends as Failed with the reason Cancelled. It starts no follow-up and notifies nobody.
+    In JSON and filters, it is Failed with the reason Cancelled. It starts no follow-up and notifies nobody.
     """
     target, client = _target(run, options, dry_run), connect(url)
     if isinstance(target, HistoryFilter):
@@ -112,9 +114,9 @@ def delete(
 @click.argument("run", metavar="[NAME/]ID")
 @client_options
 def start(*, run: str, url: str, as_json: bool) -> None:
-    """Make a delayed run due now: one with --at or --in, or the next try of a requeued one.
+    """Start a delayed run now: one with --at or --in, or the next try of a requeued one.
 
-    It still needs a slot and its dependencies, and respects a pause.
+    It still waits if its job is paused or at its limit, or if a dependency is not ready.
     """
     target = run_argument(run)
     connect(url).start(target)
@@ -144,7 +146,7 @@ def _report_stop(name: str, run: str, outcome: str, is_certain: bool, as_json: b
     elif is_certain:
         click.echo(f"{name} is {outcome}")
     else:
-        print_stderr(f"{name} will be {outcome}; the orchestrator has not confirmed it yet")
+        print_stderr(f"{name} will be {outcome}; it is not confirmed yet that it has stopped")
 
 
 def _act_on_all(

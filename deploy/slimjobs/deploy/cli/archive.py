@@ -111,7 +111,7 @@ def archive(
     url: str,
     directory: Path | None,
 ) -> None:
-    """Copy committed events into a signed archive.
+    """Copy events into a signed archive.
 
     DESTINATION is a directory or s3://BUCKET/PREFIX. An existing archive is continued, and no file is ever replaced.
     """

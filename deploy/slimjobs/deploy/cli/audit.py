@@ -66,7 +66,7 @@ def audit(directory: LogLocation, from_ms: int, to_ms: int, job: str | None, as_
     summary = ", ".join(f"{counts[verdict]} {word}" for verdict, word in words.items() if counts[verdict])
     if gaps:
         raise CommandError(
-            ExitCode.FAILED, f"this period cannot be audited in full ({summary or 'no instant is known'})", *gaps
+            ExitCode.FAILED, f"this period cannot be audited in full ({summary or 'no scheduled time is known'})", *gaps
         )
     start_text = f"can be audited from {_format_time(log.start_ms)} and " if log.start_ms else ""
     print_stderr(

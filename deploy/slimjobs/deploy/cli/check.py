@@ -60,7 +60,7 @@ class _Findings(msgspec.Struct):
     "--orchestrator",
     type=click.Choice([each.value for each in OrchestratorKind], case_sensitive=False),
     metavar="Kubernetes|Process|Docker",
-    help="Also warn of keys that this orchestrator cannot honour.",
+    help="Also warn of keys that do not work where the jobs will run.",
 )
 @click.option("--strict", is_flag=True, help="Exit with 1 if there are warnings.")
 @json_option

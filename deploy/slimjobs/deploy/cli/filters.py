@@ -108,12 +108,12 @@ run_options: Final = combine_options(
         metavar="STATUS",
         help=f"Only runs with this status: {', '.join(STATUSES)}. May be repeated.",
     ),
-    click.option("--reason", help="Only runs with this reason, such as DeadlineExceeded."),
+    click.option("--reason", help="Only runs with this reason, such as Cancelled or DeadlineExceeded."),
     click.option("--schedule", metavar="[NAME/]ID", help="Only runs of this schedule."),
     click.option("--group", metavar="[NAME/]ID", help="Only the items of this group."),
     click.option("--search", "-q", help="Only runs with this text in their arguments or parameters."),
     click.option("--concurrency-key", metavar="KEY", help="Only runs with this concurrency key."),
-    click.option("--active-at", type=TimeParameter(), help="Only runs that held a slot at this time."),
+    click.option("--active-at", type=TimeParameter(), help="Only runs that were running at this time."),
 )
 """The filters that only runs have."""
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import codecs
 import json
+import re
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final, Unpack
@@ -18,7 +19,7 @@ from slimjobs.deploy.cli.history_source import HistorySource, Listing, OutputNot
 from slimjobs.deploy.cli.json_stream import print_array
 from slimjobs.deploy.cli.options import LogLocation, combine_options, history_options
 from slimjobs.deploy.cli.output import write_output
-from slimjobs.deploy.cli.run_text import actor_text, input_text, run_notes
+from slimjobs.deploy.cli.run_text import actor_text, input_text, reason_text, run_notes, status_text
 from slimjobs.deploy.cli.tables import duration_text, local_time, print_line, print_table, truncate
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable, progress
@@ -28,6 +29,7 @@ DEFAULT_ROWS: Final = 50
 
 DEFAULT_TAIL_LINES: Final = 10
 MAX_TAIL_BYTES: Final = 64 * 1024
+_TERMINAL_CODES: Final = r"\x1b(\[[0-?]*[ -/]*[@-~]|\(B)"
 CHANGE_KINDS: Final = ("Definition", "Schedule", "Queue", "Pool", "Member", "Cluster")
 EPILOG: Final = f"{TIMES} Exits with 1 if the period begins before the history does."
 
@@ -111,7 +113,7 @@ def changes(
     url: str,
     directory: LogLocation | None,
 ) -> None:
-    """List who changed which definition, schedule, queue or cluster member, newest first.
+    """List who changed which job, schedule, queue, pool or node, newest first.
 
     Shows the old and the new value of each field. With JOB, only that job's definition, schedules and queue.
     """
@@ -205,11 +207,11 @@ def _run_columns(run: Row) -> tuple[str, ...]:
     queued, started, ended = run["InQueueTimestamp"], run["StartTimestamp"], run["FinishTimestamp"]
     return (
         f"{run['Job']}/{run['Id']}",
-        run["Status"],
+        status_text(run),
         local_time(queued, dated=True),
         _duration(queued, started if started >= 0 else ended),
         _duration(started, ended),
-        run["Reason"] + (f" (exit {run['ExitCode']})" if run["ExitCode"] else ""),
+        reason_text(run),
         actor_text(run),
         truncate(input_text(run), 60),
         ", ".join(run_notes(run)),
@@ -225,7 +227,7 @@ def _failure(source: HistorySource, run: Row, tail: int) -> list[str]:
     detail = JobRun(source.run(run["Id"]) or run)
     ran = _duration(run["StartTimestamp"], run["FinishTimestamp"])
     ended = local_time(run["FinishTimestamp"], dated=True)
-    lines = [f"{run['Job']}/{run['Id']} failed at {ended}{ran and f', after {ran}'}"]
+    lines = [f"{run['Job']}/{run['Id']} {status_text(run).lower()} at {ended}{ran and f', after {ran}'}"]
     fields = {
         "reason": detail.failure,
         "caller": actor_text(run),
@@ -236,13 +238,23 @@ def _failure(source: HistorySource, run: Row, tail: int) -> list[str]:
     lines += (f"  {f'{name}:':7} {truncate(text)}" for name, text in fields.items() if text)
     if tail and run["Attempts"]:
         try:
-            text = _tail(source, run, tail).replace("\r\n", "\n").expandtabs()
+            text = _tail(source, run, tail)
         except OutputNotFound as missing:
             return [*lines, f"  output: not available. {missing}"]
         if note := source.earlier_attempt_note(run):
             lines.append(f"  note:   {note}")
-        lines += [f"  | {line}" for line in text.removesuffix("\n").split("\n")] if text else ["  output: empty"]
+        lines += (
+            [f"  | {_visible_text(line)}" for line in text.removesuffix("\n").split("\n")]
+            if text
+            else ["  output: empty"]
+        )
     return lines
+
+
+def _visible_text(line: str) -> str:
+    """A line of output without colours, and of a progress bar only its last state."""
+    states = re.sub(_TERMINAL_CODES, "", line).split("\r")
+    return next((state for state in reversed(states) if state.strip()), "").expandtabs()
 
 
 def _with_output(source: HistorySource, run: Row, tail: int) -> Row:

@@ -21,7 +21,7 @@ def _flags(*fields: str) -> list[click.Parameter]:
 @click.command(params=_flags())
 @click.argument("file", required=False, type=FileName())
 def serve(file: str | None, **flags: str | None) -> None:
-    """Run one node until SIGTERM or ctrl-C.
+    """Run the service, or one node of a cluster, until SIGTERM or ctrl-C.
 
     FILE is the jobs configuration, as with --jobs-configuration-file. Every flag can also be set by the environment
     variable shown beside it.

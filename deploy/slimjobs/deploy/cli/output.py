@@ -13,14 +13,15 @@ from slimjobs.client.transport import with_query
 from slimjobs.client.watch import POLL_SECONDS, run_path
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.history_location import open_source
-from slimjobs.deploy.cli.options import LogLocation, history_options, run_argument
+from slimjobs.deploy.cli.latest_run import run_or_latest
+from slimjobs.deploy.cli.options import LogLocation, history_options
 from slimjobs.deploy.cli.run_text import report_status
 from slimjobs.deploy.exits import CommandError
 from slimjobs.deploy.streams import print_stderr
 
 
 @click.command("logs")
-@click.argument("run", metavar="[NAME/]ID")
+@click.argument("run", metavar="NAME|[NAME/]ID")
 @click.option("--follow", "-f", is_flag=True, help="Follow the output until the attempt ends.")
 @click.option("--tail", type=click.IntRange(min=0), help="Only the last lines.")
 @click.option("--attempt", type=click.IntRange(min=1), help="Number of the attempt [the latest].")
@@ -28,15 +29,16 @@ from slimjobs.deploy.streams import print_stderr
 def show_output(
     run: str, url: str, directory: LogLocation | None, *, follow: bool, tail: int | None, attempt: int | None
 ) -> None:
-    """Write the output of a run to stdout, byte for byte.
+    """Write the output of a run to stdout, byte for byte. The NAME of a job means its latest run.
 
     Once a run has expired, and with --directory, only the end of the output of its failed attempts is available.
     """
     if follow and directory is not None:
         raise click.UsageError("--follow needs a running service, not --directory.")
-    run = run_argument(run)
     refusal: RequestRefused | None = None
     if directory is None:
+        with open_source(url, None) as source:
+            run = run_or_latest(source, run)
         try:
             write_output(_live_output(connect(url), run, follow=follow, tail=tail, attempt=attempt))
             return
@@ -46,7 +48,7 @@ def show_output(
             refusal = refused
     try:
         with open_source(url, directory) as source:
-            found = source.find_run(run)
+            found = source.find_run(run if directory is None else run_or_latest(source, run))
             write_output(source.output(found["Id"], attempt, tail))
     except (CommandError, ClientError):
         if refusal is None or "History" in refusal.problem:

@@ -81,7 +81,7 @@ def limit_queue(
 
 @click.group("pool")
 def pools() -> None:
-    """List, pause and resume pools."""
+    """List, pause and resume pools. A pool limits how many runs of several jobs run at once."""
 
 
 @pools.command("list")
@@ -102,7 +102,7 @@ def list_pools(url: str, as_json: bool) -> None:
         )
         for each in found
     )
-    print_table(("NAME", "QUEUED", "SLOTS HELD", "JOBS", "NOTE"), rows, empty_message="no pools", optional_last=True)
+    print_table(("NAME", "QUEUED", "RUNNING", "JOBS", "NOTE"), rows, empty_message="no pools", optional_last=True)
 
 
 @pools.command("pause")
@@ -111,7 +111,7 @@ def list_pools(url: str, as_json: bool) -> None:
 def pause_pool(name: str, until: int | None, duration: int | None, reason: str | None, url: str, as_json: bool) -> None:
     """Start no more runs of the jobs in the pool NAME.
 
-    Triggers are still accepted, and running jobs go on. Pausing the pool `all` drains the service.
+    Triggers are still accepted, and running jobs go on. Pausing the pool `all` pauses every job.
     """
     end = options.instant_or_delay(until, duration, "--until and --for")
     _print_pool_state(connect(url).pause_pool(name, until=end, reason=reason), as_json)

@@ -43,7 +43,7 @@ class _IndexOrTime(options.TimeParameter):
     default=options.MAX_MS,
     help="Log index or time [the end of the log].",
 )
-@click.option("--job", metavar="NAME[/ID]", help="Show the runs of this job, or one run, instead of all definitions.")
+@click.option("--job", metavar="NAME[/ID]", help="Show the runs of this job, or one run, instead of all jobs.")
 @click.option(
     "--what-if",
     "configuration",
@@ -67,11 +67,11 @@ def replay(
     from_ms: int | None,
     to_ms: int | None,
 ) -> None:
-    """Show runs and definitions as they were at an earlier time.
+    """Show runs and jobs as they were at an earlier time.
 
     The output is that of `list` and `show`. Reads only the event log of a data directory; its node may be running.
 
-    With --what-if, compares the recorded waits, slots and skipped instants of each job with those that another
+    With --what-if, compares the recorded waits, slots and skipped runs of each job with those that another
     configuration would have given.
     """
     if configuration is not None:

@@ -11,9 +11,23 @@ from slimjobs.deploy.cli.tables import local_time
 from slimjobs.deploy.streams import print_stderr, printable
 
 
+def status_text(run: Row) -> str:
+    """The status for people. To the service, a cancelled run has failed."""
+    return "Cancelled" if (run["Status"], run.get("Reason")) == ("Failed", "Cancelled") else str(run["Status"])
+
+
+def reason_text(run: Row) -> str:
+    """The reason and exit code, as far as they add to `status_text`."""
+    if status_text(run) == "Cancelled":
+        return ""
+    return str(run["Reason"]) + (f" (exit {run['ExitCode']})" if run.get("ExitCode") else "")
+
+
 def outcome_text(run: JobRun) -> str:
     """The status, and for a failed run the reason."""
     reason = run.failure or run.reason
+    if status_text(run.raw) == "Cancelled":
+        return printable(f"cancelled{reason.removeprefix('Cancelled')}")
     return printable(f"{run.status.lower()}{f': {reason}' if reason else ''}")
 
 
@@ -84,6 +98,13 @@ def run_notes(run: Row) -> Iterator[str]:
         yield f"key {printable(key)}"
     if parent := run.get("Parent"):
         yield f"follow-up of {parent}"
+
+
+def job_notes(job: Row) -> Iterator[str]:
+    """Whether a job of `GET /jobs/status` is overdue, paused or limited."""
+    if (since := job.get("OverdueSinceTimestamp", -1)) >= 0:
+        yield f"overdue since {local_time(since)}"
+    yield from (restriction_text(job[key]) for key in ("Pause", "Limit") if job.get(key))
 
 
 def restriction_text(restriction: Row | None) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable, Iterator
 from typing import Final
 
@@ -16,7 +17,9 @@ from slimjobs.deploy.cli import run_text
 from slimjobs.deploy.cli.client import Row, connect
 from slimjobs.deploy.cli.history_location import open_source
 from slimjobs.deploy.cli.json_stream import print_array, print_chunks
-from slimjobs.deploy.cli.options import LogLocation, client_options, history_options, json_option, run_argument
+from slimjobs.deploy.cli.latest_run import run_or_latest
+from slimjobs.deploy.cli.options import LogLocation, client_options, history_options, json_option
+from slimjobs.deploy.cli.service_status import job_names, read_jobs
 from slimjobs.deploy.cli.tables import local_time, print_line, print_table, truncate
 from slimjobs.deploy.streams import print_stderr, printable
 
@@ -33,6 +36,19 @@ RUN_COLUMNS: Final = {
 }
 """The columns and their minimum widths. A long list is measured by its first rows, whose cells are mostly empty."""
 
+_BOOKKEEPING: Final = ("RunBound", "RunGone", "GroupEnqueued", "NotificationReleased")
+"""Events that `show` leaves to `explain`."""
+
+_EVENT_WORDS: Final = {
+    "RunEnqueued": "queued",
+    "RunAdmitted": "left the queue",
+    "AttemptStarted": "started",
+    "AttemptEnded": "ended",
+    "FollowUpEnqueued": "triggered",
+    "RunsExpired": "expired",
+}
+"""Other events are named by the words of their type."""
+
 STATUS_DEPTH: Final = 4
 """How deep runs and schedules are nested in the status: its definitions, one of them, its list, an element."""
 
@@ -42,7 +58,7 @@ STATUS_DEPTH: Final = 4
 @click.option("--status", help="Only runs with this status.")
 @client_options
 def list_command(name: str | None, status: str | None, url: str, as_json: bool) -> None:
-    """List the runs of the job NAME, or all definitions."""
+    """List the runs of the job NAME, or all jobs."""
     if name is None and status is not None:
         raise click.UsageError(f"--status needs a job name: slimjobs list NAME --status {status}")
     if name is None:
@@ -59,8 +75,7 @@ def list_runs(url: str, name: str, status: str | None, as_json: bool) -> None:
     if as_json:
         print_array(rows)
     elif not print_runs(name, rows, "" if status is None else f" with the status {status}"):
-        with transport.read_json("/jobs/status") as reader:
-            defined = {each["Name"] for each in _definitions(reader, [])}
+        defined = job_names(connect(url))
         if name.lower() in defined:
             print_stderr(
                 f"slimjobs: ended runs leave the list after a while; `slimjobs history {name}` still shows them"
@@ -81,11 +96,11 @@ def _columns(row: Row) -> tuple[str, ...]:
     attempts = str(row["Attempts"] or "")
     return (
         row["Id"],
-        row["Status"],
+        run_text.status_text(row),
         position,
         *map(local_time, times),
         attempts,
-        row["Reason"],
+        run_text.reason_text(row),
         ", ".join(run_text.run_notes(row)),
     )
 
@@ -102,59 +117,31 @@ def print_status(reader: JsonReader, as_json: bool) -> None:
             str(each["Queued"]),
             f"{each['Occupied']} of {each['NumberParallelJob']}",
             each["Visibility"],
-            f"{ended['Status']} {local_time(ended['FinishTimestamp'])}" if (ended := each.get("LastEnded")) else "",
-            "; ".join(filter(None, _definition_notes(each))),
+            f"{run_text.status_text(ended)} {local_time(ended['FinishTimestamp'])}"
+            if (ended := each.get("LastEnded"))
+            else "",
+            "; ".join(run_text.job_notes(each)),
         )
-        for each in _definitions(reader, problems)
+        for each in read_jobs(reader, problems)
     )
-    header = ("NAME", "QUEUED", "SLOTS HELD", "VISIBILITY", "LAST ENDED", "NOTE")
-    print_table(header, rows, empty_message="no definitions", optional_last=True)
+    header = ("NAME", "QUEUED", "RUNNING", "VISIBILITY", "LAST ENDED", "NOTE")
+    print_table(header, rows, empty_message="no jobs", optional_last=True)
     for problem in problems:
         print_stderr(printable(problem))
 
 
-def _definition_notes(status: Row) -> Iterator[str]:
-    if (since := status.get("OverdueSinceTimestamp", -1)) >= 0:
-        yield f"overdue since {local_time(since)}"
-    yield run_text.restriction_text(status.get("Pause"))
-    yield run_text.restriction_text(status.get("Limit"))
-
-
-def _definitions(reader: JsonReader, problems: list[str]) -> Iterator[Row]:
-    """The definitions of a status, without their schedules. Its problems and paused pools are added to `problems`."""
-    for key in reader.members():
-        if key == "Definitions":
-            for _ in reader.elements():
-                definition = {}
-                for field in reader.members():
-                    if field == "Schedules":
-                        reader.skip()
-                    else:
-                        definition[field] = reader.value()
-                yield definition
-        elif key == "Pools":
-            paused = (each for each in reader.value() if each["Pause"])
-            problems += (f"The pool '{each['Name']}' is {run_text.restriction_text(each['Pause'])}" for each in paused)
-        elif key == "Problems":
-            problems += reader.value()
-        else:
-            reader.skip()
-
-
 @click.command("show")
-@click.argument("run", metavar="[NAME/]ID")
+@click.argument("run", metavar="NAME|[NAME/]ID")
 @json_option
 @history_options
 def show_run(run: str, url: str, directory: LogLocation | None, as_json: bool) -> None:
-    """Show one run: its status, its events, and why it is waiting.
+    """Show a run: its status, what happened to it, and why it is waiting.
 
-    Expired and deleted runs are read from the history.
+    The NAME of a job means its latest run. Expired and deleted runs are read from the history.
     """
-    if directory is not None:
-        with open_source(url, directory) as source:
-            print_run(source.find_run(run_argument(run)), as_json)
-        return
-    print_run(connect(url).get(run_argument(run)).raw, as_json)
+    with open_source(url, directory) as source:
+        run = run_or_latest(source, run)
+        print_run(connect(url).get(run).raw if directory is None else source.find_run(run), as_json)
 
 
 def print_run(detail: Row, as_json: bool) -> None:
@@ -171,10 +158,17 @@ def print_run(detail: Row, as_json: bool) -> None:
     for line in _details(run):
         print_line(f"  {line}")
     for why in run.why:
-        print_line(f"  waiting ({why.kind}): {why.detail} {' '.join(why.run_ids)}".rstrip())
+        print_line(f"  waiting: {why.detail} {' '.join(why.run_ids)}".rstrip())
     for event in detail["Events"]:
+        if event["Type"] in _BOOKKEEPING:
+            continue
+        what = (
+            _EVENT_WORDS.get(event["Type"]) or re.sub("(?<=.)(?=[A-Z])", " ", event["Type"].removeprefix("Run")).lower()
+        )
+        if event["Type"] == "RunFailed" and run.reason == "Cancelled":
+            what = "ended"
         by = f"by {actor}" if event["Type"] != "RunEnqueued" and (actor := run_text.actor_text(event)) else ""
-        print_line("  " + "  ".join(filter(None, (local_time(event["At"]), event["Type"], event["Detail"], by))))
+        print_line("  " + "  ".join(filter(None, (local_time(event["At"]), what, event["Detail"], by))))
 
 
 def _details(run: JobRun) -> Iterator[str]:

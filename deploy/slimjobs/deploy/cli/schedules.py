@@ -30,7 +30,7 @@ def schedules() -> None:
 def list_schedules(url: str, name: str | None, as_json: bool) -> None:
     """List the schedules of the job NAME, or of all jobs.
 
-    Without NAME, shows at most 100 schedules of each definition.
+    Without NAME, shows at most 100 schedules of each job.
     """
     path = "/jobs/status" if name is None else f"/job-schedules/{quote_segment(name)}"
     with connect(url).transport.read_json(path) as reader:
@@ -66,7 +66,9 @@ def _columns(row: Row) -> tuple[str, ...]:
 @click.option("--time-zone", help="Time zone of EXPRESSION, such as Europe/Paris [UTC].")
 @click.option("--concurrency-key", metavar="KEY", help="What its runs work on, such as a customer.")
 @click.option("--priority", type=options.PRIORITY, help="Runs with a higher priority start first [0].")
-@click.option("--key", help="An Idempotency-Key: repeating the command with the same key adds no second schedule.")
+@click.option(
+    "--key", help="Any text, such as an order number: repeating the command with the same key adds no second schedule."
+)
 @options.client_options
 def add_schedule(
     url: str,
@@ -116,13 +118,13 @@ def _change(url: str, schedule: str, method: str, suffix: str, outcome: str, as_
 @schedules.command("run")
 @click.argument("schedule", metavar="NAME/ID")
 @click.option(
-    "--for", "instant", type=options.InstantParameter(), help="Make up for this missed instant; UTC without an offset."
+    "--for", "instant", type=options.InstantParameter(), help="Make up for this missed time; UTC without an offset."
 )
 @options.client_options
 def run_schedule(url: str, schedule: str, instant: int | None, as_json: bool) -> None:
     """Trigger a schedule's run now, in addition to its regular times.
 
-    With --for, the run gets that instant as SLIMFAAS_SCHEDULED_AT, and repeating the command starts no second run.
+    With --for, the run gets that time as SLIMFAAS_SCHEDULED_AT, and repeating the command starts no second run.
     """
     name, schedule_id = _name_and_id(schedule)
     path = f"/job-schedules/{quote_segment(name)}/{quote_segment(schedule_id)}/run"

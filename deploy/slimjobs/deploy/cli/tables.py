@@ -6,18 +6,20 @@ all rows first, and about 5 KiB for each; it is imported only to measure text th
 
 from __future__ import annotations
 
+import os
+import shutil
 import sys
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from itertools import chain, zip_longest
-from typing import Final
+from typing import Final, Literal
 
 import click
 
 from slimjobs.deploy.streams import clear_progress, print_stderr, printable
 
 MAX_COLUMNS: Final = 200
-"""The width of tables, even in a narrower terminal: wrapped lines are better than truncated ids."""
+"""The width of tables in a pipe or file, where `grep` and `awk` need a whole row on one line."""
 
 SAMPLE_ROWS: Final = 1000
 SAMPLE_CHARACTERS: Final = 256 * 1024
@@ -84,17 +86,57 @@ def print_table(
     if optional_last and is_complete and not any(row[-1] for row in sample):
         header, sample = header[:-1], [row[:-1] for row in sample]
     needed = [max(map(_width, column)) for column in zip(header, *sample, strict=True)]
+    screen = _screen_width()
+    if screen is not None and _total(needed) + sum(() if is_complete else reserved) >= screen:
+        used = [at for at in range(len(header)) if any(row[at] for row in sample)]
+        _print_narrow(header, chain(sample, remaining), {at: needed[at] for at in used}, screen)
+        return True
     if not is_complete:
         needed = [max(pair) for pair in zip_longest(needed, reserved, fillvalue=0)]
     widths = _fit_widths(needed)
-    rule = "─" if sys.stdout.encoding.lower().startswith("utf") else "-"
-    _echo(f"\n{click.style(_row(header, widths), bold=True)}\n {rule * _total(widths)}")
+    _print_header(_row(header, widths), _total(widths))
     for row in chain(sample, remaining):
         if (wider := [max(pair) for pair in zip(needed, map(_width, row), strict=True)]) != needed:
             needed, widths = wider, _fit_widths(wider)
         _echo(_row(row, widths))
     _echo("")
     return True
+
+
+def _screen_width() -> int | None:
+    """The width of the terminal, or `COLUMNS`; None for a pipe or file without that variable."""
+    return max(20, shutil.get_terminal_size().columns) if sys.stdout.isatty() or os.environ.get("COLUMNS") else None
+
+
+def _print_narrow(header: Sequence[str], rows: Iterable[Sequence[str]], widths: dict[int, int], screen: int) -> None:
+    """Print the first columns of `widths` that fit. Other cells go below their row, labelled, so nothing is cut."""
+    while len(widths) > 1 and sum(widths.values()) + 2 * len(widths) > screen:
+        widths.popitem()
+
+    def line(cells: Mapping[int, str]) -> str:
+        return " " + "  ".join(_pad(cells.get(at, ""), width) for at, width in widths.items()).rstrip()
+
+    _print_header(line(dict(enumerate(header))), sum(widths.values()) + 2 * (len(widths) - 1))
+    for row in rows:
+        fitting = {at: row[at] for at, width in widths.items() if at == 0 or _width(row[at]) <= width}
+        _echo(line(fitting))
+        rest = [f"{header[at].lower()}: {cell}" for at, cell in enumerate(row) if cell and at not in fitting]
+        while rest:
+            text = rest.pop(0)
+            while rest and _width(text + _GAP + rest[0]) < screen - len(_GAP):
+                text += _GAP + rest.pop(0)
+            for part in _wrap(text, screen - len(_GAP), "fold"):
+                _echo(click.style(_GAP + part.rstrip(), dim=True))
+    _echo("")
+
+
+def _print_header(line: str, width: int) -> None:
+    rule = "─" if sys.stdout.encoding.lower().startswith("utf") else "-"
+    _echo(f"\n{click.style(line, bold=True)}\n {rule * width}")
+
+
+def _pad(text: str, width: int) -> str:
+    return text + " " * (width - _width(text))
 
 
 def _sample(rows: Iterator[list[str]]) -> tuple[list[list[str]], bool]:
@@ -123,7 +165,7 @@ def _fit_widths(needed: Sequence[int]) -> list[int]:
 def _row(cells: Sequence[str], widths: Sequence[int]) -> str:
     lines = []
     for parts in zip_longest(*map(_wrap, cells, widths), fillvalue=""):
-        padded = (part + " " * (width - _width(part)) for part, width in zip(parts, widths, strict=True))
+        padded = map(_pad, parts, widths)
         lines.append(f" {_GAP.join(padded)}".rstrip())
     return "\n".join(lines)
 
@@ -136,10 +178,10 @@ def _width(text: str) -> int:
     return cell_len(text)
 
 
-def _wrap(text: str, width: int) -> list[str]:
+def _wrap(text: str, width: int, overflow: Literal["ellipsis", "fold"] = "ellipsis") -> list[str]:
     if _width(text) <= width:
         return [text]
     from rich.console import Console
     from rich.text import Text
 
-    return [line.plain for line in Text(text).wrap(Console(), width, overflow="ellipsis")]
+    return [line.plain for line in Text(text).wrap(Console(), width, overflow=overflow)]

@@ -68,7 +68,9 @@ class _RunCommand(click.Command):
     metavar="FILE",
     help="The items of a group: NDJSON, or lines of text as one argument each. - is stdin.",
 )
-@click.option("--key", help="An Idempotency-Key: repeating the command with the same key starts no second run.")
+@click.option(
+    "--key", help="Any text, such as an order number: repeating the command with the same key starts no second run."
+)
 @click.option("--priority", type=cli_options.PRIORITY, help="Runs with a higher priority start first [0].")
 @click.option("--concurrency-key", metavar="KEY", help="What the run works on, such as a customer.")
 @click.option("--at", type=cli_options.InstantParameter(), help="Start no earlier than this; UTC without an offset.")
@@ -149,7 +151,7 @@ def report_new_run(client: Client, run: RunRef, *, wait: bool, logs: bool, as_js
         click.echo(json.dumps({"Id": run.id}) if as_json else str(run))
         return
     print_stderr(f"{run} was accepted")
-    ended = _wait_for_run(client, run, logs=logs)
+    ended = wait_for_run(client, run, logs=logs)
     run = RunRef(run.job, ended.id)
     outcome = f"{run} {outcome_text(ended)}"
     if as_json:
@@ -170,7 +172,9 @@ def report_new_run(client: Client, run: RunRef, *, wait: bool, logs: bool, as_js
         print_stderr(outcome)
 
 
-def _wait_for_run(client: Client, run: RunRef, *, logs: bool) -> JobRun:
+def wait_for_run(client: Client, run: RunRef, *, logs: bool) -> JobRun:
+    """Wait for the last try of a run, with its progress on stderr. With `logs`, its output goes to stdout."""
+
     def on_status(state: JobRun) -> None:
         nonlocal run
         run = RunRef(run.job, state.id)  # it may be a later try

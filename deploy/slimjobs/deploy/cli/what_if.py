@@ -66,7 +66,7 @@ def what_if(directory: LogLocation, file: Path, from_ms: int, to_ms: int, as_jso
         for each in result.jobs
         for name, side, figures in ((each.job, "recorded", each.recorded), ("", "simulated", each.simulated))
     )
-    print_table(_HEADER, rows, "No run waited or ran in this period, and no instant was skipped.")
+    print_table(_HEADER, rows, "No run waited or ran in this period, and no scheduled run was skipped.")
     print_line("Assumptions:")
     for assumption in result.assumptions:
         print_line(f"- {assumption}")

@@ -1,0 +1,30 @@
+"""Lets the name of a job stand for its latest run."""
+
+from __future__ import annotations
+
+from slimjobs.core.configuration.nearest import did_you_mean
+from slimjobs.deploy.cli.client import connect
+from slimjobs.deploy.cli.filters import HistoryFilter
+from slimjobs.deploy.cli.history_source import HistorySource
+from slimjobs.deploy.cli.options import RUN_ID, run_argument
+from slimjobs.deploy.cli.remote_history import RemoteHistory
+from slimjobs.deploy.cli.service_status import job_names
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import print_stderr
+
+
+def run_or_latest(source: HistorySource, text: str) -> str:
+    """The run `NAME/ID` or `ID`, or the last triggered run of the job `NAME`. Raises `CommandError`."""
+    is_like_id = RUN_ID.fullmatch(text) is not None  # so is a job's name of 16 letters
+    if not text or "/" in text or (is_like_id and source.run(text) is not None):
+        return run_argument(text)
+    for row in source.rows("runs", HistoryFilter(job=text).checked(), 1):
+        run = f"{row['Job']}/{row['Id']}"
+        print_stderr(f"slimjobs: the latest run is {run}")
+        return run
+    if is_like_id:
+        return text
+    names = job_names(connect(source.location)) if isinstance(source, RemoteHistory) else set()
+    raise CommandError(
+        ExitCode.FAILED, f"no runs of '{text}'{'' if text.lower() in names else did_you_mean(text, names)}"
+    )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import os
 from pathlib import Path
 
 import pytest
@@ -32,3 +33,9 @@ def pytest_collection_modifyitems(items):
         is_fast = not (item.get_closest_marker("slow") or item.path.is_relative_to(E2E))
         if is_fast and inspect.iscoroutinefunction(item.obj):
             item.add_marker(pytest.mark.trio(run=run_with_idle_clock))
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _no_screen_width():
+    """Tables follow `COLUMNS`, which the shell or readline may have set."""
+    os.environ.pop("COLUMNS", None)

@@ -1,7 +1,7 @@
 # One node that runs its jobs as containers. docs/containers.md explains this file.
 #
 #   docker compose up --detach --wait
-#   docker compose exec slimfaas slimjobs run greet --logs Ada
+#   docker compose exec slimfaas slimjobs run --logs greet Ada
 #   docker compose exec slimfaas cat /database/tokens          the token for http://127.0.0.1:5000
 
 name: slimjobs

@@ -488,7 +488,7 @@ def test_replay_output_equals_live_output(served: Node) -> None:
     assert {each["Name"] for each in json.loads(replay("--json").stdout)["Definitions"]} > set(DEFINITIONS)
     assert f"at index {index}, " in replay().stderr
     assert replay("--job", waits, at="2020-01-01").returncode == 1
-    assert replay(at="2020-01-01").stderr == "slimjobs: state before the log began\nno definitions\n"
+    assert replay(at="2020-01-01").stderr == "slimjobs: state before the log began\nno jobs\n"
     assert "ends at index" in replay(at="1000000").stderr
 
 
@@ -597,7 +597,7 @@ def test_module_runs_and_help_groups_commands():
     [
         (["frobnicate"], "No such command"),
         (["run"], "Missing argument 'NAME'"),
-        (["show"], "Missing argument '[NAME/]ID'"),
+        (["show"], "Missing argument 'NAME|[NAME/]ID'"),
         (["list", "--nonsense"], "No such option"),
         (["completion", "tcsh"], "'tcsh' is not one of"),
         (["run", "echo", "--logs", "--json"], "use --wait --json, then `slimjobs logs`"),

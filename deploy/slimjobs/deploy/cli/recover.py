@@ -78,7 +78,7 @@ def recover_cluster(
     had are lost. Queued runs stay queued; runs that had started fail with the reason ClusterRecovered. The other nodes
     can rejoin only with empty data directories.
 
-    With --from, queues that have runs start paused and no past instant of a schedule fires, since both may have run
+    With --from, queues that have runs start paused and schedules make up for no past time, since both may have run
     after the backup.
     """
     settings = load_settings({"directory": directory, "node_name": node_name})

@@ -66,7 +66,7 @@ class _RunCommand(click.Command):
     "--items",
     type=click.Path(allow_dash=True),
     metavar="FILE",
-    help="The items of a group: NDJSON, or lines of text as one argument each. - is stdin.",
+    help="The items of a group: a JSON object or one argument on each line. - is stdin.",
 )
 @click.option(
     "--key", help="Any text, such as an order number: repeating the command with the same key starts no second run."
@@ -139,7 +139,7 @@ def _print_dry_run(result: DryRunResult, as_json: bool) -> None:
     if as_json:
         click.echo(json.dumps(result.raw))
         return
-    through = "" if result.queue == result.job else f" with the definition '{result.queue}'"
+    through = "" if result.queue == result.job else f" with the settings of '{result.queue}'"
     print_line(f"{result.job} would be accepted{through}, and {'start at once' if result.starts_at_once else 'wait'}")
     print_line(f"  {truncate(command_text(result.definition))}")
     print_stderr("slimjobs: nothing was triggered")

@@ -311,8 +311,8 @@ def test_schedule_is_added_run_paused_and_removed(page, served):
         listed.get_by_role("button", name=name).click()
         expect(listed.get_by_role("button", name=next_name)).to_be_focused()
         assert get(served, "/job-schedules/timed")[0]["Paused"] is is_paused
-    listed.get_by_role("link", name="30 6 1 1 *").click()
-    expect(card(page, "Ledger")).to_be_visible()
+    listed.get_by_role("link", name="At 06:30 on the 1st of January (Europe/Paris)").click()
+    expect(card(page, "Past runs")).to_be_visible()
     page.get_by_role("button", name="Remove").click()
     confirm(page, "Remove schedule")
     expect(card(page, "Schedules")).to_contain_text("No schedules.")

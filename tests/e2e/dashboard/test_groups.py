@@ -67,5 +67,5 @@ def test_group_shows_progress_and_failed_items(page, served, tmp_path, failing_r
     press(page, "Retry failed items")
     expect(counts).to_have_text(["0 succeeded", "1 failed", "0 running", "0 queued"])
     page.get_by_role("link", name="1 item", exact=True).click()
-    row(card(page, "Results"), "resize").get_by_role("link").first.click()
+    row(card(page, "Results"), "resize").get_by_text("bad", exact=True).click()
     expect(fact(page, "Item of")).to_have_text(next(served.client.runs(job="album")).id)

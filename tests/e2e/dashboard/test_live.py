@@ -70,7 +70,7 @@ def test_new_schedule_appears(page, served):
     visit(page, f"{served.url}/#/greet")
     expect(card(page, "Schedules")).to_contain_text("No schedules.")
     post(served, "/job-schedules/greet", {"Schedule": "30 6 * * *", "TimeZone": "Europe/Paris", "Args": ["42"]})
-    expect(card(page, "Schedules")).to_contain_text("30 6 * * *Europe/Paris42")
+    expect(card(page, "Schedules")).to_contain_text("Every day at 06:30 (Europe/Paris)42")
 
 
 def test_empty_output_is_named(page, served):

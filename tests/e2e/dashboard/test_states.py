@@ -51,7 +51,7 @@ def test_delayed_run_is_not_shown_as_waiting(page, served):
     visit(page, f"{served.url}/#/")
     tile = page.locator(".figures a", has_text="Queued").locator("small")
     expect(tile).to_have_text("not due yet")
-    expect(row(card(page, "Queued"), delayed.id)).to_contain_text(re.compile(r"Queued due in [23] d"))
+    expect(row(card(page, "Queued"), delayed.id)).to_contain_text(re.compile(r"Queued due .* 06:30:00"))
     expect(row(card(page, "Queued"), delayed.id).locator("[data-label=Waited]")).to_be_empty()
     waiting = served.trigger("waits")
     expect(tile).to_have_text(re.compile(r"^oldest for \d+ s$"))

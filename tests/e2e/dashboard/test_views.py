@@ -39,7 +39,7 @@ def local(ms, form):
 
 
 def listed_ids(scope):
-    return scope.locator("td.lead a.id")
+    return scope.locator("td.run-id a")
 
 
 @pytest.mark.parametrize("name", [*VIEWS, *DIALOGS])
@@ -52,6 +52,8 @@ def test_accessible_and_fits(page, shown, name, request):
     if open_dialog:
         open_dialog(page)
         expect(page.get_by_role("dialog")).to_be_visible()
+    if name != "api":  # it quotes the API's own names
+        assert not re.findall(r"(?i)\b(?:ledger|instants?|undefined|NaN)\b", page.locator("body").inner_text())
     page.evaluate(f"() => {{ {AXE.read_text()} }}")
     for theme, size in (("light", WIDE), ("dark", NARROW)):
         page.emulate_media(color_scheme=theme)
@@ -112,10 +114,10 @@ def test_job_shows_definition_charts_and_changes(page, shown):
 def test_schedule_shows_instants_and_ledger(page, shown):
     visit(page, shown.views()["scheduled-job"])
     expect(card(page, "Schedules").locator(".instants li")).to_have_count(4)
-    expect(row(card(page, "Schedules"), "Fired").first).to_contain_text("Succeeded")
-    page.get_by_role("link", name="0 * * * *").first.click()
-    expect(card(page, "Next instants").get_by_role("listitem").first).to_contain_text(":30:00 UTC+5:30")
-    listed = row(card(page, "Ledger"), "Fired").first.get_by_role("link")
+    expect(row(card(page, "Schedules"), "On time").first).to_contain_text("Succeeded")
+    page.get_by_role("link", name="Every hour (UTC)").first.click()
+    expect(card(page, "Next runs").get_by_role("listitem").first).to_contain_text(":30:00 UTC+5:30")
+    listed = row(card(page, "Past runs"), "On time").first.get_by_role("link")
     listed.click()
     expect(card(page, "Output")).to_be_visible()
     fact(page, "Schedule").get_by_role("link").click()
@@ -145,7 +147,7 @@ def test_runs_are_filtered(page, shown):
     expected = [run["Id"] for run in shown.call("GET", "/runs?status=Failed&caller=billing-1&q=north%20%26%20west")]
     expect(listed_ids(page)).to_have_text(expected)
     expect(page.get_by_label("Arguments or id")).to_be_focused()
-    expect(row(page, shown.failed)).to_contain_text("--region 'North & West'billing-1")
+    expect(row(page, shown.failed)).to_contain_text("export-invoices--region 'North & West'Failed exit 3billing-1")
     page.get_by_label("From").fill(local(shown.busy_at, "%Y-%m-%dT%H:%M"))
     page.get_by_label("To", exact=True).fill(local(shown.busy_at + 60_000, "%Y-%m-%dT%H:%M"))
     press(page, "Search")

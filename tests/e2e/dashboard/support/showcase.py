@@ -40,18 +40,20 @@ IN_THE_PAST = (
     "from slimjobs.deploy.entry import main; main()",
 )
 WORKS = 'for part in $(seq 600); do echo "$0: part $part of 600 done"; sleep 1; done'
-FAILS = 'echo "exporting $*"; echo "error: the ledger is locked by another export" >&2; exit 3'
-KEPT_OUTPUT = b"""connecting to the ledger, attempt %d
+FAILS = 'echo "exporting $*"; echo "error: the database is locked by another export" >&2; exit 3'
+RESIZES = """[ "$0" != notes.txt ] && echo "resized $0" && echo '{"width": 640}' > "$SLIMFAAS_RESULT_FILE" """
+KEPT_OUTPUT = b"""connecting to the database, attempt %d
 exporting invoices of 'North & West'
-  1200 of 4810 rows
-  2400 of 4810 rows
-error: the ledger is locked by another export
+\x1b[32m#####\x1b[0m............... 1200 of 4810 rows\r\x1b[32m##########\x1b[0m.......... 2400 of 4810 rows
+\x1b[1;31merror:\x1b[0m the database is locked by another export
 """
 RESOURCES = {"Requests": {"cpu": "500m", "memory": "256Mi"}, "Limits": {"cpu": "2", "memory": "1Gi"}}
 JOBS = {
     "backup": {"Command": ["sh", "-c", "echo saved"]},
     "export-invoices": {"Command": ["sh", "-c", FAILS, "export"], "BackoffLimit": 0, "NumberParallelJob": 2},
-    "reindex": {"Command": ["sh", "-c", WORKS, "reindex"]},
+    "reindex": {"Command": ["sh", "-c", WORKS, "reindex"], "Pool": "database"},
+    "resize": {"Command": ["sh", "-c", RESIZES], "BackoffLimit": 0, "KeepResult": True, "Pool": "database"},
+    "resize-album": {"GroupOf": ["resize"]},
     "send-digest": {"Command": ["sh", "-c", "echo sent"], "NumberParallelJob": 2},
     "transcode": {
         "Command": ["sh", "-c", WORKS],
@@ -61,6 +63,7 @@ JOBS = {
         "AllowedOverrides": ["Args", "Resources"],
     },
 }
+POOLS = {"database": {"Slots": 2}}
 VIEWS = {
     "overview": "/",
     "job": "/transcode",
@@ -69,11 +72,14 @@ VIEWS = {
     "run": "/export-invoices/{failed}",
     "running-run": "/transcode/{running}",
     "queued-run": "/transcode/{queued}",
+    "result": "/resize/{item}",
+    "group": "/resize-album/{group}",
     "schedules": "schedules",
     "schedule": "/backup/schedules/{schedule}",
     "time-travel": "at?time={busy_at}",
     "changes": "changes",
     "events": "events",
+    "api": "api",
     "missing-run": "/backup/aaaaaaaaaaaaaaaa",
 }
 WEB = Actor(ActorKind.INTERNAL, "10.42.0.17", pod="web-0")
@@ -90,6 +96,8 @@ class Showcase:
     schedule: str
     running: str = ""
     queued: str = ""
+    group: str = ""
+    item: str = ""
 
     def views(self):
         """The URL of each view, by a name for it."""
@@ -202,19 +210,24 @@ def showcase(directory):
         "transcode": {**JOBS["transcode"], "Resources": {**RESOURCES, "Limits": {"cpu": "1", "memory": "1Gi"}}},
     }
     with Node(
-        {**settings, "SlimFaas__JobsConfiguration": json.dumps({"Configurations": earlier})}, program=IN_THE_PAST
+        {**settings, "SlimFaas__JobsConfiguration": json.dumps({"Configurations": earlier, "Pools": POOLS})},
+        program=IN_THE_PAST,
     ) as founder:
         founder.ready().stop()
     fields = append_past_day(directory / "data")
     schedules = {
         "send-digest": [{"Schedule": "30 6 * * MON-FRI", "TimeZone": "Europe/Paris", "Args": ["--list", "daily"]}]
     }
-    configuration = json.dumps({"Configurations": JOBS, "Schedules": schedules})
+    configuration = json.dumps({"Configurations": JOBS, "Schedules": schedules, "Pools": POOLS})
     shown = Showcase(Node({**settings, "SlimFaas__JobsConfiguration": configuration}), *fields)
     try:
         call = shown.call
         call("POST", "/queues/reindex/pause", {"Reason": "the search cluster is being upgraded"})
         call("POST", "/jobs", [{"Name": "reindex", "Args": [index]} for index in ("products", "orders")])
+        call("POST", "/job/send-digest", {"Args": ["--list", "weekly"], "NotBefore": int(time.time()) * SECOND + HOUR})
+        items = [{"Args": [name]} for name in ("beach.jpg", "notes.txt", "harbour.jpg", "market.jpg")]
+        shown.group = call("POST", "/job/resize-album?wait=30", {"Items": items})["Id"]
+        shown.item = call("GET", f"/runs?group={shown.group}&status=Succeeded")[0]["Id"]
         runs = [
             call("POST", "/job/transcode", {"Args": [f"uploads/{5120 + n}.mov", "--height", "1080"]})["Id"]
             for n in range(7)

@@ -4,6 +4,7 @@ import { h } from "./lib/dom.js";
 import { service } from "./lib/service.js";
 import { currentUrl, runsUrl } from "./lib/urls.js";
 import { link, pageHeader } from "./parts/widgets.js";
+import { apiView } from "./views/api.js";
 import { changesView } from "./views/changes.js";
 import { eventsView } from "./views/events.js";
 import { jobView } from "./views/job.js";
@@ -43,6 +44,7 @@ const ROUTES = [
   [/^at$/, momentView],
   [/^changes$/, changesView],
   [/^events$/, eventsView],
+  [/^api$/, apiView],
   [/^\/(\w[\w.-]*)\/?$/, (query, name) => viewOfJob(query, name.toLowerCase())],
   [/^\/(\w[\w.-]*)\/schedules\/(\w+)$/, scheduleView],
   [/^\/(\w[\w.-]*)\/(\w+)\/?$/, runView],

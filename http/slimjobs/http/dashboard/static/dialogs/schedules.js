@@ -1,6 +1,7 @@
 // Adding, pausing, running and removing schedules.
 
 import { ApiError, bodyOf, create, request, send } from "../lib/api.js";
+import { describeSchedule } from "../lib/cron.js";
 import { h, render } from "../lib/dom.js";
 import { ZONE, fullTime, relative } from "../lib/format.js";
 import { may, mayUse } from "../lib/service.js";
@@ -13,7 +14,7 @@ import { numberOrText, overrideFields, overridesOf } from "./overrides.js";
 const TYPING_PAUSE_MS = 250;
 const POLICIES = [
   ["Allow", "Start another run"],
-  ["Forbid", "Skip this instant"],
+  ["Forbid", "Skip the new run"],
   ["Replace", "Replace that run"],
 ];
 
@@ -31,14 +32,15 @@ export const instantList = (instants) =>
 
 export function openAddSchedule(job, definition) {
   const preview = h("div", { class: "preview", role: "status" });
-  const showHint = () => render(preview, quiet("Its next instants appear here, in your time."));
+  const showHint = () => render(preview, quiet("Its next runs appear here, in your time."));
   let timer;
   const showPreview = async () => {
     const [own, errors] = [timer, {}];
     try {
       const instants = expression.value.trim() && (await nextInstants(expression.value.trim(), zone.value.trim(), 5));
       if (own !== timer) return;
-      if (instants) render(preview, instants.length ? instantList(instants) : "It would never fire.");
+      const words = () => h("strong", null, describeSchedule({ Schedule: expression.value, TimeZone: zone.value.trim() }));
+      if (instants) render(preview, instants.length ? [words(), instantList(instants)] : "It would never fire.");
       else showHint();
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
@@ -62,14 +64,14 @@ export function openAddSchedule(job, definition) {
     if (deadline.trim()) body.StartingDeadlineSeconds = numberOrText(deadline);
     const { Id, Warnings, remark } = await create(`job-schedules/${job}`, { body });
     warn(Warnings);
-    return [remark, "Added the schedule ", scheduleLink(job, Id, body.Schedule)];
+    return [remark, "Added the schedule ", scheduleLink(job, Id, describeSchedule(body))];
   };
   const more = fieldRow(
     field("If an earlier run is unfinished", select({ name: "ConcurrencyPolicy" }, POLICIES, "Allow")),
     field(
       "Starting deadline",
       input("StartingDeadlineSeconds", { inputmode: "numeric" }),
-      "Seconds that an instant may be late.",
+      "Seconds that a run may be triggered late.",
     ),
   );
   showHint();
@@ -94,7 +96,8 @@ export const runSchedule = ({ Name: job, Id: id }, instant) =>
   });
 
 /** The buttons for one schedule. Only its source can remove a declared one, and only internal callers can pause it. */
-export function scheduleButtons({ Name: job, Id: id, Schedule: expression, Paused: isPaused, Source: source }, kind) {
+export function scheduleButtons(schedule, kind) {
+  const { Name: job, Id: id, Schedule: expression, Paused: isPaused, Source: source } = schedule;
   if (!mayUse("operate")) return [];
   const path = `job-schedules/${job}/${id}`;
   const runNow = () => runSchedule({ Name: job, Id: id });
@@ -111,13 +114,7 @@ export function scheduleButtons({ Name: job, Id: id, Schedule: expression, Pause
   const remove = () =>
     openDialog(
       { title: "Remove this schedule?", action: "Remove schedule", submit, isDestructive: true },
-      h(
-        "p",
-        null,
-        `${job} will no longer run at `,
-        h("code", null, expression),
-        ". Its past runs stay in the history.",
-      ),
+      h("p", null, `${job}: ${describeSchedule(schedule)}. Its past runs stay in the history.`),
     );
   const named = (text, click, key) =>
     button(text, click, { kind, key, label: `${text}: schedule ${expression} of ${job}` });

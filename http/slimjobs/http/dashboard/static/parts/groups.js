@@ -56,6 +56,6 @@ export function failedItemsCard({ Id: group, Progress: progress }, items) {
   return card(
     "Failed items",
     hasMore && link(runsUrl({ group, status: FAILED }), `All ${number(progress.Failed)}`),
-    runsTable([run, job, status, args, ran], items, "The history has none that you may see."),
+    runsTable([job, args, status, ran, run], items, "The history has none that you may see."),
   );
 }

@@ -4,14 +4,36 @@
 // the end again every few seconds.
 
 import { ApiError, read } from "../lib/api.js";
+import { h } from "../lib/dom.js";
 import { redraw } from "../lib/service.js";
+import { terminalSpans } from "../lib/terminal.js";
 
 export const TAIL_LINES = 2000;
 
 const MAX_CHARACTERS = 200_000;
 const REREAD_MS = 3000;
 const WRITE_INTERVAL_MS = 400; // some jobs write faster than a browser can lay out lines
-const TERMINAL_CODES = /\x1b\[[0-9;?]*[A-Za-z]/g;
+
+/** Changes only the end that differs, so that a selection before it stays. */
+function updateText(node, text) {
+  const { data } = node;
+  if (data === text) return;
+  let same = 0;
+  while (data[same] === text[same]) same++;
+  node.replaceData(same, data.length - same, text.slice(same));
+}
+
+function showSpans(element, spans) {
+  const nodes = [...element.childNodes];
+  spans.forEach(({ text, classes }, index) => {
+    const node = nodes[index];
+    const create = () => (classes ? h("span", { class: classes }, text) : text);
+    if (!node) element.append(create());
+    else if ((node.className ?? "") === classes) updateText(node.firstChild ?? node, text);
+    else node.replaceWith(create());
+  });
+  for (const node of nodes.slice(spans.length)) node.remove();
+}
 
 let readers = 0;
 
@@ -99,17 +121,16 @@ export class OutputReader {
     }, WRITE_INTERVAL_MS);
   }
 
-  /** Appends what is new. If the beginning has changed too, that waits while the viewer reads or selects. */
+  /** Shows what is new. If the beginning has changed too, that waits while the viewer reads or selects. */
   #write() {
     const element = this.#element;
-    const text = this.text.replace(TERMINAL_CODES, "");
+    const { text } = this;
     if (text === this.#shown) return;
     const isAtEnd = element.scrollTop + element.clientHeight >= element.scrollHeight - 8;
     const selection = getSelection();
-    if (text.startsWith(this.#shown)) element.append(text.slice(this.#shown.length));
-    else if (isAtEnd && (selection.isCollapsed || !selection.containsNode(element, true)))
-      element.replaceChildren(text);
-    else return;
+    const isInUse = !isAtEnd || (!selection.isCollapsed && selection.containsNode(element, true));
+    if (isInUse && !text.startsWith(this.#shown)) return;
+    showSpans(element, terminalSpans(text));
     this.#shown = text;
     if (isAtEnd) element.scrollTop = element.scrollHeight;
   }

@@ -1,7 +1,7 @@
 // Columns for tables of runs, as `GET /runs` and `GET /jobs/status` have them.
 
-import { count, duration, elapsed, now, number, relative, shorten } from "../lib/format.js";
-import { scheduleUrl } from "../lib/urls.js";
+import { count, duration, elapsed, now, number, shorten } from "../lib/format.js";
+import { runUrl, scheduleUrl } from "../lib/urls.js";
 import { inputOf } from "./parameters.js";
 import {
   badge,
@@ -45,7 +45,7 @@ function progressText({ Total: total, Succeeded: succeeded, Failed: failed }) {
 
 /** What there is to say beside the status. */
 function statusDetail(run) {
-  if (isDelayed(run)) return `due ${relative(run.NotBeforeTimestamp)}`;
+  if (isDelayed(run)) return ["due ", time(run.NotBeforeTimestamp)];
   if (run.PositionInQueue > 0) return `#${number(run.PositionInQueue)}`;
   if (run.Progress && statusOf(run) === run.Status) return progressText(run.Progress);
   if (run.Status === "Running") return run.Attempts > 1 && `attempt ${run.Attempts}`;
@@ -61,8 +61,8 @@ export function successorBadge(run) {
 }
 
 export const RUN_COLUMNS = {
-  run: { title: "Run", kind: "lead", cell: (run) => runLink(run.Job, run.Id) },
-  job: { title: "Job", kind: "plain name", cell: (run) => jobLink(run.Job) },
+  run: { title: "Run", kind: "plain run-id", cell: (run) => runLink(run.Job, run.Id) },
+  job: { title: "Job", kind: "lead name", cell: (run) => jobLink(run.Job) },
   status: {
     title: "Status",
     kind: "plain",
@@ -85,4 +85,11 @@ export const RUN_COLUMNS = {
   ran: { title: "Ran", kind: "number", cell: ranFor },
 };
 
-export const runsTable = (columns, runs, emptyText) => table(columns, runs, (run) => run.Id, emptyText);
+export const runsTable = (columns, runs, emptyText) =>
+  table(
+    columns,
+    runs,
+    (run) => run.Id,
+    emptyText,
+    (run) => runUrl(run.Job, run.Id),
+  );

@@ -2,10 +2,12 @@
 
 import { instantList, nextInstants, runSchedule, scheduleButtons } from "../dialogs/schedules.js";
 import { getJson } from "../lib/api.js";
+import { describeSchedule } from "../lib/cron.js";
 import { h } from "../lib/dom.js";
 import { count, duration, fullTime } from "../lib/format.js";
 import { may } from "../lib/service.js";
 import { inputOf } from "./parameters.js";
+import { reasonText } from "./sentences.js";
 import {
   ago,
   badge,
@@ -23,17 +25,21 @@ import {
   time,
 } from "./widgets.js";
 
+const OUTCOMES = { Fired: "On time", MadeUp: "Made up" };
+
 export const schedulesTable = (schedules, hasJob) =>
   table(
     [
+      hasJob && { title: "Job", kind: "lead name", cell: (each) => jobLink(each.Name) },
       {
         title: "Schedule",
-        kind: "lead",
-        cell: (each) => [scheduleLink(each.Name, each.Id, each.Schedule), each.Paused && badge("Paused", "waiting")],
+        kind: "lead text",
+        cell: (each) => [
+          h("span", { "data-tip": each.Schedule }, scheduleLink(each.Name, each.Id, describeSchedule(each))),
+          each.Paused && badge("Paused", "waiting"),
+        ],
       },
-      hasJob && { title: "Job", kind: "plain name", cell: (each) => jobLink(each.Name) },
-      { title: "Time zone", kind: "plain", cell: (each) => each.TimeZone },
-      { title: "Arguments", kind: "text plain wide", cell: (each) => inputOf(each, 120) },
+      { title: "Arguments", kind: "text plain", cell: (each) => inputOf(each, 120) },
       {
         title: "Next",
         cell: ({ Paused, NextExecutionTimestamp: next }) => !Paused && next >= 0 && [time(next), " ", quiet(ago(next))],
@@ -67,7 +73,7 @@ export const nextList = ({ schedule, next }) => [
 function fireDetail(fire) {
   const late = fire.Outcome === "Late" && `by ${duration(fire.LateMilliseconds)}`;
   return joined(
-    [late, fire.Reason, fire.Count > 1 && [`${count(fire.Count, "instant")} until `, time(fire.Until)]],
+    [late, reasonText(fire.Reason), fire.Count > 1 && [`${count(fire.Count, "time")} until `, time(fire.Until)]],
     ", ",
   );
 }
@@ -83,21 +89,20 @@ function makeUpButton(schedule, fire, fires) {
 export const ledgerTable = ({ schedule, fires }) =>
   table(
     [
-      { title: "Instant", kind: "plain", cell: (fire) => time(fire.Instant) },
+      { title: "Due", kind: "plain", cell: (fire) => time(fire.Instant) },
       {
         title: "Outcome",
         kind: "text plain",
-        cell: (fire) =>
-          h("span", null, fire.Outcome === "MadeUp" ? "Made up" : fire.Outcome, " ", quiet(fireDetail(fire))),
-      },
-      {
-        title: "Run",
-        kind: "plain",
-        cell: (fire) => (fire.Id ? runLink(schedule.Name, fire.Id) : makeUpButton(schedule, fire, fires)),
+        cell: (fire) => h("span", null, OUTCOMES[fire.Outcome] ?? fire.Outcome, " ", quiet(fireDetail(fire))),
       },
       { title: "Status", kind: "plain", cell: (fire) => fire.run && status(statusOf(fire.run)) },
+      {
+        title: "Run",
+        kind: "plain run-id",
+        cell: (fire) => (fire.Id ? runLink(schedule.Name, fire.Id) : makeUpButton(schedule, fire, fires)),
+      },
     ],
     fires,
     (fire) => fire.Instant,
-    "No instant has come yet.",
+    "It has not been due yet.",
   );

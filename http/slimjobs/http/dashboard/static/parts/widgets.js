@@ -3,7 +3,7 @@
 import { h, svg } from "../lib/dom.js";
 import { fullTime, relative, shortTime, shorten } from "../lib/format.js";
 import { joinWords } from "../lib/shell.js";
-import { jobUrl, runUrl, scheduleUrl } from "../lib/urls.js";
+import { jobUrl, navigate, runUrl, scheduleUrl } from "../lib/urls.js";
 
 const ICONS = {
   good: "M8 1.75a6.25 6.25 0 1 0 0 12.5 6.25 6.25 0 0 0 0-12.5M5.3 8.2l1.9 1.9 3.5-4",
@@ -49,7 +49,7 @@ export const note = (...children) => h("p", { class: "note" }, children);
 export const link = (href, ...children) => h("a", { href }, children);
 export const jobLink = (job) => h("a", { class: "job", href: jobUrl(job) }, job);
 export const runLink = (job, id) => h("a", { class: "id", href: runUrl(job, id) }, id);
-export const scheduleLink = (job, id, text = id) => h("a", { class: "id", href: scheduleUrl(job, id) }, text);
+export const scheduleLink = (job, id, text) => h("a", { class: !text && "id", href: scheduleUrl(job, id) }, text ?? id);
 
 /** The items with a separator between them. */
 export const joined = (items, separator = " ") =>
@@ -154,6 +154,11 @@ export const facts = (pairs) =>
       .map(([name, value]) => h("div", { key: name }, h("dt", null, name), h("dd", null, value))),
   );
 
+function opening(url) {
+  const click = ({ target }) => !target.closest("a, .select, .controls") && getSelection().isCollapsed && navigate(url);
+  return { class: "linked", on: { click } };
+}
+
 /**
  * A table. On a narrow screen each row becomes a block, in which the cells have their titles as labels.
  *
@@ -162,8 +167,10 @@ export const facts = (pairs) =>
  *
  * - "number", "name" (may be cut), "text" (wraps), "wide", "select", "controls"
  * - on a narrow screen: "lead" (comes first), "plain" (no label), "corner" (top right), "optional" (left out)
+ *
+ * With `urlOf`, a click on a row opens that URL. One of its cells must link there too, for the keyboard.
  */
-export function table(allColumns, rows, keyOf, emptyText) {
+export function table(allColumns, rows, keyOf, emptyText, urlOf) {
   if (!rows.length) return note(emptyText);
   const shown = allColumns.filter(Boolean);
   const heads = shown.map(({ title, kind, head }) =>
@@ -182,7 +189,7 @@ export function table(allColumns, rows, keyOf, emptyText) {
     h(
       "tbody",
       null,
-      rows.map((row) => h("tr", { key: keyOf(row) }, cells(row))),
+      rows.map((row) => h("tr", { key: keyOf(row), ...(urlOf && opening(urlOf(row))) }, cells(row))),
     ),
   );
 }

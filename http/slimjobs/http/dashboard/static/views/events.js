@@ -4,34 +4,21 @@ import { bodyOf, read } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { service } from "../lib/service.js";
 import { Source } from "../lib/source.js";
-import { callerName, jobLink, joined, pageHeader, quiet, runLink, table, time } from "../parts/widgets.js";
+import { eventSentence } from "../parts/sentences.js";
+import { jobLink, pageHeader, runLink, table, time } from "../parts/widgets.js";
 
 const MAX_EVENTS = 100;
 const MAX_RECORDS = 60;
 const MAX_READ_EVENTS = 2000; // one record can have 10,000 events
 const HIDDEN = new Set(["RunBound", "RunsExpired", "KeyUsed", "Checkpoint", "CheckpointAgreed"]);
-const TONES = { RunSucceeded: "good", RunFailed: "bad" };
 
 const recordOf = (event) => parseInt(event.Index);
 
 const COLUMNS = [
   { title: "Time", kind: "plain", cell: (event) => time(event.At) },
-  { title: "Event", kind: "plain", cell: (event) => h("span", { class: TONES[event.Type] }, event.Type) },
-  { title: "Of", kind: "plain name", cell: (event) => (event.Job ? jobLink(event.Job) : event.Name) },
-  { title: "Run", kind: "plain", cell: (event) => event.Job && event.Id && runLink(event.Job, event.Id) },
-  {
-    title: "Detail",
-    kind: "text plain wide",
-    cell: (event) =>
-      joined([
-        joined(
-          [event.Ready && "is ready", event.Reason, event.Detail, event.ExitCode && `exit code ${event.ExitCode}`],
-          ", ",
-        ).join(""),
-        event.Actor && quiet(`by ${callerName(event.Actor)}`),
-      ]),
-  },
-  { title: "Index", kind: "number optional", cell: (event) => quiet(event.Index) },
+  { title: "Job", kind: "plain name", cell: (event) => event.Job && jobLink(event.Job) },
+  { title: "Event", kind: "text plain", cell: eventSentence },
+  { title: "Run", kind: "plain run-id", cell: (event) => event.Job && event.Id && runLink(event.Job, event.Id) },
 ];
 
 export function eventsView() {
@@ -53,7 +40,7 @@ export function eventsView() {
   }, 900);
 
   const draw = () => [
-    pageHeader("Events", "The end of the log, as it grows."),
+    pageHeader("Events", "What has just happened, newest first."),
     h(
       "section",
       { class: "card", "aria-label": "Latest events" },

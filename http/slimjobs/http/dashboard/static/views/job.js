@@ -1,4 +1,4 @@
-// `#/NAME`: one job with its queue, charts, runs, schedules, definition and changes.
+// `#/NAME`: one job with its queue, runs, schedules, charts, definition and changes.
 
 import { durationsChart, durationsLegend } from "../charts/durations.js";
 import { outcomesChart, outcomesLegend } from "../charts/outcomes.js";
@@ -7,6 +7,7 @@ import { openLimit, openPause, removeLimit, resume } from "../dialogs/queues.js"
 import { openAddSchedule } from "../dialogs/schedules.js";
 import { openTrigger } from "../dialogs/trigger.js";
 import { getJson } from "../lib/api.js";
+import { describeSchedule } from "../lib/cron.js";
 import { h } from "../lib/dom.js";
 import { SECOND } from "../lib/format.js";
 import { may, mayUse } from "../lib/service.js";
@@ -79,13 +80,14 @@ async function loadSchedules(name) {
 }
 
 function ledgerSection(ledger) {
-  const { Name: job, Id: id, Schedule: expression } = ledger.schedule;
-  const part = (title, content) => h("div", null, h("h3", null, title, scheduleLink(job, id, expression)), content);
+  const { Name: job, Id: id } = ledger.schedule;
+  const words = describeSchedule(ledger.schedule);
+  const part = (title, content) => h("div", null, h("h3", null, title, scheduleLink(job, id, words)), content);
   return h(
     "div",
     { class: "columns ledger", key: id },
-    part("Next instants of ", nextList(ledger)),
-    part("Ledger of ", ledgerTable(ledger)),
+    part("Next runs: ", nextList(ledger)),
+    part("Past runs: ", ledgerTable(ledger)),
   );
 }
 
@@ -112,7 +114,7 @@ export function jobView(query, name) {
       canTrigger(job) &&
       button("Add schedule", () => openAddSchedule(name, job.Definition), { kind: "small" });
     return [
-      pageHeader(name, [badge(job.Visibility), jobBadges(job)], periodChoice(period), buttons(controls(name, job))),
+      pageHeader(name, [badge(job.Visibility), jobBadges(job)], buttons(controls(name, job))),
       name === DEFAULT_JOB &&
         notice(
           "shared",
@@ -133,6 +135,22 @@ export function jobView(query, name) {
       job.Pause && notice("pause", "waiting", "The queue ", describeRestriction(job.Pause)),
       ...pausedPools.map((pool) => notice(`pool ${pool.Name}`, "waiting", describePoolPause(pool))),
       job.Limit && notice("limit", "waiting", "The queue ", describeRestriction(job.Limit)),
+      card(
+        "Runs",
+        link(runsUrl({ job: name }), "All runs"),
+        loaded(runs, (value) =>
+          runsTable([triggered, args, status, may("admin") && caller, waited, ran, run], value, "No runs."),
+        ),
+      ),
+      card(
+        "Schedules",
+        addSchedule,
+        loaded(schedules, (value) => [
+          schedulesTable(value.schedules.slice(0, MAX_SCHEDULES)),
+          value.ledgers.map(ledgerSection),
+        ]),
+      ),
+      h("div", { class: "section-header", key: "statistics" }, h("h2", null, "Statistics"), periodChoice(period)),
       stats.value && gapNotice(stats.value.gaps, stats.value),
       columns(
         summary([job], stats.value, period, name),
@@ -158,21 +176,6 @@ export function jobView(query, name) {
         "Slots",
         timeline.value?.length === MAX_TIMELINE_RUNS && quiet(`The last ${MAX_TIMELINE_RUNS} runs`),
         loaded(timeline, (value) => slotsChart(value, job.NumberParallelJob, rangeOf(period).from)),
-      ),
-      card(
-        "Runs",
-        link(runsUrl({ job: name }), "All runs"),
-        loaded(runs, (value) =>
-          runsTable([run, status, args, may("admin") && caller, triggered, waited, ran], value, "No runs."),
-        ),
-      ),
-      card(
-        "Schedules",
-        addSchedule,
-        loaded(schedules, (value) => [
-          schedulesTable(value.schedules.slice(0, MAX_SCHEDULES)),
-          value.ledgers.map(ledgerSection),
-        ]),
       ),
       withAside(
         card("Changes", link(changesUrl({ job: name }), "All changes"), loaded(changes, changesTable)),

@@ -67,11 +67,11 @@ export function momentView(query) {
     const total = counts.value?.items.reduce((sum, job) => sum + job[countKey], 0);
     const { run, job, args, status } = RUN_COLUMNS;
     const shown = [
-      run,
       job,
       args,
       { title: "For", kind: "number", cell: (each) => elapsed(at - each[since]) },
       { ...status, title: "Status now", kind: null },
+      run,
     ];
     const all = total > 0 && link(runsUrl({ [filter]: at }), `All ${number(total)}`);
     return card(

@@ -104,11 +104,11 @@ function failuresTable(runs, period) {
     .sort((one, other) => other.FinishTimestamp - one.FinishTimestamp);
   return runsTable(
     [
-      run,
       job,
-      outcome,
       args,
+      outcome,
       { title: "Ended", kind: "number", cell: (each) => ago(each.FinishTimestamp) },
+      run,
       may("operate") && { title: "Actions", kind: "controls corner", cell: retry },
     ],
     failed.slice(0, MAX_RUNS),
@@ -118,19 +118,51 @@ function failuresTable(runs, period) {
   );
 }
 
+const RUNNING = {
+  title: "Running",
+  rows: "Active",
+  total: "Occupied",
+  since: (run) => run.StartTimestamp,
+  statuses: ACTIVE,
+  column: RUN_COLUMNS.ran,
+  emptyText: "No active runs.",
+};
+const QUEUED = {
+  title: "Queued",
+  rows: "Queue",
+  total: "Queued",
+  since: dueAt,
+  statuses: "Queued",
+  column: { ...RUN_COLUMNS.waited, kind: "number" },
+  emptyText: "No queued runs.",
+};
+
 /** The runs that have been active or queued for the longest time. */
-function oldestCard(title, jobs, { rows, total, since, statuses, columns: shown, emptyText }) {
-  const runs = jobs
+const oldestRuns = (jobs, { rows, since }) =>
+  jobs
     .flatMap((job) => job[rows].map((row) => withJob(row, job)))
     .sort((one, other) => since(one) - since(other))
     .slice(0, MAX_RUNS);
-  const all = sum(jobs, total) > runs.length && link(runsUrl({ status: statuses }), `All ${number(sum(jobs, total))}`);
-  return card(title, all, runsTable([RUN_COLUMNS.run, RUN_COLUMNS.job, ...shown], runs, emptyText));
+
+/** The status, with the `inputs` of its oldest runs. Only the history has those, and the runs are shown without it too. */
+async function loadState(known = []) {
+  const state = await getJson("jobs/status", { rows: MAX_RUNS });
+  const ids = [RUNNING, QUEUED].flatMap((kind) => oldestRuns(state.Definitions, kind)).map((run) => run.Id);
+  const isKnown = ids.every((id) => known.some((run) => run.Id === id));
+  return { ...state, inputs: isKnown ? known : await getJson("runs", { id: ids.join() }).catch(() => known) };
+}
+
+function oldestCard({ Definitions: jobs, inputs }, kind) {
+  const { job, args, status: state, run } = RUN_COLUMNS;
+  const input = { ...args, cell: ({ Id: id }) => args.cell(inputs.find((each) => each.Id === id) ?? {}) };
+  const [runs, total] = [oldestRuns(jobs, kind), sum(jobs, kind.total)];
+  const all = total > runs.length && link(runsUrl({ status: kind.statuses }), `All ${number(total)}`);
+  return card(kind.title, all, runsTable([job, input, state, kind.column, run], runs, kind.emptyText));
 }
 
 export function overview(query) {
   const period = periodOf(query);
-  const state = new Source(() => getJson("jobs/status", { rows: MAX_RUNS }));
+  const state = new Source(() => loadState(state.value?.inputs));
   const recent = new Source(() => getJson("jobs/recent", { limit: STRIP_LENGTH }));
   const stats = statsSource(period);
   const failures = new Source(
@@ -193,24 +225,8 @@ export function overview(query) {
         link(runsUrl({ status: "Failed" }), "All failed runs"),
         loaded(failures, (runs) => failuresTable(runs, period)),
       ),
-      columns(
-        oldestCard("Running", jobs, {
-          rows: "Active",
-          total: "Occupied",
-          since: (run) => run.StartTimestamp,
-          statuses: ACTIVE,
-          columns: [RUN_COLUMNS.status, RUN_COLUMNS.ran],
-          emptyText: "No active runs.",
-        }),
-        oldestCard("Queued", jobs, {
-          rows: "Queue",
-          total: "Queued",
-          since: dueAt,
-          statuses: "Queued",
-          columns: [RUN_COLUMNS.status, { ...RUN_COLUMNS.waited, kind: "number" }],
-          emptyText: "No queued runs.",
-        }),
-      ),
+      oldestCard(state.value, RUNNING),
+      oldestCard(state.value, QUEUED),
     ];
   }
 

@@ -38,7 +38,7 @@ export function ownRunsView(name) {
       card(
         "Your runs",
         link(runsUrl({ job: name }), "All your runs"),
-        loaded(runs, (value) => runsTable([run, job, status, args, triggered, waited, ran], value, "No runs.")),
+        loaded(runs, (value) => runsTable([job, args, status, triggered, waited, ran, run], value, "No runs.")),
       ),
     ];
   }

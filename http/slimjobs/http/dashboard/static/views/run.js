@@ -5,7 +5,7 @@ import { cancelRun, deleteRun, retryRun, startRun } from "../dialogs/runs.js";
 import { openTriggerLike } from "../dialogs/trigger.js";
 import { ApiError, download, getJson } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { SECOND, elapsed, fullTime, now, number } from "../lib/format.js";
+import { SECOND, duration, elapsed, fullTime, now, number } from "../lib/format.js";
 import { isExternal, may, mayUse } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { runsUrl, urlWith } from "../lib/urls.js";
@@ -14,6 +14,7 @@ import { failedItemsCard, loadFailedItems, progressCard } from "../parts/groups.
 import { OutputReader, TAIL_LINES } from "../parts/output.js";
 import { parameterValues } from "../parts/parameters.js";
 import { isDelayed, ranFor, successorBadge, waitedFor } from "../parts/runs.js";
+import { runEventSentence } from "../parts/sentences.js";
 import { perform } from "../parts/toasts.js";
 import {
   ago,
@@ -79,7 +80,9 @@ function controls(run) {
     may("operate") && isDelayed(run) && button("Start now", () => startRun(run), { kind: "primary" }),
     canRetry &&
       !(run.Progress && run.Progress.Failed === 0) &&
-      button(run.Progress ? "Retry failed items" : "Retry", () => retryRun(run, true), { kind: "primary" }),
+      button(run.Progress ? "Retry failed items" : "Retry", () => retryRun(run, true), {
+        kind: run.Status !== "Succeeded" && "primary",
+      }),
   ];
 }
 
@@ -99,7 +102,7 @@ function whyText(run, { Kind: kind, Detail: detail }) {
 
 function whyTitle(run) {
   if (isStopping(run)) return "Stopping";
-  if (isDelayed(run)) return ["Due ", ago(run.NotBeforeTimestamp)];
+  if (isDelayed(run)) return ["Due ", ago(run.NotBeforeTimestamp), ", at ", time(run.NotBeforeTimestamp)];
   return run.PositionInQueue > 0 ? `Waiting at position ${number(run.PositionInQueue)}` : "Waiting";
 }
 
@@ -165,7 +168,7 @@ function runFacts(run) {
     ["Key", run.ConcurrencyKey && link(runsUrl({ concurrencyKey: run.ConcurrencyKey }), run.ConcurrencyKey)],
     ["Priority", run.Priority],
     ["Triggered", at(run.InQueueTimestamp)],
-    ["Not before", at(run.NotBeforeTimestamp)],
+    ["Due", at(run.NotBeforeTimestamp)],
     ["Started", at(run.StartTimestamp)],
     ["Ended", at(run.FinishTimestamp)],
     ["Waited", waitedFor(run)],
@@ -177,16 +180,23 @@ function runFacts(run) {
 const resultCard = (run) =>
   card("Result", run.ResultTruncated && badge("Truncated"), h("pre", { class: "result", tabindex: 0 }, run.Result));
 
+function keepingAdvice(run) {
+  const seconds = run.Definition?.TtlSecondsAfterFinished;
+  return [
+    seconds > 0 && `The whole output is kept for ${duration(seconds * SECOND)} after a run ends. `,
+    "To keep output longer, raise the job's ",
+    h("code", null, "TtlSecondsAfterFinished"),
+    ". ",
+    h("code", null, run.Status === "Failed" ? "KeepFailedOutputBytes" : "KeepSucceededOutputBytes"),
+    " sets how much of its end stays in the history.",
+  ];
+}
+
 const eventsTable = (run) =>
   table(
     [
       { title: "Time", kind: "plain", cell: (event) => time(event.At) },
-      { title: "Event", kind: "plain", cell: (event) => event.Type },
-      {
-        title: "Detail",
-        kind: "text plain wide",
-        cell: (event) => joined([withLocalTimes(event.Detail), event.Caller && quiet(`by ${callerName(event.Caller)}`)]),
-      },
+      { title: "Event", kind: "text plain wide", cell: runEventSentence },
     ],
     run.Events,
     (event) => event.Index,
@@ -225,7 +235,7 @@ export function runView(query, job, id) {
       run.live || run.AttemptList.some((each) => each.Number === attempt && (each.OutputKept || each.ExitCode !== 0));
     const attempts = run.Attempts > 1 && segments("Attempt", choices);
     if (!isReadable)
-      return card("Output", attempts, note("The output is gone. Only the end of a failed attempt's output is kept."));
+      return card("Output", attempts, note("The output is gone. ", keepingAdvice(run)));
     const save = () =>
       perform("download output", () => download(outputPath(run), { attempt }, `${run.Job}-${id}-${attempt}.log`));
     const isCut = output.isCut || output.text.split("\n", TAIL_LINES + 1).length > TAIL_LINES;
@@ -256,6 +266,7 @@ export function runView(query, job, id) {
         hidden: !output.text,
       }),
       (!output.text || output.hasFailed) && h("p", { class: "note", key: "message" }, output.message),
+      h("p", { class: "note", key: "advice" }, keepingAdvice(run)),
     );
   }
 

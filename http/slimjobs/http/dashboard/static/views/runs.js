@@ -153,7 +153,7 @@ export function runsView(query) {
     const emptyText = Object.keys(filter).length ? "No runs match." : "No runs.";
     return [
       runsTable(
-        [may("operate") && selection, run, job, status, args, may("admin") && caller, triggered, waited, ran],
+        [may("operate") && selection, job, args, status, may("admin") && caller, triggered, waited, ran, run],
         value.items,
         emptyText,
       ),

@@ -2,6 +2,7 @@
 
 import { scheduleButtons } from "../dialogs/schedules.js";
 import { getJson } from "../lib/api.js";
+import { describeSchedule } from "../lib/cron.js";
 import { h } from "../lib/dom.js";
 import { SECOND, duration } from "../lib/format.js";
 import { Source } from "../lib/source.js";
@@ -17,6 +18,7 @@ export function scheduleView(_, job, id) {
   function draw() {
     const { schedule } = source.value;
     const settings = facts([
+      ["Cron", h("code", null, schedule.Schedule)],
       ["Time zone", schedule.TimeZone],
       ["Arguments", command(schedule.Args, 4000)],
       ["Parameters", parameterValues(schedule.Parameters)],
@@ -30,12 +32,12 @@ export function scheduleView(_, job, id) {
     ]);
     return [
       pageHeader(
-        [jobLink(job), quiet(" / "), h("span", { class: "id" }, schedule.Schedule)],
+        [jobLink(job), quiet(" / "), describeSchedule(schedule)],
         schedule.Paused && badge("Paused", "waiting"),
         scheduleButtons(schedule),
       ),
-      columns(card("Settings", null, settings), card("Next instants", null, nextList(source.value))),
-      card("Ledger", runs(), ledgerTable(source.value)),
+      columns(card("Settings", null, settings), card("Next runs", null, nextList(source.value))),
+      card("Past runs", runs(), ledgerTable(source.value)),
     ];
   }
 

@@ -1,0 +1,140 @@
+// A sentence for each type of event.
+
+import { describeSchedule } from "../lib/cron.js";
+import { h } from "../lib/dom.js";
+import { count, shortTime } from "../lib/format.js";
+import { callerName, joined, quiet, withLocalTimes } from "./widgets.js";
+
+const TONES = { RunSucceeded: "good", JobRecovered: "good", RunFailed: "bad", JobOverdue: "bad" };
+const REASONS = {
+  BackoffLimitExceeded: "no attempts were left",
+  Deadline: "it was too late to start",
+  NoLeader: "the service was unavailable",
+  Overlap: "an earlier run had not ended",
+  Paused: "the schedule was paused",
+  Refused: "its run was refused",
+};
+
+/** Why a run failed or a schedule skipped a run. Other reasons keep the name that the manual lists them under. */
+export const reasonText = (reason) => REASONS[reason] ?? reason;
+
+const because = (text) => (text ? `: ${text}` : "");
+const why = (event) => because(event.Detail || reasonText(event.Reason));
+const terms = (event) => (event.Until > 0 ? ` until ${shortTime(event.Until)}` : "") + because(event.Reason);
+
+function attemptEnded({ Attempt: attempt, ExitCode: code, Reason: reason }) {
+  const exit = code == null ? "" : ` with exit code ${code}`;
+  return `Attempt ${attempt} ended${exit}${because(reason !== "Completed" && reason !== "Error" && reason)}`;
+}
+
+function runFailed(event) {
+  if (event.ReplacedBy) return "A newer run replaced this one";
+  return event.Reason === "Cancelled" ? "The run was cancelled" : `The run failed${why(event)}`;
+}
+
+/** Each takes an event as `GET /events` has it. */
+const SENTENCES = {
+  RunEnqueued: () => "The run was triggered",
+  RunDue: () => "The run's delay ended",
+  RunAdmitted: () => "The run left the queue",
+  RunBound: () => "The run was ready to start",
+  AttemptStarted: (event) => `Attempt ${event.Attempt} started`,
+  AttemptEnded: attemptEnded,
+  ImageNotPulled: (event) => `The image could not be pulled${why(event)}`,
+  ImageWaitEnded: () => "The wait for the image ended",
+  ImageGivenUp: () => "The image did not arrive in time",
+  RunStopping: (event) => `The run was told to stop${why(event)}`,
+  RunSucceeded: () => "The run succeeded",
+  RunFailed: runFailed,
+  RunDeleted: () => "The run was deleted",
+  RunGone: () => "The deleted run was cleaned up",
+  RunsExpired: () => "The run expired, and is now only in the history",
+  OutputKept: (event) => (event.Error ? `The output could not be kept: ${event.Error}` : "Output was kept"),
+  ResultKept: () => "The run returned a result",
+  RequeueDropped: (event) => `The run could not be queued again${why(event)}`,
+  FollowUpEnqueued: (event) => `The follow-up ${event.Target} was triggered`,
+  FollowUpDropped: (event) => `The follow-up ${event.Target} could not be triggered${why(event)}`,
+  GroupEnqueued: () => "The group's items were queued",
+  GroupEnded: (event) => `The group ended: ${event.Succeeded} of ${count(Number(event.Items), "item")} succeeded`,
+  KeyUsed: () => "An idempotency key was used",
+
+  DefinitionDeclared: () => "The job got a new definition",
+  DefinitionRemoved: () => "The job was removed",
+  JobOverdue: (event) => `The job became overdue, without a success since ${shortTime(event.NoSuccessSince)}`,
+  JobRecovered: () => "The job is no longer overdue",
+  QueuePaused: (event) => `The queue was paused${terms(event)}`,
+  QueueResumed: () => "The queue was resumed",
+  QueueLimitChanged: (event) =>
+    event.Limit == null
+      ? "The queue's limit was removed"
+      : `The queue was limited to ${count(event.Limit, "run")} at a time${terms(event)}`,
+  PoolChanged: ({ Pool: pool, Slots: slots }) =>
+    `The pool ${pool} ${slots == null ? "was removed" : `now has ${count(slots, "slot")}`}`,
+  PoolPaused: (event) => `The pool ${event.Pool} was paused${terms(event)}`,
+  PoolResumed: (event) => `The pool ${event.Pool} was resumed`,
+
+  ScheduleAdded: ({ Plan: plan }) =>
+    `A schedule was added: ${describeSchedule({ Schedule: plan.Expression, TimeZone: plan.TimeZone })}`,
+  ScheduleRemoved: () => "A schedule was removed",
+  SchedulePaused: () => "A schedule was paused",
+  ScheduleResumed: () => "A schedule was resumed",
+  ScheduleRetimed: () => "A schedule's next run moved, after a change of the clock or of its time zone's rules",
+  ScheduleFired: () => "A schedule triggered the run",
+  ScheduleSkipped: (event) => `A schedule skipped ${count(event.Count, "run")}${why(event)}`,
+  ScheduleMadeUp: () => "The run made up for one that its schedule had skipped",
+
+  NotificationDelivered: (event) => `The webhook ${event.Webhook} was notified`,
+  NotificationGivenUp: (event) =>
+    `The webhook ${event.Webhook} could not be notified${because(event.Error ?? event.Reason)}`,
+  NotificationReleased: (event) => `A notification of skipped runs was queued for the webhook ${event.Webhook}`,
+  WebhookFailing: (event) => `The webhook ${event.Webhook} keeps failing${because(event.Error)}`,
+
+  DependencyChanged: (event) => `The dependency ${event.Name} is ${event.Ready ? "ready" : `not ready${why(event)}`}`,
+  DependencyWoken: (event) => `The dependency ${event.Name} is being scaled up from zero`,
+  DependencyReleased: (event) => `The dependency ${event.Name} is no longer kept awake`,
+  DiscoveryRefused: ({ Name: name, Problems: problems }) =>
+    `The CronJob ${name} has ${problems?.length ? count(problems.length, "problem") : "no more problems"}`,
+  SightLost: (event) => `The service ${event.Detail ? "cannot" : "can again"} watch ${event.What}${why(event)}`,
+  EffectsFailing: (event) => `Starting and stopping runs ${event.Detail ? "keeps failing" : "works again"}${why(event)}`,
+  ForeignJobsChanged: (event) => `Jobs of other installations ${event.Clusters?.length ? "were found" : "are gone"}`,
+
+  ClusterFounded: () => "The cluster was created",
+  MemberNamed: (event) => `The node ${event.Name} joined`,
+  MemberDropped: (event) => `The node ${event.Name} was removed`,
+  LeaderTransferRequested: (event) => `The node ${event.Leader} was asked to hand the lead to ${event.To}`,
+  LevelRaised: () => "The features that all nodes support were turned on",
+  ClockReset: (event) => `The clock was set back from ${shortTime(event.From)} to ${shortTime(event.To)}`,
+  Checkpoint: () => "The nodes saved their state",
+  CheckpointAgreed: () => "The nodes agreed on their saved state",
+  HistoryDropped: (event) => `The node ${event.Name} dropped old history`,
+  ArchiveAdvanced: () => "More of the history was archived",
+  ArchiveForgotten: () => "History is no longer held back for an archive",
+  BackupExpected: (event) => `A backup was found on the node ${event.Node}`,
+  BackupRestored: (event) => `A backup with ${count(event.Schedules, "schedule")} was restored`,
+};
+
+/** The `Events` of a run have their fields in one text, `Detail`. */
+const DETAILS = {
+  AttemptStarted: /^attempt (?<Attempt>\d+)/,
+  AttemptEnded: /^attempt (?<Attempt>\d+)(, exit code (?<ExitCode>-?\d+))?(, (?<Reason>.*))?/s,
+  RunStopping: /^(?<Reason>\w*)(: (?<Detail>.*))?/s,
+  RunFailed: /^(?<Reason>\w*)(: replaced by the run (?<ReplacedBy>\w+)|: (?<Detail>.*))?/s,
+  GroupEnded: /^(?<Succeeded>\d+) of (?<Items>\d+)/,
+  FollowUpEnqueued: /^(?<Target>[^/]*)/,
+  FollowUpDropped: /^(?<Target>[^:]*)(: (?<Detail>.*))?/s,
+  NotificationDelivered: /^(?<Webhook>.*)/s,
+  NotificationGivenUp: /^(?<Webhook>[^:]*)(: (?<Error>.*))?/s,
+};
+
+/** An event of `GET /events`. During an upgrade, a newer node may send a type that has no sentence here. */
+export function eventSentence(event) {
+  const text = SENTENCES[event.Type]?.(event).replace(/\.?$/, ".") ?? event.Type;
+  return joined([
+    h("span", { class: event.Reason !== "Cancelled" && TONES[event.Type] }, withLocalTimes(text)),
+    event.Actor && quiet(`By ${callerName(event.Actor)}`),
+  ]);
+}
+
+/** One of the `Events` of a run. */
+export const runEventSentence = (event) =>
+  eventSentence({ ...event, ...DETAILS[event.Type]?.exec(event.Detail)?.groups, Actor: event.Caller });

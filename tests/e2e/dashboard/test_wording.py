@@ -1,0 +1,113 @@
+"""How schedules, events, output and the REST API are made readable."""
+
+import json
+import re
+
+import pytest
+from playwright.sync_api import expect
+
+from slimjobs.core.node.event_feed.cursor import OLDEST
+from slimjobs.core.node.event_feed.rendering import render_event
+from slimjobs.core.node.event_feed.text import format_event
+from slimjobs.eventlog.events.record import Record
+from tests.e2e.dashboard.support.browser import card, row, visit
+from tests.eventlog.events.support.samples import AT, EVENTS
+from tests.support.nodes import node
+
+STEPS = 'printf %s "$1"; until [ -e "$0" ]; do sleep 0.1; done; printf %s "$2"'
+SCHEDULES = {
+    "* * * * *": "Every minute",
+    "*/15 * * * *": "Every 15 minutes",
+    "*/25 * * * *": "Every hour at minute 0, 25 and 50",
+    "5 */2 * * *": "Every 2 hours at minute 5",
+    "0 */5 * * *": "Every day at 00:00, 05:00, 10:00, 15:00 and 20:00",
+    "*/10 9-17 * * 1-5": "Every 10 minutes from 09:00 to 17:50 on Monday to Friday",
+    "@daily": "Every day at 00:00",
+    "0 3 ? * sat-sun": "At 03:00 on Saturday and Sunday",
+    "0 3 * JUN-AUG 7": "At 03:00 on Sunday in June to August",
+    "0 3 1,22 * MON": "At 03:00 on the 1st and 22nd of the month, and on Monday",
+    "0 18 L * *": "At 18:00 on the last day of the month",
+    "0 18 * * FRIL": "At 18:00 on the last Friday of the month",
+    "0 18 * * 1#2": "At 18:00 on the 2nd Monday of the month",
+    "0 0 15W * *": "0 0 15W * *",
+}
+OUTPUTS = {
+    "a\r\nb\r": [("a\nb", "")],
+    "12345\rab\bc": [("ac345", "")],
+    "long line\r\x1b[Kok": [("ok", "")],
+    "a 1\nb 1\n\x1b[2Aa 2\n\x1b[3G3": [("a 2\nb 3\n", "")],
+    "\x1b[1;31ma\x1b[22;44mb\x1b[mc": [("a", "bold red"), ("b", "red on-blue"), ("c", "")],
+    "\x1b[38;5;46ma\x1b[38;2;0;1;255mb": [("a", "green"), ("b", "blue")],
+    "\x1b]8;;javascript:alert(1)\x1b\\a\x1b]8;;\x07\x1b(B\x1b[2J\x1b[?25l": [("a", "")],
+    "cut\x1b[3": [("cut", "")],
+    "\x1b[999999999999Ca\x1b[999999999999Cb": [(" " * 100_000 + "ab", "")],
+}
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory):
+    with node(tmp_path_factory.mktemp("node"), {"steps": {"Command": ["sh", "-c", STEPS]}}) as running:
+        yield running
+
+
+@pytest.fixture
+def apply(page, served):
+    """Evaluates an expression of `module` and `each` for each of some values."""
+    visit(page, f"{served.url}/#schedules")
+    return lambda path, expression, values: page.evaluate(
+        f"async (all) => {{ const module = await import('./static/{path}'); return all.map((each) => {expression}) }}",
+        list(values),
+    )
+
+
+def test_cron_is_put_in_words(apply):
+    texts = apply("lib/cron.js", "module.describeSchedule({ Schedule: each, TimeZone: 'UTC' })", SCHEDULES)
+    assert texts == [f"{words} (UTC)" for words in SCHEDULES.values()]
+
+
+def test_every_event_reads_as_a_sentence(apply):
+    events = [
+        json.loads(format_event(render_event(OLDEST, Record(AT, "", (each,)), each, "a", internal=flag), as_json=True))
+        for each in EVENTS
+        for flag in (True, False)
+    ]
+    for text in apply("parts/sentences.js", "module.eventSentence(each)[0].textContent", events):
+        assert re.fullmatch(r"[A-Z][a-z]* .+\.", text)
+        assert not re.search("undefined|null|NaN|Object|instant|ledger", text)
+
+
+def test_control_codes_act_as_in_a_terminal(apply):
+    shown = apply("lib/terminal.js", "module.terminalSpans(each).filter((span) => span.text)", OUTPUTS)
+    assert [[(span["text"], span["classes"]) for span in spans] for spans in shown] == list(OUTPUTS.values())
+
+
+def test_run_shows_progress_colours_and_sentences(page, served, tmp_path):
+    served.trigger("steps", str(tmp_path / "gate"), "\x1b[31m<b>red</b>\x1b[0m\n10%", "\r\x1b[32m100%")
+    visit(page, served.url)
+    row(card(page, "Running"), "steps").get_by_text(str(tmp_path)[:40]).click()
+    output = page.get_by_role("log")
+    expect(output).to_have_text("<b>red</b> 10%")
+    (tmp_path / "gate").touch()
+    expect(output).to_have_text("<b>red</b> 100%")
+    expect(output.locator("*")).to_have_class(["red", "green"])
+    expect(output.get_by_text("red")).to_have_css("color", "rgb(185, 40, 32)")
+    expect(card(page, "Output")).to_contain_text("raise the job's TtlSecondsAfterFinished")
+    expect(card(page, "Events").locator("td.text")).to_contain_text(
+        ["The run was triggered.", "Attempt 1 started.", "Attempt 1 ended with exit code 0.", "The run succeeded."]
+    )
+    expect(page.get_by_role("button", name="Retry")).not_to_have_class("primary")
+    page.get_by_role("link", name="steps", exact=True).click()
+    expect(page.get_by_role("heading", level=2).first).to_have_text("Runs")
+
+
+def test_rest_api_is_a_page(page, served):
+    visit(page, served.url)
+    page.get_by_role("link", name="REST API").click()
+    page.get_by_text("POST /job/{name}", exact=True).click()
+    expect(row(page, "Idempotency-Key").first).to_contain_text("header")
+    page.get_by_role("link", name="TriggerAsked").click()
+    expect(row(card(page, "TriggerAsked"), "Args").first).to_contain_text("list of string")
+    page.go_back()
+    expect(page.get_by_role("link", name="TriggerAsked")).to_be_visible()
+    page.locator("details:not([open]) summary").evaluate_all("(all) => all.forEach((each) => each.click())")
+    expect(page.get_by_role("columnheader", name="Response")).to_have_count(page.locator("details").count())

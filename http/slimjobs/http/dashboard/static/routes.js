@@ -44,7 +44,7 @@ const ROUTES = [
   [/^at$/, momentView],
   [/^changes$/, changesView],
   [/^events$/, eventsView],
-  [/^api$/, apiView],
+  [/^api(?:\/([\w.-]+))?$/, apiView],
   [/^\/(\w[\w.-]*)\/?$/, (query, name) => viewOfJob(query, name.toLowerCase())],
   [/^\/(\w[\w.-]*)\/schedules\/(\w+)$/, scheduleView],
   [/^\/(\w[\w.-]*)\/(\w+)\/?$/, runView],

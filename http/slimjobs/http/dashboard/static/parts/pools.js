@@ -14,7 +14,7 @@ function pauseButton(pool) {
 }
 
 const slots = ({ Slots: all, Occupied }) =>
-  all ? slotsMeter({ Occupied, NumberParallelJob: all }) : [number(Occupied), quiet(", no limit")];
+  all ? slotsMeter({ Occupied, NumberParallelJob: all }) : [number(Occupied), quiet(" in use, no limit")];
 
 /** Nothing unless a pool is declared or paused. */
 export const poolsCard = (pools = []) =>

@@ -62,7 +62,7 @@ export function successorBadge(run) {
 
 export const RUN_COLUMNS = {
   run: { title: "Run", kind: "plain run-id", cell: (run) => runLink(run.Job, run.Id) },
-  job: { title: "Job", kind: "lead name", cell: (run) => jobLink(run.Job) },
+  job: { title: "Job", kind: "plain name", cell: (run) => jobLink(run.Job) },
   status: {
     title: "Status",
     kind: "plain",

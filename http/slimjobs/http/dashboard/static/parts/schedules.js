@@ -72,8 +72,9 @@ export const nextList = ({ schedule, next }) => [
 
 function fireDetail(fire) {
   const late = fire.Outcome === "Late" && `by ${duration(fire.LateMilliseconds)}`;
+  const reason = fire.Reason && `because ${reasonText(fire.Reason)}`;
   return joined(
-    [late, reasonText(fire.Reason), fire.Count > 1 && [`${count(fire.Count, "time")} until `, time(fire.Until)]],
+    [late, reason, fire.Count > 1 && [`${count(fire.Count, "time")} until `, time(fire.Until)]],
     ", ",
   );
 }

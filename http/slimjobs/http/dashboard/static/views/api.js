@@ -1,4 +1,4 @@
-// `#api`: the node's OpenAPI document as a page. `#api?type=NAME` shows one of its types.
+// `#api`: the node's OpenAPI document as a page. `#api/NAME` shows one of its types.
 
 import { bodyOf, request } from "../lib/api.js";
 import { h } from "../lib/dom.js";
@@ -15,7 +15,7 @@ const nameOf = (reference) => reference.split("/").at(-1);
 
 function typeOf(schema = {}) {
   const choices = schema.anyOf ?? schema.oneOf;
-  if (schema.$ref) return link(`#api?type=${nameOf(schema.$ref)}`, nameOf(schema.$ref));
+  if (schema.$ref) return link(`#api/${nameOf(schema.$ref)}`, nameOf(schema.$ref));
   if (choices) return joined(choices.map(typeOf), " or ");
   if (schema.enum) return joined(schema.enum.map(String).map(code), ", ");
   return schema.items ? ["list of ", typeOf(schema.items)] : [schema.type ?? "any"].flat().join(" or ");
@@ -69,7 +69,7 @@ function typeCard(name, schemas) {
   return card(name, link("#api", "All requests"), h("div", { class: "stack reference" }, content));
 }
 
-export function apiView(query) {
+export function apiView(_, type) {
   const source = new Source(async () => source.value ?? bodyOf(await request("GET", "openapi.json")));
   const opened = new Set();
 
@@ -91,7 +91,7 @@ export function apiView(query) {
   function draw() {
     const { info, tags, paths, components } = source.value;
     const header = pageHeader("REST API", info.version, link("openapi.json", "OpenAPI document"));
-    if (query.type) return [header, typeCard(query.type, components.schemas)];
+    if (type) return [header, typeCard(type, components.schemas)];
     const operations = Object.entries(paths).flatMap(([path, item]) =>
       METHODS.filter((method) => item[method]).map((method) => ({ ...item[method], method, path })),
     );

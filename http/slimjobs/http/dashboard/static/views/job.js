@@ -184,5 +184,5 @@ export function jobView(query, name) {
     ];
   }
 
-  return { title: name, required: [state], optional: [stats, runs, timeline, schedules, changes], draw };
+  return { title: name, required: [state], awaited: [runs, schedules], optional: [stats, timeline, changes], draw };
 }

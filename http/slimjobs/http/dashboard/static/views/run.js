@@ -119,11 +119,17 @@ function whyNotice(run) {
   );
 }
 
+/** The service puts the name of the reason before the text. */
+function causeFirst(detail) {
+  const [, reason, first, rest] = detail.match(/^(\w+): (.)(.*)$/s) ?? [];
+  return reason ? [first.toUpperCase() + rest, " ", quiet(`(${reason})`)] : detail;
+}
+
 function outcomeNotice(run) {
   const event = (type) => run.Events.findLast((each) => each.Type === type);
   const [failure, deletion] = [event("RunFailed"), event("RunDeleted")];
   return [
-    failure && notice("failure", statusOf(run) === "Failed" ? "bad" : "neutral", failure.Detail),
+    failure && notice("failure", statusOf(run) === "Failed" ? "bad" : "neutral", causeFirst(failure.Detail)),
     run.Status === "ImagePullBackOff" && notice("image", "bad", event("ImageNotPulled")?.Detail ?? run.Reason),
     deletion &&
       notice(
@@ -183,8 +189,8 @@ const resultCard = (run) =>
 function keepingAdvice(run) {
   const seconds = run.Definition?.TtlSecondsAfterFinished;
   return [
-    seconds > 0 && `The whole output is kept for ${duration(seconds * SECOND)} after a run ends. `,
-    "To keep output longer, raise the job's ",
+    seconds > 0 && `Output is kept for ${duration(seconds * SECOND)} after a run ends. `,
+    "To keep it longer, raise the job's ",
     h("code", null, "TtlSecondsAfterFinished"),
     ". ",
     h("code", null, run.Status === "Failed" ? "KeepFailedOutputBytes" : "KeepSucceededOutputBytes"),

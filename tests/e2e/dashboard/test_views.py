@@ -52,8 +52,7 @@ def test_accessible_and_fits(page, shown, name, request):
     if open_dialog:
         open_dialog(page)
         expect(page.get_by_role("dialog")).to_be_visible()
-    if name != "api":  # it quotes the API's own names
-        assert not re.findall(r"(?i)\b(?:ledger|instants?|undefined|NaN)\b", page.locator("body").inner_text())
+    assert not re.findall(r"(?i)\b(?:ledger|instants?|undefined|NaN)\b", page.locator("body").inner_text())
     page.evaluate(f"() => {{ {AXE.read_text()} }}")
     for theme, size in (("light", WIDE), ("dark", NARROW)):
         page.emulate_media(color_scheme=theme)

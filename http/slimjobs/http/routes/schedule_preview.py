@@ -41,8 +41,8 @@ TIME_ZONE: Final[Parameter[str | None]] = Parameter(
     default=None,
     expected="an IANA time zone such as Europe/Paris",
 )
-COUNT: Final = integer("count", 1, 20, 5, 5, "The number of instants.")
-AFTER: Final = instant("from", "Only instants after this time; by default now.")
+COUNT: Final = integer("count", 1, 20, 5, 5, "The number of times.")
+AFTER: Final = instant("from", "Only times after this one; by default now.")
 
 group: Final = RouteGroup("schedules", right=Right.NONE)
 
@@ -58,8 +58,8 @@ class PreviewJson(msgspec.Struct, frozen=True, rename="pascal"):
 @group.add(
     "GET /schedule-preview",
     "previewSchedule",
-    "List the instants at which a schedule would be due",
-    json_spec(200, "The next instants.", PreviewJson("Europe/Paris", [examples.AT])),
+    "List the times at which a schedule would be due",
+    json_spec(200, "The next times.", PreviewJson("Europe/Paris", [examples.AT])),
     refusals=(Invalid, 429),
     parameters=(EXPRESSION, TIME_ZONE, COUNT, AFTER),
     description="Errors have the pointers `/Schedule` and `/TimeZone`, as those of a request that adds a schedule.",

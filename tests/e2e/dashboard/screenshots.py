@@ -15,13 +15,13 @@ from tests.e2e.dashboard.support.showcase import TOKEN, showcase
 
 IMAGES = Path(__file__).parents[3] / "docs" / "images"
 DOCUMENTED = {
-    "overview": ("light", 1280, 1030),
-    "job": ("dark", 1280, 1000),
+    "overview": ("light", 1280, 1038),
+    "job": ("dark", 1280, 1003),
     "runs": ("light", 1280, 390),
     "run": ("light", 1280, 662),
     "group": ("light", 1280, 420),
     "time-travel": ("light", 1280, 688),
-    "trigger": ("light", 1280, 1000),
+    "trigger": ("light", 1280, 1150),
 }
 """The theme and the window's size for each image."""
 

@@ -97,7 +97,7 @@ def test_rows_stay_while_runs_are_selected(page, served):
     page.get_by_label(f"Select {chosen}").check()
     later = served.trigger("job-1")
     post(served, f"/runs/{chosen}/cancel")
-    expect(page.locator("tbody tr")).to_have_text([re.compile(f"{chosen}.*Cancelled")])
+    expect(page.locator("tbody tr")).to_have_text([re.compile(f"Cancelled.*{chosen}")])
     expect(page.get_by_label(f"Select {chosen}")).to_be_checked()
     press(page, "Deselect")
     expect(page.locator("tbody tr")).to_have_text([re.compile(later)])

@@ -105,6 +105,7 @@ def test_rest_api_is_a_page(page, served):
     page.get_by_role("link", name="REST API").click()
     page.get_by_text("POST /job/{name}", exact=True).click()
     expect(row(page, "Idempotency-Key").first).to_contain_text("header")
+    expect(row(page, "400").get_by_role("link")).to_contain_text("Problem")
     page.get_by_role("link", name="TriggerAsked").click()
     expect(row(card(page, "TriggerAsked"), "Args").first).to_contain_text("list of string")
     page.go_back()

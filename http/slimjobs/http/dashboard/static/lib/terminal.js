@@ -10,6 +10,8 @@ const CONTROL_CHARACTER = /[\0-\b\v-\x1f\x7f]/;
 
 /** How many blanks the moves of the cursor may add in all. */
 const MAX_PADDING = 100_000;
+/** How far back a line is erased. A terminal would have wrapped a longer one. */
+const MAX_WIDTH = 1000;
 
 /** By their numbers, whose bits are red, green and blue. */
 const COLOURS = ["black", "red", "green", "yellow", "blue", "magenta", "cyan", "white"];
@@ -77,7 +79,7 @@ function linesOf(output) {
     else if (command === "C") column += steps;
     else if (command === "D" || token === "\b") column = Math.max(0, column - steps);
     else if (command === "G") column = steps - 1;
-    else if (command === "K" && amount === 1) line.fill(BLANK, 0, column + 1);
+    else if (command === "K" && amount === 1) line.fill(BLANK, Math.max(0, column - MAX_WIDTH), column + 1);
     else if (command === "K") line.splice(amount ? 0 : column);
     if (token === "\n" || token === "\r" || command === "E" || command === "F") column = 0;
   }

@@ -16,6 +16,7 @@ const nameOf = (reference) => reference.split("/").at(-1);
 function typeOf(schema = {}) {
   const choices = schema.anyOf ?? schema.oneOf;
   if (schema.$ref) return link(`#api/${nameOf(schema.$ref)}`, nameOf(schema.$ref));
+  if (schema.allOf) return typeOf(schema.allOf[0]);
   if (choices) return joined(choices.map(typeOf), " or ");
   if (schema.enum) return joined(schema.enum.map(String).map(code), ", ");
   return schema.items ? ["list of ", typeOf(schema.items)] : [schema.type ?? "any"].flat().join(" or ");
@@ -34,7 +35,11 @@ const fieldsTable = (title, rows) =>
     [
       { title, kind: "lead", cell: (row) => [code(row.name), " ", quiet(joined(row.remarks ?? [], ", "))] },
       { title: "Type", kind: "text plain", cell: (row) => h("p", null, row.type) },
-      { title: "Meaning", kind: "text plain wide", cell: (row) => prose(row.description) },
+      rows.some((row) => row.description) && {
+        title: "Meaning",
+        kind: "text plain wide",
+        cell: (row) => prose(row.description),
+      },
     ],
     rows,
     (row) => row.name,
@@ -72,13 +77,15 @@ function typeCard(name, schemas) {
 export function apiView(_, type) {
   const source = new Source(async () => source.value ?? bodyOf(await request("GET", "openapi.json")));
   const opened = new Set();
+  let timer;
 
   function operationItem(operation) {
     const { operationId: key, method, path, summary } = operation;
     const click = (_, { parentElement: { open } }) => {
       if (open) opened.delete(key);
       else opened.add(key);
-      setTimeout(redraw); // after the browser has toggled it
+      clearTimeout(timer);
+      timer = setTimeout(redraw); // after the browser has toggled it
     };
     return h(
       "details",

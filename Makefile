@@ -18,7 +18,7 @@
 #   make e2e KUBECONFIG=FILE   test against your own cluster, in temporary namespaces
 #   make e2e-oldest       run the tests for any cluster against the oldest supported Kubernetes
 #   make e2e-kubelet      run them, the chart and the image with a real kubelet and containerd, in namespaces of their own
-#   make screenshots      take the images of docs/dashboard.md   (ARGS="--all DIRECTORY" for every view, width and theme)
+#   make screenshots      take the images of docs/reference/dashboard.md   (ARGS="--all DIRECTORY" for every view, width and theme)
 #   make image            build the container image   (ENGINE=podman, ARGS="--platform ...")
 #   make format           format the code
 #   make lock             update the lock files

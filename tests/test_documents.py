@@ -1,6 +1,6 @@
 """The documents match the code: everything that they name exists, and their lists are complete.
 
-Run as a program, this file writes docs/settings.md and docs/metrics.md.
+Run as a program, this file writes docs/reference/settings.md and docs/reference/metrics.md.
 """
 
 from __future__ import annotations
@@ -32,10 +32,10 @@ from slimjobs.projections.runs.states import RUN_STATES
 from slimjobs.projections.views import WhyKind
 from tests.support.documents import REPOSITORY, blocks, read, table
 
-SETTINGS_PAGE: Final = REPOSITORY / "docs" / "settings.md"
-METRICS_PAGE: Final = REPOSITORY / "docs" / "metrics.md"
+SETTINGS_PAGE: Final = REPOSITORY / "docs/reference/settings.md"
+METRICS_PAGE: Final = REPOSITORY / "docs/reference/metrics.md"
 PAGES: Final = sorted((*REPOSITORY.glob("*.md"), *REPOSITORY.glob("docs/**/*.md")))
-GUIDES: Final = ("README.md", *sorted(str(page.relative_to(REPOSITORY)) for page in REPOSITORY.glob("docs/*.md")))
+GUIDES: Final = tuple(str(page.relative_to(REPOSITORY)) for page in PAGES if page.parent.name != "decisions")
 
 LINK: Final = re.compile(r"\[(?P<text>[^\]]+)\]\((?P<target>[^)#\s]+)(?:#[^)]*)?\)")
 SECTION: Final = re.compile(r"\]\((?P<page>[^)#\s]*)#(?P<heading>[^)]+)\)")
@@ -65,11 +65,11 @@ METRICS_HEAD: Final = """\
 its own values, even without a leader. On Kubernetes the pods carry the usual annotations
 (`prometheus.io/scrape`, `prometheus.io/port`).
 
-- [pod-monitor.yaml](../deploy/monitoring/pod-monitor.yaml) is for the Prometheus Operator.
-- [alerts.yaml](../deploy/monitoring/alerts.yaml) has rules for alerts.
-- [dashboard.json](../deploy/monitoring/dashboard.json) is a dashboard for Grafana.
+- [pod-monitor.yaml](../../deploy/monitoring/pod-monitor.yaml) is for the Prometheus Operator.
+- [alerts.yaml](../../deploy/monitoring/alerts.yaml) has rules for alerts.
+- [dashboard.json](../../deploy/monitoring/dashboard.json) is a dashboard for Grafana.
 
-[External callers](access.md), such as a Prometheus in another namespace, see all jobs that are not public as one,
+[External callers](../access.md), such as a Prometheus in another namespace, see all jobs that are not public as one,
 `definition="(hidden)"`. Alerts and most panels work without the names. To show them, make the jobs public, or add the
 network to `SlimFaas__TrustedNetworks`, which also grants full access.
 
@@ -175,8 +175,8 @@ def headings(page: Path) -> set[str]:
 
 
 def test_every_decision_is_in_the_index() -> None:
-    pages = {path.name for path in (REPOSITORY / "docs/decisions").glob("*.md")} - {"README.md"}
-    assert {link["target"] for link in LINK.finditer(read("docs/decisions/README.md"))} == pages
+    pages = {path.name for path in (REPOSITORY / "docs/development/decisions").glob("*.md")} - {"README.md"}
+    assert {link["target"] for link in LINK.finditer(read("docs/development/decisions/README.md"))} == pages
 
 
 # Commands and configurations ----------------------------------------------------------------------------------------
@@ -234,41 +234,43 @@ def test_every_setting_is_used() -> None:
 
 
 def test_schedules_page_lists_every_key() -> None:
-    keys = [key for key, *_ in table("docs/schedules.md", "key", "default", "meaning")]
+    keys = [key for key, *_ in table("docs/reference/schedules.md", "key", "default", "meaning")]
     assert sorted(keys) == sorted(set(schedules.KEYS.values()) - set(job_fields.DEFINITION_KEYS.values()))
 
 
 def test_jobs_page_lists_every_key() -> None:
-    keys = [key for key, *_ in table("docs/jobs.md", "key", "if absent", "meaning")]
+    keys = [key for key, *_ in table("docs/reference/jobs.md", "key", "if absent", "meaning")]
     assert sorted(keys) == sorted(job_fields.DEFINITION_KEYS.values())
 
 
 def test_dependencies_page_lists_every_key() -> None:
-    keys = [key for key, *_ in table("docs/dependencies.md", "key", "if absent", "meaning")]
+    keys = [key for key, *_ in table("docs/reference/dependencies.md", "key", "if absent", "meaning")]
     assert sorted(keys) == sorted(services.KEYS.values())
 
 
 def test_kubernetes_page_lists_every_manifest() -> None:
-    listed = [*table("docs/kubernetes.md", "file of the base", "what it is for")]
-    listed += table("docs/kubernetes.md", "file of the demonstration", "what it is for")
-    listed += table("docs/kubernetes.md", "file of a component", "what it is for")
-    existing = {f"../{file.relative_to(REPOSITORY)}" for file in REPOSITORY.glob("deploy/kubernetes/**/*.yaml")}
+    listed = [*table("docs/operations/kubernetes.md", "file of the base", "what it is for")]
+    listed += table("docs/operations/kubernetes.md", "file of the demonstration", "what it is for")
+    listed += table("docs/operations/kubernetes.md", "file of a component", "what it is for")
+    existing = {f"../../{file.relative_to(REPOSITORY)}" for file in REPOSITORY.glob("deploy/kubernetes/**/*.yaml")}
     assert {link["target"] for cell, _ in listed for link in LINK.finditer(cell)} == {
         each for each in existing if not each.endswith("/kustomization.yaml")
     }
 
 
 def test_rest_page_lists_every_route() -> None:
-    listed = {cell for cell, *_ in table("docs/rest.md", "route", "response")}
+    listed = {cell for cell, *_ in table("docs/reference/rest.md", "route", "response")}
     routes = {f"{route.method} {route.path}" for route in ROUTES} - {"POST /job/{name}/{id}/logs"}
     assert {re.sub("{(path|schedule)}", "{id}", cell) for cell in listed} == routes
 
 
 def test_cli_page_lists_commands_and_exit_codes() -> None:
-    assert sorted(name for name, *_ in table("docs/command-line.md", "command", "what it does", "reads")) == sorted(
-        slimjobs.commands
+    assert sorted(
+        name for name, *_ in table("docs/reference/command-line.md", "command", "what it does", "reads")
+    ) == sorted(slimjobs.commands)
+    assert [int(code) for code, _ in table("docs/reference/command-line.md", "exit code", "meaning")] == sorted(
+        ExitCode
     )
-    assert [int(code) for code, _ in table("docs/command-line.md", "exit code", "meaning")] == sorted(ExitCode)
 
 
 @pytest.mark.parametrize(
@@ -281,7 +283,7 @@ def test_cli_page_lists_commands_and_exit_codes() -> None:
     ids=["failed", "waiting", "skipped"],
 )
 def test_failures_page_lists_every_reason(header: tuple[str, ...], reasons: Iterable[str]) -> None:
-    assert sorted(reason for reason, *_ in table("docs/failures.md", *header)) == sorted(reasons)
+    assert sorted(reason for reason, *_ in table("docs/reference/failures.md", *header)) == sorted(reasons)
 
 
 def test_failures_page_matches_reasons_in_source() -> None:
@@ -289,7 +291,7 @@ def test_failures_page_matches_reasons_in_source() -> None:
     failures = set(re.findall(r'RunFailed\([^"\n]*"(\w+)"', source))
     assert failures
     assert failures <= REASONS
-    attempts = {reason for reason, _ in table("docs/failures.md", "attempt ended with", "cause")}
+    attempts = {reason for reason, _ in table("docs/reference/failures.md", "attempt ended with", "cause")}
     assert set(re.findall(r'\b(?:Exit|AttemptEnded)\([^"\n]*"(\w+)"', source)) <= attempts
     assert [reason for reason in attempts if f'"{reason}"' not in source] == []
 
@@ -298,15 +300,15 @@ def test_readme_lists_every_page() -> None:
     listed = {
         link["target"] for cell, _ in table("README.md", "page", "what it covers") for link in LINK.finditer(cell)
     }
-    assert listed == {"ARCHITECTURE.md", "docs/decisions/README.md", *GUIDES} - {"README.md"}
+    assert listed == {"ARCHITECTURE.md", "docs/development/decisions/README.md", *GUIDES} - {"README.md"}
 
 
 def test_state_tables_match_the_code() -> None:
-    runs = table("docs/invariants.md", "state", "what may follow", "holds a slot")
+    runs = table("docs/development/invariants.md", "state", "what may follow", "holds a slot")
     assert _table_of(runs) == {str(state): {event.__name__ for event in events} for state, events in RUN_STATES.items()}
-    objects = table("docs/invariants.md", "stage", "what may follow")
+    objects = table("docs/development/invariants.md", "stage", "what may follow")
     assert _table_of(objects) == {str(stage): set(map(str, nexts)) for stage, nexts in STAGES.items()}
-    wanted = [word for word, *_ in table("docs/invariants.md", "desired", "since", "observed", "effect")]
+    wanted = [word for word, *_ in table("docs/development/invariants.md", "desired", "since", "observed", "effect")]
     assert wanted == [*map(str, DesiredPhase), "nothing"]
 
 

@@ -134,7 +134,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.limit }} is at {{ $value | humanizePercentage }} of its limit; above it, requests are rejected"
-          description: docs/metrics.md names its setting. For the disk, free some space or enlarge the volume.
+          description: docs/reference/metrics.md names its setting. For the disk, free some space or enlarge the volume.
 
       - alert: SlimjobsMemoryIsShort
         expr: increase(slimfaas_jobs_limit_refusals_total{limit="memory_bytes"}[5m]) > 0

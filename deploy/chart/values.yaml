@@ -8,11 +8,11 @@ image:
 
 replicas: 3
 
-# The jobs, with the keys of docs/jobs.md. The nodes read them as a JSON document. A change takes effect within a minute
+# The jobs, with the keys of docs/reference/jobs.md. The nodes read them as a JSON document. A change takes effect within a minute
 # after the upgrade, without a restart.
 configuration: {}
 
-# Settings from docs/settings.md, and any other environment variables. All values are strings.
+# Settings from docs/reference/settings.md, and any other environment variables. All values are strings.
 settings:
   SlimData__BackupIntervalSeconds: "60"
 
@@ -53,7 +53,7 @@ serviceAccount:
 # Where people open the dashboard, as https://jobs.example.com. Notifications link to it.
 publicUrl: ""
 
-# Callers of an Ingress should be external. docs/helm.md says what that needs of its controller.
+# Callers of an Ingress should be external. docs/operations/helm.md says what that needs of its controller.
 ingress:
   enabled: false
   className: "" # empty: the cluster's default class
@@ -80,10 +80,10 @@ accessTokensSecret: ""
 # `archive` and `backup` need a token with the role backup, as SLIMJOBS_TOKEN in their environmentSecret.
 internalRole: admin
 
-# Name of a Secret with tls.crt and tls.key. Port 5000 then serves only HTTPS (docs/https.md).
+# Name of a Secret with tls.crt and tls.key. Port 5000 then serves only HTTPS (docs/operations/https.md).
 httpsSecret: ""
 
-# Mutual TLS between the nodes. docs/kubernetes.md says how to change it for a running cluster.
+# Mutual TLS between the nodes. docs/operations/kubernetes.md says how to change it for a running cluster.
 #   auto:     `helm install` generates a certificate, and `helm upgrade` keeps what the nodes have. `helm template`
 #             (and so Argo CD) cannot keep a certificate, and generates none: set peersTlsSecret there.
 #   enabled:  an upgrade also generates a certificate, if there is none yet.
@@ -133,7 +133,7 @@ prometheusRule:
   labels: {}
   job: "" # the label `job` of the nodes' metrics; empty: that of the PodMonitor
 
-# Runs the archiver (docs/audit.md), if there is a destination. It shares the nodes' image, security contexts,
+# Runs the archiver (docs/operations/audit.md), if there is a destination. It shares the nodes' image, security contexts,
 # priorityClassName, nodeSelector and tolerations.
 archive:
   destination: "" # s3://BUCKET/PREFIX, or a directory in /archive
@@ -153,7 +153,7 @@ archive:
       memory: 128Mi
       cpu: 50m
 
-# Runs `slimjobs cluster backup` as a CronJob (docs/helm.md), if there is a schedule. It shares the nodes' image,
+# Runs `slimjobs cluster backup` as a CronJob (docs/operations/helm.md), if there is a schedule. It shares the nodes' image,
 # resources, security contexts, priorityClassName, nodeSelector and tolerations.
 backup:
   schedule: "" # in UTC, for example "0 * * * *"

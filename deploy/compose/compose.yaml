@@ -1,4 +1,4 @@
-# One node that runs its jobs as containers. docs/containers.md explains this file.
+# One node that runs its jobs as containers. docs/operations/containers.md explains this file.
 #
 #   docker compose up --detach --wait
 #   docker compose exec slimfaas slimjobs run --logs greet Ada

@@ -37,7 +37,7 @@ from tests.support.documents import blocks, table
 from tests.support.nodes import node
 from tests.support.processes import free_ports, until
 
-PAGE = "docs/python-client.md"
+PAGE = "docs/reference/python-client.md"
 DEFINITIONS = {
     **json.loads(next(blocks(PAGE, "json")))["Configurations"],
     "echo": {"Command": ["sh", "-c", 'echo "$0" "$@" $TONE $SLIMFAAS_JOB_PATH']},

@@ -1,4 +1,4 @@
-"""Every difference from a released format is declared with `added`. See docs/contributing.md."""
+"""Every difference from a released format is declared with `added`. See docs/development/contributing.md."""
 
 import enum
 import re
@@ -21,7 +21,7 @@ def test_schema_without_later_additions_is_the_released_one(level):
     # A snapshot table that the release lacks has no blocks while it is empty, which the golden snapshots show.
     known = {re.match(r"[\w-]+", line)[0] for line in released}
     undeclared = [line for line in sorted(present - released) if re.match(r"[\w-]+", line)[0] in known]
-    assert undeclared == [], "declare these with @added: see docs/contributing.md"
+    assert undeclared == [], "declare these with @added: see docs/development/contributing.md"
 
 
 def message_type(new, declared):

@@ -1,4 +1,4 @@
-"""Every metric, with its labels and meaning. docs/metrics.md is generated from this.
+"""Every metric, with its labels and meaning. docs/reference/metrics.md is generated from this.
 
 All labels are bounded: definitions beyond a hundred share one value, and the other labels come from fixed tables.
 """

@@ -26,7 +26,7 @@ from tests.core.audit.archive.support.archives import AT, KEY, run_id
 from tests.eventlog.events.support.samples import EVENTS
 
 GOLDEN = Path(__file__).with_name("golden.txt")
-PAGE = Path(__file__).parents[4] / "docs/archive-format.md"
+PAGE = Path(__file__).parents[4] / "docs/development/archive-format.md"
 TABLE = re.compile(r"(?<=\| type or object \| fields \|\n\|---\|---\|\n)(\|.*\n)*")
 
 SECRET = "hunter2"

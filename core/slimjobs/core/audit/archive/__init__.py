@@ -5,7 +5,7 @@
 Each event becomes a line of JSON, and each line a leaf of one growing Merkle tree (`merkle`). The archiver appends the
 lines in *parts*, whose files are never rewritten. Each part has a *checkpoint*: the size and root hash of the tree,
 signed with Ed25519 (`keys`). With the public key, anyone can check the whole archive, or a proof for a single run.
-`history` builds a history store from an archive, for queries. docs/archive-format.md specifies the format.
+`history` builds a history store from an archive, for queries. docs/development/archive-format.md specifies the format.
 
 This runs only in commands, so a node holds neither the key nor the libraries for Ed25519 and S3.
 """

@@ -1,4 +1,4 @@
-"""Stops a Job from creating pods, before it is deleted (docs/decisions/job-fencing.md).
+"""Stops a Job from creating pods, before it is deleted (docs/development/decisions/job-fencing.md).
 
 Kubernetes deletes a Job without asking its controller, which may be creating a pod at that moment. That pod would start
 after the Job is gone. So the Job first gets a deadline that has already passed. Its controller works on a Job one pass

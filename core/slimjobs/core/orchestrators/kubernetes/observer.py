@@ -6,7 +6,7 @@ When either watch is lost, both begin again: only two lists that began after `Un
 does not exist. Two optional watches of events report why pods are not created, and why they do not start.
 
 While many runs are under way, their changes are batched: they share one loop iteration of the node and one fsync. A
-change that follows a silence is still delivered at once (docs/decisions/job-writes.md).
+change that follows a silence is still delivered at once (docs/development/decisions/job-writes.md).
 """
 
 from __future__ import annotations

@@ -72,7 +72,7 @@ def test_trigger_starts_and_cancels_its_own_run(page, served, failed):
     expect(page.get_by_role("dialog").locator("label")).to_have_count(0)
     confirm(page, "Trigger")
     expect(card(page, "Your runs").locator("tbody tr")).to_have_count(1)
-    card(page, "Your runs").locator("tbody a").first.click()
+    card(page, "Your runs").locator("tbody a").last.click()
     expect(actions(page)).to_have_text(["Cancel", "Trigger with changes"])
     press(page, "Cancel")
     confirm(page, "Cancel run")

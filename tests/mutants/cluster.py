@@ -95,7 +95,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "full-disk-accepts-new-work",
         "core/machine/journal.py",
-        "if not self.disk.accepts(size, len(events), new_work=new_work) or",
+        "if not self.disk.accepts(needed, len(events), new_work=new_work) or",
         "if False or",
         ("core/machine/test_machine.py::test_full_disk_refuses_only_new_work",),
     ),

@@ -11,6 +11,7 @@ from slimjobs.core.configuration.host import Environment
 from slimjobs.core.configuration.setting_types import LoopbackAddress, Peer, UnixAddress
 from slimjobs.core.configuration.settings import SETTINGS, LogFormat, LogLevel, OrchestratorKind, Settings
 from slimjobs.core.node.host import detect_environment
+from slimjobs.eventlog.events.roles import Role
 from tests.core.configuration.support.settings import LAPTOP, read_result, settings
 
 POD = Environment(host_name="slimfaas-0", in_pod=True, namespace="slimfaas-demo")
@@ -28,6 +29,7 @@ def test_defaults_on_a_laptop() -> None:
         jobs_configuration_file=None,
         namespace="default",
         installation=None,
+        internal_role=Role.ADMIN,
         orchestrator=OrchestratorKind.PROCESS,
         http_host="127.0.0.1",
         http_port=5000,

@@ -52,7 +52,7 @@ def read_environments(location: JsonLocation) -> tuple[EnvironmentVariable, ...]
         fields = readers.JsonObject(item, _ALL_KEYS)
         name = fields.require("name", _read_name)
         value = fields.get("value", readers.read_text)
-        reference, file = fields.get_or("valueFrom", _read_reference, (None, ""))
+        reference, file = fields.get("valueFrom", _read_reference) or (None, "")
         if value is not None and (reference or file):
             item.error("a variable can have a value or a valueFrom, not both")
         given = [key for key, member in fields.members.items() if key not in _NO_REFERENCE and member.value is not None]

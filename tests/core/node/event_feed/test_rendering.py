@@ -30,9 +30,10 @@ def test_event_has_common_fields(event: Event) -> None:
     fields = json.loads(json_of(event))
     assert list(fields)[:5] == ["Index", "At", "Cause", "Type", "Job"]
     assert [fields[key] for key in ("Index", "At", "Cause", "Type")] == ["7.1", AT, "internal", type(event).__name__]
-    values = (getattr(event, name) for name in event.__struct_fields__[1:] if name != "declared")
+    values = (getattr(event, name) for name in event.__struct_fields__[1:] if name not in ("declared", "requeues"))
     assert len(fields) >= 5 + sum(value not in (None, "", (), "fib") for value in values)
     assert fields.get("Declared") == (getattr(event, "declared", False) or None)
+    assert fields.get("Requeues") == (getattr(event, "requeues", 0) or None)
     assert all(key[0].isupper() for key in fields)
     if getattr(event, "run", None) == RUN:
         assert fields["Id"] == "gaytemzugu3doobz"

@@ -188,7 +188,7 @@ def test_queue_commands_show_everywhere(served, command):
     assert paused.endswith(": new disk")
     assert f"{paused.removeprefix('wide is ')}; limited to 2" in command("list").out
     run = served.client.trigger("wide")
-    assert re.search("waiting: .*paused", command("show", run).out)
+    assert "waiting (Paused)" in command("show", run).out
     assert "paused" in command("explain", run, "--url", served.url).out
     changes = command("changes", "wide", "--kind", "queue").out
     assert "queue wide: Paused by " in changes

@@ -228,7 +228,7 @@ def test_show_says_why_a_run_waits(served: Node) -> None:
     shown = run_command(served, "show", run_name).stdout
     assert "/bin/sh -c 'echo begun; exec sleep 1000'" in shown
     assert "queued" in shown
-    assert "waiting: 1 of 1 slots" in shown
+    assert "waiting (Cap)" in shown
     assert "Cap" in {why["Kind"] for why in json.loads(run_command(served, "show", run_name, "--json").stdout)["Why"]}
 
 
@@ -281,7 +281,7 @@ def test_second_delete_fails(served: Node) -> None:
 
 
 def test_run_id_without_job_is_bad_usage(served: Node) -> None:
-    for command in ("wait", "delete"):
+    for command in ("show", "logs", "wait", "delete"):
         result = run_command(served, command, "just-an-id")
         assert result.returncode == 2
         assert result.stderr == "slimjobs: 'just-an-id' is not NAME/ID; 'slimjobs list NAME' shows the ids\n"

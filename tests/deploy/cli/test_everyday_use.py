@@ -13,7 +13,7 @@ ECHO = {"Command": ["echo"]}
 EXIT = {"Command": ["sh", "-c", "exit $0"], "BackoffLimit": 0}
 COLOURS = r"printf '\033[31mdisk is full\033[0m\r\n10%%\r50%%\r100%%\r\033[K\n'; exit 1"
 DEFINITIONS = {
-    **dict.fromkeys(("greet", "sixteenlettersok", "later"), ECHO),
+    **dict.fromkeys(("greet", "sixteenlettersok", "later", "unused"), ECHO),
     **dict.fromkeys(("exit", "nightly"), EXIT),
     "colours": {"Command": ["sh", "-c", COLOURS], "BackoffLimit": 0},
     "python": {"Command": [sys.executable, "-c", "import os; print('begun'); os._exit(0)"]},
@@ -47,11 +47,24 @@ def test_job_name_means_its_latest_run(served, command, job):
     assert command("logs", job) == ("last\n", f"slimjobs: the latest run is {last.ref}\n")
     for source in ((), ("--directory", served.directory)):
         assert json.loads(command("show", job, "--json", *source).out)["Id"] == last.id
-    assert "ended  attempt 1, exit code 0" in command("show", job).out
+
+
+def test_terminals_get_words_and_scripts_the_names_of_the_service(served, command, monkeypatch):
+    run = command("run", "--in", "1h", "later").out.strip()
+    command("cancel", run)
+    assert command("wait", run, code=1).out.startswith(f"{run} failed: Cancelled")
+    assert "  RunEnqueued\n" in command("show", run).out
+    assert "SLOTS HELD" in command("list").out
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    assert command("wait", run, code=1).out.startswith(f"{run} cancelled")
+    shown = command("show", served.client.wait(served.client.trigger("greet")).ref).out
+    assert "ended  attempt 1, exit code 0" in shown
+    assert "Run" not in shown
 
 
 def test_mistyped_job_gets_the_right_name(command):
-    assert command("logs", "gret", code=1).err == "slimjobs: no runs of 'gret'; did you mean 'greet'?\n"
+    assert command("logs", "gret", code=2).err == "slimjobs: no runs of 'gret'; did you mean 'greet'?\n"
+    assert command("show", "unused", code=1).err == "slimjobs: no runs of 'unused'\n"
     assert command("run", "gret", code=2).err == "slimjobs: 'gret' is not defined; did you mean 'greet'? (HTTP 400)\n"
 
 

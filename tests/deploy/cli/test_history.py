@@ -107,7 +107,7 @@ def test_filters_select_runs(command, past):
 
 
 def test_show_names_who_deleted_a_run(command, past):
-    assert "deleted  by carol (internal 127.0.0.1)\n" in command("show", past.deleted).stdout
+    assert "RunDeleted  by carol (internal 127.0.0.1)\n" in command("show", past.deleted).stdout
 
 
 def test_csv_has_every_run(command):
@@ -311,7 +311,7 @@ def test_released_server_is_too_old_only_for_the_history(tmp_path):
         queued, deleted = f"asleep/{old.trigger('asleep')}", f"report/{old.trigger('report')}"
         old.until_status(*deleted.split("/"), "Failed")
         old.client.request("DELETE", f"/job/{deleted}")
-        assert "  queued\n" in slimjobs("show", queued, "--url", old.url).stdout
+        assert "RunEnqueued" in slimjobs("show", queued, "--url", old.url).stdout
         for name in ("show", "logs"):
             result = slimjobs(name, deleted, "--url", old.url)
             assert (result.returncode, result.stderr[-11:]) == (1, "(HTTP 404)\n")

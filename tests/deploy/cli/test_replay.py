@@ -46,7 +46,7 @@ def test_explain_marks_early_run_as_incomplete(compacting: Node) -> None:
     for file in compacting.directory.glob("history.sqlite*"):
         file.unlink()
     rebuilt = slimjobs("explain", run, *directory)
-    assert "  queued\n" in rebuilt.stdout
+    assert "RunEnqueued" in rebuilt.stdout
     assert "Actor=" not in rebuilt.stdout
     assert rebuilt.stderr.startswith(f"slimjobs: incomplete: {run} began before the history")
 

@@ -19,7 +19,7 @@ from slimjobs.deploy.cli.history_source import HistorySource, Listing, OutputNot
 from slimjobs.deploy.cli.json_stream import print_array
 from slimjobs.deploy.cli.options import LogLocation, combine_options, history_options
 from slimjobs.deploy.cli.output import write_output
-from slimjobs.deploy.cli.run_text import actor_text, input_text, reason_text, run_notes, status_text
+from slimjobs.deploy.cli.run_text import actor_text, input_text, is_for_terminal, reason_text, run_notes, status_text
 from slimjobs.deploy.cli.tables import duration_text, local_time, print_line, print_table, truncate
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable, progress
@@ -227,7 +227,8 @@ def _failure(source: HistorySource, run: Row, tail: int) -> list[str]:
     detail = JobRun(source.run(run["Id"]) or run)
     ran = _duration(run["StartTimestamp"], run["FinishTimestamp"])
     ended = local_time(run["FinishTimestamp"], dated=True)
-    lines = [f"{run['Job']}/{run['Id']} {status_text(run).lower()} at {ended}{ran and f', after {ran}'}"]
+    outcome = status_text(run).lower() if is_for_terminal() else "failed"
+    lines = [f"{run['Job']}/{run['Id']} {outcome} at {ended}{ran and f', after {ran}'}"]
     fields = {
         "reason": detail.failure,
         "caller": actor_text(run),

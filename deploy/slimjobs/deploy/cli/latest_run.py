@@ -25,6 +25,8 @@ def run_or_latest(source: HistorySource, text: str) -> str:
     if is_like_id:
         return text
     names = job_names(connect(source.location)) if isinstance(source, RemoteHistory) else set()
-    raise CommandError(
-        ExitCode.FAILED, f"no runs of '{text}'{'' if text.lower() in names else did_you_mean(text, names)}"
-    )
+    if text.lower() in names:
+        raise CommandError(ExitCode.FAILED, f"no runs of '{text}'")
+    if suggestion := did_you_mean(text, names):
+        raise CommandError(ExitCode.USAGE, f"no runs of '{text}'{suggestion}")
+    return run_argument(text)

@@ -102,7 +102,7 @@ def list_pools(url: str, as_json: bool) -> None:
         )
         for each in found
     )
-    print_table(("NAME", "QUEUED", "RUNNING", "JOBS", "NOTE"), rows, empty_message="no pools", optional_last=True)
+    print_table(("NAME", "QUEUED", "SLOTS HELD", "JOBS", "NOTE"), rows, empty_message="no pools", optional_last=True)
 
 
 @pools.command("pause")

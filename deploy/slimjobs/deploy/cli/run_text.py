@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 import shlex
+import sys
 from collections.abc import Iterator
 
 from slimjobs.client import GroupProgress, JobRun
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.tables import local_time
 from slimjobs.deploy.streams import print_stderr, printable
+
+
+def is_for_terminal() -> bool:
+    """Whether a person reads stdout. Scripts search it for the service's own names of events, waits and outcomes."""
+    return sys.stdout.isatty()
 
 
 def status_text(run: Row) -> str:
@@ -26,7 +32,7 @@ def reason_text(run: Row) -> str:
 def outcome_text(run: JobRun) -> str:
     """The status, and for a failed run the reason."""
     reason = run.failure or run.reason
-    if status_text(run.raw) == "Cancelled":
+    if status_text(run.raw) == "Cancelled" and is_for_terminal():
         return printable(f"cancelled{reason.removeprefix('Cancelled')}")
     return printable(f"{run.status.lower()}{f': {reason}' if reason else ''}")
 

@@ -37,7 +37,7 @@ RUN_COLUMNS: Final = {
 """The columns and their minimum widths. A long list is measured by its first rows, whose cells are mostly empty."""
 
 _BOOKKEEPING: Final = ("RunBound", "RunGone", "GroupEnqueued", "NotificationReleased")
-"""Events that `show` leaves to `explain`."""
+"""Events that `show` leaves out on a terminal."""
 
 _EVENT_WORDS: Final = {
     "RunEnqueued": "queued",
@@ -100,7 +100,7 @@ def _columns(row: Row) -> tuple[str, ...]:
         position,
         *map(local_time, times),
         attempts,
-        run_text.reason_text(row),
+        row["Reason"],
         ", ".join(run_text.run_notes(row)),
     )
 
@@ -124,7 +124,7 @@ def print_status(reader: JsonReader, as_json: bool) -> None:
         )
         for each in read_jobs(reader, problems)
     )
-    header = ("NAME", "QUEUED", "RUNNING", "VISIBILITY", "LAST ENDED", "NOTE")
+    header = ("NAME", "QUEUED", "SLOTS HELD", "VISIBILITY", "LAST ENDED", "NOTE")
     print_table(header, rows, empty_message="no jobs", optional_last=True)
     for problem in problems:
         print_stderr(printable(problem))
@@ -157,18 +157,22 @@ def print_run(detail: Row, as_json: bool) -> None:
         print_line(f"  triggered by {actor}")
     for line in _details(run):
         print_line(f"  {line}")
+    in_words = run_text.is_for_terminal()
     for why in run.why:
-        print_line(f"  waiting: {why.detail} {' '.join(why.run_ids)}".rstrip())
+        label = "waiting" if in_words else f"waiting ({why.kind})"
+        print_line(f"  {label}: {why.detail} {' '.join(why.run_ids)}".rstrip())
     for event in detail["Events"]:
-        if event["Type"] in _BOOKKEEPING:
+        if in_words and event["Type"] in _BOOKKEEPING:
             continue
-        what = (
-            _EVENT_WORDS.get(event["Type"]) or re.sub("(?<=.)(?=[A-Z])", " ", event["Type"].removeprefix("Run")).lower()
-        )
-        if event["Type"] == "RunFailed" and run.reason == "Cancelled":
-            what = "ended"
+        what = _event_words(event["Type"], run) if in_words else event["Type"]
         by = f"by {actor}" if event["Type"] != "RunEnqueued" and (actor := run_text.actor_text(event)) else ""
         print_line("  " + "  ".join(filter(None, (local_time(event["At"]), what, event["Detail"], by))))
+
+
+def _event_words(kind: str, run: JobRun) -> str:
+    if kind == "RunFailed" and run.reason == "Cancelled":
+        return "ended"
+    return _EVENT_WORDS.get(kind) or re.sub("(?<=.)(?=[A-Z])", " ", kind.removeprefix("Run")).lower()
 
 
 def _details(run: JobRun) -> Iterator[str]:

@@ -18,8 +18,6 @@ def committed_records(seed):
     return [(entry.index, decode_record(entry.payload)) for entry in entries if entry.kind is EntryKind.RECORD]
 
 
-# Seed 0 is not reproduced: a queue is paused before a new leader has observed its dependencies. Only a late admission
-# shows such a period in the log, and the pause prevents that.
-@pytest.mark.parametrize("seed", [1, 6, *(pytest.param(n, marks=pytest.mark.slow) for n in (2, 3, 4, 5, 7, 8, 9, 11))])
+@pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 10))])
 def test_unchanged_configuration_reproduces_admissions(seed):
     assert check_reproduced(committed_records(seed)) > 0

@@ -375,3 +375,19 @@ def test_log_may_begin_while_the_clock_is_ahead():
     log.add(31, log.enqueued(A), runs.RunAdmitted(A))
     report = compare_period(state, log.records[start:], cap(1), Limits(), (0, ms(2 * YEAR)))
     assert (report.from_ms, report.to_ms, report.jobs[0].simulated.admitted) == (ms(20), ms(31), 1)
+
+
+@pytest.mark.parametrize("obstacle", ["pause", "later run"])
+def test_run_passed_over_by_a_new_leader_waits_as_recorded(obstacle):
+    log = Log(configuration := cap(1, DependsOn=["db"]))
+    log.add(0, DependencyChanged("db", True), cause="surroundings")
+    log.add(100, log.enqueued(A))  # the leader has not observed db yet
+    if obstacle == "pause":
+        log.add(100, QueuePaused("job", None, ""))
+        log.add(160, QueueResumed("job"), runs.RunAdmitted(A))
+    else:
+        log.add(100, log.enqueued(B, depends_on=()), runs.RunAdmitted(B))
+        log.add(160, runs.RunSucceeded(B), runs.RunAdmitted(A))
+    log.add(170, runs.RunSucceeded(A))
+    assert waits(log.simulated(configuration))[2] == 60
+    assert waits(log.simulated(cap(2, DependsOn=["db"])))[2] == (60 if obstacle == "pause" else 0)

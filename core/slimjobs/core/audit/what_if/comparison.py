@@ -16,6 +16,7 @@ from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.decide.commands import Configure
 from slimjobs.core.decide.decision import Limits
 from slimjobs.eventlog.events.record import Record
+from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.state import State
 
 
@@ -56,7 +57,10 @@ def compare_period(
     """
     first_index, from_ms = state.index, max(period[0], state.at)
     with closing(Recording(state, configuration.definitions, period[1])) as recording:
-        recording.read(records)
+        has_dependencies = state.dependencies or any(
+            each.definition.depends_on for each in configuration.definitions.values()
+        )
+        recording.read(records, restore(snapshot_frames(state)) if has_dependencies else None)
         if not first_index:
             from_ms = next((record.at for _, record in recording.inputs()), recording.until_ms + 1)
         # The state may be from a time when the clock was ahead.

@@ -22,6 +22,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from slimjobs.core.audit.what_if.figures import DurationCounts, JobFigures, PeriodMeter
+from slimjobs.core.audit.what_if.passed_over import apply_and_find_unobserved
 from slimjobs.core.decide.runs.requeue import delay_ms
 from slimjobs.core.machine.leader.follow_ups import DISK_FULL
 from slimjobs.eventlog.events import causes, cluster, schedules
@@ -141,6 +142,7 @@ class Recording:
 
     `last_index`, `until_ms`: where the period ends. `figures`: what was recorded in it. `watched_from`: the index from
     which the log tells a dependency's readiness. `reconfigured_at`, `reset_at`: the indices and times of such changes.
+    `observed_again`: the indices from which a dependency no longer made the leader pass over a run.
     """
 
     def __init__(self, state: State, defined: Iterable[str], to_ms: int) -> None:
@@ -154,6 +156,7 @@ class Recording:
         self._sources = {name: state.versions[number].source for name, number in state.current.items()}
         self._declared = {key for key, each in state.schedules.by_id.items() if each.source is Source.CONFIGURATION}
         self._observed_in: dict[str, int] = {}
+        self._unobserved: set[str] = set()
         self._last_change = 0, ""
         self._restored_at = 0
         self._live: dict[RunId, _LiveRun] = {}
@@ -163,6 +166,7 @@ class Recording:
         self.watched_from = dict.fromkeys((*state.needed, *state.named), 0)
         self.reconfigured_at: dict[int, int] = {}
         self.reset_at: dict[int, int] = {}
+        self.observed_again: set[int] = set()
         for run, packed in state.queued.items():
             queued = unpack_queued(packed)
             self._enter(RunId(run), queued.job, queued_numbers(packed).definition, queued.overrides)
@@ -182,14 +186,19 @@ class Recording:
 
     # Reading the log ------------------------------------------------------------------------------------------------
 
-    def read(self, records: Iterable[tuple[int, Record]]) -> None:
-        """Read all records after the state, each with its index. Raises `BrokenLog` and `sqlite3.Error`."""
+    def read(self, records: Iterable[tuple[int, Record]], copy: State | None) -> None:
+        """Read all records after the state, each with its index. Raises `BrokenLog` and `sqlite3.Error`.
+
+        They are applied to `copy`, a copy of the state, to find the runs that were passed over for a dependency.
+        """
         figures: dict[str, JobFigures] | None = None
         for index, record in records:
             if record.at <= self._to_ms:  # a clock reset may lead back into the period
                 self.last_index, self.until_ms, figures = index, record.at, None
             elif figures is None:
                 self.until_ms, figures = self._to_ms, self._meter.figures(self._to_ms)
+                copy = None
+            inputs: list[Event] = []
             if events := [event for event in record.events if type(event) not in _IGNORED]:
                 try:
                     self._meter.read(events, record.at)
@@ -198,9 +207,11 @@ class Recording:
                     inputs = [event for event in events if self._read_event(event, index, record)]
                 except KeyError as missing:
                     raise BrokenLog(f"the record at index {index} names {missing}, which is unknown") from None
-                if inputs or record.cause == causes.GROUP:
-                    payload = encode_record(Record(record.at, record.cause, tuple(inputs)))
-                    self._database.execute("INSERT INTO inputs VALUES (?, ?)", (index, payload))
+            if copy is not None:
+                self._note_passed_over(copy, index, record)
+            if inputs or record.cause == causes.GROUP or index in self.observed_again:
+                payload = encode_record(Record(record.at, record.cause, tuple(inputs)))
+                self._database.execute("INSERT INTO inputs VALUES (?, ?)", (index, payload))
             self._at = record.at
         self.figures = self._meter.figures(self.until_ms) if figures is None else figures
         for run in list(self._live):
@@ -347,6 +358,15 @@ class Recording:
         before, self._observed_in[name] = self._observed_in.get(name, 0), index
         if is_new and before < index:
             self._database.execute("INSERT INTO unobserved VALUES (?, ?, ?, ?)", (name, index, at, before))
+
+    def _note_passed_over(self, state: State, index: int, record: Record) -> None:
+        observed = {name for name in state.dependencies if self._observed_in.get(name) == index}
+        before, self._unobserved = self._unobserved, apply_and_find_unobserved(state, index, record, observed)
+        for name in self._unobserved:
+            row = name, index + 1, record.at, self._observed_in.get(name, 0)
+            self._database.execute("INSERT INTO unobserved VALUES (?, ?, ?, ?)", row)
+        if before - self._unobserved:
+            self.observed_again.add(index)
 
     def _note_declaration(self, event: Event, index: int, at: int) -> None:
         is_configured = False

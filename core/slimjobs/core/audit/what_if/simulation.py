@@ -154,6 +154,9 @@ class WhatIfSimulation:
             self._advance(index, record.at)
             begin_record(state, Index(index), record.at)
             self._play(record)
+            if index in recording.observed_again:
+                self._advance(index + 1, record.at)
+                self._admit_waiting()
             report(index)
         self._advance(recording.last_index + 1, recording.until_ms + 1)
 

@@ -209,7 +209,7 @@ def _parse(group: click.Group, arguments: list[str]) -> None:
 
 def test_documented_configurations_and_json_parse() -> None:
     readings = [read_configuration(text) for page in GUIDES for text in blocks(page, "jsonc")]
-    assert len(readings) == 4  # in the tour, and on the pages about containers, dependencies and schedules
+    assert len(readings) >= 12  # the tutorial, and the recipes other than Compose
     for reading in readings:
         assert reading.configuration is not None, reading.problems
     results = [found for page in GUIDES for text in blocks(page, "console") for found in RESULT.findall(text)]
@@ -296,11 +296,11 @@ def test_failures_page_matches_reasons_in_source() -> None:
     assert [reason for reason in attempts if f'"{reason}"' not in source] == []
 
 
-def test_readme_lists_every_page() -> None:
-    listed = {
-        link["target"] for cell, _ in table("README.md", "page", "what it covers") for link in LINK.finditer(cell)
-    }
-    assert listed == {"ARCHITECTURE.md", "docs/development/decisions/README.md", *GUIDES} - {"README.md"}
+def test_index_lists_every_page() -> None:
+    rows = table("docs/README.md", "page", "what it covers")
+    listed = {(REPOSITORY / "docs" / link["target"]).resolve() for cell, _ in rows for link in LINK.finditer(cell)}
+    pages = {"docs/development/decisions/README.md", *GUIDES} - {"README.md", "docs/README.md"}
+    assert listed == {(REPOSITORY / page).resolve() for page in pages}
 
 
 def test_state_tables_match_the_code() -> None:

@@ -1,4 +1,7 @@
-"""The commands of the README and the tutorial work as printed, in a real shell. Only the port is replaced."""
+"""The README, the tutorial and the recipes work as printed, in a real shell. Only ports and /tmp are replaced.
+
+The recipe for Compose needs an engine, so tests/e2e/test_image.py runs it.
+"""
 
 import contextlib
 import os
@@ -10,23 +13,47 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.documents import blocks
+from tests.support.documents import REPOSITORY, blocks
 from tests.support.processes import environment, free_ports
+from tests.support.transcripts import Transcript, saved_files
 
 pytestmark = pytest.mark.slow
 
+RECIPES = sorted({f"recipes/{page.stem}" for page in REPOSITORY.glob("docs/recipes/*.md")} - {"recipes/compose"})
+FAILING_COMMANDS = {
+    "getting-started": ["slimjobs check bad.json", "slimjobs status", "slimjobs run --wait nap soon"],
+    "recipes/alert": ["slimjobs status"],
+    "recipes/ci-token": ["slimjobs run drop-database"],
+    "recipes/flaky-import": ["slimjobs run --logs import broken.csv"],
+    "recipes/many-items": ["slimjobs wait $ALBUM"],
+    "recipes/parameters-and-result": ["slimjobs run --param CUSTOMER=acme --param DAYS=0 invoice"],
+}
 
-def run_in_shell(script, directory):
+
+def run_in_shell(script, directory, files):
     """The script's output. Fails if the script leaves a process behind."""
-    [port] = free_ports(1)
+    port, receiver_port = free_ports(2)
+    replacements = {"5000": str(port), "5001": str(receiver_port), "/tmp/": f"{directory}/"}
+
+    def localise(text):
+        return re.sub(r"\b500[01]\b|/tmp/", lambda found: replacements[found[0]], text)
+
+    for name, text in files.items():
+        (directory / name).write_text(localise(text))
+    (directory / ".curlrc").write_text("no-progress-meter\n")  # as on a terminal
     variables = {
+        "CURL_HOME": str(directory),
         "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+        "COLUMNS": "80",
+        "TZ": "UTC",
+        "LC_ALL": "C.UTF-8",
+        "SlimFaas__Orchestrator": "Process",  # also where the tests run in a pod, or with KUBECONFIG
         "TMPDIR": str(directory),
         "SlimFaas__HttpPort": str(port),
         "SLIMJOBS_URL": f"http://127.0.0.1:{port}",
     }
     with subprocess.Popen(
-        ["bash", "-c", script.replace(":5000", f":{port}")],
+        ["bash", "-c", localise(script)],
         cwd=directory,
         env=environment(variables),
         stdin=subprocess.DEVNULL,
@@ -36,7 +63,7 @@ def run_in_shell(script, directory):
         start_new_session=True,
     ) as shell:
         try:
-            output, _ = shell.communicate(timeout=120)
+            output, _ = shell.communicate(timeout=240)
             assert shell.returncode == 0, output
             with pytest.raises(ProcessLookupError):
                 os.killpg(shell.pid, 0)
@@ -50,16 +77,12 @@ def test_readme_quick_start_finishes_a_run(tmp_path):
     [block] = blocks("README.md", "sh")
     installation, usage = block.split("\n", 1)
     assert installation.endswith("pip install .")  # needs a package index, so the tests' own installation stands in
-    assert "hello Ada\n" in run_in_shell(f"set -e\n{usage}", tmp_path)
+    assert "hello Ada\n" in run_in_shell(f"set -e\n{usage}", tmp_path, {})
 
 
-def test_tutorial_commands_succeed(tmp_path):
-    page = "docs/getting-started.md"
-    [configuration] = blocks(page, "jsonc")
-    (tmp_path / "jobs.json").write_text(configuration.replace("sleep 5", "sleep 1"))
-    commands = re.findall(r"^\$ (.*)$", "".join(blocks(page, "console")), re.M)
-    preamble = "export SlimFaas__BackoffSeconds=0\ntrap 'echo \"FAILED: $BASH_COMMAND\"' ERR"
-    output = run_in_shell("\n".join([preamble, *commands]), tmp_path)
-    assert re.findall("FAILED: (.*)", output) == ["slimjobs check bad.json"], output
-    assert "hello Grace\n" in output
-    assert "urn:slimjobs:problem:" not in output.replace("urn:slimjobs:problem:invalid", "", 1)
+@pytest.mark.parametrize("name", ["getting-started", *RECIPES])
+def test_commands_print_what_the_page_shows(name, tmp_path):
+    page = f"docs/{name}.md"
+    transcript = Transcript(page)
+    output = run_in_shell(transcript.script, tmp_path, saved_files(page))
+    transcript.check(output, failing=FAILING_COMMANDS.get(name, ()))

@@ -207,6 +207,20 @@ def _parse(group: click.Group, arguments: list[str]) -> None:
         command.make_context(name, rest)
 
 
+def test_options_of_run_stand_before_the_job() -> None:
+    run = slimjobs.commands["run"]
+    assert isinstance(run, LazyCommand)
+    options = {name: each for each in run.load().params if isinstance(each, click.Option) for name in each.opts}
+    examples = [words[2:] for page in GUIDES for words in commands(page) if words[:2] == ["slimjobs", "run"]]
+    assert examples
+    for example in examples:
+        words = itertools.takewhile(lambda word: word != "--", example)
+        while (word := next(words)) in options:
+            if not options[word].is_flag:
+                next(words)
+        assert options.keys().isdisjoint(words), example
+
+
 def test_documented_configurations_and_json_parse() -> None:
     readings = [read_configuration(text) for page in GUIDES for text in blocks(page, "jsonc")]
     assert len(readings) >= 12  # the tutorial, and the recipes other than Compose
@@ -241,6 +255,13 @@ def test_schedules_page_lists_every_key() -> None:
 def test_jobs_page_lists_every_key() -> None:
     keys = [key for key, *_ in table("docs/reference/jobs.md", "key", "if absent", "meaning")]
     assert sorted(keys) == sorted(job_fields.DEFINITION_KEYS.values())
+
+
+def test_cronjobs_page_lists_every_annotation() -> None:
+    rows = table("docs/reference/cronjobs.md", "after `SlimFaas/`", "value")
+    listed = {f"SlimFaas/{name}" for names, _ in rows for name in re.findall(r"\w+", names)}
+    keys = {field.cron_job for field in job_fields.JOB_FIELDS if field.cron_job.startswith("SlimFaas/")}
+    assert listed == keys | {"SlimFaas/Schedules"}
 
 
 def test_dependencies_page_lists_every_key() -> None:
@@ -278,7 +299,7 @@ def test_cli_page_lists_commands_and_exit_codes() -> None:
     [
         (("run failed with", "cause", "what to do"), REASONS | {CANCELLED}),
         (("`Kind` in `Why`", "cause"), WhyKind),
-        (("instant skipped with", "cause"), SkipReason),
+        (("skipped with", "cause"), SkipReason),
     ],
     ids=["failed", "waiting", "skipped"],
 )

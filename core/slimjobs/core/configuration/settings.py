@@ -241,7 +241,7 @@ class Settings:
     max_idempotency_keys: int | None = setting(
         "SlimFaas__MaxIdempotencyKeys",
         kinds.optional(kinds.integer(unit="keys")),
-        EnvironmentDefault("100000, fewer on a volume below 50Mi; at event level 1, 10000", lambda *_: ""),
+        EnvironmentDefault("100000, fewer on a volume below 50Mi", lambda *_: ""),
         "limit of remembered keys; above it 429",
     )
     max_idempotency_keys_per_job: int | None = setting(
@@ -353,7 +353,7 @@ class Settings:
         "SlimData__HoldEventLevel",
         kinds.BOOLEAN,
         "false",
-        "keeps an upgraded cluster at its event level, so that nodes can roll back to the previous release",
+        "holds back the new features of an upgrade, so that nodes can roll back to the previous release",
     )
     backup_directory: Path | None = setting(
         "SlimData__BackupDirectory",
@@ -413,7 +413,7 @@ class Settings:
     check_peer_addresses: bool | None = setting(
         "SlimData__CheckPeerAddresses",
         kinds.optional(kinds.BOOLEAN),
-        EnvironmentDefault("true, but false in a cluster that 0.1.0 founded", lambda _, __: ""),
+        EnvironmentDefault("true, but false in a cluster that is older than this setting", lambda _, __: ""),
         "without TLS, accept a peer only from its own address",
     )
 

@@ -7,7 +7,7 @@
 # `containers` what `make e2e` needs.
 #
 #   make demo             run three nodes and kill the leader
-#   make bench            measure the figures of docs/performance.md   (ARGS="SECTION ...")
+#   make bench            measure the figures of docs/development/benchmarks.md   (ARGS="SECTION ...")
 #   make test             run the linters and the fast tests   (ARGS="-n 0 --pdb tests/http" for a debugger)
 #   make test-slow        run the tests that are marked `slow`
 #   make test-newest      test the wheel on the newest Python, with the newest dependencies that it allows

@@ -40,6 +40,8 @@ GUIDES: Final = tuple(str(page.relative_to(REPOSITORY)) for page in PAGES if pag
 LINK: Final = re.compile(r"\[(?P<text>[^\]]+)\]\((?P<target>[^)#\s]+)(?:#[^)]*)?\)")
 SECTION: Final = re.compile(r"\]\((?P<page>[^)#\s]*)#(?P<heading>[^)]+)\)")
 NAME: Final = re.compile(r"`(\w+)`")
+# Releases of SlimFaas, such as 0.85.0, have two digits in the middle and may be named.
+VERSION: Final = re.compile(r"\bevent\s+levels?\b|\blevel\s+\d|(?<![\d.])0\.\d\.\d+\b(?!\.\d)", re.I)
 
 SHELL_OPERATORS: Final = frozenset({"&&", "||", "&", "|", ";"})
 REDIRECTION: Final = re.compile(r" 2?>>? [\w.]+")
@@ -172,6 +174,13 @@ def headings(page: Path) -> set[str]:
     """The sections of a page as links name them: lower case, no punctuation, hyphens instead of blanks."""
     titles = re.findall(r"^#+ (.*)$", page.read_text(encoding="utf-8"), re.M)
     return {re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-") for title in titles}
+
+
+def test_versions_appear_only_in_upgrading_and_for_contributors() -> None:
+    assert {"event level", "level 2", "0.1.0", "0.2.0"} <= set(VERSION.findall(read("docs/upgrading.md")))
+    exempt = ("docs/upgrading.md", "docs/development/", "ARCHITECTURE.md")
+    pages = [page for page in GUIDES if not page.startswith(exempt)]
+    assert [(page, found) for page in pages for found in VERSION.findall(read(page))] == []
 
 
 def test_every_decision_is_in_the_index() -> None:

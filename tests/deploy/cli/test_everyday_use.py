@@ -6,6 +6,7 @@ import sys
 import pytest
 
 from slimjobs.client import InvalidArgument, WaitTimeout
+from slimjobs.client.watch import RunWatch
 from slimjobs.deploy.cli import main
 from tests.support.nodes import node
 
@@ -15,6 +16,7 @@ COLOURS = r"printf '\033[31mdisk is full\033[0m\r\n10%%\r50%%\r100%%\r\033[K\n';
 DEFINITIONS = {
     **dict.fromkeys(("greet", "sixteenlettersok", "later", "unused"), ECHO),
     **dict.fromkeys(("exit", "nightly"), EXIT),
+    "flaky": {"Command": ["sh", "-c", "echo boom; exit 1"], "Requeue": {"Times": 1, "DelaySeconds": 3000}},
     "colours": {"Command": ["sh", "-c", COLOURS], "BackoffLimit": 0},
     "python": {"Command": [sys.executable, "-c", "import os; print('begun'); os._exit(0)"]},
 }
@@ -60,6 +62,13 @@ def test_terminals_get_words_and_scripts_the_names_of_the_service(served, comman
     shown = command("show", served.client.wait(served.client.trigger("greet")).ref).out
     assert "ended  attempt 1, exit code 0" in shown
     assert "Run" not in shown
+
+
+def test_logs_of_a_job_between_two_tries_are_those_of_the_failed_one(served, command):
+    run = served.client.trigger("flaky")
+    RunWatch(served.client.transport, run, None, 30).until(lambda state: state.has_ended)
+    assert command("logs", "flaky").out == "boom\n"
+    assert json.loads(command("show", "flaky", "--json").out)["RetryOf"] == run.id
 
 
 def test_mistyped_job_gets_the_right_name(command):

@@ -13,13 +13,17 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 
 
-def run_or_latest(source: HistorySource, text: str) -> str:
-    """The run `NAME/ID` or `ID`, or the last triggered run of the job `NAME`. Raises `CommandError`."""
+def run_or_latest(source: HistorySource, text: str, *, for_output: bool = False) -> str:
+    """The run `NAME/ID` or `ID`, or the last triggered run of the job `NAME`. Raises `CommandError`.
+
+    `for_output`: a try that is still queued has none, so take the one that failed before it.
+    """
     is_like_id = RUN_ID.fullmatch(text) is not None  # so is a job's name of 16 letters
     if not text or "/" in text or (is_like_id and source.run(text) is not None):
         return run_argument(text)
     for row in source.rows("runs", HistoryFilter(job=text).checked(), 1):
-        run = f"{row['Job']}/{row['Id']}"
+        takes_previous = for_output and row["Status"] == "Queued" and row.get("Requeues")
+        run = f"{row['Job']}/{row['RetryOf' if takes_previous else 'Id']}"
         print_stderr(f"slimjobs: the latest run is {run}")
         return run
     if is_like_id:

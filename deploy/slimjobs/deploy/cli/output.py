@@ -38,7 +38,7 @@ def show_output(
     refusal: RequestRefused | None = None
     if directory is None:
         with open_source(url, None) as source:
-            run = run_or_latest(source, run)
+            run = run_or_latest(source, run, for_output=not follow)
         try:
             write_output(_live_output(connect(url), run, follow=follow, tail=tail, attempt=attempt))
             return
@@ -48,7 +48,7 @@ def show_output(
             refusal = refused
     try:
         with open_source(url, directory) as source:
-            found = source.find_run(run if directory is None else run_or_latest(source, run))
+            found = source.find_run(run if directory is None else run_or_latest(source, run, for_output=not follow))
             write_output(source.output(found["Id"], attempt, tail))
     except (CommandError, ClientError):
         if refusal is None or "History" in refusal.problem:

@@ -6,7 +6,6 @@ server does not send have their defaults. Statuses and kinds are plain strings, 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, ClassVar, Final, Generic, NamedTuple, Self, TypeVar, overload
@@ -201,13 +200,9 @@ class JobRun(JsonView):
 
     @property
     def exit_code(self) -> int | None:
-        """The exit code of the last attempt; None if that has not exited, and in `current_runs`."""
-        if (code := self.raw.get("ExitCode")) is not None:
-            return int(code)
-        # Only the history has that key. The events of a current run have the code in every release.
-        ends = [event["Detail"] for event in self.raw.get("Events", ()) if event["Type"] == "AttemptEnded"]
-        found = re.match(rf"attempt {self.attempts}, exit code (-?\d+)", ends[-1]) if ends else None
-        return int(found[1]) if found else None
+        """The exit code of the last attempt; None if that has not exited."""
+        code: int | None = self.raw.get("ExitCode")
+        return code
 
     @property
     def args(self) -> Sequence[str]:

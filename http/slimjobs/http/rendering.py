@@ -90,6 +90,7 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
     requeued_as: str | msgspec.UnsetType = msgspec.UNSET
     replaced_by: str | msgspec.UnsetType = msgspec.UNSET
     concurrency_key: str | msgspec.UnsetType = msgspec.UNSET
+    exit_code: int | msgspec.UnsetType = msgspec.UNSET
 
 
 @schema_name("Schedule")
@@ -187,14 +188,20 @@ def cluster_json(view: ClusterView) -> ClusterJson:
     return ClusterJson(**msgspec.structs.asdict(view))
 
 
+def row_json(row: views.RunRow, internal: bool) -> views.RunRow:
+    """A run in a list, as this caller may see it."""
+    if internal or row.concurrency_key is msgspec.UNSET:
+        return row
+    return msgspec.structs.replace(row, concurrency_key=msgspec.UNSET)
+
+
 def run_json(detail: views.RunDetail, internal: bool) -> RunJson:
     """One run, as this caller may see it."""
     return RunJson(
-        **msgspec.structs.asdict(detail.row),
+        **msgspec.structs.asdict(row_json(detail.row, internal)),
         job=detail.job,
         path=detail.path,
         parameters=visible_values(detail.parameters, internal),
-        concurrency_key=detail.concurrency_key if internal and detail.concurrency_key else msgspec.UNSET,
         definition=definition_json(detail.definition, internal),
         events=[
             msgspec.structs.replace(event, detail=redacted(event.detail, internal))
@@ -268,12 +275,12 @@ def _definition_status(status: views.DefinitionStatus, internal: bool, with_note
         number_parallel_job=status.definition.number_parallel_job,
         queued=status.queued,
         occupied=status.occupied,
-        queue=status.queue,
-        active=status.active,
+        queue=[row_json(row, internal) for row in status.queue],
+        active=[row_json(row, internal) for row in status.active],
         schedules=[schedule_json(row, internal) for row in status.schedules],
         definition=definition_json(status.definition, internal),
         removed=status.is_removed,
-        last_ended=status.last_ended,
+        last_ended=None if status.last_ended is None else row_json(status.last_ended, internal),
         oldest_queued_timestamp=status.first_queued_at,
         last_success_timestamp=status.last_success,
         overdue_since_timestamp=status.overdue_since,

@@ -39,7 +39,7 @@ class Progress(msgspec.Struct, frozen=True, rename="pascal", gc=False):
 @added(3, "retried", optional=True)
 @added(2, "priority", "not_before_timestamp", "estimated_start_timestamp", "retry_of", optional=True)
 @added(3, "group", "progress", optional=True)
-@added(3, "requeues", "requeued_as", "replaced_by", optional=True)
+@added(3, "requeues", "requeued_as", "replaced_by", "concurrency_key", "exit_code", optional=True)
 class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
     """One run in a list. `Name` is that of its Kubernetes Job; `PositionInQueue` starts at 1, -1 once admitted.
 
@@ -48,7 +48,8 @@ class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
     `Retried` is absent unless another run repeats this one.
     `Requeues` counts the earlier tries of a requeued run, `RequeuedAs` is its next try, and `ReplacedBy` the run for
     which it was cancelled; each is absent if there is none.
-    Only a group has `Progress`, and only its items have `Group`.
+    Only a group has `Progress`, and only its items have `Group`. Only administrators get `ConcurrencyKey`.
+    `ExitCode` is that of the last attempt, and absent unless that has exited.
     """
 
     id: str
@@ -70,6 +71,8 @@ class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
     requeues: int | msgspec.UnsetType = msgspec.UNSET
     requeued_as: str | msgspec.UnsetType = msgspec.UNSET
     replaced_by: str | msgspec.UnsetType = msgspec.UNSET
+    concurrency_key: str | msgspec.UnsetType = msgspec.UNSET
+    exit_code: int | msgspec.UnsetType = msgspec.UNSET
 
 
 class RunPage(msgspec.Struct, frozen=True, tag="RunPage"):
@@ -127,7 +130,6 @@ class FollowUp(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 @added(2, "parent", "follow_ups", optional=True)
-@added(3, "concurrency_key", optional=True)
 @added(3, "parameters", optional=True)
 class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
     """The details of one run. `definition` is the effective one. `uid` is empty until the run is bound."""
@@ -141,7 +143,6 @@ class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
     why: tuple[Why, ...]
     parent: str = ""
     follow_ups: tuple[FollowUp, ...] = ()
-    concurrency_key: str | None = None
     parameters: tuple[tuple[str, str], ...] = ()
 
 

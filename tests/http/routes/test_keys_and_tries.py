@@ -54,8 +54,24 @@ async def test_key_is_validated_and_needs_an_entry(client, external):
     assert (await external.post("/job/open", ACME)).status == 403
     assert (await external.post("/job-schedules/open", {"Schedule": "@daily", **ACME})).status == 403
     run = await trigger(external, "index", ACME)
-    for target in (f"/job/index/{run}", f"/runs/{run}", "/runs", f"/events?run={run}"):
+    for target in (f"/job/index/{run}", "/job/index", "/jobs/status", f"/runs/{run}", "/runs", f"/events?run={run}"):
         assert [b"acme" in (await each.get(target)).body for each in (client, external)] == [True, False], target
+
+
+async def test_queued_and_ended_rows_hide_the_key_from_external_callers(client, external):
+    await started(client, "index")
+    for _ in range(2):
+        await trigger(client, "index", ACME)
+    for target in ("/job/index", "/jobs/status"):
+        assert [(await each.get(target)).body.count(b"acme") for each in (client, external)] == [2, 0], target
+
+
+async def test_run_has_an_exit_code_once_it_has_exited(client, orchestrator):
+    run = await started(client, "flaky")
+    assert "ExitCode" not in (await client.get(f"/job/flaky/{run}")).json
+    await failed(client, orchestrator, run)
+    assert (await client.get(f"/job/flaky/{run}")).json["ExitCode"] == 1
+    assert [row.get("ExitCode") for row in (await client.get("/job/flaky")).json] == [None, 1]
 
 
 async def test_filter_matches_exactly_the_key(client):

@@ -100,7 +100,7 @@ def _columns(row: Row) -> tuple[str, ...]:
         position,
         *map(local_time, times),
         attempts,
-        row["Reason"],
+        "" if run_text.status_text(row) == "Cancelled" else row["Reason"],
         ", ".join(run_text.run_notes(row)),
     )
 

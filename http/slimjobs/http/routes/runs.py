@@ -27,7 +27,7 @@ from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import CANCELLED, RunFailed, job_object_name, parse_run_id, run_id_text
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import PROBLEM_TYPES, plain_problem, problem, unknown_outcome
-from slimjobs.http.rendering import run_json, status_json
+from slimjobs.http.rendering import row_json, run_json, status_json
 from slimjobs.http.responses import Header, HttpResponse, StreamingResponse, json_response
 from slimjobs.http.routes import examples, parameters
 from slimjobs.http.routes.creation import CreatedJson
@@ -105,9 +105,8 @@ async def list_runs(api: ApiContext, context: RequestContext, arguments: paramet
     reply = await api.view(query, arguments[parameters.STALE])
     if not isinstance(reply.value, RunPage):
         return api.refusal(reply, context)
-    return json_response(
-        200, reply.value.rows, reply.index, next_link(f"/job/{job}", arguments, reply.value.next_cursor)
-    )
+    rows = [row_json(row, context.caller.internal) for row in reply.value.rows]
+    return json_response(200, rows, reply.index, next_link(f"/job/{job}", arguments, reply.value.next_cursor))
 
 
 @group.add(
@@ -278,6 +277,8 @@ def _with_last_ended(status: DefinitionStatus, run: StoredRun | None) -> Definit
         return status
     name, times = job_object_name(run.job, run.id), (run.enqueued_at, run.admitted_at, run.ended_at)
     row = RunRow(run_id_text(run.id), name, RunStatus(run.status), -1, *times, run.reason, run.attempts)
+    if run.exit_code is not None:
+        row = msgspec.structs.replace(row, exit_code=run.exit_code)
     return msgspec.structs.replace(status, last_ended=row)
 
 

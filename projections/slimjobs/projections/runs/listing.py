@@ -193,6 +193,7 @@ def queued_row(state: State, run: runs.RunId, estimates: StartEstimates | None =
         ),
         estimated_start_timestamp=or_unset(estimates.of(numbers, queued, position) if estimates else None),
         retry_of=id_or_unset(queued.retry_of),
+        concurrency_key=queued.overrides.concurrency_key or msgspec.UNSET,
         requeues=queued.requeues or msgspec.UNSET,
         group=msgspec.UNSET if queued.group is None else runs.run_id_text(queued.group),
         progress=state.groups[run].progress if run in state.groups else msgspec.UNSET,
@@ -218,6 +219,8 @@ def admitted_row(state: State, run: Run) -> RunRow:
             run.overrides.not_before, (each.at for each in run.events if type(each.event) is runs.RunDue)
         ),
         retry_of=id_or_unset(run.retry_of),
+        concurrency_key=run.overrides.concurrency_key or msgspec.UNSET,
+        exit_code=or_unset(last_exit_code(run)),
         requeues=run.requeues or msgspec.UNSET,
         requeued_as=id_or_unset(run.requeued_as),
         replaced_by=id_or_unset(run.replaced_by),
@@ -225,6 +228,14 @@ def admitted_row(state: State, run: Run) -> RunRow:
         group=msgspec.UNSET if run.group is None else runs.run_id_text(run.group),
         progress=progress or msgspec.UNSET,
     )
+
+
+def last_exit_code(run: Run, later: Iterable[Event] = ()) -> int | None:
+    """The exit code of the run's last attempt. `later` are events of the run that are not applied yet."""
+    for event in reversed([*(each.event for each in run.events), *later]):
+        if isinstance(event, runs.AttemptStarted | runs.AttemptEnded):
+            return event.exit_code if isinstance(event, runs.AttemptEnded) else None
+    return None
 
 
 def or_unset(value: int | None) -> int | msgspec.UnsetType:
@@ -264,7 +275,6 @@ def detail_of_run(state: State, run: runs.RunId, observed: Collection[str], now_
             why_queued(state, run, observed),
             parent=parent_of(state.cluster, run, queued.job, queued.overrides),
             parameters=tuple(parameter_values(version.definition, queued.overrides).items()),
-            concurrency_key=queued.overrides.concurrency_key,
         )
     found = state.active_or_finished(run)
     if found is None:
@@ -281,7 +291,6 @@ def detail_of_run(state: State, run: runs.RunId, observed: Collection[str], now_
         why_stopping(found),
         parent=parent_of(state.cluster, run, found.job, found.overrides),
         parameters=tuple(parameter_values(definition, found.overrides).items()),
-        concurrency_key=found.overrides.concurrency_key,
         follow_ups=follow_ups_of(each.event for each in found.events),
     )
 

@@ -22,7 +22,8 @@ from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.definitions import Requeue
 from slimjobs.eventlog.events.record import Event
 from slimjobs.projections.runs.follow_ups import follow_up_id
-from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
+from slimjobs.projections.runs.listing import last_exit_code
+from slimjobs.projections.state import State, queued_numbers, unpack_queued
 
 MAX_DELAY_MS: Final = 3_600_000
 """Delays stop doubling here. A first delay above it stays as it is."""
@@ -55,7 +56,7 @@ def _next_try(state: State, failed: runs.RunFailed, events: Sequence[Event], wal
         return None
     if run.group is not None and not state.groups[run.group].is_open:
         return None
-    if _exit_code(run, events) in policy.except_exit_codes:
+    if last_exit_code(run, events) in policy.except_exit_codes:
         return None
     new = follow_up_id(state.cluster, run.run, target="")
     not_before = wall_ms + delay_ms(policy, enqueued.requeues, new)
@@ -80,14 +81,6 @@ def delay_range(policy: Requeue, requeues: int) -> tuple[int, int]:
     first = 1000 * policy.delay_seconds
     longest = min((first << requeues) * 5 // 4, max(first, MAX_DELAY_MS))
     return max(first, longest * 4 // 5), longest
-
-
-def _exit_code(run: Run, events: Sequence[Event]) -> int | None:
-    """The exit code of the run's last attempt, which may end in the same record."""
-    for event in reversed([*(each.event for each in run.events), *events]):
-        if isinstance(event, runs.AttemptStarted | runs.AttemptEnded):
-            return event.exit_code if isinstance(event, runs.AttemptEnded) else None
-    return None
 
 
 def _refusal(state: State, next_try: runs.RunEnqueued, limiter: Limiter, wall_ms: int) -> str:

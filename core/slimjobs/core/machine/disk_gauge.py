@@ -152,9 +152,14 @@ class DiskGauge:
         return self.writable_bytes - self._requested_bytes - self.decided_bytes - size >= headroom
 
     @property
-    def is_full(self) -> bool:
-        """Whether there is almost no space for new work."""
+    def is_low(self) -> bool:
+        """Whether there is almost no space for new work, if only until the next segment is preallocated."""
         return self.is_out_of_space or not self._fits(self._headroom // FLOOR_SHARE, self._headroom)
+
+    @property
+    def is_full(self) -> bool:
+        """Whether the disk `is_low`, and preallocation will not change that."""
+        return self.is_low and (self.is_out_of_space or self.space is None or self.space.allocation_failed)
 
     @property
     def is_reclaiming(self) -> bool:

@@ -137,6 +137,7 @@ class VolumeUsage(msgspec.Struct, frozen=True):
     - `margin`: two segments of the largest size for this volume
     - `writable_bytes`: as in `FreeSpace`; `headroom`: the part of it that new work must leave for existing runs
     - `reserved`: the size of the `Reserve` that this responds to, if any
+    - `allocation_failed`: a write or the next segment found no space, and still waits for it
     """
 
     total: int
@@ -149,6 +150,7 @@ class VolumeUsage(msgspec.Struct, frozen=True):
     writable_bytes: int
     headroom: int
     reserved: int | None = None
+    allocation_failed: bool = False
 
     def replaceable_at(self, index: Index) -> int:
         """What a snapshot of this index would free. Segments are only removed whole."""

@@ -84,6 +84,7 @@ class DiskWorker:
         self._retry_at = self._marked_at = self._due_at = self._measure_at = clock()
         self._bytes_to_measure = 0
         self._reported_start = storage_requests.LogStart()
+        self._allocation_failed = self._reported_failure = False
 
     def serve(self, requests: Sequence[storage_requests.DiskRequest]) -> None:
         """Runs the background work that is due, then executes these requests as one batch."""
@@ -166,6 +167,8 @@ class DiskWorker:
             self._responses.append(
                 storage_requests.Persisted(storage_requests.Ticket(self._persisted), self._storage.writable_bytes)
             )
+        if self._still_lacks_space != self._reported_failure:
+            self._report_space()
         self._schedule_background()
         self._flush_responses()
 
@@ -182,9 +185,14 @@ class DiskWorker:
         if self._storage.writable_bytes != writable:
             self._responses.append(storage_requests.FreeSpace(self._storage.writable_bytes))
 
+    @property
+    def _still_lacks_space(self) -> bool:
+        return self._allocation_failed and (bool(self._pending) or self._storage.needs_preallocation)
+
     def _report_space(self, reserved: int | None = None) -> None:
         space = self._storage.space(reserved)
-        self._responses.append(space)
+        self._allocation_failed = self._reported_failure = self._still_lacks_space
+        self._responses.append(msgspec.structs.replace(space, allocation_failed=self._allocation_failed))
         self._bytes_to_measure = space.free // MEASURE_SHARE
         self._measure_at = self._clock() + (AMPLE_MEASURE_SECONDS if space.free >= AMPLE_BYTES else MEASURE_SECONDS)
 
@@ -201,6 +209,7 @@ class DiskWorker:
             while self._pending:
                 self._write_group(_group(self._pending))
         except OutOfSpace:
+            self._allocation_failed = True
             # Keep a retry that is already scheduled. Otherwise new requests could keep `run_background` from ever
             # freeing space.
             now = self._clock()
@@ -228,6 +237,7 @@ class DiskWorker:
         try:
             self._storage.preallocate()
         except OutOfSpace:
+            self._allocation_failed = True
             self._retry_at = now + RETRY_SECONDS
         else:
             self._responses.append(storage_requests.FreeSpace(self._storage.writable_bytes))

@@ -123,7 +123,7 @@ class Compaction:
         disk = self._disk
         if (space := disk.space) is None:
             return
-        if self._raft.role is not Role.LEADER or not self._journal.quorum_lacks_space or disk.is_full:
+        if self._raft.role is not Role.LEADER or not self._journal.quorum_lacks_space or disk.is_low:
             self._quorum_full_since_ns = None
         elif self._quorum_full_since_ns is None:
             self._quorum_full_since_ns = now.monotonic_ns
@@ -289,7 +289,7 @@ class Compaction:
     # Space of the history store -------------------------------------------------------------------------------------
 
     def _update_space_demand(self, space: VolumeUsage, now: Now) -> None:
-        if not self._is_tight(space) and not self._disk.is_full:
+        if not self._is_tight(space) and not self._disk.is_low:
             self.space_demand = NO_DEMAND
         elif self._checkpoints.is_busy or (self._is_snapshot_useful(space) and self._snapshot_fits(space)):
             self.space_demand = SpaceDemand(is_tight=True)
@@ -311,7 +311,7 @@ class Compaction:
         if record > disk.writable_bytes or (not is_leader and disk.writable_bytes < space.headroom):
             return for_snapshot or max(record, space.margin // 2) - space.free
         new_work = _waiting_bytes(disk.space_demand, space, now)
-        if not new_work and (is_leader or not disk.is_full):
+        if not new_work and (is_leader or not disk.is_low):
             return 0
         return max(for_snapshot, new_work - (disk.slack_after_snapshot if for_snapshot else disk.slack))
 
@@ -322,7 +322,7 @@ class Compaction:
         is_refusing = _is_refused(disk.preallocation_demand, disk.writable_bytes, space, now) or _is_refused(
             disk.space_demand, disk.slack, space, now
         )
-        if not (is_refusing or disk.is_full):
+        if not (is_refusing or disk.is_low):
             self._full_since_ns = None
         elif self._full_since_ns is None:
             self._full_since_ns = now.monotonic_ns

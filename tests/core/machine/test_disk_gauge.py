@@ -1,0 +1,69 @@
+"""What the gauge concludes from the responses of the real disk worker, when a record is larger than a segment."""
+
+import pytest
+
+from slimjobs.core.machine.disk_gauge import DiskGauge
+from slimjobs.eventlog.storage import requests
+from slimjobs.eventlog.storage.store import Storage, StorageOptions
+from slimjobs.eventlog.storage.worker import RETRY_SECONDS, DiskWorker
+from tests.eventlog.storage.support.entries import entries
+from tests.support.simulated_files import SimulatedFiles
+
+RECORD_BYTES = 1 << 20
+
+
+class GaugedDisk:
+    """`verdicts`: whether the disk counted as full, after each request and each batch of responses."""
+
+    def __init__(self):
+        self.files, self.seconds, self.verdicts = SimulatedFiles(), 0.0, []
+        storage = Storage.open(self.files, f"{1:032x}", StorageOptions())
+        self.gauge = DiskGauge(storage.writable_bytes, 10)
+        self.worker = DiskWorker(storage, self._deliver, lambda: self.seconds)
+        self.write(1, 10)
+        self.verdicts.clear()
+
+    def _deliver(self, responses):
+        for each in responses:
+            if isinstance(each, requests.Persisted):
+                self.gauge.on_persisted(each)
+            elif isinstance(each, requests.VolumeUsage):
+                self.gauge.on_volume_usage(each)
+        self.verdicts.append(self.gauge.is_full)
+
+    def write(self, index, size):
+        persist = requests.Persist(requests.Ticket(index), entries(index, index, size=size))
+        self.gauge.on_write_requested(persist)
+        self.verdicts.append(self.gauge.is_full)
+        self.worker.serve([persist])
+
+    def idle(self):
+        self.seconds += RETRY_SECONDS
+        self.worker.run_background()
+
+
+def test_disk_with_free_space_is_never_full():
+    disk = GaugedDisk()
+    disk.write(2, RECORD_BYTES)
+    disk.idle()
+    assert set(disk.verdicts) == {False}
+
+
+@pytest.mark.parametrize("is_written", [False, True], ids=["record", "next segment"])
+def test_disk_is_full_while_an_allocation_fails(is_written):
+    disk = GaugedDisk()
+    disk.idle()
+    if is_written:
+        disk.write(2, RECORD_BYTES)
+    capacity, disk.files.capacity = disk.files.capacity, disk.files.used
+    if not is_written:
+        disk.write(2, RECORD_BYTES)
+    for _ in range(2):
+        disk.idle()
+        assert disk.gauge.is_full
+    disk.files.capacity = capacity
+    disk.idle()
+    disk.idle()
+    disk.verdicts.clear()
+    disk.write(3, 8 * RECORD_BYTES)
+    assert set(disk.verdicts) == {False}

@@ -5,7 +5,8 @@ from msgspec.structs import replace
 
 from slimjobs.core import ports
 from slimjobs.core.decide.commands import RunRequest, Trigger
-from slimjobs.eventlog.events.runs import ResultKept, RunSucceeded
+from slimjobs.core.supervisor import output_reads
+from slimjobs.eventlog.events.runs import OutputKept, ResultKept, RunSucceeded
 from slimjobs.projections.snapshot import snapshot_frames
 from tests.core.machine.support.failing_attempts import run_id, wait, work
 from tests.core.machine.support.world import KEPT, World, definition
@@ -68,3 +69,25 @@ def test_each_outcome_has_its_own_output_limit(failed, succeeded, expected):
         world.read_output(reads[-1])
         work(world)
     assert [(read.attempt, read.max_bytes) for read in reads] == expected
+
+
+def test_results_that_wait_for_stuck_output_reads_are_bounded(monkeypatch):
+    monkeypatch.setattr(output_reads, "MAX_HELD_RESULT_BYTES", 6 * len(ANSWER))
+    world = World({"job": replace(definition(10, KEPT), keep_result=True, keep_succeeded_output_bytes=9)})
+    world.orchestrator.moving = list
+    objects, attempts = world.orchestrator.objects, (ports.ObservedAttempt(1, 1, 2, 0),)
+    wait(world, 2)
+    for first in (0, 10):
+        world.call(Trigger(tuple(RunRequest(run_id(first + number), "job") for number in range(10)), True))
+        work(world)
+        for job in [each for each in objects.values() if each.result is None]:
+            ended = replace(job, phase=ports.Phase.SUCCEEDED, attempts=attempts, result=ports.ObservedResult(ANSWER))
+            objects[job.name] = ended
+            world.orchestrator.watch.on_change(ports.Changed(ended))
+        wait(world, 2)
+        assert sum(job.ttl_seconds is None for job in objects.values()) == 6
+        while world.output_reads:
+            world.read_output(world.output_reads[0])
+            work(world)
+    assert len(logged(world, ResultKept)) == 20
+    assert sum("too many" in each.error for each in logged(world, OutputKept)) == 8

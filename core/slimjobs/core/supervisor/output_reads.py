@@ -24,6 +24,9 @@ RETRY_SECONDS: Final = 2
 QUEUE_SECONDS: Final = 120
 """A read that has not started by then is given up. This bounds the queue, and the delay of an object's expiry."""
 
+MAX_HELD_RESULT_BYTES: Final = 2 << 20
+"""An object keeps its run's result in memory until its output is read. Beyond this total, reads are given up."""
+
 _SECOND_NS: Final = 1_000_000_000
 
 
@@ -54,10 +57,11 @@ class OutputRead(msgspec.Struct, frozen=True, gc=False):
         return OutputKept(request.run, request.job, request.attempt, self.output, self.truncated, self.error)
 
 
-class _QueuedRead(msgspec.Struct, gc=False):
+class _QueuedRead(msgspec.Struct, gc=False, eq=False):
     request: ReadOutput
     give_up_ns: int
     tries: int = 0
+    held_bytes: int = 0
 
 
 class OutputReads:
@@ -73,7 +77,7 @@ class OutputReads:
         self._waiting: deque[_QueuedRead] = deque()
         self._paused: deque[tuple[int, _QueuedRead]] = deque()
         self._results: list[OutputRead] = []
-        self._reading = 0
+        self._reading = self._held_bytes = 0
 
     def is_pending(self, run: RunId) -> bool:
         """Whether the object of this run is still needed for its output."""
@@ -83,6 +87,18 @@ class OutputReads:
         """Queue a read for a run that has none pending."""
         read = self._pending[request.run] = _QueuedRead(request, now_ns + QUEUE_SECONDS * _SECOND_NS)
         self._waiting.append(read)
+
+    def hold_result(self, run: RunId, size: int) -> None:
+        """Count the run's result, which waits for its pending read. Gives up that read if too many bytes wait."""
+        read = self._pending[run]
+        if read.held_bytes:
+            return
+        if self._held_bytes + size <= MAX_HELD_RESULT_BYTES:
+            read.held_bytes = size
+            self._held_bytes += size
+        elif read in self._waiting:
+            self._waiting.remove(read)
+            self._results.append(OutputRead(read.request, error="too many runs with results ended at once"))
 
     def start(self, now_ns: int) -> Iterator[ReadOutput]:
         """The reads to start now."""
@@ -117,7 +133,7 @@ class OutputReads:
         """Mark the output of this attempt as committed or skipped."""
         self.done[run] = max(attempt, self.done.get(run, 0))
         if (read := self._pending.get(run)) is not None and read.request.attempt <= attempt:
-            del self._pending[run]
+            self._held_bytes -= self._pending.pop(run).held_bytes
 
     def clear(self) -> None:
         """Stop leading. The next leader finds the same attempts in its list of objects."""
@@ -125,6 +141,7 @@ class OutputReads:
         self._waiting.clear()
         self._paused.clear()
         self._results.clear()
+        self._held_bytes = 0
 
     @property
     def next_due_ns(self) -> int | None:

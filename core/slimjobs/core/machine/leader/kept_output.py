@@ -40,6 +40,11 @@ class OutputRecorder:
 
     def reconcile(self, run: RunId, now: Now) -> None:
         """Queue a read for the run's next attempt whose output is wanted, if it has one."""
+        self._queue_read(run, now)
+        if self._reads.is_pending(run) and (job := self._supervisor.cache.get(run).job) and job.result is not None:
+            self._reads.hold_result(run, len(job.result.content))
+
+    def _queue_read(self, run: RunId, now: Now) -> None:
         cached = self._supervisor.cache.get(run)
         if cached.job is None or cached.gone or cached.job.ttl_seconds is not None or self._reads.is_pending(run):
             return
@@ -66,6 +71,8 @@ class OutputRecorder:
         journal, disk = self._journal, self._journal.disk
         if disk.is_full and disk.is_behind:
             return  # space may return once the outstanding writes complete
+        if not disk.is_full and (disk.is_low or disk.preallocation_demand.size):
+            return  # a large record has outrun preallocation
         for event in self._reads.take_events(now.monotonic_ns):
             is_short = disk.is_full or disk.is_reclaiming or disk.slack < SPARE_FACTOR * len(event.output)
             if not is_short and journal.append((event,), causes.ORCHESTRATOR, now.wall_ms, new_work=True) is not None:

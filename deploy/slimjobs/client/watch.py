@@ -38,6 +38,7 @@ def read_run(
     wait: float = 0,
     timeout: float | None = None,
     retry_seconds: float | None = None,
+    needs_result: bool = True,
 ) -> JobRun:
     """A run, after its next change or `wait` seconds. One that has expired or was deleted comes from the history."""
 
@@ -56,7 +57,8 @@ def read_run(
         except NotFound:
             raise missing from None
     # That route leaves the result out while the history is unavailable. This one fails then, and is tried again.
-    if state.has_ended and state.attempts and state.definition.get("KeepResult") and state.result is None:
+    may_have_result = state.has_ended and state.attempts and state.definition.get("KeepResult")
+    if needs_result and may_have_result and state.result is None:
         with suppress(NotFound):
             if (past := read(history_path)).result is not None:
                 return JobRun({**state.raw, "Result": past.result, "ResultTruncated": past.result_truncated})
@@ -74,7 +76,7 @@ class RunWatch:
         timeout: float | None = None,
         on_progress: Callable[[GroupProgress], None] | None = None,
     ) -> None:
-        self._on_progress = on_progress
+        self._on_progress, self._needs_result = on_progress, True
         self._transport, self._run, self._on_status = transport, run, on_status
         self._deadline = math.inf if timeout is None else time.monotonic() + timeout
 
@@ -114,7 +116,7 @@ class RunWatch:
 
     def output(self, on_gap: OnGap) -> Iterator[bytes]:
         """The output of all attempts, also those of later tries, in order. Waits for each attempt to start."""
-        attempt = 1
+        attempt, self._needs_result = 1, False
         while True:
             state = self._until_attempt(attempt)
             if state.attempts >= attempt:
@@ -186,7 +188,14 @@ class RunWatch:
             remaining = max(0, self._remaining())
             timeout = min(wait + self._transport.timeout, remaining + LAST_REQUEST_SECONDS)
             try:
-                return read_run(self._transport, self._run, min(wait, remaining), timeout, retry_seconds=0)
+                return read_run(
+                    self._transport,
+                    self._run,
+                    min(wait, remaining),
+                    timeout,
+                    retry_seconds=0,
+                    needs_result=self._needs_result,
+                )
             except ClientError as error:
                 if not error.is_temporary:
                     raise

@@ -16,7 +16,7 @@ from slimjobs.core.node.history.conditions import Conditions
 from slimjobs.core.node.history.schema import NOT_SUCCEEDED, STATUS_CODES
 from slimjobs.core.node.history.tables import Tables
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.projections.history.rows import NO_TRIGGER, StoredRun, StoredTrigger
+from slimjobs.projections.history.rows import NO_TRIGGER, OUTCOME_UNKNOWN, StoredRun, StoredTrigger
 from slimjobs.projections.history.views import HistoryStatus
 from slimjobs.projections.runs.groups import final_progress
 from slimjobs.projections.views import Progress
@@ -29,13 +29,19 @@ _FAILED_ITEMS: Final = f"{_ITEMS.format('?')} AND {NOT_SUCCEEDED}"
 _PAGE_ROWS: Final = 200
 
 
-def progress_of(tables: Tables, group: StoredRun) -> Progress:
-    """The recorded progress of an ended group. That of another is counted from the items that the history has."""
+def progress_of(tables: Tables, group: StoredRun, in_state: Progress | None) -> Progress:
+    """The recorded progress of an ended group. That of another is counted from the items that the history has.
+
+    `in_state` may be ahead of what is committed. So it is used only if a gap or trimming has taken outcomes of items.
+    """
     if (recorded := final_progress(each.event for each in group.events)) is not None:
         return recorded
-    codes = STATUS_CODES[HistoryStatus.QUEUED], STATUS_CODES[HistoryStatus.SUCCEEDED]
-    select = f"SELECT count(*), count(ended_at), total(status = ?), total(status = ?) FROM {_ITEMS.format('?')}"
-    total, ended, queued, succeeded = map(int, tables.connection.execute(select, (*codes, group.id)).fetchone())
+    values = STATUS_CODES[HistoryStatus.QUEUED], STATUS_CODES[HistoryStatus.SUCCEEDED], OUTCOME_UNKNOWN, group.id
+    counts = "count(*), count(ended_at), total(status = ?), total(status = ?), total(reason = ?)"
+    counted = tables.connection.execute(f"SELECT {counts} FROM {_ITEMS.format('?')}", values).fetchone()
+    total, ended, queued, succeeded, unknown = map(int, counted)
+    if in_state is not None and (unknown or total != in_state.total):
+        return in_state
     return Progress(total, queued, total - ended - queued, succeeded, ended - succeeded)
 
 

@@ -138,6 +138,7 @@ class LiveHistory:
 
     async def _query(self, query: Callable[[HistoryReader], _T], scope: Scope | None, index: int) -> _T:
         generation, is_copying, is_cancelled = self._generation, self._awaits_rows, [False]
+        groups = {run: group.progress for run, group in self._machine.state.groups.items()}
 
         def in_thread() -> _T:
             try:
@@ -148,7 +149,7 @@ class LiveHistory:
                 )
                 raise kind(f"The history cannot be opened: {error}.") from error
             with closing(connection):
-                return query(HistoryReader(connection, scope, lambda: is_cancelled[0], index, is_copying))
+                return query(HistoryReader(connection, scope, lambda: is_cancelled[0], index, is_copying, groups))
 
         try:
             with trio.move_on_after(QUERY_SECONDS):

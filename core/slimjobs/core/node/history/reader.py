@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial, wraps
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
@@ -21,6 +21,7 @@ from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections.history import rows as history_rows
 from slimjobs.projections.history import views
 from slimjobs.projections.runs.groups import final_progress
+from slimjobs.projections.views import Progress
 
 PAGE_BYTES: Final = 512 * 1024
 """A page ends with the row that reaches this size."""
@@ -51,6 +52,7 @@ class HistoryReader:
 
     A query is interrupted once `is_cancelled` says so, and refused while the store is before `min_index`. While
     the store `is_copying`, a selection of runs for an action is refused if the copy may still change it.
+    `groups` has the progress of the unfinished groups in the node's state.
     """
 
     def __init__(
@@ -60,10 +62,11 @@ class HistoryReader:
         is_cancelled: Callable[[], bool] = bool,
         min_index: int = 0,
         is_copying: bool = False,
+        groups: Mapping[RunId, Progress] | None = None,
     ) -> None:
         self.tables = Tables(connection)
         self._scope, self._is_cancelled, self._min_index = scope, is_cancelled, min_index
-        self._is_copying = is_copying
+        self._is_copying, self._groups = is_copying, groups or {}
         self._definitions: dict[int, Definition | None] = {}
         connection.set_progress_handler(is_cancelled, _CHECK_STEPS)
 
@@ -145,7 +148,7 @@ class HistoryReader:
                 triggers.get(row.seq, history_rows.NO_TRIGGER).overrides,
                 self._definition(row.definition),
                 retried=(row.seq,) in retried,
-                progress=progress_of(self.tables, row) if row.is_group else None,
+                progress=progress_of(self.tables, row, self._groups.get(row.id)) if row.is_group else None,
                 internal=self._scope is None,
             )
             for row in rows

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from pathlib import Path
 from typing import Final
 
 import pytest
+
+from tests.support import nodes
 
 SERVED: Final = """
 import sys
@@ -69,3 +72,13 @@ def test_process_runner_loads_nothing_for_containers() -> None:
     imports = "import sys, slimjobs.deploy.server.serve, slimjobs.deploy.server.runner"
     program = f"{imports}; print(*(name for name in sys.modules if 'slimjobs' in name and 'container' in name))"
     assert subprocess.check_output([sys.executable, "-c", program]).split() == []
+
+
+@pytest.mark.slow
+def test_node_that_has_run_a_process_has_loaded_nothing_for_containers(tmp_path: Path) -> None:
+    with nodes.node(tmp_path, {"job": {"Command": ["true"]}}, PYTHONPROFILEIMPORTTIME="1") as node:
+        node.until_status("job", node.trigger("job"), "Succeeded")
+        assert node.stop() == 0
+    loaded = [each["event"].split()[-1] for each in node.logged("import time:")]
+    assert "slimjobs.core.orchestrators.process.runner" in loaded
+    assert [name for name in loaded if "slimjobs" in name and "container" in name] == []

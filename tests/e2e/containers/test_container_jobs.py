@@ -12,6 +12,7 @@ from slimjobs.core import ports
 from slimjobs.core.orchestrators.containers import attempts, creation, executor
 from slimjobs.core.orchestrators.containers.engine import Engine, EngineError
 from slimjobs.core.orchestrators.process import RunnerSettings
+from slimjobs.core.orchestrators.process import runner as process_runner
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Resources
 from tests.core.orchestrators.process.support.world import QUICK, until
 from tests.core.orchestrators.support import contract
@@ -99,9 +100,13 @@ async def test_stopped_job_gets_sigterm_and_is_followed_to_its_end(world):
     assert endings(await world.ended(job)) == [(7, "Error")]
 
 
-async def test_deadline_kills_after_the_grace_period(engine, tmp_path):
+async def test_deadline_kills_after_the_grace_period(engine, tmp_path, monkeypatch):
+    async with open_world(engine, tmp_path) as world:
+        job = await started(world, shell("trap '' TERM; echo ready; sleep 600", active_deadline_seconds=3600))
+    later_ms = process_runner.wall_clock_ms() + 7_200_000
+    monkeypatch.setattr(process_runner, "wall_clock_ms", lambda: later_ms)
     async with open_world(engine, tmp_path, RunnerSettings(grace_seconds=0.1)) as world:
-        job = await world.run(shell("trap '' TERM; sleep 600", active_deadline_seconds=3))
+        job = await world.ended(job)
     assert (job.reason, endings(job)) == ("DeadlineExceeded", [(137, "DeadlineExceeded")])
 
 
@@ -147,20 +152,52 @@ async def test_containers_that_ended_or_vanished_without_a_runner(engine, tmp_pa
         assert await world.output(removed) == b"ready\n"
 
 
-async def test_adopted_container_is_never_started(engine, tmp_path, monkeypatch):
+async def test_exit_while_the_engine_is_dead_is_not_lost(engine, world, tmp_path):
+    job = await started(world, sharing(tmp_path, f"{UNTIL_GO}; echo unobserved", backoff_limit=1))
+    engine.kill()
+    try:
+        (tmp_path / "go").touch()
+        await until(lambda: "unobserved" not in engine.run("ps", "axww"))
+    finally:
+        engine.start()
+    assert endings(await world.ended(job)) == [(0, "Completed")]
+
+
+async def crash_before_start(engine, directory, monkeypatch, job):
     async def hang(*_):
         await trio.sleep_forever()
 
     monkeypatch.setattr(attempts, "LATE_START_SECONDS", 0)
     with monkeypatch.context() as patch, trio.CancelScope() as crash:
         patch.setattr(attempts.ContainerAttempt, "start", hang)
-        async with open_world(engine, tmp_path / "runner") as world:
-            job = await world.start(sharing(tmp_path, "echo $SLIMFAAS_JOB_ATTEMPT >> /shared/ran", backoff_limit=1))
-            await world.reached(job, ports.Phase.RUNNING)
+        async with open_world(engine, directory) as world:
+            written = await world.reached(await world.start(job), ports.Phase.RUNNING)
             crash.cancel()
+    return written
+
+
+async def test_adopted_container_is_never_started(engine, tmp_path, monkeypatch):
+    job = sharing(tmp_path, "echo $SLIMFAAS_JOB_ATTEMPT >> /shared/ran", backoff_limit=1)
+    job = await crash_before_start(engine, tmp_path / "runner", monkeypatch, job)
     async with open_world(engine, tmp_path / "runner") as world:
         assert endings(await world.ended(job)) == [(None, "ContainerLost"), (0, "Completed")]
     assert (tmp_path / "ran").read_text() == "2\n"
+
+
+async def test_no_attempt_starts_beside_a_program_that_the_engine_has_forgotten(engine, tmp_path, monkeypatch):
+    script = "[ $SLIMFAAS_JOB_ATTEMPT = 2 ] || { touch /shared/ran; exec sleep 777; }"
+    job = sharing(tmp_path, script, backoff_limit=1)
+    job = await crash_before_start(engine, tmp_path / "runner", monkeypatch, job)
+    engine.start_unrecorded(engine.inspect(f"{job.name}-1")["Id"])
+    await until((tmp_path / "ran").exists)
+    async with open_world(engine, tmp_path / "runner") as world:
+        job = await world.ended(job)
+        await until(lambda: engine.has_none(job.name))
+    assert "sleep 777" not in engine.run("ps", "axww")
+    if engine.kind == "docker":
+        assert (job.reason, endings(job)) == ("ContainerLost", [(None, "ContainerLost")])
+    else:
+        assert endings(job) == [(None, "ContainerLost"), (0, "Completed")]
 
 
 async def test_only_own_leftovers_are_removed(engine, tmp_path, monkeypatch):

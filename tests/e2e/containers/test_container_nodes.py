@@ -1,7 +1,5 @@
 """Whole nodes with the Docker orchestrator, while they and their engine are killed."""
 
-from collections import Counter
-
 from tests.core.orchestrators.shared.support.shared_world import free_address
 from tests.e2e.containers.support.engines import BUSYBOX
 from tests.e2e.containers.support.worlds import node_on
@@ -10,7 +8,9 @@ from tests.support.processes import memory_mib, until
 from tests.timing import HANG_SECONDS
 
 RUNS = {"podman": 40, "docker": 200}
-CAP = 4
+BACKOFF_LIMITS = {"once": 0, "retried": 3}
+CAP = 2
+KILLS = 3
 UNKNOWN_EXITS = (None, 255)
 """Of a container that started or exited just as the engine died: `ContainerLost`, and Docker's code for unknown."""
 
@@ -28,9 +28,10 @@ def test_no_run_is_lost_or_doubled_when_node_and_engine_are_killed(engine, tmp_p
     (marks := tmp_path / "marks").touch()
     script = "echo $SLIMFAAS_JOB_ID $SLIMFAAS_JOB_ATTEMPT >> /shared/marks"
     jobs = {
-        "mark": job(tmp_path, script, NumberParallelJob=CAP, BackoffLimit=3, TtlSecondsAfterFinished=3600),
-        "long": job(tmp_path, "echo before; until [ -e /shared/go ]; do sleep 0.5; done; echo after", BackoffLimit=0),
+        name: job(tmp_path, script, NumberParallelJob=CAP, BackoffLimit=limit, TtlSecondsAfterFinished=3600)
+        for name, limit in BACKOFF_LIMITS.items()
     }
+    jobs["long"] = job(tmp_path, "echo before; until [ -e /shared/go ]; do sleep 0.5; done; echo after", BackoffLimit=0)
 
     def start_node():
         return node_on(engine, tmp_path / "node", jobs, SlimFaas__BackoffSeconds="0.1")
@@ -39,13 +40,18 @@ def test_no_run_is_lost_or_doubled_when_node_and_engine_are_killed(engine, tmp_p
         for count in range(int(share * len(runs))):
             until(lambda count=count: marks.read_text().count("\n") > count, f"more than {count} runs have run")
 
+    def ended(run):
+        found = get(node, f"/runs/{run}")
+        return found["Status"] in ("Succeeded", "Failed") and found
+
     def is_outage_listed():
         return any("container engine" in each for each in get(node, "/jobs/status")["Problems"])
 
     with start_node() as node:
         long = node.trigger("long")
         node.until_status("long", long, "Running")
-        runs = [node.trigger("mark") for _ in range(RUNS[engine.kind])]
+        until(lambda: node.client.logs(long), "the long job has started", pause=0.1)
+        runs = {node.trigger(name): name for _ in range(RUNS[engine.kind] // 2) for name in BACKOFF_LIMITS}
         until_marked(0.2)
     with start_node() as node:
         until_marked(0.4)
@@ -59,22 +65,31 @@ def test_no_run_is_lost_or_doubled_when_node_and_engine_are_killed(engine, tmp_p
     with start_node() as node:
         node.ready()
         engine.start()
-        until_marked(1)
+        ends = {run: until(lambda run=run: ended(run), f"{run} has ended", pause=0.1) for run in runs}
         (tmp_path / "go").touch()
-        for name, run in (*(("mark", run) for run in runs), ("long", long)):
-            node.until_status(name, run, "Succeeded")
+        node.until_status("long", long, "Succeeded")
         assert node.client.logs(long) == "before\nafter\n"
-        codes = {run: [each["ExitCode"] for each in get(node, f"/runs/{run}")["AttemptList"]] for run in runs}
         until(engine.has_none, "no container is left", 2 * HANG_SECONDS, pause=0.5)
         until(lambda: not is_outage_listed(), "the outage is over", pause=0.1)
         assert memory_mib(node.pid, "VmHWM") < 76
 
-    # No attempt ran twice, and only one whose exit the engine has lost was followed by another.
-    ran = Counter(marks.read_text().splitlines())
-    ends = {f"{run} {number}": code for run in runs for number, code in enumerate(codes[run], 1)}
-    assert set(ran.values()) == {1}
-    assert {each for each in ran if ends[each] not in UNKNOWN_EXITS} == {f"{run} {len(codes[run])}" for run in runs}
-    assert len(ends) <= len(runs) + 3 * CAP
+    executions, unknown = {run: [] for run in runs}, 0
+    for run, attempt in map(str.split, marks.read_text().splitlines()):
+        executions[run].append(int(attempt))
+    for run, end in ends.items():
+        ran, allowed = executions[run], BACKOFF_LIMITS[runs[run]] + 1
+        codes = [each["ExitCode"] for each in end["AttemptList"]]
+        # Each execution is a recorded attempt of its own, which follows a recorded failure within BackoffLimit.
+        assert ran == [number for number in range(1, len(codes) + 1) if number in ran], end
+        assert len(codes) <= allowed, end
+        assert all(code in UNKNOWN_EXITS for code in codes[:-1]), end
+        if end["Status"] == "Succeeded":
+            assert (codes[-1], ran[-1:]) == (0, [len(codes)]), end
+        else:
+            assert codes[-1] in UNKNOWN_EXITS, end
+            assert len(codes) == allowed or end["Reason"] == "ContainerLost", end
+        unknown += sum(code != 0 for code in codes)
+    assert unknown <= KILLS * CAP * len(BACKOFF_LIMITS)  # only attempts that a kill has met
 
 
 def test_shared_runner_takes_container_jobs_only_with_the_docker_orchestrator(engine, tmp_path):

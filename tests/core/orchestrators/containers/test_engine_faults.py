@@ -8,7 +8,7 @@ import pytest
 import trio
 
 from slimjobs.core import ports
-from slimjobs.core.orchestrators.containers import engine
+from slimjobs.core.orchestrators.containers import attempts, engine
 from slimjobs.core.orchestrators.containers.runner import open_container_runner, runner_id
 from slimjobs.core.orchestrators.errors import EngineAddressInvalid
 from slimjobs.core.orchestrators.process import runner as process_runner
@@ -26,19 +26,23 @@ class MockEngine:
     def __init__(self):
         self.version, self.lose, self.requests, self.container = "1.41", set(), [], None
         self.started = {"Status": "exited", "FinishedAt": LONG_AGO}
+        self.minimum, self.reserved_name = "1.24", None
 
     def count(self, action):
         return sum(path.endswith(action) for path in self.requests)
 
-    def respond(self, method, path, body):
+    def respond(self, method, path, query, body):
         self.requests.append(path)
-        if path.endswith("/create") and self.container:
+        if path == "/version":
+            return 200, {"MinAPIVersion": self.minimum}
+        if path.endswith("/create") and (self.container or query == f"name={self.reserved_name}"):
             return 500, {"message": "that name is already in use"}
         if path.endswith("/create"):
             state = {"Status": "created", "StartedAt": NEVER, "FinishedAt": NEVER}
             self.container = {"Id": "id", "Name": "/name", "State": state, "Config": json.loads(body)}
         elif path.endswith("/start"):
             self.container["State"] |= self.started
+            self.container["LogPath"] = "/id-json.log"
         elif method == "DELETE":
             self.container = None
         elif path.endswith(("/containers/json", "/logs")):
@@ -51,7 +55,8 @@ class MockEngine:
             if not head:
                 return
             method, target = head.decode().split()[:2]
-            status, value = self.respond(method, path := target.partition("?")[0], body)
+            path, _, query = target.partition("?")
+            status, value = self.respond(method, path, query, body)
             if (action := path.rpartition("/")[2]) in self.lose:
                 self.lose.remove(action)
             else:
@@ -89,11 +94,14 @@ def test_socket_path():
             engine.socket_path({"DOCKER_HOST": address})
 
 
-@pytest.mark.parametrize(("announced", "used"), [("1.41", "1.41"), ("1.52", "1.44")])
-async def test_version_is_negotiated(mock, announced, used):
-    mock.version = announced
+@pytest.mark.parametrize(
+    ("minimum", "announced", "used"),
+    [("1.12", "1.41", "1.41"), ("1.24", "1.49", "1.44"), ("1.44", "1.52", "1.44"), ("1.50", "1.60", "1.50")],
+)
+async def test_version_is_negotiated(mock, minimum, announced, used):
+    mock.minimum, mock.version = minimum, announced
     assert await engine.Engine(mock.path).inspect("a") is None
-    assert mock.requests == ["/_ping", f"/v{used}/containers/a/json"]
+    assert [each for each in mock.requests if each != "/version"] == ["/_ping", f"/v{used}/containers/a/json"]
 
 
 @pytest.mark.parametrize("action", ["create", "start", "logs"])
@@ -102,6 +110,29 @@ async def test_lost_response_starts_the_container_once(mock, tmp_path, action):
     async with mock.world(tmp_path) as world:
         assert endings(await world.run(shell("true"))) == [(0, "Completed")]
     assert (mock.lose, mock.count("/start"), mock.container) == (set(), 1, None)
+
+
+async def test_start_that_docker_has_forgotten_is_not_retried(mock, tmp_path, monkeypatch):
+    monkeypatch.setattr(attempts, "LATE_START_SECONDS", 0)
+    mock.lose, mock.started = {"start"}, {}
+    async with mock.world(tmp_path) as world:
+        job = await world.run(shell("true", backoff_limit=3))
+    assert (job.reason, endings(job)) == ("ContainerLost", [(None, "ContainerLost")])
+    assert (mock.count("/start"), mock.container) == (1, None)
+
+
+async def test_start_that_docker_has_given_up_is_retried(mock, tmp_path, monkeypatch):
+    monkeypatch.setattr(attempts, "LATE_START_SECONDS", 0)
+    mock.lose, mock.started = {"start"}, {"ExitCode": 128}
+    async with mock.world(tmp_path) as world:
+        assert len((await world.run(shell("true", backoff_limit=1))).attempts) == 2
+
+
+async def test_name_of_a_half_created_container_costs_no_attempt(mock, tmp_path):
+    job = shell("true")
+    mock.reserved_name = f"{job.name}-1"
+    async with mock.world(tmp_path) as world:
+        assert endings(await world.run(job)) == [(0, "Completed")]
 
 
 async def test_exit_that_the_engine_has_not_seen_is_no_success(mock, tmp_path):

@@ -27,6 +27,16 @@ def test_rotation_of_copied_lines_loses_nothing():
     assert decoder.feed(frames(*LINES[1:])) == b"a\nc"
 
 
+def test_old_output_is_requested_again_only_for_an_unfinished_line():
+    start_of_2030 = 1_893_456_000
+    for stderr, second in (([], 49), ([(2, b"10", b"whole\n")], 49), ([(2, b"10", b"part")], 9)):
+        decoder = OutputDecoder([])
+        assert decoder.restart() == 0
+        decoder.feed(frames(*stderr, (1, b"50", b"a\n")))
+        assert decoder.restart() == start_of_2030 + second
+        assert decoder.feed(frames((1, b"50", b"a\n"), (2, b"51", b"b\n"))) == b"b\n"
+
+
 def test_secret_is_masked_across_frames_of_the_other_stream():
     decoder = OutputDecoder([b"secret"])
     output = decoder.feed(frames((1, b"01", b"sec"), (2, b"01", b"warning\n"), (1, b"01", b"ret sec")))

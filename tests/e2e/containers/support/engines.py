@@ -40,6 +40,7 @@ network_config_dir = "/run/networks"
 [engine]
 cgroup_manager = "cgroupfs"
 events_logger = "file"
+runtime = "runc"
 """
 REGISTRY: Final = "127.0.0.1:5001"
 
@@ -88,6 +89,19 @@ class RealEngine:
     def kill(self) -> None:
         """Kill the engine's service. Its containers go on."""
         kill_inside(self._service)
+
+    def start_unrecorded(self, container: str) -> None:
+        """Start a container as an engine does that dies before it has written the start down."""
+        if self.kind == "podman":
+            self.call("POST", f"/libpod/containers/{container}/init")
+            self.run("runc", "start", container)
+            return
+        record = self.directory / f"var/lib/docker/containers/{container}/config.v2.json"
+        before = record.read_bytes()
+        self.call("POST", f"/containers/{container}/start")
+        self.kill()
+        record.write_bytes(before)
+        self.start()
 
     def call(self, method: str, path: str, body: object = None, headers: Mapping[str, str] | None = None) -> Any:
         """The body of a successful response: its value if it is JSON, else its bytes."""

@@ -16,7 +16,7 @@ import trio
 
 from slimjobs.core.orchestrators.containers import engine, objects, results
 from slimjobs.core.orchestrators.containers.output import OutputCopy
-from slimjobs.core.orchestrators.process import states
+from slimjobs.core.orchestrators.process import orphans, states
 
 _log = structlog.get_logger("slimjobs.runner")
 
@@ -25,6 +25,12 @@ START_ERROR: Final = states.Exit(128, "StartError")
 
 CONTAINER_LOST: Final = states.Exit(None, "ContainerLost")
 """The container was removed from outside, or the engine does not know whether it started or how it ended."""
+
+START_FORGOTTEN: Final = msgspec.structs.replace(
+    CONTAINER_LOST,
+    detail="Docker died while it started the container. The program may have run or still run, so it is not retried",
+    is_final=True,
+)
 
 LATE_START_SECONDS: Final = 5.0
 """How long a request to start whose response was lost may take to show."""
@@ -104,6 +110,11 @@ class ContainerAttempt:
     async def watch(self, run: states.RunObject, output: Path, limit: int) -> states.Exit:
         """Wait until nothing of the container runs, and keep its output. Cancelling this leaves it running."""
         found = await self._inspect_started(run.container) if run.container else None
+        if found is not None and self._is_start_forgotten(found):
+            with suppress(OSError):  # only a runner on the engine's host can see the processes
+                await trio.to_thread.run_sync(orphans.kill_orphans, orphans.run_mark(run.run))
+            await self._watch_started(run, found, output, limit)
+            return START_FORGOTTEN  # the container is the only evidence, so it stays until this is written
         if found is None or found.state.is_unstarted:
             exit = CONTAINER_LOST
         else:
@@ -112,6 +123,15 @@ class ContainerAttempt:
         if exit is CONTAINER_LOST and found is not None:  # it must not start or go on beside the next attempt
             await _until_done("remove", self._engine.remove, run.container)
         return exit
+
+    def _is_start_forgotten(self, found: objects.InspectedContainer) -> bool:
+        """Whether the container may have a process that no request can end.
+
+        Docker records a start after the program has begun. If it dies in between, it shows the container as created,
+        and removes it without killing anything. It only opens a log for the process. Podman's removal does kill.
+        """
+        has_failed = self.failure is not None or found.state.exit_code != 0
+        return found.state.is_unstarted and bool(found.log_path) and not (has_failed or self._engine.is_podman)
 
     async def _watch_started(
         self, run: states.RunObject, found: objects.InspectedContainer, output: Path, limit: int

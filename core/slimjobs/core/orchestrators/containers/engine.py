@@ -20,7 +20,7 @@ from slimjobs.core.orchestrators.errors import EngineAddressInvalid
 from slimjobs.core.orchestrators.kubernetes.connection import CONNECTION_ERRORS, ApiConnection
 
 DEFAULT_SOCKET: Final = "/var/run/docker.sock"
-NEWEST_MINOR_VERSION: Final = 44
+PREFERRED_MINOR_VERSION: Final = 44
 """Of the API. Docker 29 refuses older versions, and Docker 20.10 newer ones than 1.41, so the engine is asked."""
 
 TIMEOUT_SECONDS: Final = 120.0
@@ -60,17 +60,24 @@ class Engine:
     """An engine, which need not be reachable. Every request may raise `EngineError`."""
 
     def __init__(self, path: str) -> None:
+        self.is_podman = False
         self._path = path
+        self._newest_version = 0
         self._version_prefix = ""
 
     async def ping(self) -> None:
         """Check that the engine responds, and agree on a version of the API."""
         async with self._connection(PING_SECONDS) as connection:
             response = await connection.request("GET", "/_ping", [("Host", "localhost")])
-        version = re.fullmatch(rb"1\.(\d{1,4})", dict(response.headers).get(b"api-version", b""))
-        if version is None:
+        headers = dict(response.headers)
+        newest = _minor_version(headers.get(b"api-version", b"").decode("latin-1"))
+        if not newest:
             raise EngineUnreachable(self._describe("it does not speak the Docker Engine API"))
-        self._version_prefix = f"/v1.{min(int(version[1]), NEWEST_MINOR_VERSION)}"
+        self.is_podman = b"libpod-api-version" in headers
+        if newest != self._newest_version:
+            oldest = await self._oldest_version() if newest > PREFERRED_MINOR_VERSION else 0
+            self._version_prefix = f"/v1.{max(oldest, min(newest, PREFERRED_MINOR_VERSION))}"
+            self._newest_version = newest
 
     @asynccontextmanager
     async def stream(
@@ -126,6 +133,13 @@ class Engine:
             if refusal.status != 404:
                 raise
 
+    async def _oldest_version(self) -> int:
+        """0 if it is not told, as behind a proxy that allows only some paths."""
+        async with self._connection(PING_SECONDS) as connection:
+            if (await connection.request("GET", "/version", [("Host", "localhost")])).status_code != 200:
+                return 0
+            return _minor_version(self._decode(await read_body(connection), objects.EngineVersion).oldest_api)
+
     @asynccontextmanager
     async def _connection(self, seconds: float) -> AsyncIterator[ApiConnection]:
         try:
@@ -172,6 +186,10 @@ async def read_body(response: ApiConnection, max_bytes: int = MAX_BODY_BYTES) ->
 def filters(**values: list[str]) -> str:
     """The query parameter that selects containers or events."""
     return urlencode({"filters": msgspec.json.encode(values)})
+
+
+def _minor_version(version: str) -> int:
+    return int(match[1]) if (match := re.fullmatch(r"1\.([0-9]{1,4})", version)) else 0
 
 
 def _message(body: bytes) -> str:

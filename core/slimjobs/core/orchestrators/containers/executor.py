@@ -208,7 +208,8 @@ class ContainerExecutor:
                     await self._engine.remove(found.id)
                 else:
                     raise
-        return await self._engine.create(name, request)
+        # Podman keeps the name if it dies amid a creation. That remnant has no labels, so it is not ours to remove.
+        return await self._engine.create(f"{name}-again", request)
 
 
 async def _read_secrets(program: states.Program) -> dict[str, str]:

@@ -11,6 +11,10 @@ class _Part(msgspec.Struct, frozen=True, rename="pascal"):
     pass
 
 
+class EngineVersion(_Part, frozen=True):
+    oldest_api: str = msgspec.field(default="", name="MinAPIVersion")
+
+
 class ListedContainer(_Part, frozen=True):
     id: str
     labels: dict[str, str] | None = None
@@ -64,6 +68,7 @@ class InspectedContainer(_Part, frozen=True):
     name: str
     state: EngineState
     config: ContainerConfig
+    log_path: str = ""
     host_config: HostConfig = HostConfig()
     network_settings: NetworkSettings = NetworkSettings()
 

@@ -34,6 +34,7 @@ class _Stream:
         self.time = 0.0
         self.count = 0
         self.to_skip = 0
+        self.is_amid_line = False
 
     def accept(self, time: float) -> bool:
         """Count a frame, unless an earlier response had it."""
@@ -56,8 +57,10 @@ class OutputDecoder:
         self._rest = b""
         for stream in self._streams.values():
             stream.to_skip = stream.count
-        # A line has the time of its first part, so one that is still to come may be older than the other stream's.
-        return max(0, int(min(stream.time for stream in self._streams.values())) - 1)
+        # A line has the time of its first part, so the rest of one may be older than the other stream's last line.
+        latest = max(stream.time for stream in self._streams.values())
+        unfinished = (stream.time for stream in self._streams.values() if stream.is_amid_line)
+        return max(0, int(min(unfinished, default=latest)) - 1)
 
     def feed(self, chunk: bytes) -> bytes:
         """The new output in this part of the response."""
@@ -70,6 +73,7 @@ class OutputDecoder:
                 except ValueError:
                     time, content = stream.time, received[start + _HEADER_BYTES : end]
                 if stream.accept(time):
+                    stream.is_amid_line = not content.endswith(b"\n")
                     parts.append(stream.masker.feed(content))
             start = end
         self._rest = received[start:]

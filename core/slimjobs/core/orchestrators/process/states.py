@@ -138,7 +138,7 @@ class Exit(msgspec.Struct, frozen=True):
     """How an attempt ended. `code` is as in a shell, 128 + n for signal n. None if the exit was not observed.
 
     `detail` says why the program did not start, if the reason does not say it all. `at_ms` is the time of
-    an exit that may have been noticed late.
+    an exit that may have been noticed late. `is_final`: the program may still run, so no attempt may follow.
     """
 
     code: int | None
@@ -146,6 +146,7 @@ class Exit(msgspec.Struct, frozen=True):
     detail: str = ""
     result: ObservedResult | None = None
     at_ms: int | None = None
+    is_final: bool = False
 
     @property
     def succeeded(self) -> bool:
@@ -215,6 +216,8 @@ def attempt_ended(run: RunObject, exit: Exit, now_ms: int, backoff_seconds: floa
         return run
     if run.stopping:
         return stopped(run, now_ms)
+    if exit.is_final:
+        return _failed(run, exit.reason, exit.detail, now_ms)
     cause = exit.detail and f" ({exit.detail})"
     if run.failures > run.program.backoff_limit:
         detail = describe_exhausted(run.failures, exit.reason, exit.code) + cause

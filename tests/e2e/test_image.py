@@ -27,6 +27,7 @@ from tests.e2e.support.manifests import DEMO, NAMESPACE, Manifest, built, one
 from tests.e2e.support.node_pods import container_environment, service_account
 from tests.support.nodes import Node
 from tests.support.processes import until
+from tests.support.transcripts import Transcript
 
 ACCOUNT_FILES: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 MAX_SIZE_MIB: Final = 100
@@ -89,14 +90,11 @@ def test_compose_file_runs_jobs_and_dependencies(image: Image, tmp_path: Path) -
     with real_engine("docker") as engine:
         engine.load(archive)
         project = ComposeProject(engine, {"call": {"Image": BUSYBOX, "Command": ["sh", "-c", script]}})
-        project.compose("up", "--detach", "--wait", "--no-build")
-        assert "hello Ada\n" in project.in_node("slimjobs", "run", "greet", "--logs", "Ada")
+        recipe = Transcript("docs/recipes/compose.md")
+        recipe.check(project.shell(recipe.script))
         token = project.in_node("cat", "/database/tokens").strip().removeprefix("admin:")
         assert [project.get("/whoami", each)["Internal"] for each in ("", token)] == [False, True]
         assert len(project.get("/job-schedules/greet", token)) == 1
-
-        project.compose("stop", "site")
-        assert "hello from the site\n" in project.in_node("slimjobs", "run", "fetch", "--logs")
         until(lambda: not engine.inspect("slimjobs-site-1")["State"]["Running"], "the idle site stops", pause=0.2)
 
         project.in_node("slimjobs", "run", "call")

@@ -19,7 +19,7 @@ class ComposeProject:
 
     def __init__(self, engine: RealEngine, jobs: dict[str, Any]) -> None:
         self._engine = engine
-        self._folder = shutil.copytree(PROJECT_ROOT / "deploy/compose", engine.directory / "compose")
+        self._folder = shutil.copytree(PROJECT_ROOT / "deploy/compose", engine.directory / "deploy/compose")
         file = self._folder / "configuration/jobs.json"
         configuration = json.loads(file.read_text())
         configuration["Configurations"] |= jobs
@@ -30,6 +30,14 @@ class ComposeProject:
     def compose(self, *arguments: str) -> str:
         socket = str(self._engine.socket)
         return self._engine.run(COMPOSE, f"--project-directory={self._folder}", *arguments, ENGINE_SOCKET=socket)
+
+    def shell(self, script: str) -> str:
+        """The output of a script that starts above `deploy`, and whose `docker compose` uses the test's engine."""
+        plugins = Path(self._engine.environment["DOCKER_CONFIG"], "cli-plugins")
+        if not plugins.exists():
+            plugins.symlink_to(COMPOSE.parent)
+        command = ("env", f"--chdir={self._engine.directory}", "bash", "-c", f"exec < /dev/null\n{script}")
+        return self._engine.run(*command, ENGINE_SOCKET=str(self._engine.socket))
 
     def in_node(self, *command: str) -> str:
         return self.compose("exec", "-T", "slimfaas", *command)

@@ -16,7 +16,14 @@ URL_VARIABLE: Final = "SLIMJOBS_URL"
 CERTIFICATE_VARIABLE: Final = "SlimFaas__HttpTlsCertificate"
 
 CONTEXT_VARIABLES: Final = frozenset(
-    {NAME_VARIABLE, ATTEMPT_VARIABLE, SCHEDULED_AT_VARIABLE, CERTIFICATE_VARIABLE.upper(), "SLIMFAAS_PARENT_JOB_ID"}
+    {
+        NAME_VARIABLE,
+        ATTEMPT_VARIABLE,
+        SCHEDULED_AT_VARIABLE,
+        RESULT_VARIABLE,
+        CERTIFICATE_VARIABLE.upper(),
+        "SLIMFAAS_PARENT_JOB_ID",
+    }
 )
 """Jobs rely on these variables, so external callers may not override them."""
 

@@ -124,8 +124,8 @@ def test_definition_round_trips():
 
 def test_definition_is_redacted_for_external_callers():
     hidden = {"Args": [], "PodTemplate": None, "Environments": [{"name": "A"}, {"name": "B"}]}
-    hidden |= {"OnSuccess": [], "OnFailure": [], "GroupOf": [], "JobMetadata": None, "PodFailurePolicy": None}
-    hidden |= {"WorkingDirectory": None, "Container": None}
+    hidden |= {"OnSuccess": [], "OnFailure": [], "JobMetadata": None, "PodFailurePolicy": None}
+    hidden |= {"WorkingDirectory": None, "Container": None, "GroupOf": ["(hidden)"]}
     rendered = as_json(render_definition(full_definition(), internal=False))
     assert rendered == samples(job_fields.DEFINITION_FIELDS) | hidden
     assert "confidential" not in json.dumps(rendered)

@@ -233,7 +233,7 @@ JOB_FIELDS: Final = (
     JobField("ExpectSuccessSeconds", readers.IntegerReader(1), "SlimFaas/ExpectSuccessSeconds"),
     JobField("WorkingDirectory", readers.matching_string("/.*", "an absolute path"), redact=lambda _: None),
     JobField("Container", _read_container, redact=lambda _: None),
-    JobField("GroupOf", read_group_of, redact=lambda _: ()),
+    JobField("GroupOf", read_group_of, redact=lambda jobs: jobs and ("(hidden)",)),  # no job can have this name
     JobField("Parameters", read_parameters, "SlimFaas/Parameters", only=Definition),
     JobField("Parameters", read_parameter_values, redact=_without_values, only=Overrides),
     JobField("Priority", readers.IntegerReader(MIN_PRIORITY, MAX_PRIORITY)),

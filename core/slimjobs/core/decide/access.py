@@ -18,7 +18,7 @@ from slimjobs.eventlog.events.roles import EXTERNAL_OWNER, Grant, Right
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.runs.listing import tombstone_of
-from slimjobs.projections.runs.visibility import is_private_run, owner_of
+from slimjobs.projections.runs.visibility import covers_items, is_private_run, owner_of
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 
 
@@ -34,6 +34,11 @@ class Rights(Protocol):
 
 def is_external(caller: Rights) -> bool:
     return not caller.internal and caller.grant is None
+
+
+def sees_all_jobs(caller: Rights) -> bool:
+    """Whether an error may give this caller a total over all jobs."""
+    return caller.internal or (caller.grant is not None and not caller.grant.jobs)
 
 
 # A name whose definition was removed falls back to Default. Runs and schedules accepted as private stay private.
@@ -86,6 +91,14 @@ def forbid_new_runs(state: State, caller: Rights, right: Right, job: str) -> For
     if grant is None or job in state.current or grant.covers(DEFAULT_DEFINITION):
         return None
     return Forbidden(f"'{job}' is not defined. {missing_right(grant, right, DEFAULT_DEFINITION).detail}")
+
+
+def forbid_ending_items(state: State, caller: Rights, run: RunId) -> Forbidden | None:
+    """Refuse a role that would end the runs of other jobs by cancelling or deleting their group."""
+    if caller.grant is None or covers_items(state, caller.grant, run):
+        return None
+    has = f"The caller has the role '{caller.grant.role}' for {', '.join(caller.grant.jobs)}."
+    return Forbidden(f"This needs the right 'operate' for the jobs of all unfinished items of the group. {has}")
 
 
 def missing_right(grant: Grant, right: Right, job: str = "") -> Forbidden:

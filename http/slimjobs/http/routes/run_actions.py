@@ -380,7 +380,16 @@ async def _select_to_end(
     except HistoryUnavailable as error:
         advice = "Only the filters 'caller' and 'schedule' need the history: the request works without them."
         raise HistoryUnavailable(f"{str(error).removesuffix('.')}. {advice}") from error
-    return SelectedRuns(found.value, found.index)
+    if (grant := context.caller.grant) is None or not grant.jobs:
+        return SelectedRuns(found.value, found.index)
+    # The state decides which of these the role may end: a group may have items of other jobs.
+    ids, allowed = _unpacked(found.value), bytearray()
+    while batch := tuple(islice(ids, MAX_RUNS_TO_END)):
+        selected = await api.service.select_runs(views.RunFilter(ids=batch), MAX_SELECTED, grant)
+        if not isinstance(selected, SelectedRuns):
+            return selected
+        allowed += selected.ids
+    return SelectedRuns(allowed, found.index)
 
 
 def _unpacked(ids: bytearray) -> Iterator[RunId]:

@@ -7,6 +7,7 @@ from itertools import chain
 from slimjobs.eventlog.events.roles import Grant
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history.views import HistoryStatus, RunFilter
+from slimjobs.projections.runs.visibility import covers_items
 from slimjobs.projections.state import Run, State, queued_events, queued_numbers, unpack_queued
 from slimjobs.projections.views import RunStatus
 
@@ -27,7 +28,7 @@ def candidates(state: State, where: RunFilter) -> bytearray:
 def matches(state: State, run_id: RunId, where: RunFilter, grant: Grant | None = None) -> bool:
     """Whether a run is in the lists and matches a filter that does not need the history.
 
-    Without a `grant`, the caller is an administrator.
+    Without a `grant`, the caller is an administrator. With one, only the runs that it may end match.
     """
     run = _as_run(state, run_id)
     return (
@@ -41,6 +42,7 @@ def matches(state: State, run_id: RunId, where: RunFilter, grant: Grant | None =
         and (where.group is None or (where.group == run.group and run.requeued_as is None))
         and _matches_times(run, where)
         and (not where.text or _has_text(state, run, where.text.casefold(), with_hidden=grant is None))
+        and (grant is None or covers_items(state, grant, run_id))
     )
 
 

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
-from itertools import takewhile
+from itertools import chain, takewhile
 
+from slimjobs.eventlog.events.roles import Grant
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.queues.order import ORDINAL_BITS, PlaceSet, QueueOrder
 from slimjobs.projections.state import Queue, State, queued_numbers, unpack_queued, unpack_tombstone
@@ -31,6 +32,15 @@ def owner_of(state: State, run: RunId) -> str:
         return unpack_queued(packed).owner
     admitted = state.active_or_finished(run)
     return "" if admitted is None else admitted.owner
+
+
+def covers_items(state: State, grant: Grant, run: RunId) -> bool:
+    """Whether a role covers the jobs of the unfinished items of a group, which end with it. True for any other run."""
+    if not grant.jobs or run not in state.groups:
+        return True
+    group = state.groups[run]
+    jobs = set(map(state.job_of, chain(group.running, group.queued_items(state.queued))))
+    return all(job is None or grant.covers(job) for job in jobs)
 
 
 # A queue may have tens of thousands of private runs, and a request of an external caller must not visit them all.

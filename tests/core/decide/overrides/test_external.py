@@ -76,7 +76,14 @@ HARMLESS_NAMES = """
 
 
 @pytest.mark.parametrize(
-    "name", ["SLIMFAAS_JOB_NAME", "SLIMFAAS_JOB_ATTEMPT", "SLIMFAAS_SCHEDULED_AT", "SlimFaas__HttpTlsCertificate"]
+    "name",
+    [
+        "SLIMFAAS_JOB_NAME",
+        "SLIMFAAS_JOB_ATTEMPT",
+        "SLIMFAAS_SCHEDULED_AT",
+        "SLIMFAAS_RESULT_FILE",
+        "SlimFaas__HttpTlsCertificate",
+    ],
 )
 def test_context_variables_need_their_exact_name(name):
     assert rule(name) is rule(name.lower()) is VariableRule.CONTEXT

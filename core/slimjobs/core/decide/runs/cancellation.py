@@ -41,6 +41,8 @@ def decide_cancellation(state: State, command: CancelRun, limits: Limits) -> Dec
         if command.repeated and known.reason == CANCELLED:
             return Decision(Deleted(promised=True))
         return has_ended(known, CANCEL_RULE)
+    if (forbidden := access.forbid_ending_items(state, command, run)) is not None:
+        return forbidden
     return Decision(Deleted(promised=not may_have_objects(state, run)), _cancel(state, [run], limits))
 
 

@@ -26,6 +26,8 @@ def decide_deletion(state: State, command: DeleteRun) -> Decision | Refusal:
         if tombstone is not None and tombstone.job == command.job and tombstone.deleted:
             return Decision(Deleted(promised=command.run not in state.deleted))
         return unknown_run(state, command.job, command.run)
+    if (forbidden := access.forbid_ending_items(state, command, command.run)) is not None:
+        return forbidden
     return Decision(Deleted(promised=not may_have_objects(state, command.run)), (RunDeleted(command.run),))
 
 

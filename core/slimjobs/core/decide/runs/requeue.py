@@ -89,7 +89,8 @@ def _refusal(state: State, next_try: runs.RunEnqueued, limiter: Limiter, wall_ms
         return "A run with the id of the next try exists already"
     version = state.versions[next_try.definition]
     request = RunRequest(next_try.run, next_try.job, next_try.overrides, next_try.path)
-    trigger, accepted = Trigger((request,), internal=True), Decision(RunsAccepted((request.run,)))
+    # Every reader of the run will see the refusal, so it is worded as for an external caller.
+    trigger, accepted = Trigger((request,), internal=False), Decision(RunsAccepted((request.run,)))
     decision = limiter(
         lambda limits: (
             over_limits(state, trigger, [(request, version)], limits.of(version.is_private), wall_ms) or accepted

@@ -20,7 +20,7 @@ from slimjobs.core.decide.overrides.violations import is_nothing_to_run
 from slimjobs.core.decide.runs.group_items import GroupItems, forbid_items
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
 from slimjobs.core.decide.runs.replacement import with_replacements
-from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.names import BASIC_NAME_RULE, is_basic_name
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.roles import EXTERNAL_OWNER, Right
@@ -56,18 +56,21 @@ def decide_trigger(
     *,
     author: Author | None = None,
     replaces: bool = True,
+    records_refusal: bool = False,
 ) -> Decision | errors.Refusal:
     """Enqueue the requested runs. `wall_ms`: the leader's clock, in Unix ms.
 
     `author` is who wrote the overrides, if that was not the caller. They are checked with the author's rights.
     Without `replaces`, `ReplaceQueued` does not apply to these runs.
+    With `records_refusal`, every reader of the job will see a refusal, so it is worded as for an external caller.
     """
     command = access.with_owners(command, author)
     resolved = [(each, version) for each in command.runs if (version := state.definition_for(each.job)) is not None]
     if len(resolved) < len(command.runs):
         return errors.NoLeader("no configuration is active yet")
     at = max(state.at, wall_ms)  # the time that the record would get
-    names = access.known_names(state, command)
+    reader = msgspec.structs.replace(command, internal=False, grant=None) if records_refusal else command
+    names = access.known_names(state, reader)
     is_trusted = command.internal if author is None else author is Author.INTERNAL
     refused = (
         _forbid_jobs(state, command)
@@ -91,7 +94,7 @@ def decide_trigger(
     if isinstance(replaced, errors.Invalid):
         return replaced
     events, leaving = replaced
-    if full := over_limits(state, command, all_runs, limits.of(not access.is_external(command)), wall_ms, leaving):
+    if full := over_limits(state, reader, all_runs, limits.of(not access.is_external(command)), wall_ms, leaving):
         return full
     if items is not None:
         events += enqueue_items(items, wall_ms)
@@ -158,7 +161,7 @@ def validate_runs(
             invalid.append(undefined_name(requested.job, requested.pointer, names if len(resolved) == 1 else ()))
             continue
         found = check(
-            version.definition,
+            _definition_to_check(requested, version.definition),
             _chosen_overrides(requested),
             requested.pointer,
             image_required=image_required,
@@ -187,6 +190,16 @@ def _is_trusted(requested: RunRequest, internal: bool) -> bool:
     if requested.owner:
         return requested.declared and requested.owner != EXTERNAL_OWNER
     return internal and not requested.untrusted
+
+
+def _definition_to_check(requested: RunRequest, definition: Definition) -> Definition:
+    """A follow-up inherits its parameters whatever its `AllowedOverrides` are, and so does its retry."""
+    if requested.retry_of is None or (allowed := definition.allowed_overrides) is None or "Parameters" in allowed:
+        return definition
+    is_follow_up = any(each.name == PARENT_VARIABLE for each in requested.overrides.environments or ())
+    return (
+        msgspec.structs.replace(definition, allowed_overrides=(*allowed, "Parameters")) if is_follow_up else definition
+    )
 
 
 def _chosen_overrides(requested: RunRequest) -> Overrides:
@@ -229,14 +242,17 @@ def over_limits(
     wall_ms: int,
     leaving: Sequence[RunEnqueued] = (),
 ) -> errors.Refusal | None:
-    """The refusal if the queues or the idempotency keys have no room for these runs, in place of `leaving`."""
+    """The refusal if the queues or the idempotency keys have no room for these runs, in place of `leaving`.
+
+    It has only those names and totals that the caller of `command` may see.
+    """
     if (
         command.key is not None
         and (too_many := too_many_keys(state, _key_owner(resolved), limits, wall_ms)) is not None
     ):
         return too_many
     if len(state.queued) - len(leaving) + len(resolved) > limits.queued_jobs:
-        usage = f"{len(state.queued)} runs are queued{_batch_note(len(resolved))}"
+        usage = f"{shown_total(command, len(state.queued))} runs are queued{_batch_note(len(resolved))}"
         return errors.QueueFull(_limit_message(usage, limits.queued_jobs, "SlimFaas__MaxQueuedJobs"))
     size = groups = 0
     counts: dict[str, int] = {}
@@ -249,25 +265,31 @@ def over_limits(
         if waits_for is not None and waits_for not in state.queues[version.name].lanes:
             new_lanes.setdefault(version.name, set()).add(waits_for)
     if groups and len(state.groups) + groups > limits.groups:
-        usage = f"{len(state.groups)} groups are unfinished{_batch_note(groups)}; the limit is {limits.groups}"
+        total = shown_total(command, len(state.groups))
+        usage = f"{total} groups are unfinished{_batch_note(groups)}; the limit is {limits.groups}"
         return errors.QueueFull(f"{usage}. Nothing was enqueued; try again once some have ended.")
     for each in leaving:
         counts[state.versions[each.definition].name] -= 1
         size -= caller_bytes(each.overrides, each.path)
     if state.queued_bytes + size > limits.queued_bytes:
-        usage = f"The overrides and paths of the queued runs take {state.queued_bytes} bytes"
+        total = shown_total(command, state.queued_bytes, "too many")
+        usage = f"The overrides and paths of the queued runs take {total} bytes"
         return errors.QueueFull(
             _limit_message(usage, limits.queued_bytes, "SlimFaas__MaxQueuedBytes"), limit=errors.QueueLimit.BYTES
         )
     for name, count in counts.items():
         queue = state.queues[name]
         if queue.max_queued is not None and queue.order.length + count > queue.max_queued:
+            if _is_hidden_item(state, command, name):
+                return _item_queue_full("MaxQueuedJobs of its definition")
             usage = f"{queue.order.length} runs are queued for '{name}'{_batch_note(count)}"
             full = _limit_message(usage, queue.max_queued, "MaxQueuedJobs of its definition")
             return errors.QueueFull(full, limit=errors.QueueLimit.RUNS_OF_DEFINITION)
     for name, lanes in new_lanes.items():
         lanes.update(state.queues[name].lanes, state.queues[name].delayed_lanes, state.queues[name].held_lanes)
         if len(lanes) > MAX_LANES or sum(map(len, lanes)) > MAX_LANE_NAMES:
+            if _is_hidden_item(state, command, name):
+                return _item_queue_full("too many different DependsOn lists")
             usage = (
                 f"The runs queued for '{name}' and the new ones have more than {MAX_LANES} different DependsOn lists"
             )
@@ -276,6 +298,23 @@ def over_limits(
             )
             return errors.QueueFull(full, limit=errors.QueueLimit.RUNS_OF_DEFINITION)
     return None
+
+
+def shown_total(caller: access.Rights, total: int, otherwise: str = "Too many") -> str:
+    """A total over all jobs for an error, or the words that take its place."""
+    return str(total) if access.sees_all_jobs(caller) else otherwise
+
+
+def _is_hidden_item(state: State, command: Trigger, queue: str) -> bool:
+    """Whether only items need this queue, and the caller may not learn their job. A role covers its items' jobs."""
+    requested = (state.definition_for(each.job) for each in command.runs)
+    return access.is_external(command) and not any(each and each.name == queue for each in requested)
+
+
+def _item_queue_full(cause: str) -> errors.QueueFull:
+    full = f"The queue of a job in GroupOf has no room for the items ({cause})"
+    advice = "Nothing was enqueued; use fewer items, or try again once some have started."
+    return errors.QueueFull(f"{full}. {advice}", limit=errors.QueueLimit.RUNS_OF_DEFINITION)
 
 
 def _key_owner(resolved: ResolvedRequest) -> str:

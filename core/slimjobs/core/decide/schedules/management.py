@@ -75,7 +75,7 @@ def decide_add_schedule(
         return refused
     limits = limits.of(not is_external)
     key_refusal = None if command.key is None else too_many_keys(state, version.name, limits, wall_ms)
-    full = key_refusal or _over_limits(state, version.name, command.plan, limits)
+    full = key_refusal or _over_limits(state, version.name, command, limits)
     if full is not None:
         return full
     added = _added(command.schedule, command.job, Source.API, command.plan, calendar, at)
@@ -87,10 +87,12 @@ def decide_add_schedule(
 
 
 # Schedules that the configuration declares count towards the limits, but are never refused.
-def _over_limits(state: State, definition: str, plan: Plan, limits: Limits) -> errors.QueueFull | None:
-    total, size = len(state.schedules.by_id), override_bytes(plan)
+def _over_limits(
+    state: State, definition: str, command: commands.AddSchedule, limits: Limits
+) -> errors.QueueFull | None:
+    total, size = len(state.schedules.by_id), override_bytes(command.plan)
     if total >= limits.schedules:
-        usage = f"{total} schedules exist"
+        usage = f"{run_trigger.shown_total(command, total)} schedules exist"
         return _full(errors.QueueLimit.SCHEDULES, usage, limits.schedules, "SlimFaas__MaxSchedules")
     of_definition = _schedules_of(state, definition)
     if of_definition >= limits.schedules_per_job:
@@ -99,7 +101,8 @@ def _over_limits(state: State, definition: str, plan: Plan, limits: Limits) -> e
             errors.QueueLimit.SCHEDULES_OF_DEFINITION, usage, limits.schedules_per_job, "SlimFaas__MaxSchedulesPerJob"
         )
     if state.schedules.override_bytes + size > limits.queued_bytes:
-        usage = f"The overrides of all schedules take {state.schedules.override_bytes} bytes"
+        taken = run_trigger.shown_total(command, state.schedules.override_bytes, "too many")
+        usage = f"The overrides of all schedules take {taken} bytes"
         return _full(errors.QueueLimit.SCHEDULE_BYTES, usage, limits.queued_bytes, "SlimFaas__MaxQueuedBytes")
     return None
 

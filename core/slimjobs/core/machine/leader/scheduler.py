@@ -134,7 +134,7 @@ class Scheduler:
             state, settings = self._journal.state, self._settings
             # No schedule from the API gets the reserved tenth. `decide_trigger` deducts it for an external trigger.
             limits = limits.of(schedule.source is not Source.API) if trigger.internal else limits
-            return decide_trigger(state, trigger, limits, settings.image_required, now.wall_ms)
+            return decide_trigger(state, trigger, limits, settings.image_required, now.wall_ms, records_refusal=True)
 
         return lambda requested: self._memory.decide_new_work(lambda limits: decide(requested, limits))
 

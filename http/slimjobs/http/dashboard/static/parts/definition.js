@@ -28,9 +28,8 @@ function requeueText({ Times: times, DelaySeconds: delay, ExceptExitCodes: codes
   return `${times === 1 ? "once," : `${number(times)} times, first`} after ${seconds(delay)}${except}`;
 }
 
-/** Only administrators see `GroupOf`. Others know a group by its having nothing to run. */
-export const isGroup = ({ GroupOf, Command, Image, ImagesWhitelist }) =>
-  may("admin") ? GroupOf?.length > 0 : !(Command.length || Image || ImagesWhitelist.length);
+/** Only administrators get the names in `GroupOf`. Others get one placeholder. */
+export const isGroup = ({ GroupOf }) => GroupOf?.length > 0;
 
 export function definitionFacts(definition) {
   const { Resources: resources, AllowedOverrides: allowed } = definition;
@@ -38,7 +37,7 @@ export function definitionFacts(definition) {
     facts([
       ["Command", command([...definition.Command, ...definition.Args], 4000)],
       ["Image", definition.Image && h("code", null, definition.Image)],
-      ["Group of", jobLinks(definition.GroupOf)],
+      ["Group of", may("admin") && jobLinks(definition.GroupOf)],
       ["Parameters", parameterDeclarations(definition.Parameters)],
       ["Variables", definition.Environments.length > 0 && definition.Environments.map(variable)],
       ["Requests", quantities(resources?.Requests)],

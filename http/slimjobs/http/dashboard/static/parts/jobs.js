@@ -17,9 +17,9 @@ export const DEFAULT_JOB = "default";
 export const sum = (jobs, key) => jobs.reduce((total, job) => total + job[key], 0);
 
 /** Whether a trigger could be accepted. The built-in default definition has nothing to run. */
-export function canTrigger({ Name: name, Removed: isRemoved, Definition: definition }) {
+export function canTrigger({ Removed: isRemoved, Definition: definition }) {
   const hasProgram = Boolean(definition.Command.length || definition.Image || definition.ImagesWhitelist.length);
-  return mayUse("trigger") && !isRemoved && (hasProgram || (name !== DEFAULT_JOB && isGroup(definition)));
+  return mayUse("trigger") && !isRemoved && (hasProgram || isGroup(definition));
 }
 
 /** A row of a definition with its job. A name that falls back to the default is never shortened in an object's name. */

@@ -41,6 +41,7 @@ REASONS: Final = frozenset(
         "StartDeadlineExceeded",
         # by the process runner and the Job controller (Kubernetes, batch/v1, JobReason...)
         "BackoffLimitExceeded",
+        "ContainerLost",
         "DeadlineExceeded",
         "FailedIndexes",
         "MaxFailedIndexesExceeded",

@@ -117,3 +117,13 @@ async def test_wait_follows_the_tries_and_no_manual_retry(client, external, orch
     await wait()
     assert responses == [{"Id": first, "Status": "Failed", "Reason": last["Reason"], "RequeuedAs": second}] * 2
     assert [(await client.post(f"/runs/{run}/start")).status for run in (first, second, "a" * 16)] == [409, 409, 404]
+
+
+async def test_retry_of_cancelled_runs_leaves_out_the_replaced_ones(client):
+    await started(client, "index")
+    await trigger(client, "index", ACME)
+    latest = await trigger(client, "index", ACME)
+    await client.post(f"/runs/{latest}/cancel")
+    counts = (await client.post("/runs/retry?reason=Cancelled")).json
+    assert (counts["Count"], counts["SkippedRetried"]) == (1, 1)
+    assert (await client.get("/runs?status=Queued")).json[0]["RetryOf"] == latest

@@ -368,7 +368,9 @@ def _retry_source(row: history_rows.StoredRun, trigger: history_rows.StoredTrigg
     )
 
 
+# A replaced run counts as retried: another run has its work, with newer input.
 def _skip_reason(skips: views.RetrySkips) -> str:
     """SQL for why a retry leaves out a row of `runs`: 'cancelled', 'retried', or NULL if it takes it."""
     return f"""CASE WHEN {skips.cancelled:d} AND reason = '{CANCELLED}' THEN 'cancelled'
+        WHEN {skips.retried:d} AND reason = '{CANCELLED}' AND is_replaced(body) THEN 'retried'
         WHEN {skips.retried:d} AND {NOT_SUCCEEDED} AND {_HAS_RETRY} THEN 'retried' END"""

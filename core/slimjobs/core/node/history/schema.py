@@ -19,7 +19,7 @@ import msgspec
 from slimjobs.core.node.history.migrations import FIRST_VERSION
 from slimjobs.eventlog.events.runs import CANCELLED
 from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE, TEMPORARY_SUFFIX, DirectoryOnDisk
-from slimjobs.projections.history.rows import StoredTrigger
+from slimjobs.projections.history.rows import StoredRun, StoredTrigger
 from slimjobs.projections.history.views import HistoryStatus
 
 STORE_NAME: Final = "history.sqlite"
@@ -111,6 +111,7 @@ def _connect(path: Path, option: str) -> sqlite3.Connection:
     connection = sqlite3.connect(uri, timeout=1.0, uri=True, isolation_level=None, check_same_thread=False)
     try:
         connection.create_function("concurrency_key", 1, _concurrency_key, deterministic=True)
+        connection.create_function("is_replaced", 1, _is_replaced, deterministic=True)
         connection.executescript(f"PRAGMA cache_size = -{CACHE_KIB}; PRAGMA temp_store = MEMORY")
     except BaseException:
         connection.close()
@@ -120,6 +121,11 @@ def _connect(path: Path, option: str) -> sqlite3.Connection:
 
 def _concurrency_key(trigger: bytes) -> str | None:
     return msgspec.msgpack.decode(trigger, type=StoredTrigger).overrides.concurrency_key
+
+
+def _is_replaced(run: bytes) -> bool:
+    failure = msgspec.msgpack.decode(run, type=StoredRun).failure
+    return failure is not None and failure.replaced_by is not None
 
 
 def is_damage(error: BaseException) -> bool:

@@ -1,4 +1,4 @@
-"""The README, the tutorial and the recipes work as printed, in a real shell. Only ports and /tmp are replaced.
+"""The README, the tutorial and the recipes work as printed, on a terminal. Only ports and /tmp are replaced.
 
 The recipe for Compose needs an engine, so tests/e2e/test_image.py runs it.
 """
@@ -6,9 +6,11 @@ The recipe for Compose needs an engine, so tests/e2e/test_image.py runs it.
 import contextlib
 import os
 import re
+import select
 import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -16,6 +18,7 @@ import pytest
 from tests.support.documents import REPOSITORY, blocks
 from tests.support.processes import environment, free_ports
 from tests.support.transcripts import Transcript, saved_files
+from tests.timing import HANG_SECONDS
 
 pytestmark = pytest.mark.slow
 
@@ -40,9 +43,7 @@ def run_in_shell(script, directory, files):
 
     for name, text in files.items():
         (directory / name).write_text(localise(text))
-    (directory / ".curlrc").write_text("no-progress-meter\n")  # as on a terminal
     variables = {
-        "CURL_HOME": str(directory),
         "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
         "COLUMNS": "80",
         "TZ": "UTC",
@@ -52,25 +53,40 @@ def run_in_shell(script, directory, files):
         "SlimFaas__HttpPort": str(port),
         "SLIMJOBS_URL": f"http://127.0.0.1:{port}",
     }
+    screen, terminal = os.openpty()
     with subprocess.Popen(
         ["bash", "-c", localise(script)],
         cwd=directory,
         env=environment(variables),
         stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
+        stdout=terminal,
+        stderr=terminal,
         start_new_session=True,
     ) as shell:
+        os.close(terminal)
         try:
-            output, _ = shell.communicate(timeout=240)
-            assert shell.returncode == 0, output
+            output = read_screen(screen)
+            assert shell.wait(HANG_SECONDS) == 0, output
             with pytest.raises(ProcessLookupError):
                 os.killpg(shell.pid, 0)
         finally:
+            os.close(screen)
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(shell.pid, signal.SIGKILL)
     return output
+
+
+def read_screen(screen):
+    """What a terminal shows once all processes have closed it, without colours and overwritten lines."""
+    written, deadline = b"", time.monotonic() + 4 * HANG_SECONDS
+    with contextlib.suppress(OSError):  # Linux reports the end as EIO
+        while (left := deadline - time.monotonic()) > 0 and select.select([screen], [], [], left)[0]:
+            if not (chunk := os.read(screen, 65536)):
+                break
+            written += chunk
+        else:
+            pytest.fail(f"the script hangs, or has left a process behind:\n{written.decode()}")
+    return re.sub(r"(?m)^.*\r|\x1b\[[\d;]*[mK]", "", written.decode().replace("\r\n", "\n"))
 
 
 def test_readme_quick_start_finishes_a_run(tmp_path):

@@ -15,7 +15,6 @@ _VARYING = {
     r"(\d{4}-\d\d-\d\d[ T])?\d\d:\d\d:\d\d(\.\d+)?": "<time>",
     r"\b\d+\.\ds\b": "<duration>",
     r"(?m)^\S+ is (queued|pending|running)\b.*": "",
-    r"(?m)^(\d+) of (?!\1 )\d+ ended.*": "",
     r"─+": "─",
 }
 

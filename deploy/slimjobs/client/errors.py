@@ -125,8 +125,10 @@ class RequestRefused(ClientError):
 
     def __str__(self) -> str:
         detail, errors = self.detail, self.errors
-        # A single error about a top-level field repeats the detail. Print it once, with the field's name if needed.
-        if [each.detail for each in errors] == [detail] and errors[0].pointer.count("/") <= 1:
+        # A single error about a top-level field or a parameter repeats the detail. Print it once, with its name.
+        if [each.detail for each in errors] == [detail] and (
+            errors[0].pointer.count("/") <= 1 or f"'{errors[0].pointer.removeprefix('/Parameters/')}'" in detail
+        ):
             if detail.startswith("must "):
                 detail = f"{errors[0].pointer[1:]} {detail}".strip()
             errors = ()

@@ -58,6 +58,20 @@ def test_failed_items_are_listed_with_commands_that_work(served, command):
     assert all(text in shown for text in ("group of resize", "parameter SIZE=9", "3 of 3 ended"))
 
 
+def test_wait_lists_failed_items(command):
+    Path("items").write_text("one\nbad\n")
+    group = command("run --items items album").out.strip()
+    err = command(f"wait {group}", code=1).err
+    assert " exited with 1  bad" in err
+    assert f"`slimjobs retry {group}`" in err
+
+
+@pytest.mark.parametrize("parameter", ["SIZE=big", "COLOUR=red"])
+def test_refused_parameter_is_reported_once(command, parameter):
+    [line] = command(f"run --param {parameter} resize", code=2).err.splitlines()
+    assert parameter.partition("=")[0] in line
+
+
 def test_refusal_names_the_line(command):
     Path("items").write_text('{}\n\n{"Parameters": {"SIZE": "big"}}\n')
     for option in ("", "--dry-run"):

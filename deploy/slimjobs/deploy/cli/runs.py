@@ -151,13 +151,13 @@ def print_run(detail: Row, as_json: bool) -> None:
         click.echo(json.dumps(detail))
         return
     run = JobRun(detail)
-    print_line(f"{detail['Name']}  {run_text.outcome_text(run)}")
+    in_words = run_text.is_for_terminal()
+    print_line(f"{run.ref if in_words else detail['Name']}  {run_text.outcome_text(run)}")
     print_line(f"  {truncate(run_text.command_text(run.definition or detail))}")
     if actor := run_text.actor_text(detail):
         print_line(f"  triggered by {actor}")
     for line in _details(run):
         print_line(f"  {line}")
-    in_words = run_text.is_for_terminal()
     for why in run.why:
         label = "waiting" if in_words else f"waiting ({why.kind})"
         print_line(f"  {label}: {why.detail} {' '.join(why.run_ids)}".rstrip())

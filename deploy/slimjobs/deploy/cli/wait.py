@@ -8,6 +8,7 @@ from collections.abc import Sequence
 import click
 
 from slimjobs.deploy.cli.client import connect
+from slimjobs.deploy.cli.group_progress import report_failed_items
 from slimjobs.deploy.cli.options import client_options, run_argument
 from slimjobs.deploy.cli.run_text import outcome_text, result_lines
 from slimjobs.deploy.cli.trigger import wait_for_run
@@ -33,6 +34,8 @@ def wait(runs: Sequence[str], url: str, as_json: bool) -> None:
         ended.append(run := wait_for_run(client, ref, logs=False))
         if not as_json:
             click.echo("\n".join((f"{run.ref} {outcome_text(run)}", *result_lines(run))))
+        if run.reason == "ItemsFailed":
+            report_failed_items(client, run)
     if as_json:
         click.echo(json.dumps([run.raw for run in ended]))
     if failed := sum(not run.succeeded for run in ended):

@@ -1,11 +1,17 @@
 """What the gauge concludes from the responses of the real disk worker, when a record is larger than a segment."""
 
 import pytest
+from msgspec.structs import replace
 
-from slimjobs.core.machine.disk_gauge import DiskGauge
+from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
+from slimjobs.core.decide.errors import DiskFull
+from slimjobs.core.machine.disk_gauge import DEMAND_WAIT_NS, DiskGauge
+from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.storage import requests
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from slimjobs.eventlog.storage.worker import RETRY_SECONDS, DiskWorker
+from tests.core.machine.support.failing_attempts import run_id, wait
+from tests.core.machine.support.world import KEPT, World, definition
 from tests.eventlog.storage.support.entries import entries
 from tests.support.simulated_files import SimulatedFiles
 
@@ -67,3 +73,26 @@ def test_disk_is_full_while_an_allocation_fails(is_written):
     disk.verdicts.clear()
     disk.write(3, 8 * RECORD_BYTES)
     assert set(disk.verdicts) == {False}
+
+
+@pytest.mark.parametrize(("has_space", "outcome"), [(True, RunsAccepted), (False, DiskFull)])
+def test_request_behind_a_slow_write_still_waits_for_preallocation(has_space, outcome):
+    world, usage = World({"job": definition(1, KEPT)}), GaugedDisk().gauge.space
+    wait(world, 2)
+    world.turn(replace(usage, writable_bytes=usage.headroom + 15_000))
+    runs = [RunRequest(run_id(number), "job", Overrides(args=("x" * 10_000,))) for number in range(2)]
+    _, second = world.call_together(Trigger((run,), True) for run in runs)
+    world.pass_time(DEMAND_WAIT_NS)
+    world.disk.writable_bytes = usage.headroom + 15_000
+    while not isinstance(world.disk.pending[0], requests.Reserve) or not world.disk.pending[0].size:
+        if isinstance(world.disk.pending[0], requests.Reserve):
+            world.turn(
+                replace(usage, writable_bytes=world.disk.writable_bytes, reserved=world.disk.pending.popleft().size)
+            )
+        else:
+            world.write()
+    reserve = world.disk.pending.popleft()
+    world.disk.writable_bytes += RECORD_BYTES * has_space
+    world.turn(replace(usage, writable_bytes=world.disk.writable_bytes, reserved=reserve.size))
+    wait(world, 1)
+    assert type(world.value_of(second)) is outcome

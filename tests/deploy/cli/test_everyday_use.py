@@ -64,6 +64,13 @@ def test_terminals_get_words_and_scripts_the_names_of_the_service(served, comman
     assert "Run" not in shown
 
 
+def test_terminal_shows_a_run_by_the_name_that_commands_take(served, command, monkeypatch):
+    run = served.client.wait(served.client.trigger("greet")).ref
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    for words in (("show",), ("replay", "--directory", served.directory, "--job")):
+        assert command(*words, run).out.startswith(f"{run}  ")
+
+
 def test_logs_of_a_job_between_two_tries_are_those_of_the_failed_one(served, command):
     run = served.client.trigger("flaky")
     RunWatch(served.client.transport, run, None, 30).until(lambda state: state.has_ended)

@@ -102,8 +102,7 @@ def replay(
             else:
                 print_runs(name, _runs(state, name))
         case (name, run):
-            detail = _run_detail(state, name, run)
-            print_run(detail if as_json else {**detail, "Job": name}, as_json)
+            print_run(_run_detail(state, name, run), as_json)
 
 
 def _runs(state: State, job: str) -> Iterator[Any]:

@@ -69,5 +69,5 @@ def test_leaderless_pod_is_ready_only_to_get_later_pods(policy, running, is_read
         client = connect(f"http://127.0.0.1:{http_port}")
         if is_ready:
             assert client.request("GET", "/ready").status == 200
-        with pytest.raises(RequestRefused, match=r"503 .*the cluster is not formed yet"):
+        with pytest.raises(RequestRefused, match=r"the cluster is not formed yet.* \(HTTP 503\)"):
             client.request(*(("POST", "/job/echo") if is_ready else ("GET", "/ready")))

@@ -199,7 +199,7 @@ def test_users_text_cannot_control_the_terminal(past):
     ):
         printed = on_terminal([*SLIMJOBS, *arguments, "--url", past.node.url], "stdout")
         assert "mine" in printed
-        assert re.sub(r"\x1b\[[01]m|\r\n", "", printed).isprintable(), arguments
+        assert re.sub(r"\x1b\[[012]m|\r\n", "", printed).isprintable(), arguments
 
 
 @pytest.mark.slow

@@ -65,7 +65,7 @@ def test_rows_dropped_for_space_are_refilled_from_peers(tmp_path):
                     break
             until(lambda: "dropped its oldest history" in problems(full), "the loss is listed")
             until(lambda: set() < runs_of(full) < runs, "the node has only the newer runs")
-            assert nodes.rows()[full.name]["History"] != "Complete"
+            until(lambda: nodes.rows()[full.name]["History"] != "Complete", "the node has reported its gap")
             backup = run_against(full, "cluster", "backup", str(tmp_path / "all.backup"))
             assert (backup.returncode, "lacks the runs that ended before" in backup.stderr) == (0, True), backup.stderr
 

@@ -70,7 +70,9 @@ def wait_for_schedules(cluster):
 def assert_refuses_new_level(node, release):
     code, output = node.wait_for_exit(), node.output()
     # Release 0.1.0 reads its snapshot before the level, and takes a table of level 3 or later for damage.
-    if not (release == FIRST_CODE and code == 4):
+    if code == 4 and release != FIRST_CODE:  # later releases also stop at such a snapshot, but name the level
+        assert f"has event level {EVENT_LEVEL}, but this version supports only {release.event_level}" in output
+    elif code != 4:
         assert code == 2, output
         assert f"uses event level {EVENT_LEVEL}, but this node supports only {release.event_level}" in output
         assert "start a newer version" in output

@@ -120,3 +120,41 @@ async def test_search_does_not_confirm_hidden_values(clients, job, body):
     for client, count in ((clients.admin, 1), (clients.operate, 0)):
         assert len((await client.get("/runs?q=acme")).json) == count
         assert (await client.post("/runs/cancel?q=acme&dryRun=true")).json["Count"] == count
+
+
+async def test_wait_for_a_pool_has_no_count_of_other_jobs(clients):
+    await started(clients.admin, "payroll")
+    waiting = await trigger(clients.trigger, "deploy-db")
+    for client, expected in (
+        (clients.admin, "1 of 1 slots of the pool 'db' are held."),
+        (clients.read, "The pool 'db' has no free slot."),
+        (clients.trigger, "The pool 'db' has no free slot."),
+    ):
+        [why] = (await client.get(f"/job/deploy-db/{waiting}")).json["Why"]
+        [wait] = (await client.get(f"/runs/{waiting}")).json["Waits"]
+        assert (why["Detail"], wait["Detail"]) == (expected, expected)
+
+
+@pytest.mark.parametrize("is_ended", [False, True])
+async def test_item_names_only_a_visible_group(clients, is_ended):
+    hidden = [await trigger(clients.admin, "payroll-all") for _ in range(2)]  # the second holds its item back
+    visible = await trigger(clients.admin, "deploy-all")
+    for group in hidden if is_ended else ():
+        await clients.admin.post(f"/runs/{group}/cancel")
+        await in_status(clients.admin, group, "Failed")
+    await assert_hidden(clients.read, *hidden)
+    for target in ("/runs?job=deploy-web", "/job/deploy-web", "/events?job=deploy-web"):
+        for client, expected in ((clients.read, [visible]), (clients.operate_all, [*hidden, visible])):
+            text = (await client.get(target)).body.decode()
+            assert [group for group in (*hidden, visible) if group in text] == expected, target
+
+
+async def test_filter_does_not_confirm_the_key_of_another_caller(clients):
+    await trigger(clients.admin, "deploy-index", {"ConcurrencyKey": "acme"})
+    own = await trigger(clients.trigger, "deploy-index", {"ConcurrencyKey": "acme"})
+    assert [run["Id"] for run in (await clients.trigger.get("/runs?concurrencyKey=acme")).json] == [own]
+    for target in ("GET /runs", "POST /runs/cancel", "POST /runs/delete", "POST /runs/retry"):
+        response = await clients.operate_all.request(*f"{target}?concurrencyKey=acme".split())
+        assert (response.status, b"the right 'admin'" in response.body) == (403, True), target
+    external = await clients.address.get("/runs?concurrencyKey=acme", {"x-forwarded-for": "203.0.113.1"})
+    assert external.status == 403

@@ -37,7 +37,7 @@ def is_external(caller: Rights) -> bool:
 
 
 def sees_all_jobs(caller: Rights) -> bool:
-    """Whether an error may give this caller a total over all jobs."""
+    """Whether no job is hidden from this caller, so that it may get totals over all jobs."""
     return caller.internal or (caller.grant is not None and not caller.grant.jobs)
 
 

@@ -76,7 +76,9 @@ REASON: Final = _text("reason", "BackoffLimitExceeded", "Only runs with this `Re
 TEXT_IN_ARGS: Final = _text(
     "q", "42", "Only runs with this text in their arguments or parameters, ignoring case. No wildcards."
 )
-CONCURRENCY_KEY: Final = _text("concurrencyKey", "acme", "Only runs with exactly this `ConcurrencyKey`.")
+CONCURRENCY_KEY: Final = _text(
+    "concurrencyKey", "acme", "Only runs with exactly this `ConcurrencyKey`. For administrators and the role `trigger`."
+)
 CALLER: Final = _text(
     "caller",
     "alice",
@@ -379,13 +381,21 @@ async def check_filters(
 ) -> HttpResponse | None:
     """The 403 for a filter that this caller may not use, else None. Raises BadRequest for a reversed period."""
     check_period(arguments)
-    job = arguments[JOB_FILTER]
-    if caller is not None and context.caller.grant is not None:
-        reason = missing_right(context.caller.grant, Right.ADMIN).detail
-        return refusal_response(Forbidden(f"Only administrators may filter by caller. {reason}"), context.path)
-    if caller is not None and not context.caller.internal:
-        return refusal_response(Forbidden("Only internal callers may filter by caller."), context.path)
+    job, grant = arguments[JOB_FILTER], context.caller.grant
+    if not context.caller.internal:
+        if caller is not None:
+            return _forbid_filter(CALLER.name, context)
+        # The filter would confirm a guessed key. A caller that sees only its own runs has chosen their keys.
+        if CONCURRENCY_KEY.name in arguments.request.query and (grant is None or grant.only_owner is None):
+            return _forbid_filter(CONCURRENCY_KEY.name, context)
     return None if job is None else await api.forbidden(job, context, stale)
+
+
+def _forbid_filter(name: str, context: RequestContext) -> HttpResponse:
+    if (grant := context.caller.grant) is None:
+        return refusal_response(Forbidden(f"Only internal callers may filter by {name}."), context.path)
+    reason = missing_right(grant, Right.ADMIN).detail
+    return refusal_response(Forbidden(f"Only administrators may filter by {name}. {reason}"), context.path)
 
 
 def _with_position(api: ApiContext, shown: _Run) -> _Run:

@@ -6,6 +6,7 @@ its job, its key or a pool.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Iterator
 from datetime import UTC, datetime
 from heapq import merge
@@ -22,6 +23,8 @@ from slimjobs.projections.views import Why, WhyKind
 MAX_IDS = 10
 
 GROUP_NOT_STARTED = "Its group has not started yet."
+
+_POOL_NAME = re.compile(r"pool '[^']*'")
 
 
 def not_ready(state: State, depends_on: Collection[str], observed: Collection[str]) -> list[str]:
@@ -155,6 +158,12 @@ def key_detail(taken: int, cap: int) -> str:
 
 def pool_detail(pool: str, taken: int, size: int) -> str:
     return f"{taken} of {size} slots of the pool '{pool}' are held"
+
+
+def without_pool_counts(detail: str) -> str:
+    """The text of a wait for a pool, without the number of its holders: they may be runs of other jobs."""
+    named = _POOL_NAME.search(detail)
+    return f"The {named[0] if named else 'pool'} has no free slot."
 
 
 def why_stopping(run: Run) -> tuple[Why, ...]:

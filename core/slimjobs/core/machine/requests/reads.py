@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import partial
 
 import msgspec
@@ -25,7 +25,7 @@ from slimjobs.projections.runs.visibility import is_private_run
 from slimjobs.projections.schedules.backups import backup_view
 from slimjobs.projections.schedules.listing import fires_of, schedules_of
 from slimjobs.projections.state import State
-from slimjobs.projections.views import FireList, PoolStatus, RunDetail, Status
+from slimjobs.projections.views import DefinitionStatus, FireList, PoolStatus, RunDetail, RunPage, RunRow, Status
 
 Problems = Callable[[State], Sequence[str]]
 """Describes the known problems. Called only for queries that show them, as it looks at every schedule."""
@@ -58,21 +58,7 @@ def read(
         return Invalid((undefined_name(query.job, names=access.known_names(state, query)),))
     match query:
         case queries.ListRuns():
-            try:
-                after = listing.parse_cursor(query.cursor) if query.cursor is not None else listing.first_page(state)
-            except listing.BadCursor:
-                text = "'continue' must be taken unchanged from the Link header of the previous page."
-                return Invalid((FieldError("", text),))
-            return listing.page_of_runs(
-                state,
-                query.job,
-                query.status,
-                query.limit,
-                after,
-                now_ms,
-                internal=not access.is_external(query),
-                owner=None if query.grant is None else query.grant.only_owner,
-            )
+            return _page_of_runs(state, query, now_ms)
         case queries.ShowRun() if not access.may_use_run(state, query, right, query.run):
             return UnknownRun(query.job, query.run)
         case queries.ShowRun():
@@ -90,35 +76,64 @@ def read(
             return _fires_without_private_ids(state, fires) if access.is_external(query) else fires
 
 
+def _page_of_runs(state: State, query: queries.ListRuns, now_ms: int) -> RunPage | Invalid:
+    try:
+        after = listing.parse_cursor(query.cursor) if query.cursor is not None else listing.first_page(state)
+    except listing.BadCursor:
+        text = "'continue' must be taken unchanged from the Link header of the previous page."
+        return Invalid((FieldError("", text),))
+    page = listing.page_of_runs(
+        state,
+        query.job,
+        query.status,
+        query.limit,
+        after,
+        now_ms,
+        internal=not access.is_external(query),
+        owner=None if query.grant is None else query.grant.only_owner,
+    )
+    if query.internal:
+        return page
+    return msgspec.structs.replace(page, rows=tuple(_without_hidden_group(state, query, row) for row in page.rows))
+
+
 def _status(state: State, query: queries.ShowStatus, problems: Problems, now_ms: int) -> Status:
     is_visible = partial(access.may_use_job, state, query, Right.SEE)
     shown = listing.status_of_definitions(state, is_visible, now_ms, query.rows, internal=not access.is_external(query))
-    if query.grant is not None and not query.grant.has(Right.READ):
-        may_see = partial(_may_see, state, query)
-        shown = tuple(
-            msgspec.structs.replace(
-                each,
-                queue=tuple(row for row in each.queue if may_see(row.id)),
-                active=tuple(row for row in each.active if may_see(row.id)),
-                last_ended=each.last_ended if each.last_ended and may_see(each.last_ended.id) else None,
-                schedules=(),
-            )
-            for each in shown
-        )
+    if not query.internal:
+        shown = tuple(_status_without_hidden_runs(state, query, each) for each in shown)
     pools = _pools(state, query, with_holders=True)
     return Status(shown, tuple(problems(state)) if query.internal else (), pools=pools)
+
+
+def _status_without_hidden_runs(state: State, caller: access.Rights, status: DefinitionStatus) -> DefinitionStatus:
+    """The role `trigger` gets only its own runs, and no schedules."""
+    only_own = caller.grant is not None and caller.grant.only_owner is not None
+
+    def shown(rows: Iterable[RunRow]) -> tuple[RunRow, ...]:
+        visible = (row for row in rows if not only_own or _may_see(state, caller, row.id))
+        return tuple(_without_hidden_group(state, caller, row) for row in visible)
+
+    last_ended = shown([status.last_ended] if status.last_ended else [])
+    return msgspec.structs.replace(
+        status,
+        queue=shown(status.queue),
+        active=shown(status.active),
+        last_ended=last_ended[0] if last_ended else None,
+        schedules=() if only_own else status.schedules,
+    )
 
 
 def _pools(state: State, caller: access.Rights, *, with_holders: bool) -> tuple[PoolStatus, ...]:
     """A role sees the pools of the jobs that it may read, and an external caller none."""
     if access.is_external(caller):
         return ()
-    shows_run = partial(access.may_use_run, state, caller, Right.READ) if with_holders else None
-    pools = status_of_pools(state, partial(access.may_use_job, state, caller, Right.READ), shows_run)
-    shown = tuple(each for each in pools if each.jobs or caller.internal)
-    if caller.grant is None or not caller.grant.jobs:
-        return shown
     may_read = partial(access.may_use_run, state, caller, Right.READ)
+    shows_job = partial(access.may_use_job, state, caller, Right.READ)
+    pools = status_of_pools(state, shows_job, may_read if with_holders else None)
+    shown = tuple(each for each in pools if each.jobs or caller.internal)
+    if access.sees_all_jobs(caller):
+        return shown
     return tuple(
         msgspec.structs.replace(each, occupied=sum(map(may_read, pool_holders(state, each.name)))) for each in shown
     )
@@ -138,12 +153,18 @@ def _may_see(state: State, caller: access.Rights, text: str) -> bool:
     return (run := parse_run_id(text)) is not None and access.may_use_run(state, caller, Right.SEE, run)
 
 
+def _without_hidden_group(state: State, caller: access.Rights, row: RunRow) -> RunRow:
+    if row.group is msgspec.UNSET or access.sees_all_jobs(caller) or _may_see(state, caller, row.group):
+        return row
+    return msgspec.structs.replace(row, group=msgspec.UNSET)
+
+
 def _detail_without_hidden_ids(state: State, caller: access.Rights, detail: RunDetail) -> RunDetail:
     reasons = (
         msgspec.structs.replace(why, ids=tuple(each for each in why.ids if _may_see(state, caller, each)))
         for why in detail.why
     )
-    return msgspec.structs.replace(detail, why=tuple(reasons))
+    return msgspec.structs.replace(detail, row=_without_hidden_group(state, caller, detail.row), why=tuple(reasons))
 
 
 def _fires_without_private_ids(state: State, found: FireList) -> FireList:

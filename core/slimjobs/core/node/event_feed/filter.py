@@ -9,7 +9,9 @@ from __future__ import annotations
 
 from typing import NamedTuple, Protocol
 
-from slimjobs.core.decide.access import is_external, is_public
+import msgspec
+
+from slimjobs.core.decide.access import is_external, is_public, sees_all_jobs
 from slimjobs.core.node.event_feed.cursor import EventQuery
 from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
@@ -81,11 +83,19 @@ class EventFilter:
             return None
         if is_external(query) and run is None and not self._resolver.is_visible(event):
             return None
+        if isinstance(event, run_events.RunEnqueued) and event.group is not None and self._is_hidden(event.group):
+            event = msgspec.structs.replace(event, group=None)
         return VisibleEvent(event, None if owner is None else owner.job)
 
     def _matches(self, owner: RunOwner | None) -> bool:
-        if owner is None or self._query.job not in (None, owner.job):
+        return owner is not None and self._query.job in (None, owner.job) and self._may_see(owner)
+
+    def _is_hidden(self, run: run_events.RunId) -> bool:
+        if sees_all_jobs(self._query):
             return False
+        return (owner := self._resolver.owner_of(run)) is None or not self._may_see(owner)
+
+    def _may_see(self, owner: RunOwner) -> bool:
         if self._query.grant is not None:
             return self._query.grant.covers(owner.job)
         return self._query.internal or (self._resolver.is_public(owner.job) and not owner.private)

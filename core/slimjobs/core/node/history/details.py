@@ -50,11 +50,12 @@ def run_detail(
     internal, trigger = scope is None, next(iter(tables.at(StoredTrigger, "triggers", [row.seq])), NO_TRIGGER)
     definition = None if defined is None else effective(defined, trigger.overrides)
     resets = _clock_resets(tables, row)
-    events = _events(row, trigger, resets, internal)
+    shows_group = bool(summary.group)
+    events = _events(row if shows_group else replace(row, group=None), trigger, resets, internal)
     delay, due = waiting.split_at_delay(row, trigger.overrides.not_before)
     if row.group is not None and due is not None and (found := tables.runs([row.group])):
         held, due = waiting.split_at_group(due, found[0])
-        delay += held
+        delay += held if shows_group else [replace(wait, ids=()) for wait in held]
     waits = [waiting.rebased(wait, resets) for wait in delay]
     if definition is not None and due is not None and (due.events or row.reason != OUTCOME_UNKNOWN):
         waits += (waiting.rebased(wait, resets) for wait in _waits(tables, scope, due, definition))

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import ItemRequest
 from slimjobs.core.node.history.api import HistoryTooLarge
-from slimjobs.core.node.history.conditions import Conditions
+from slimjobs.core.node.history.conditions import Conditions, Scope
 from slimjobs.core.node.history.schema import NOT_SUCCEEDED, STATUS_CODES
 from slimjobs.core.node.history.tables import Tables
 from slimjobs.eventlog.events.runs import RunId
@@ -43,6 +43,14 @@ def progress_of(tables: Tables, group: StoredRun, in_state: Progress | None) -> 
     if in_state is not None and (unknown or total != in_state.total):
         return in_state
     return Progress(total, queued, total - ended - queued, succeeded, ended - succeeded)
+
+
+def without_hidden_groups(tables: Tables, scope: Scope | None, rows: list[StoredRun]) -> list[StoredRun]:
+    """The rows without the ids of groups that the caller may not see, or that the history no longer has."""
+    if scope is None or not (groups := {row.group for row in rows if row.group is not None}):
+        return rows
+    hidden = groups - {each.id for each in tables.runs(groups) if scope.includes_run(each)}
+    return [replace(row, group=None) if row.group in hidden else row for row in rows]
 
 
 def add_group_rules(where: Conditions, index: str, is_taken: str) -> None:

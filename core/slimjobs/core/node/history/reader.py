@@ -13,7 +13,7 @@ from slimjobs.core.decide.commands import ItemRequest
 from slimjobs.core.node.history import api, overview, rendering
 from slimjobs.core.node.history import conditions as history_conditions
 from slimjobs.core.node.history.details import result_fields, run_detail
-from slimjobs.core.node.history.groups import add_group_rules, items_to_retry, progress_of
+from slimjobs.core.node.history.groups import add_group_rules, items_to_retry, progress_of, without_hidden_groups
 from slimjobs.core.node.history.schema import NOT_SUCCEEDED, is_damage
 from slimjobs.core.node.history.tables import EACH, Tables, json_array, within
 from slimjobs.eventlog.events.definitions import Definition
@@ -151,7 +151,7 @@ class HistoryReader:
                 progress=progress_of(self.tables, row, self._groups.get(row.id)) if row.is_group else None,
                 internal=self._scope is None,
             )
-            for row in rows
+            for row in without_hidden_groups(self.tables, self._scope, rows)
         ]
 
     def _find(self, run: RunId) -> history_rows.StoredRun | None:

@@ -32,6 +32,7 @@ from slimjobs.projections.history.statistics import Sums, percentiles
 from slimjobs.projections.queues.restrictions import without_note
 from slimjobs.projections.runs.listing import event_detail, id_or_unset, or_unset, shown_not_before
 from slimjobs.projections.runs.parameters import parameter_values, visible_values
+from slimjobs.projections.runs.why import without_pool_counts
 from slimjobs.projections.views import FollowUp, Progress, WhyKind
 
 HISTORY_FROM: Final = "X-SlimFaas-History-From"
@@ -290,9 +291,17 @@ def attempts_json(row: StoredRun, with_output: Collection[int], internal: bool) 
 
 def wait_detail(kind: WhyKind, detail: str, internal: bool) -> str:
     """A reason to wait, as this caller may see it. A retry quotes the orchestrator, and a restriction an operator."""
-    if kind in (WhyKind.PAUSED, WhyKind.LIMIT) and not internal:
-        return without_note(detail)
-    return redacted(detail, internal or kind is not WhyKind.RETRY)
+    if internal:
+        return detail
+    match kind:
+        case WhyKind.PAUSED | WhyKind.LIMIT:
+            return without_note(detail)
+        case WhyKind.POOL:
+            return without_pool_counts(detail)
+        case WhyKind.RETRY:
+            return redacted(detail, internal=False)
+        case _:
+            return detail
 
 
 def log_event_json(each: views.HistoryRunEvent, job: str, internal: bool) -> Mapping[str, JsonValue]:

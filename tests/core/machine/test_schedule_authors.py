@@ -121,6 +121,25 @@ def test_owner_survives_backup_and_restricts_every_firing():
     assert next_instant(new).reason is schedule_events.SkipReason.REFUSED
 
 
+@pytest.mark.parametrize("visibility", Visibility)
+@pytest.mark.parametrize("grant", [None, Grant(Role.OPERATE, "ops", ("fib",))])
+def test_schedule_of_a_role_does_not_fall_back_to_default(visibility, grant):
+    world = new_world(visibility=visibility)
+    world.request(commands.AddSchedule(ID, "fib", schedule_events.Plan("* * * * *", "UTC"), not grant, grant=grant))
+    default = commands.DeclaredDefinition(Definition(command=("other",)), Source.CONFIGURATION)
+    world.request(commands.Configure({"default": default}))
+    event = next_instant(world)
+    if grant is None:
+        assert isinstance(event, schedule_events.ScheduleFired)
+    else:
+        assert (event.reason, "'fib' is no longer defined" in event.detail) == (
+            schedule_events.SkipReason.REFUSED,
+            True,
+        )
+    redefine(world)
+    assert isinstance(next_instant(world), schedule_events.ScheduleFired)
+
+
 def test_backup_without_external_authors_has_format_1():
     world = new_world()
     world.request(commands.AddSchedule(ID, "fib", UNSAFE, internal=True))

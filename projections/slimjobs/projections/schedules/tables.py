@@ -74,7 +74,8 @@ _NO_OVERRIDES: Final = Overrides()
 class Schedule(msgspec.Struct, array_like=True, gc=False):
     """A schedule in force. Times are Unix ms; -1: never, or not paused.
 
-    `private`: the definition of its job has been removed, and was private. `author`, `owner`: see `ScheduleAdded`.
+    `private`: the definition of its job has been removed, and either that was private or the schedule has an `owner`.
+    `author`, `owner`: see `ScheduleAdded`.
     `needs_retiming`: after a clock reset, `next_due` is only a lower bound. The next instant needs a calendar, so the
     leader records it when that bound is due.
     """
@@ -204,9 +205,12 @@ class Schedules:
         return (self.by_id[schedule] for schedule in self.by_job.get(job, ()))
 
     def hide(self, job: str, private: bool) -> None:
-        """Records the visibility of a removed definition for the schedules that it leaves behind."""
+        """Records the visibility of a removed definition for the schedules that it leaves behind.
+
+        The schedule of a role always becomes private, which also keeps it from falling back to Default.
+        """
         for schedule in self.of(job):
-            schedule.private = private
+            schedule.private = private or bool(schedule.owner)
 
     def has_private(self, job: str) -> bool:
         """Whether a removed private definition left schedules behind."""

@@ -132,6 +132,8 @@ class Scheduler:
         def decide(requested: RunRequest, limits: Limits) -> Decision | Refusal:
             trigger = Trigger((requested,), internal=schedule.author is not Author.EXTERNAL)
             state, settings = self._journal.state, self._settings
+            if (forbidden := firing.forbid_fallback(state, schedule)) is not None:
+                return forbidden
             # No schedule from the API gets the reserved tenth. `decide_trigger` deducts it for an external trigger.
             limits = limits.of(schedule.source is not Source.API) if trigger.internal else limits
             return decide_trigger(state, trigger, limits, settings.image_required, now.wall_ms, records_refusal=True)

@@ -70,3 +70,11 @@ def test_earlier_variable_is_checked_and_named():
 def test_other_format_is_named(text, start):
     code, output = check(text)
     assert (code, output[: len(start)]) == (2, start)
+
+
+@pytest.mark.parametrize("template", ["%s", CONFIG_MAP % ("SlimFaas__JobsConfiguration", "%s")])
+def test_literal_password_does_not_fail_a_strict_check(template):
+    """The job works as written, and release 0.2.0.dev0 let it pass."""
+    job = '{"Image": "report:1", "Environments": [{"name": "DB_PASSWORD", "value": "hunter2"}]}'
+    code, output = check(template % f'{{"Configurations": {{"report": {job}}}}}')
+    assert (code, "'DB_PASSWORD' looks like a secret" in output) == (0, True)

@@ -22,7 +22,7 @@ from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.json.tree import JsonMembers
 from slimjobs.core.node.configuration_source import MAX_BYTES, ConfigurationSource
 from slimjobs.core.node.host import detect_environment
-from slimjobs.deploy.cli.check_warnings import warnings_about
+from slimjobs.deploy.cli.check_warnings import fails_strict_check, warnings_about
 from slimjobs.deploy.cli.options import FileName, json_option
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
@@ -62,7 +62,7 @@ class _Findings(msgspec.Struct):
     metavar="Kubernetes|Process|Docker",
     help="Also warn of keys that do not work where the jobs will run.",
 )
-@click.option("--strict", is_flag=True, help="Exit with 1 if there are warnings.")
+@click.option("--strict", is_flag=True, help="Exit with 1 if there are warnings, except about literal passwords.")
 @json_option
 def check_configuration(
     file: Path | None, as_json: bool, more: Sequence[Path] = (), strict: bool = False, orchestrator: str | None = None
@@ -90,7 +90,7 @@ def check_configuration(
             click.echo(f"{prefix}valid: {_plural(len(names), 'definition')} ({', '.join(names)}), {schedules}")
         for warning in warnings:
             click.echo(f"warning: {warning}")
-    if strict and warnings:
+    if strict and any(map(fails_strict_check, warnings)):
         raise CommandError(ExitCode.FAILED)
 
 

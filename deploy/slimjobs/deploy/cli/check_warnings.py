@@ -35,6 +35,8 @@ _SECRET_NAME: Final = re.compile(
 _HARMLESS_VALUE: Final = re.compile(r"|true|false|yes|no|[01]|.*\$\(\w+\).*", re.IGNORECASE)
 """Nothing, a switch, or the expansion of another variable."""
 
+_SECRET_ADVICE: Final = "use valueFrom in the job's definition, with file or on Kubernetes secretKeyRef"
+
 
 def warnings_about(
     configuration: Configuration,
@@ -47,6 +49,11 @@ def warnings_about(
     for check in (_job_dependencies, _unrestricted_jobs, _unsafe_parameters, _literal_secrets, _doubtful_webhooks):
         yield from check(configuration)
     yield from configuration_warnings(configuration, orchestrator)
+
+
+def fails_strict_check(warning: str) -> bool:
+    """False for a literal secret: it is a guess from a name, and such a job passed with release 0.2.0.dev0."""
+    return not warning.endswith(_SECRET_ADVICE)
 
 
 # Only a warning, since a CronJob may declare the job.
@@ -111,7 +118,7 @@ def _literal_secrets(configuration: Configuration) -> Iterator[str]:
         variables += ((job, each) for schedule in schedules for each in schedule.overrides.environments or ())
     yield from dict.fromkeys(
         f"{job}: the variable {variable.name!r} looks like a secret, and its value would be stored in the log; "
-        "use valueFrom in the job's definition, with file or on Kubernetes secretKeyRef"
+        + _SECRET_ADVICE
         for job, variable in variables
         if _SECRET_NAME.search(variable.name) and not _HARMLESS_VALUE.fullmatch(variable.value or "")
     )

@@ -21,7 +21,7 @@ NEVER, LONG_AGO = "0001-01-01T00:00:00Z", "2020-01-01T00:00:00Z"
 
 
 class MockEngine:
-    """An engine for one container, whose state after a start is `started`. It drops one response for each of `lose`."""
+    """An engine for one container, whose state after a start is `started`. It drops one success for each of `lose`."""
 
     def __init__(self):
         self.version, self.lose, self.requests, self.container = "1.41", set(), [], None
@@ -35,6 +35,8 @@ class MockEngine:
         self.requests.append(path)
         if path == "/version":
             return 200, {"MinAPIVersion": self.minimum}
+        if path.endswith(f"/{self.reserved_name}/json"):
+            return 404, None
         if path.endswith("/create") and (self.container or query == f"name={self.reserved_name}"):
             return 500, {"message": "that name is already in use"}
         if path.endswith("/create"):
@@ -57,7 +59,7 @@ class MockEngine:
             method, target = head.decode().split()[:2]
             path, _, query = target.partition("?")
             status, value = self.respond(method, path, query, body)
-            if (action := path.rpartition("/")[2]) in self.lose:
+            if (action := path.rpartition("/")[2]) in self.lose and status == 200:
                 self.lose.remove(action)
             else:
                 response = f"HTTP/1.1 {status} \r\nApi-Version: {self.version}\r\n\r\n{json.dumps(value)}"
@@ -133,6 +135,27 @@ async def test_name_of_a_half_created_container_costs_no_attempt(mock, tmp_path)
     mock.reserved_name = f"{job.name}-1"
     async with mock.world(tmp_path) as world:
         assert endings(await world.run(job)) == [(0, "Completed")]
+
+
+async def test_lost_creation_beside_a_half_created_container_costs_no_attempt(mock, tmp_path):
+    job = shell("true")
+    mock.reserved_name = f"{job.name}-1"
+    mock.lose.add("create")
+    async with mock.world(tmp_path) as world:
+        assert endings(await world.run(job)) == [(0, "Completed")]
+
+
+async def test_copy_of_a_directory_leaves_the_originals_container(mock, tmp_path):
+    mock.started = {"Status": "running"}
+    (original := tmp_path / "original").mkdir()
+    async with mock.world(original) as world:
+        job = await world.start(shell("true"))
+        await until(lambda: mock.count("/wait"))
+    mock.container["State"] |= {"Status": "exited", "FinishedAt": LONG_AGO}
+    for directory in (shutil.copytree(original, tmp_path / "copy"), original):
+        async with mock.world(directory) as world:
+            assert endings(await world.ended(job)) == [(0, "Completed")]
+    assert mock.container is None
 
 
 async def test_exit_that_the_engine_has_not_seen_is_no_success(mock, tmp_path):

@@ -93,7 +93,7 @@ class ContainerAttempt:
         """Let the attempt end with `START_ERROR`."""
         self.failure = START_ERROR, f"slimjobs: cannot {action} the container: {cause}\n".encode()
 
-    async def start(self, container: str, closing: trio.Event) -> None:
+    async def start(self, container: str, runner_closing: trio.Event) -> None:
         """Send the one request to start, if this attempt has created the container."""
         while self.may_start:
             self.may_start = False
@@ -101,7 +101,7 @@ class ContainerAttempt:
                 await self._engine.call("POST", f"/containers/{container}/start")
             except engine.EngineUnreachable:
                 await trio.sleep(engine.RETRY_SECONDS)
-                self.may_start = not (closing.is_set() or self._terminate.is_set())
+                self.may_start = not (runner_closing.is_set() or self._terminate.is_set())
             except engine.EngineRefusal as refusal:
                 self.fail("start", refusal)
             except engine.EngineError as error:

@@ -47,6 +47,14 @@ class EngineRefusal(EngineError):
         super().__init__(message.strip()[:MAX_MESSAGE_CHARACTERS] or f"status {status}")
         self.status = status
 
+    @property
+    def is_name_conflict(self) -> bool:
+        return self.status == 409 or "already in use" in str(self)  # Podman 4 responds with 500
+
+    @property
+    def is_missing_image(self) -> bool:
+        return self.status == 404 and "image" in str(self).lower()
+
 
 def socket_path(environment: Mapping[str, str]) -> str:
     """The engine's socket according to DOCKER_HOST. Raises `EngineAddressInvalid`."""

@@ -96,15 +96,15 @@ class ContainerExecutor:
 
     async def execute(self, attempt: ContainerAttempt, run: states.RunObject, limit: int) -> states.Exit:
         """See `Executor`."""
-        closing, output = self._closing, self._outputs.path(run.uid, attempt.number)
+        output = self._outputs.path(run.uid, attempt.number)
 
         async def detach_at_closing(watching: trio.CancelScope) -> None:
-            await closing.wait()
+            await self._closing.wait()
             watching.cancel()
 
         exit = states.DETACHED
         try:
-            await attempt.start(run.container, closing)
+            await attempt.start(run.container, self._closing)
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(detach_at_closing, nursery.cancel_scope)
                 exit = await attempt.watch(run, output, limit)
@@ -117,10 +117,14 @@ class ContainerExecutor:
             attempt.end()
 
     async def clean_up(self, run: states.RunObject) -> None:
-        """Remove the attempt's container. If that fails, a sweep does it."""
+        """Remove the attempt's container. If that fails, a sweep does it.
+
+        A copy of a directory also adopts the original's containers, but must leave them for the original to read.
+        """
         if run.container and not self._is_needed(run.name, run.uid, str(run.last_attempt)):
             try:
-                await self._engine.remove(run.container)
+                if (found := await self._engine.inspect(run.container)) and self._is_ours(found.labels):
+                    await self._engine.remove(found.id)
             except engine.EngineError:
                 self._unremoved.add(run.container)
 
@@ -168,7 +172,9 @@ class ContainerExecutor:
     def _is_needed(self, name: str, uid: str, attempt: str) -> bool:
         """Whether this attempt runs or is the next to start, according to the disk."""
         run = self._store.get(name, uid)
-        return run is not None and not run.removable and attempt == str(run.last_attempt + (not run.running))
+        if run is None or run.removable:
+            return False
+        return attempt == str(run.last_attempt if run.running else run.last_attempt + 1)
 
     async def _pull_and_create(self, attempt: ContainerAttempt, run: states.RunObject) -> str:
         image = images.parse_reference(programs.spec_of(run.program).image)
@@ -176,7 +182,7 @@ class ContainerExecutor:
             try:
                 return await self._create(attempt, run)
             except engine.EngineRefusal as refusal:
-                if refusal.status != 404 or "image" not in str(refusal).lower():
+                if not refusal.is_missing_image:
                     raise
         await self._puller.pull(image)
         return await self._create(attempt, run)
@@ -195,21 +201,26 @@ class ContainerExecutor:
 
     async def _create_named(self, name: str, request: object) -> str:
         """Create a container. One of ours that has the name is from an interrupted try, and was never started."""
-        for _ in range(_NAME_CONFLICT_TRIES):
-            try:
-                return await self._engine.create(name, request)
-            except engine.EngineRefusal as refusal:
-                if refusal.status != 409 and "already in use" not in str(refusal):  # Podman 4 responds with 500
-                    raise
-                found = await self._engine.inspect(name)
-                if found is None:  # the earlier request is still in progress
-                    await trio.sleep(engine.RETRY_SECONDS)
-                elif self._is_ours(found.labels) and found.state.is_unstarted:
-                    await self._engine.remove(found.id)
-                else:
-                    raise
         # Podman keeps the name if it dies amid a creation. That remnant has no labels, so it is not ours to remove.
-        return await self._engine.create(f"{name}-again", request)
+        for candidate in (name, f"{name}-again"):
+            for _ in range(_NAME_CONFLICT_TRIES):
+                try:
+                    return await self._engine.create(candidate, request)
+                except engine.EngineRefusal as refusal:
+                    if not (refusal.is_name_conflict and await self._free_name(candidate)):
+                        raise
+        raise engine.EngineRefusal(409, f"the name {name} is already in use")
+
+    async def _free_name(self, name: str) -> bool:
+        """Whether another try may find this name free."""
+        found = await self._engine.inspect(name)
+        if found is None:  # the earlier request may still be in progress
+            await trio.sleep(engine.RETRY_SECONDS)
+        elif self._is_ours(found.labels) and found.state.is_unstarted:
+            await self._engine.remove(found.id)
+        else:
+            return False
+        return True
 
 
 async def _read_secrets(program: states.Program) -> dict[str, str]:

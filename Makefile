@@ -1,6 +1,6 @@
 # Needs only Python 3.11+, pip, make and a C library. Everything else is installed from the lock files, by hash.
 # `make e2e` also needs Debian or a derivative, root, podman, runc, chromium, npm and promtool (package prometheus),
-# and for container jobs busybox-static, docker-registry, containernetworking-plugins, iptables and procps.
+# and for container jobs busybox-static, docker-registry, containernetworking-plugins, iptables, procps and uidmap.
 # It, `make e2e-oldest` and `make test-newest` need micromamba. `make e2e-kubelet` needs that too, root, and the
 # packages that it names.
 # `make bench` needs wrk and the git history; its section `nomad` also needs micromamba, root and iproute2, and

@@ -43,6 +43,8 @@ events_logger = "file"
 runtime = "runc"
 """
 REGISTRY: Final = "127.0.0.1:5001"
+NOBODY: Final = 65534
+"""The user of rootless Podman."""
 
 
 class RealEngine:
@@ -64,8 +66,9 @@ class RealEngine:
             "CONTAINERS_REGISTRIES_CONF": str(directory / "registries.conf"),
         }
         address = self.environment["DOCKER_HOST"]
-        if kind == "podman":
-            command = ["podman", "--storage-driver=vfs", "system", "service", "--time=0", address]
+        if kind != "docker":
+            user = self._set_up_user() if kind == "rootless" else []
+            command = [*user, "podman", "--storage-driver=vfs", "system", "service", "--time=0", address]
         else:
             command = ["dockerd", f"--host={address}", f"--config-file={directory}/daemon.json", "--live-restore"]
             command += ["--containerd=/run/containerd/containerd.sock", "--iptables=false"]
@@ -141,6 +144,21 @@ class RealEngine:
     def inspect(self, name: str) -> dict[str, Any]:
         return self.call("GET", f"/containers/{name}/json")
 
+    def _set_up_user(self) -> list[str]:
+        """Give `NOBODY` a home and subordinate ids on this host. Returns what makes a command run as that user."""
+        assert shutil.which("newuidmap"), "on Debian: apt-get install uidmap"
+        os.chown(self.directory, NOBODY, NOBODY)
+        self.directory.chmod(0o711)
+        (ids := self.directory / "subordinate-ids").write_text("nobody:200000:65536\n")
+        for file in ("/etc/subuid", "/etc/subgid"):
+            self.run("mount", "--no-mtab", "--bind", ids, file)
+        self.run("install", "--directory", f"--owner={NOBODY}", "--mode=700", f"/run/user/{NOBODY}", "/run/networks")
+        # A user may mount /proc only if the host has one of which nothing is covered. `isolation` covers /proc/sys.
+        self.run("install", "--directory", "--mode=700", "/run/private", "/run/private/proc")
+        self.run("mount", "--no-mtab", "--types=proc", "proc", "/run/private/proc")
+        user = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"]
+        return [*user, "env", "--chdir=/", f"XDG_RUNTIME_DIR=/run/user/{NOBODY}"]
+
     def _responds(self) -> bool:
         with suppress(OSError):
             return self.call("GET", "/_ping") == b"OK"
@@ -149,7 +167,7 @@ class RealEngine:
 
 @contextmanager
 def real_engine(kind: str) -> Iterator[RealEngine]:
-    """A running engine, "podman" or "docker", that has the image `BUSYBOX`."""
+    """A running engine, "podman", "rootless" (also Podman) or "docker", that has the image `BUSYBOX`."""
     assert shutil.which("busybox"), "on Debian: apt-get install busybox-static"
     with (
         tempfile.TemporaryDirectory(prefix="engine-") as folder,  # the path of a socket must be short

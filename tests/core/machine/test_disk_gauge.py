@@ -6,6 +6,7 @@ from msgspec.structs import replace
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.errors import DiskFull
 from slimjobs.core.machine.disk_gauge import DEMAND_WAIT_NS, DiskGauge
+from slimjobs.core.machine.requests.executor import CommandExecutor
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.storage import requests
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
@@ -96,3 +97,17 @@ def test_request_behind_a_slow_write_still_waits_for_preallocation(has_space, ou
     world.turn(replace(usage, writable_bytes=world.disk.writable_bytes, reserved=reserve.size))
     wait(world, 1)
     assert type(world.value_of(second)) is outcome
+
+
+def test_request_is_not_decided_again_while_it_waits_for_preallocation(monkeypatch):
+    world, usage = World({"job": definition(1, KEPT)}), GaugedDisk().gauge.space
+    wait(world, 2)
+    world.turn(replace(usage, writable_bytes=usage.headroom + 5_000))
+    [token] = world.call_together([Trigger((RunRequest(run_id(0), "job", Overrides(args=("x" * 10_000,))),), True)])
+    with monkeypatch.context() as patch:
+        patch.setattr(CommandExecutor, "_decide", lambda *_: pytest.fail("a large request would stall every turn"))
+        world.pass_time(DEMAND_WAIT_NS // 10)
+        world.turn(replace(usage, writable_bytes=usage.headroom + 6_000))
+    world.turn(replace(usage, writable_bytes=world.disk.writable_bytes))
+    wait(world, 1)
+    assert type(world.value_of(token)) is RunsAccepted

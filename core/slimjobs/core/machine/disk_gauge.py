@@ -162,6 +162,11 @@ class DiskGauge:
         return self.is_low and (self.is_out_of_space or self.space is None or self.space.allocation_failed)
 
     @property
+    def is_preallocating(self) -> bool:
+        """Whether a record still lacks writable bytes that preallocation may supply."""
+        return self.preallocation_demand.size > self.writable_bytes and not self.is_full
+
+    @property
     def is_reclaiming(self) -> bool:
         """Whether a record waits for space that may still be freed."""
         return self.preallocation_demand.size + self.space_demand.size > 0

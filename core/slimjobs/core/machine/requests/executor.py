@@ -66,6 +66,7 @@ class CommandExecutor:
         self._outbox = outbox
         self._timeout_ns = int(settings.request_timeout_seconds * 1e9)
         self._retries = RecentRetries(journal.state.index)
+        self._waiting_for_disk: Token | None = None
         self._leader = LeaderContext(
             calendar=timetables,
             image_required=settings.image_required,
@@ -83,6 +84,8 @@ class CommandExecutor:
     def execute(self, request: PendingRequest, message: CommandRequest, now: Now) -> bool:
         """Execute a command. Returns False if it must wait for the disk, and be executed again later."""
         command, journal = message.command, self._journal
+        if request.token == self._waiting_for_disk and journal.disk.is_preallocating:
+            return False  # every turn of the machine asks again, and deciding a large batch takes 0.2 s
         level = journal.state.level
         decision = self._gate.refusal(command, level) or self._decide(command, now)
         if isinstance(decision, Decision):
@@ -123,6 +126,7 @@ class CommandExecutor:
         new_work, actors = COMMANDS[type(command)].is_new_work, _actors_of(message)
         position = self._journal.append(decision.events, message.cause, now.wall_ms, new_work=new_work, actors=actors)
         if position is None and self._may_wait_for_disk(request, now):
+            self._waiting_for_disk = request.token
             return False
         if position is None:
             self._hold(request, DiskFull())
@@ -138,8 +142,8 @@ class CommandExecutor:
     # Later requests wait behind this one, reads too. So the wait for compaction ends well before they time out.
     def _may_wait_for_disk(self, request: PendingRequest, now: Now) -> bool:
         disk, waited_ns = self._journal.disk, now.monotonic_ns + self._timeout_ns - request.until_ns
-        is_preallocating = disk.preallocation_demand.size > 0 and not disk.is_full  # the demand has its own timeout
-        return disk.is_behind or is_preallocating or (disk.is_reclaiming and waited_ns < DEMAND_WAIT_NS)
+        has_demand = disk.preallocation_demand.size > 0 and not disk.is_full  # the demand has its own timeout
+        return disk.is_behind or has_demand or (disk.is_reclaiming and waited_ns < DEMAND_WAIT_NS)
 
     def _hold(self, request: PendingRequest, value: Value) -> None:
         self._responses.hold_read(request, self._journal.seal(), value)

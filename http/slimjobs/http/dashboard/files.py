@@ -1,6 +1,6 @@
-"""Serves the files of `static/`.
+"""Serves the files of `static/`: each by itself, and all modules and all style sheets joined, as the page loads them.
 
-A file is read for each request and not kept. Its ETag is a hash of its content, so it is the same on every node of a
+Files are read for each request and not kept. An ETag is a hash of the content, so it is the same on every node of a
 release. Browsers revalidate each file at each load, and therefore never run a stale module after an upgrade.
 """
 
@@ -12,10 +12,14 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+from slimjobs.http.dashboard.modules import join_modules
 from slimjobs.http.responses import NOT_MODIFIED, HttpResponse
 
 DIRECTORY: Final = Path(__file__).with_name("static")
 INDEX: Final = "index.html"
+ALL_MODULES: Final = "all.js"
+ALL_STYLES: Final = "all.css"
+STYLES: Final = ("base", "layout", "controls", "tables", "charts", "terminal")  # later ones override earlier ones
 
 # Not from `mimetypes`, whose results depend on the system: a browser refuses a module with a wrong type.
 MEDIA_TYPES: Final[Mapping[str, str]] = {"js": "text/javascript", "css": "text/css", "svg": "image/svg+xml"}
@@ -50,9 +54,17 @@ def file_response(path: str, if_none_match: bytes) -> HttpResponse | None:
     return None if found is None else _response(path, MEDIA_TYPES[found[1]], if_none_match)
 
 
+def _content(path: str) -> bytes:
+    if path == ALL_MODULES:
+        return join_modules(DIRECTORY, "main.js")
+    if path == ALL_STYLES:
+        return b"\n".join([_content(f"styles/{name}.css") for name in STYLES])
+    return (DIRECTORY / path).read_bytes()
+
+
 def _response(path: str, media_type: str, if_none_match: bytes) -> HttpResponse | None:
     try:
-        content = (DIRECTORY / path).read_bytes()
+        content = _content(path)
     except (FileNotFoundError, NotADirectoryError, IsADirectoryError):
         return None
     etag = b'"%b"' % hashlib.sha256(content).hexdigest()[:32].encode()

@@ -9,6 +9,8 @@ from slimjobs.core.ports import ObservedAttempt
 BACKOFF_LIMIT_EXCEEDED: Final = "BackoffLimitExceeded"
 """The failure reason of a run that has no retries left."""
 
+ONLY_ATTEMPT_FAILED: Final = "the only attempt failed"
+
 FIRST_BACKOFF_SECONDS: Final = 10
 """The pause after the first failed pod (kubernetes, pkg/controller/job, DefaultJobPodFailureBackOff)."""
 
@@ -33,5 +35,5 @@ def describe_backoff(last: ObservedAttempt, wait_seconds: float) -> str:
 
 def describe_exhausted(failures: int, reason: str, exit_code: int | None) -> str:
     """Describe a run that has no retries left: the number of attempts, and how the last one ended."""
-    failed = "the only attempt failed" if failures == 1 else f"{failures} attempts failed, the last"
+    failed = ONLY_ATTEMPT_FAILED if failures == 1 else f"{failures} attempts failed, the last"
     return f"{failed}: {describe_attempt(reason, exit_code)}"

@@ -8,23 +8,26 @@ from slimjobs.core.decide.clock import decide_clock_reset
 from slimjobs.core.decide.recovery import recover
 from slimjobs.core.decide.runs.requeue import delay_ms, delay_range
 from slimjobs.core.machine.requests.queries import ShowRun
+from slimjobs.core.retries import describe_exhausted
 from slimjobs.eventlog.events import runs
-from slimjobs.eventlog.events.definitions import Overrides, Requeue
+from slimjobs.eventlog.events.definitions import NotifyOutcome, Overrides, Requeue, Subscription
 from slimjobs.eventlog.events.queues import QueuePaused, QueueResumed
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan, ScheduleId
 from slimjobs.projections.fold import apply_events, begin_record
 from slimjobs.projections.state import unpack_queued
 from slimjobs.projections.views import RunStatus
 from tests.core.decide.support.log_builder import run_of
-from tests.core.machine.support.notifying import work
+from tests.core.machine.support.notifying import deliver, work
 from tests.core.machine.support.requests import show, trigger
 from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.support.world import World, definition
-from tests.core.machine.support.world_steps import configure, run_until
+from tests.core.machine.support.world_steps import configure, logged, run_until
 
 ONE = definition(1, 3600)
 FLAKY = replace(ONE, requeue=Requeue(2, 30), on_failure=("mend",))
 DAY_MS = 86_400_000
+EXIT_1 = "Error with exit code 1"
+ONLY_ATTEMPT = describe_exhausted(1, "Error", 1)
 
 
 def running(**keys):
@@ -71,6 +74,32 @@ def test_delay_has_jitter():
 @pytest.mark.parametrize(("code", "tries"), [(1, 0), (2, 1)])
 def test_excepted_exit_code_is_final(code, tries):
     assert len(fail(running(requeue=Requeue(2, 30, (code,))))) == tries
+
+
+@pytest.mark.parametrize(
+    ("detail", "policy", "expected"),
+    [
+        (ONLY_ATTEMPT, Requeue(1, 30), [f"try {n} of 2 failed: {EXIT_1}" for n in (1, 2)]),
+        (ONLY_ATTEMPT, Requeue(1, 30, (1,)), ["try 1 of 2 failed, which ExceptExitCodes makes final: " + EXIT_1]),
+        (ONLY_ATTEMPT, None, [ONLY_ATTEMPT]),
+        ("too slow", Requeue(1, 30), ["try 1 of 2 failed: too slow", "try 2 of 2 failed: too slow"]),
+        ("", Requeue(1, 30), ["try 1 of 2 failed", "try 2 of 2 failed"]),
+    ],
+)
+def test_failure_names_its_try(detail, policy, expected, monkeypatch):
+    world = running(requeue=policy, on_failure=())
+    change = world.orchestrator._change
+    monkeypatch.setattr(world.orchestrator, "_change", lambda job: change(replace(job, detail=detail)))
+    while fail(world):
+        world.pass_time(100 * SECOND)
+    assert [each.detail for each in logged(world, runs.RunFailed)] == expected
+
+
+def test_notification_knows_the_earlier_tries():
+    world = running(requeue=Requeue(1, 30), notify=(Subscription("ops", (NotifyOutcome.FAILED,)),))
+    while fail(world):
+        world.pass_time(100 * SECOND)
+    assert [each.notification.details.requeues for each in deliver(world)] == [1]
 
 
 def test_try_keeps_the_version_and_respects_a_pause():

@@ -62,7 +62,9 @@ def _ending(run: Run) -> tables.RunEnding:
     for each in run.events:
         if isinstance(each.event, AttemptEnded) and each.event.attempt == run.attempt:
             attempt_reason, exit_code = each.event.reason[: tables.MAX_REASON_LENGTH], each.event.exit_code
-    return tables.RunEnding(run.run, run.enqueued_at, run.admitted_at, run.attempt, attempt_reason, exit_code)
+    return tables.RunEnding(
+        run.run, run.enqueued_at, run.admitted_at, run.attempt, attempt_reason, exit_code, run.requeues
+    )
 
 
 def notify_of_skip(state: State, event: ScheduleSkipped) -> None:

@@ -31,8 +31,12 @@ KEPT_WEBHOOKS: Final = 32
 
 
 @added(2)
+@added(3, "requeues")
 class RunEnding(msgspec.Struct, frozen=True, array_like=True, tag=0, gc=False):
-    """How a run ended. `attempt_reason` and `exit_code` are those of its last attempt."""
+    """How a run ended. `attempt_reason` and `exit_code` are those of its last attempt.
+
+    `requeues`: how many tries have failed before this run.
+    """
 
     run: RunId
     enqueued_at: int
@@ -40,6 +44,7 @@ class RunEnding(msgspec.Struct, frozen=True, array_like=True, tag=0, gc=False):
     attempts: int
     attempt_reason: str
     exit_code: int | None
+    requeues: int = 0
 
 
 @added(2)

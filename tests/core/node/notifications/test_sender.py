@@ -137,6 +137,14 @@ async def test_slack_message_is_escaped(sender, server):
     assert [each.json for each in server.requests] == [{"text": text, "mrkdwn": False} for text in texts]
 
 
+async def test_slack_message_names_the_last_try(sender, server):
+    await sender.configure(Url=server.url, Format="Slack")
+    last = msgspec.structs.replace(ENDING, attempts=1, requeues=2)
+    assert await sender.error(msgspec.structs.replace(FAILED, details=last)) == ""
+    text = "Run backup/aaaaaaaaaaaaaaaa failed after 3 tries: BackoffLimitExceeded (Error with exit code 3)"
+    assert server.requests[0].json["text"] == text
+
+
 async def test_redirect_is_not_followed(sender, server):
     server.response = status(307, f"Location: {server.url}/elsewhere")
     await sender.configure(Url=server.url)

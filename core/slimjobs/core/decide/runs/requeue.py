@@ -18,12 +18,13 @@ from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.decide.runs.trigger import over_limits
+from slimjobs.core.retries import ONLY_ATTEMPT_FAILED
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.definitions import Requeue
 from slimjobs.eventlog.events.record import Event
 from slimjobs.projections.runs.follow_ups import follow_up_id
 from slimjobs.projections.runs.listing import last_exit_code
-from slimjobs.projections.state import State, queued_numbers, unpack_queued
+from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
 
 MAX_DELAY_MS: Final = 3_600_000
 """Delays stop doubling here. A first delay above it stays as it is."""
@@ -36,28 +37,42 @@ def with_requeues(state: State, events: Sequence[Event], limiter: Limiter, wall_
     """The events about one active run, with its next try if they fail it. They are not applied yet."""
     decided: list[Event] = []
     for event in events:
-        if type(event) is runs.RunFailed and (next_try := _next_try(state, event, events, wall_ms)) is not None:
-            if error := _refusal(state, next_try, limiter, wall_ms):
-                decided += (event, runs.RequeueDropped(event.run, error))
-            else:
-                decided += (replace(event, requeued_as=next_try.run), next_try)
-        else:
-            decided.append(event)
+        decided += _failure(state, event, events, limiter, wall_ms) if type(event) is runs.RunFailed else (event,)
     return tuple(decided)
 
 
-def _next_try(state: State, failed: runs.RunFailed, events: Sequence[Event], wall_ms: int) -> runs.RunEnqueued | None:
+def _failure(
+    state: State, failed: runs.RunFailed, events: Sequence[Event], limiter: Limiter, wall_ms: int
+) -> tuple[Event, ...]:
     run = state.active.get(failed.run)
-    if run is None or (policy := state.versions[run.definition].definition.requeue) is None:
-        return None
+    if failed.reason == runs.CANCELLED or run is None:
+        return (failed,)
+    if (policy := state.versions[run.definition].definition.requeue) is None:
+        return (failed,)
+    is_excepted = last_exit_code(run, events) in policy.except_exit_codes
+    failed = replace(failed, detail=_describe_try(failed.detail, policy, run.requeues, is_excepted=is_excepted))
+    is_group_stopped = run.group is not None and not state.groups[run.group].is_open
+    if is_excepted or is_group_stopped or run.requeues >= policy.times:
+        return (failed,)
+    next_try = _next_try(state, run, policy, wall_ms)
+    if error := _refusal(state, next_try, limiter, wall_ms):
+        return failed, runs.RequeueDropped(run.run, error)
+    return replace(failed, requeued_as=next_try.run), next_try
+
+
+# The orchestrator knows nothing of tries, so it calls the attempt of each "the only" one.
+def _describe_try(detail: str, policy: Requeue, requeues: int, *, is_excepted: bool) -> str:
+    """The detail of a failure, with the number of its try."""
+    text = f"try {requeues + 1} of {policy.times + 1} failed"
+    if is_excepted and requeues < policy.times:
+        text += ", which ExceptExitCodes makes final"
+    cause = detail.removeprefix(f"{ONLY_ATTEMPT_FAILED}: ")
+    return f"{text}: {cause}" if cause else text
+
+
+def _next_try(state: State, run: Run, policy: Requeue, wall_ms: int) -> runs.RunEnqueued:
     enqueued = run.events[0].event
     assert type(enqueued) is runs.RunEnqueued
-    if failed.reason == runs.CANCELLED or enqueued.requeues >= policy.times:
-        return None
-    if run.group is not None and not state.groups[run.group].is_open:
-        return None
-    if last_exit_code(run, events) in policy.except_exit_codes:
-        return None
     new = follow_up_id(state.cluster, run.run, target="")
     not_before = wall_ms + delay_ms(policy, enqueued.requeues, new)
     return replace(

@@ -38,7 +38,7 @@ class FollowUpRecorder:
         journal, state = self._journal, self._journal.state
         decided = with_requeues(state, events, self._memory.decide_new_work, now.wall_ms)
         if len(decided) == len(events) and not due_follow_ups(state, events):
-            return journal.record(events, cause, now.wall_ms)
+            return journal.record(decided, cause, now.wall_ms)
 
         def decide(trigger: Trigger, internal: bool) -> Decision | Refusal:
             return self._memory.decide_new_work(

@@ -12,6 +12,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.webhooks import WebhookFormat
+from slimjobs.core.retries import describe_attempt
 from slimjobs.eventlog.events.definitions import NotifyOutcome
 from slimjobs.eventlog.events.notifications import JobOverdue, NotificationId
 from slimjobs.eventlog.events.runs import RunId, run_id_text
@@ -129,10 +130,11 @@ def _sentence(notification: Notification) -> str:
     if notification.outcome in (NotifyOutcome.SUCCEEDED, NotifyOutcome.RECOVERED):
         recovery = f"Job {notification.job} has recovered. " if notification.outcome is NotifyOutcome.RECOVERED else ""
         return f"{recovery}{run} succeeded in {max(notification.at - details.admitted_at, 0) / 1000:.0f} s"
-    text = f"{run} failed: {notification.reason}"
+    tries = f" after {details.requeues + 1} tries" if details.requeues else ""
+    text = f"{run} failed{tries}: {notification.reason}"
     if details.attempt_reason:
-        exit_code = "" if details.exit_code is None else f" with exit code {details.exit_code}"
-        text += f" (attempt {details.attempts}: {details.attempt_reason}{exit_code})"
+        attempt = "" if tries and details.attempts == 1 else f"attempt {details.attempts}: "
+        text += f" ({attempt}{describe_attempt(details.attempt_reason, details.exit_code)})"
     return text
 
 

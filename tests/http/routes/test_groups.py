@@ -186,6 +186,7 @@ async def test_invalid_trigger_names_its_field_and_enqueues_nothing(client):
         ("album/path", {}, "", "no path"),
         ("album", {"Parameters": {"CUSTOMER": "x" * 10_000}, "Items": [{}] * 200}, "", "would inherit"),
         ("both", {"Items": [{}]}, "/Items/0/Name", "Name is required"),
+        ("both", {"Items": ["1.jpg"]}, "/Items/0", "an object"),
         ("both", {"Items": [{"Name": "resiz"}]}, "/Items/0/Name", "did you mean 'resize'"),
         ("both", {"Items": [{"Name": "a b"}]}, "/Items/0/Name", "not a valid job name"),
         ("resize", items(1), "/Items", "not a group"),

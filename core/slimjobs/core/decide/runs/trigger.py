@@ -83,7 +83,8 @@ def decide_trigger(
     items, problems, all_runs = None, command.problems, resolved
     if any(requested.items or version.definition.group_of for requested, version in resolved):
         items = GroupItems(state, resolved, names, internal=is_trusted)
-        unreadable = {each.pointer for each in problems}  # an invalid Name is not also a missing one
+        # An invalid Name, or that of an item which is no object, is not also a missing one.
+        unreadable = {each.pointer + name for each in problems for name in ("", "/Name")}
         problems += tuple(each for each in items.problems if each.pointer not in unreadable)
         all_runs = [*resolved, *items]
     refused = validate_runs(all_runs, problems, image_required, names, internal=is_trusted, wall_ms=wall_ms)

@@ -77,6 +77,17 @@ CREATE INDEX unobserved_by_name ON unobserved (name, position);
 _IGNORED: Final = frozenset({AttemptStarted, RunsExpired})
 """The most frequent of the events that do not matter here."""
 
+_PLAIN_INPUTS: Final = (
+    RestrictionEvent
+    | PoolPaused
+    | PoolResumed
+    | schedules.SchedulePaused
+    | schedules.ScheduleResumed
+    | ForeignJobsChanged
+    | cluster.ClusterFounded
+)
+"""The inputs that change no other table."""
+
 
 class TimerKind(enum.IntEnum):
     """What the leader does when its time has come."""
@@ -221,38 +232,46 @@ class Recording:
 
     def _read_event(self, event: Event, index: int, record: Record) -> bool:
         """Update the tables with an event. Returns whether it is an input of the simulation."""
-        at = record.at
+        for read in (self._read_progress, self._read_end, self._read_firing, self._read_change):
+            if (is_input := read(event, index, record)) is not None:
+                return is_input
+        return isinstance(event, _PLAIN_INPUTS)
+
+    # Each of these four reads one kind of event like `_read_event`, and returns None for the other kinds.
+    def _read_progress(self, event: Event, index: int, record: Record) -> bool | None:
         match event:
             case RunEnqueued(run):
                 live = self._enter(run, event.job, event.definition, event.overrides)
-                live.instant = event.scheduled_at
-                live.group = event.group
+                live.instant, live.group = event.scheduled_at, event.group
                 return not event.requeues and not _is_decided_by_leader(run, record)
+            case RunDue(run):
+                self._note_due(run, index, record)
+                return record.cause != causes.TIME  # it was due when it was triggered, or was started early
             case RunAdmitted(run):
-                live = self._live[run]
-                live.facts.admitted_at = live.held_since = at
-                # A change of readiness explains the admissions in the next record. Otherwise the leader was late.
-                changed_in, changed = self._last_change
-                is_late = record.cause == causes.SURROUNDINGS and not (
-                    changed_in == index - 1 and changed in live.depends_on
-                )
-                for name in live.depends_on:
-                    self._note_observed(name, index, at, is_new=is_late)
-                return is_late or record.cause == causes.LEADER
+                return self._read_admission(self._live[run], index, record)
             case RunBound(run) | GroupEnqueued(run):  # a group is cancelled and deleted like a bound run
                 self._live[run].facts.is_bound = True
             case AttemptEnded(run):
                 self._live[run].facts.exit_code = event.exit_code
+            case _:
+                return None
+        return False
+
+    def _read_end(self, event: Event, index: int, record: Record) -> bool | None:
+        at = record.at
+        match event:
             case RunSucceeded(run):
                 self._leave(run, RecordedEnd.SUCCEEDED, index, at)
-            case RunFailed(run, reason):
-                if reason != CANCELLED:
-                    self._live[run].facts.lacked_disk = RequeueDropped(run, DISK_FULL) in record.events
-                if event.requeued_as is not None:
-                    self._live[run].facts.clock_lag_ms = self._clock_lag_ms(event.requeued_as, record)
-                is_request = reason == CANCELLED and event.replaced_by is None and not self._live[run].facts.is_bound
-                self._leave(run, RecordedEnd.CANCELLED if reason == CANCELLED else RecordedEnd.FAILED, index, at)
+            case RunFailed(run, reason) if reason == CANCELLED:
+                is_request = event.replaced_by is None and not self._live[run].facts.is_bound
+                self._leave(run, RecordedEnd.CANCELLED, index, at)
                 return is_request
+            case RunFailed(run):
+                facts = self._live[run].facts
+                facts.lacked_disk = RequeueDropped(run, DISK_FULL) in record.events
+                if event.requeued_as is not None:
+                    facts.clock_lag_ms = self._clock_lag_ms(event.requeued_as, record)
+                self._leave(run, RecordedEnd.FAILED, index, at)
             case RunStopping(run, reason) if reason == CANCELLED:
                 self._live[run].facts.stopped_at = at
                 return True
@@ -263,22 +282,31 @@ class Recording:
                 return not _is_by_scheduler(record)
             case RunGone(run) if run in self._live:
                 self._leave(run, RecordedEnd.DELETED, index, at)
-            case RunDue(run):
-                self._note_due(run, index, record)
-                return record.cause != causes.TIME  # it was due when it was triggered, or was started early
+            case _:
+                return None
+        return False
+
+    def _read_firing(self, event: Event, index: int, record: Record) -> bool | None:
+        match event:
             case schedules.ScheduleFired(_, instant, run):
-                self._note_timer(instant, index, at)
+                self._note_timer(instant, index, record.at)
                 if run in self._live:
                     self._live[run].instant = instant  # event level 1 has no `scheduled_at`
             case schedules.ScheduleSkipped(first=first, reason=reason):
                 if reason is not schedules.SkipReason.PAUSED or isinstance(record.events[-1], schedules.SchedulePaused):
-                    self._note_timer(first, index, at)
+                    self._note_timer(first, index, record.at)
             case schedules.ScheduleMadeUp():
                 return not _is_by_scheduler(record)
+            case _:
+                return None
+        return False
+
+    def _read_change(self, event: Event, index: int, record: Record) -> bool | None:
+        at = record.at
+        match event:
             case cluster.DependencyChanged(name):
                 self._note_observed(name, index, at, is_new=True)
                 self._last_change = index, name
-                return True
             case (
                 cluster.DefinitionDeclared()
                 | cluster.DefinitionRemoved()
@@ -286,26 +314,26 @@ class Recording:
                 | schedules.ScheduleRemoved()
             ):
                 self._note_declaration(event, index, at)
-                return True
-            case PoolChanged():
-                self.reconfigured_at[index] = at
-            case schedules.BackupRestored():
-                self._restored_at = at
             case cluster.ClockReset():
                 self._note_reset(index, at)
-                return True
+            case PoolChanged():
+                self.reconfigured_at[index] = at
+                return False
+            case schedules.BackupRestored():
+                self._restored_at = at
+                return False
             case _:
-                return isinstance(
-                    event,
-                    RestrictionEvent
-                    | PoolPaused
-                    | PoolResumed
-                    | schedules.SchedulePaused
-                    | schedules.ScheduleResumed
-                    | ForeignJobsChanged
-                    | cluster.ClusterFounded,
-                )
-        return False
+                return None
+        return True
+
+    def _read_admission(self, live: _LiveRun, index: int, record: Record) -> bool:
+        live.facts.admitted_at = live.held_since = record.at
+        # A change of readiness explains the admissions in the next record. Otherwise the leader was late.
+        changed_in, changed = self._last_change
+        is_late = record.cause == causes.SURROUNDINGS and not (changed_in == index - 1 and changed in live.depends_on)
+        for name in live.depends_on:
+            self._note_observed(name, index, record.at, is_new=is_late)
+        return is_late or record.cause == causes.LEADER
 
     def _enter(self, run: RunId, job: str, definition: int, overrides: Overrides) -> _LiveRun:
         names = self._definitions[definition].depends_on if overrides.depends_on is None else overrides.depends_on

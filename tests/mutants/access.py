@@ -166,8 +166,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "removed-private-job-is-revealed",
         "core/node/event_feed/filter.py",
-        "(self._resolver.is_public(owner.job) and not owner.private)",
-        "self._resolver.is_public(owner.job)",
+        "(self._resolver.is_public(job.name) and not job.private)",
+        "self._resolver.is_public(job.name)",
         (f"{WHOSE}::test_removed_private_job_stays_hidden",),
     ),
     Mutant(

@@ -97,14 +97,18 @@ def forbid_ending_items(state: State, caller: Rights, run: RunId) -> Forbidden |
     """Refuse a role that would end the runs of other jobs by cancelling or deleting their group."""
     if caller.grant is None or covers_items(state, caller.grant, run):
         return None
-    has = f"The caller has the role '{caller.grant.role}' for {', '.join(caller.grant.jobs)}."
-    return Forbidden(f"This needs the right 'operate' for the jobs of all unfinished items of the group. {has}")
+    return missing_right_for(caller.grant, Right.OPERATE, "the jobs of all unfinished items of the group")
 
 
 def missing_right(grant: Grant, right: Right, job: str = "") -> Forbidden:
     """The refusal that names the right that a caller lacks, and what it has."""
+    return missing_right_for(grant, right, f"job '{job}'" if job else "")
+
+
+def missing_right_for(grant: Grant, right: Right, jobs: str) -> Forbidden:
+    """Like `missing_right`, with a phrase that describes the jobs without naming them."""
     needed = f"'{right.value[0]}'" + (" or 'trigger'" if right is Right.SEE else "")
-    target = f" for job '{job}'" if job else ""
+    target = f" for {jobs}" if jobs else ""
     patterns = f" for {', '.join(grant.jobs)}" if grant.jobs else ""
     return Forbidden(f"This needs the right {needed}{target}. The caller has the role '{grant.role}'{patterns}.")
 

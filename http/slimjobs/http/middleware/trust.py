@@ -181,9 +181,7 @@ class TrustPolicy:
                 if pod is not UNKNOWN_IDENTITY and caller.identity is UNKNOWN_IDENTITY:
                     caller = msgspec.structs.replace(caller, identity=pod)
             if caller.internal and self._internal_role is not Role.ADMIN:
-                account = caller.identity.service_account
-                grant = Grant(self._internal_role, ACCOUNT_OWNER.format(account) if account else NETWORK_OWNER)
-                caller = msgspec.structs.replace(caller, internal=False, grant=grant)
+                caller = self._with_internal_role(caller)
             if self._user_header is not None and self._user_header in headers and self._is_proxy(peer):
                 user = actor_text(headers[self._user_header].decode(errors="replace"))
                 caller = msgspec.structs.replace(caller, user=user)
@@ -196,6 +194,12 @@ class TrustPolicy:
             reason = _WITH_REFUSED_TOKEN.get(caller.reason, caller.reason)
             return msgspec.structs.replace(caller, reason=reason, token_refused=True)
         return caller
+
+    def _with_internal_role(self, caller: Caller) -> Caller:
+        """A caller that is trusted by its address or service account, limited to `SlimFaas__InternalRole`."""
+        account = caller.identity.service_account
+        grant = Grant(self._internal_role, ACCOUNT_OWNER.format(account) if account else NETWORK_OWNER)
+        return msgspec.structs.replace(caller, internal=False, grant=grant)
 
     async def _by_address(self, peer: str, headers: Headers, token: str | None, cross_origin: bool) -> Caller:
         is_forwarded = any(name in headers for name in FORWARDING_HEADERS)

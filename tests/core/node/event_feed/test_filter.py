@@ -100,7 +100,7 @@ def test_all_runs_resolve_after_known_from(builder: LogBuilder, monkeypatch: pyt
     first = known_from(builder.state)
     by_state = StateResolver(builder.state)
     owners = {
-        written.index: by_state.owner_of(event.run)
+        written.index: by_state.job_of(event.run)
         for written in builder.log
         for event in written.record.events
         if isinstance(event, RunEnqueued)
@@ -123,12 +123,12 @@ def test_log_resolver_matches_state_resolver(builder: LogBuilder) -> None:
     assert len(found) == sum(len(written.record.events) for written in builder.log)
     by_state = EventFilter(StateResolver(builder.state), EventQuery(None, internal=True))
     assert found == [by_state.select(event) for event, _ in found]
-    assert [by_log.owner_of(run) for run in runs] == [None, None]
+    assert [by_log.job_of(run) for run in runs] == [None, None]
 
 
 def test_unknown_run_has_no_owner() -> None:
     resolvers: list[JobResolver] = [LogResolver(), StateResolver(LogBuilder().state)]
-    assert [resolver.owner_of(RunId(bytes(10))) for resolver in resolvers] == [None, None]
+    assert [resolver.job_of(RunId(bytes(10))) for resolver in resolvers] == [None, None]
 
 
 def test_kept_output_is_hidden_like_its_run(builder: LogBuilder) -> None:

@@ -76,9 +76,32 @@ def check(
     overrides were written by an administrator. `wall_ms`: the time from which a delay counts.
     `has_owner`: by a caller that can reach private jobs. Those allow it only what they list.
     """
-    invalid: list[FieldError] = []
     if definition.group_of and (unused := tuple(_not_for_groups(overrides, pointer))):
         return Violations(unused)
+    delay_seconds = 0 if overrides.not_before is None else -((wall_ms - overrides.not_before) // 1000)
+    invalid = _invalid_values(definition, overrides, pointer, image_required, delay_seconds)
+    forbidden = () if internal else _forbidden_keys(definition, overrides, pointer, has_owner)
+    if forbidden:
+        # No value would make a forbidden key acceptable, so errors in its value are not reported.
+        keys = tuple(f"{each.pointer}/" for each in forbidden)
+        invalid = [each for each in invalid if not f"{each.pointer}/".startswith(keys)]
+    if overrides.environments and not forbidden and not definition.allow_reference_overrides:
+        forbidden = tuple(_check_references(definition, overrides.environments, f"{pointer}/Environments"))
+    if not internal and not forbidden:
+        if (priority := overrides.priority or 0) > definition.max_priority:
+            forbidden += (violations.priority_not_allowed(f"{pointer}/Priority", priority, definition.max_priority),)
+        if delay_seconds > definition.max_delay_seconds:
+            forbidden += (
+                violations.delay_not_allowed(f"{pointer}/NotBefore", delay_seconds, definition.max_delay_seconds),
+            )
+    return Violations(tuple(invalid), forbidden) if invalid or forbidden else NO_VIOLATIONS
+
+
+def _invalid_values(
+    definition: Definition, overrides: Overrides, pointer: str, image_required: bool, delay_seconds: int
+) -> list[FieldError]:
+    """The errors that are the same for every caller."""
+    invalid: list[FieldError] = []
     if overrides.image or not (definition.image or definition.group_of or (definition.command and not image_required)):
         invalid += _check_image(definition, overrides.image or "", pointer, image_required)
     for position, variable in enumerate(overrides.environments or ()):
@@ -96,35 +119,20 @@ def check(
             )
     if overrides.restart_policy is RestartPolicy.ON_FAILURE and definition.pod_failure_policy is not None:
         invalid.append(violations.restart_not_allowed(f"{pointer}/RestartPolicy"))
-    delay_seconds = 0 if overrides.not_before is None else -((wall_ms - overrides.not_before) // 1000)
     if delay_seconds > MAX_DELAY_SECONDS:
         invalid.append(violations.delay_too_long(f"{pointer}/NotBefore", MAX_DELAY_SECONDS // (24 * 3600)))
-    forbidden: tuple[FieldError, ...] = ()
-    if (
-        not internal
-        and has_owner
-        and definition.visibility is Visibility.PRIVATE
-        and definition.allowed_overrides is None
-    ):
-        forbidden = tuple(unlisted_violations(overrides, pointer))
-    elif not internal and (
-        overrides.environments or overrides.concurrency_key or definition.allowed_overrides is not None
-    ):
-        forbidden = tuple(external_violations(definition, overrides, pointer))
-    if forbidden:
-        # No value would make a forbidden key acceptable, so errors in its value are not reported.
-        keys = tuple(f"{each.pointer}/" for each in forbidden)
-        invalid = [each for each in invalid if not f"{each.pointer}/".startswith(keys)]
-    if overrides.environments and not forbidden and not definition.allow_reference_overrides:
-        forbidden = tuple(_check_references(definition, overrides.environments, f"{pointer}/Environments"))
-    if not internal and not forbidden:
-        if (priority := overrides.priority or 0) > definition.max_priority:
-            forbidden += (violations.priority_not_allowed(f"{pointer}/Priority", priority, definition.max_priority),)
-        if delay_seconds > definition.max_delay_seconds:
-            forbidden += (
-                violations.delay_not_allowed(f"{pointer}/NotBefore", delay_seconds, definition.max_delay_seconds),
-            )
-    return Violations(tuple(invalid), forbidden) if invalid or forbidden else NO_VIOLATIONS
+    return invalid
+
+
+def _forbidden_keys(
+    definition: Definition, overrides: Overrides, pointer: str, has_owner: bool
+) -> tuple[FieldError, ...]:
+    """The overrides that only an administrator may give."""
+    if has_owner and definition.visibility is Visibility.PRIVATE and definition.allowed_overrides is None:
+        return tuple(unlisted_violations(overrides, pointer))
+    if overrides.environments or overrides.concurrency_key or definition.allowed_overrides is not None:
+        return tuple(external_violations(definition, overrides, pointer))
+    return ()
 
 
 def _not_for_groups(overrides: Overrides, pointer: str) -> Iterator[FieldError]:

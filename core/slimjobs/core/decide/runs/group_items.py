@@ -9,11 +9,12 @@ from itertools import chain
 from typing import Final
 
 from slimjobs.core.configuration.nearest import did_you_mean
+from slimjobs.core.decide.access import missing_right_for
 from slimjobs.core.decide.commands import ItemRequest, RunRequest
 from slimjobs.core.decide.errors import FieldError, Forbidden
 from slimjobs.core.decide.runs.inheritance import inherit
 from slimjobs.eventlog.events.definitions import Overrides
-from slimjobs.eventlog.events.roles import EXTERNAL_OWNER, Grant
+from slimjobs.eventlog.events.roles import EXTERNAL_OWNER, Grant, Right
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 from slimjobs.projections.state import State, Version, caller_bytes
 
@@ -41,8 +42,7 @@ def forbid_items(grant: Grant | None, resolved: Iterable[tuple[RunRequest, Versi
             if not all(map(grant.covers, (item.job,) if item.job else version.definition.group_of)):
                 is_named = item.job and item.retry_of is None
                 jobs = f"job '{item.job}'" if is_named else f"all jobs in GroupOf of '{group.job}'"
-                has = f"The caller has the role '{grant.role}' for {', '.join(grant.jobs)}."
-                return Forbidden(f"This needs the right 'trigger' for {jobs}. {has}")
+                return missing_right_for(grant, Right.TRIGGER, jobs)
     return None
 
 

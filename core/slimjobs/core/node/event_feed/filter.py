@@ -25,10 +25,10 @@ from slimjobs.projections.runs.visibility import is_private_run
 from slimjobs.projections.state import State
 
 
-class RunOwner(NamedTuple):
-    """The job of a run. `private`: external callers may not see the run, even if its job is public now."""
+class EventJob(NamedTuple):
+    """The job of an event. `private`: external callers may not see its run, even if the job is public now."""
 
-    job: str
+    name: str
     private: bool = False
 
 
@@ -42,7 +42,7 @@ class VisibleEvent(NamedTuple):
 class JobResolver(Protocol):
     """Looks up the job of a run, and what external callers may see."""
 
-    def owner_of(self, run: run_events.RunId) -> RunOwner | None:
+    def job_of(self, run: run_events.RunId) -> EventJob | None:
         """The job of a run; None if the run is forgotten or never existed."""
 
     def is_public(self, job: str) -> bool:
@@ -72,39 +72,39 @@ class EventFilter:
                 return None
         if isinstance(event, run_events.RunsExpired) and not query.all_jobs:
             # Runs of several jobs leave together. The caller sees only its own.
-            runs = tuple(run for run in event.runs if self._matches(self._resolver.owner_of(run)))
+            runs = tuple(run for run in event.runs if self._matches(self._resolver.job_of(run)))
             return VisibleEvent(run_events.RunsExpired(runs), query.job) if runs else None
         run = getattr(event, "run", None)
-        owner = _job_of_event(event) if run is None else self._resolver.owner_of(run)
-        if owner is None and isinstance(event, run_events.OutputKept | NotificationDelivered | NotificationGivenUp):
+        job = _job_of_event(event) if run is None else self._resolver.job_of(run)
+        if job is None and isinstance(event, run_events.OutputKept | NotificationDelivered | NotificationGivenUp):
             # These may come after their run has left.
-            owner = RunOwner(event.job, private=True)
-        if not query.all_jobs and not self._matches(owner):
+            job = EventJob(event.job, private=True)
+        if not query.all_jobs and not self._matches(job):
             return None
         if is_external(query) and run is None and not self._resolver.is_visible(event):
             return None
         if isinstance(event, run_events.RunEnqueued) and event.group is not None and self._is_hidden(event.group):
             event = msgspec.structs.replace(event, group=None)
-        return VisibleEvent(event, None if owner is None else owner.job)
+        return VisibleEvent(event, None if job is None else job.name)
 
-    def _matches(self, owner: RunOwner | None) -> bool:
-        return owner is not None and self._query.job in (None, owner.job) and self._may_see(owner)
+    def _matches(self, job: EventJob | None) -> bool:
+        return job is not None and self._query.job in (None, job.name) and self._may_see(job)
 
     def _is_hidden(self, run: run_events.RunId) -> bool:
         if sees_all_jobs(self._query):
             return False
-        return (owner := self._resolver.owner_of(run)) is None or not self._may_see(owner)
+        return (job := self._resolver.job_of(run)) is None or not self._may_see(job)
 
-    def _may_see(self, owner: RunOwner) -> bool:
+    def _may_see(self, job: EventJob) -> bool:
         if self._query.grant is not None:
-            return self._query.grant.covers(owner.job)
-        return self._query.internal or (self._resolver.is_public(owner.job) and not owner.private)
+            return self._query.grant.covers(job.name)
+        return self._query.internal or (self._resolver.is_public(job.name) and not job.private)
 
 
-def _job_of_event(event: Event) -> RunOwner | None:
+def _job_of_event(event: Event) -> EventJob | None:
     """The job of an event that is about a job but not about a run."""
     job = event.name if isinstance(event, DefinitionDeclared | DefinitionRemoved) else getattr(event, "job", "")
-    return RunOwner(job) if job else None
+    return EventJob(job) if job else None
 
 
 # From a node's state --------------------------------------------------------------------------------------------------
@@ -121,23 +121,23 @@ class StateResolver:
 
     def __init__(self, state: State) -> None:
         self._state = state
-        self._owners: dict[run_events.RunId, RunOwner | None] = {}
+        self._jobs: dict[run_events.RunId, EventJob | None] = {}
         self._public: dict[str, bool] = {}
 
-    def owner_of(self, run: run_events.RunId) -> RunOwner | None:
+    def job_of(self, run: run_events.RunId) -> EventJob | None:
         """See `JobResolver`."""
-        if run not in self._owners:
-            self._owners[run] = self._find_owner(run)
-        return self._owners[run]
+        if run not in self._jobs:
+            self._jobs[run] = self._find_job(run)
+        return self._jobs[run]
 
-    def _find_owner(self, run: run_events.RunId) -> RunOwner | None:
+    def _find_job(self, run: run_events.RunId) -> EventJob | None:
         state = self._state
         if (job := state.job_of(run)) is not None:
-            return RunOwner(job, is_private_run(state, run))
+            return EventJob(job, is_private_run(state, run))
         if (tombstone := tombstone_of(state, run)) is not None:
-            return RunOwner(tombstone.job, tombstone.private)
+            return EventJob(tombstone.job, tombstone.private)
         deleted = state.deleted.get(run)
-        return None if deleted is None else RunOwner(deleted.job, private=True)
+        return None if deleted is None else EventJob(deleted.job, private=True)
 
     def is_public(self, job: str) -> bool:
         """See `JobResolver`: the same rule as for lists."""
@@ -153,8 +153,8 @@ class StateResolver:
             return False
         if getattr(event, "schedule", None) in self._state.schedules.by_id:
             return True
-        owner = _job_of_event(event)
-        return owner is not None and owner.job in self._state.current
+        job = _job_of_event(event)
+        return job is not None and job.name in self._state.current
 
 
 # From the log alone ---------------------------------------------------------------------------------------------------
@@ -183,10 +183,10 @@ class LogResolver:
         ):
             self._leaving = (event.run,)
 
-    def owner_of(self, run: run_events.RunId) -> RunOwner | None:
+    def job_of(self, run: run_events.RunId) -> EventJob | None:
         """See `JobResolver`."""
         job = self._jobs.get(run)
-        return None if job is None else RunOwner(job.decode())
+        return None if job is None else EventJob(job.decode())
 
     def is_public(self, job: str) -> bool:
         """See `JobResolver`."""

@@ -181,7 +181,7 @@ async def test_orchestrator_message_with_secret_is_redacted(outcome, message):
         run, internal, external = await shown_after(service, outcome(message))
         assert f"/job/report/{run}" in paths_with_names(internal)
         assert paths_with_names(external) == set()
-        assert b"internal callers only" in external[f"/job/report/{run}"]
+        assert b"administrators only" in external[f"/job/report/{run}"]
 
 
 async def test_other_orchestrator_messages_are_shown():

@@ -1,4 +1,4 @@
-"""Keeps the names of Secrets and ConfigMaps in an orchestrator's messages from external callers.
+"""Keeps the names of Secrets and ConfigMaps in an orchestrator's messages from all but administrators.
 
 The kubelet and the API server name the kind beside the object (`secret "db" not found`), or in the path of a field. An
 admission policy may quote any part of the pod. Such a message is withheld whole, since names have no fixed place in it.
@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-WITHHELD: Final = "the cause is shown to internal callers only"
+WITHHELD: Final = "the cause is shown to administrators only"
 
 _INTERNAL_ONLY: Final = re.compile(r"secret|config ?map|admission ?(webhook|policy)|The CronJob '", re.IGNORECASE)
 

@@ -89,7 +89,7 @@ class CountJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 _COUNTED: Final = json_spec(200, "The number of runs.", CountJson(3))
-_FILTERED: Final = "For internal callers. It needs at least one of the filters of `GET /runs`."
+_FILTERED: Final = "It needs the right `operate`, and at least one of the filters of `GET /runs`."
 _SPARED: Final = "Unfinished runs that were triggered before `from` are left alone."
 _IN_BATCHES: Final = "An error midway has the `Count` so far; repeat the request for the rest."
 
@@ -180,8 +180,8 @@ async def cancel_run(api: ApiContext, context: RequestContext, arguments: RouteA
     refusals=(*WRITE, errors.UnknownRun, errors.WrongState, errors.NotPossible, 503),
     parameters=(RUN,),
     external_error="Only internal callers may start a delayed run.",
-    description="For internal callers. It ends the wait for `NotBefore`, or for the delay of a requeued run. The run "
-    "still needs a slot and its dependencies, and respects a pause.",
+    description="It needs the right `operate`, and ends the wait for `NotBefore` or the delay of a requeued run. "
+    "The run still needs a slot and its dependencies, and respects a pause.",
 )
 async def start_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     if (run := parse_run_id(arguments[RUN])) is None:

@@ -54,12 +54,12 @@ ROUTES: Final = tuple(
 
 TAGS: Final[Mapping[str, str]] = {
     "runs": "Each trigger of a job creates a run.",
-    "queues": "Pools, and the pauses and limits of queues; for internal callers only.",
+    "queues": "Pools, and the pauses and limits of queues. Changing a queue needs `operate`, and a pool `admin`.",
     "schedules": "Schedules trigger jobs automatically.",
     "history": "Past and present runs and changes, for as long as the log is kept.",
     "events": "Everything that happened, in log order.",
-    "archives": "What `slimjobs archive` reads and reports; for internal callers only.",
-    "cluster": "The nodes of the cluster; for internal callers only.",
+    "archives": "What `slimjobs archive` reads and reports with the right `backup`. Only `admin` forgets an archive.",
+    "cluster": "The nodes of the cluster. They need the right `admin`, and the full backup `backup`.",
     "node": "The node that handles the request.",
     "methods": "The methods of each path.",
 }

@@ -99,7 +99,7 @@ def test_notification_knows_the_earlier_tries():
     world = running(requeue=Requeue(1, 30), notify=(Subscription("ops", (NotifyOutcome.FAILED,)),))
     while fail(world):
         world.pass_time(100 * SECOND)
-    assert [each.notification.details.requeues for each in deliver(world)] == [1]
+    assert [each.notification.requeues for each in deliver(world)] == [1]
 
 
 def test_try_keeps_the_version_and_respects_a_pause():

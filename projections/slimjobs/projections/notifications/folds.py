@@ -38,7 +38,9 @@ def notify_of_end(state: State, run: Run) -> None:
     for subscription in version.definition.notify:
         if (outcome := _outcome(run, before, subscription.on)) in subscription.on:
             reason, lines = run.reason[: tables.MAX_REASON_LENGTH], subscription.output_lines or 0
-            notification = tables.Notification(run.job, outcome, reason, state.at, _ending(run), output_lines=lines)
+            notification = tables.Notification(
+                run.job, outcome, reason, state.at, _ending(run), output_lines=lines, requeues=run.requeues
+            )
             state.notifications.add(subscription.webhook, notification, state.cluster, state.index, state.at)
 
 
@@ -62,9 +64,7 @@ def _ending(run: Run) -> tables.RunEnding:
     for each in run.events:
         if isinstance(each.event, AttemptEnded) and each.event.attempt == run.attempt:
             attempt_reason, exit_code = each.event.reason[: tables.MAX_REASON_LENGTH], each.event.exit_code
-    return tables.RunEnding(
-        run.run, run.enqueued_at, run.admitted_at, run.attempt, attempt_reason, exit_code, run.requeues
-    )
+    return tables.RunEnding(run.run, run.enqueued_at, run.admitted_at, run.attempt, attempt_reason, exit_code)
 
 
 def notify_of_skip(state: State, event: ScheduleSkipped) -> None:

@@ -31,11 +31,10 @@ KEPT_WEBHOOKS: Final = 32
 
 
 @added(2)
-@added(3, "requeues")
 class RunEnding(msgspec.Struct, frozen=True, array_like=True, tag=0, gc=False):
     """How a run ended. `attempt_reason` and `exit_code` are those of its last attempt.
 
-    `requeues`: how many tries have failed before this run.
+    The id of a notification is a digest of this, and is in the log. So a further field belongs in `Notification`.
     """
 
     run: RunId
@@ -44,7 +43,6 @@ class RunEnding(msgspec.Struct, frozen=True, array_like=True, tag=0, gc=False):
     attempts: int
     attempt_reason: str
     exit_code: int | None
-    requeues: int = 0
 
 
 @added(2)
@@ -58,11 +56,11 @@ class SkippedInstants(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=Fa
 
 
 @added(2)
-@added(3, "output_lines")
+@added(3, "output_lines", "requeues")
 class Notification(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """What happened at the time `at`. It is pending since the record of `index`, whose time was `pending_since`.
 
-    `output_lines`: how many lines of the run's kept output the sender adds.
+    `output_lines`: how many lines of the run's kept output the sender adds. `requeues`: the tries before the run.
     """
 
     job: str
@@ -73,6 +71,7 @@ class Notification(msgspec.Struct, frozen=True, array_like=True, gc=False):
     index: int = 0
     pending_since: int = 0
     output_lines: int = 0
+    requeues: int = 0
 
     @property
     def run(self) -> RunId | None:

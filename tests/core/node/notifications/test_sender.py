@@ -139,8 +139,8 @@ async def test_slack_message_is_escaped(sender, server):
 
 async def test_slack_message_names_the_last_try(sender, server):
     await sender.configure(Url=server.url, Format="Slack")
-    last = msgspec.structs.replace(ENDING, attempts=1, requeues=2)
-    assert await sender.error(msgspec.structs.replace(FAILED, details=last)) == ""
+    last = msgspec.structs.replace(ENDING, attempts=1)
+    assert await sender.error(msgspec.structs.replace(FAILED, details=last, requeues=2)) == ""
     text = "Run backup/aaaaaaaaaaaaaaaa failed after 3 tries: BackoffLimitExceeded (Error with exit code 3)"
     assert server.requests[0].json["text"] == text
 

@@ -130,7 +130,7 @@ def _sentence(notification: Notification) -> str:
     if notification.outcome in (NotifyOutcome.SUCCEEDED, NotifyOutcome.RECOVERED):
         recovery = f"Job {notification.job} has recovered. " if notification.outcome is NotifyOutcome.RECOVERED else ""
         return f"{recovery}{run} succeeded in {max(notification.at - details.admitted_at, 0) / 1000:.0f} s"
-    tries = f" after {details.requeues + 1} tries" if details.requeues else ""
+    tries = f" after {notification.requeues + 1} tries" if notification.requeues else ""
     text = f"{run} failed{tries}: {notification.reason}"
     if details.attempt_reason:
         attempt = "" if tries and details.attempts == 1 else f"attempt {details.attempts}: "

@@ -28,6 +28,7 @@ from tests.bench import (
     full_backup,
     groups,
     history,
+    idle,
     memory,
     notifications,
     pauses,
@@ -41,6 +42,7 @@ from tests.bench.table import Row, print_table
 
 PARTS: Final[Mapping[str, tuple[str, Callable[[], list[Row]]]]] = {
     "memory": ("Memory of the whole node", memory.main),
+    "idle": (idle.TITLE, idle.main),
     "pauses": ("The snapshot of a long queue", pauses.main),
     "queue": ("Short and long queues", queue_lengths.main),
     "admission": (admission.TITLE, admission.main),

@@ -5,7 +5,7 @@ from playwright.sync_api import expect
 
 from tests.e2e.dashboard.support.browser import WIDE, chromium
 
-# The page polls, and a failover takes seconds.
+# The page reads every few seconds, and a failover takes seconds.
 expect.set_options(timeout=15_000)
 
 

@@ -155,7 +155,7 @@ def test_late_response_leaves_the_next_view_alone(page, served):
         expect(page.get_by_role("heading", level=1)).to_have_text("Schedules")
         with page.expect_request_finished(lambda request: request == held[0].request):
             held[0].continue_()
-        with page.expect_response(lambda response: response.request.method == "HEAD"):  # the next poll
+        with page.expect_request("**/log/index*"):  # the next wait
             held.clear()
         assert page.evaluate("location.hash") == "#schedules"
         expect(page.get_by_role("dialog")).to_have_count(0)

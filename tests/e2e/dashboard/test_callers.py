@@ -107,12 +107,12 @@ def test_dialog_of_new_caller_stays_open(page, served):
         else:
             held.append(route)
 
-    page.route("**/events?from=*", hold_first_external)
+    page.route("**/log/index*", hold_first_external)
     press(page, "Sign out")
-    until(lambda: page.title() and held, "the poll is held")  # routes run only during a call to the browser
-    press(page, "Switch to the dark theme")  # draws the page before that poll ends
+    until(lambda: page.title() and held, "the wait is held")  # routes run only during a call to the browser
+    press(page, "Switch to the dark theme")  # draws the page before that wait ends
     press(page, "Sign in")
-    with page.expect_request("**/events?from=*"):  # the next poll
+    with page.expect_request("**/log/index*"):  # the next wait
         held[0].continue_()
     page.unroute_all(behavior="ignoreErrors")
     expect(page.get_by_role("dialog")).to_be_visible()

@@ -2,6 +2,7 @@
 
 import re
 import signal
+from urllib.parse import urlsplit
 
 import pytest
 from playwright.sync_api import expect
@@ -10,7 +11,7 @@ from tests.deploy.cluster.support.machines import cluster
 from tests.e2e.dashboard.support.browser import NARROW, card, confirm, fact, press, row, visit
 from tests.e2e.dashboard.support.jobs import SLEEPS, SUCCEEDS, WAITS, ended, post
 from tests.support.nodes import node
-from tests.support.processes import free_ports
+from tests.support.processes import free_ports, until
 
 LONG_NAME = "a_very.long-name-of-a-job-that-a-cron-job-has-000052"
 COUNTS = 'for line in $(seq 3000); do echo "line $line"; [ $line -lt 200 ] || sleep 0.2; done'
@@ -194,6 +195,64 @@ def test_ten_windows_share_six_connections(start, context, served):
     post(served, f"/runs/{run}/cancel")
     for page in pages:
         expect(page.locator(".page-header")).to_contain_text("Cancelled")
+
+
+def test_first_load_takes_few_requests(page, served):
+    paths = []
+    page.on("request", lambda request: paths.append(urlsplit(request.url).path))
+    visit(page, f"{served.url}/#/silent")
+    files = {path for path in paths if path.startswith("/static/")}
+    assert files == {"/static/all.js", "/static/all.css", "/static/icon.svg"}
+
+
+def test_tabs_share_one_wait_and_hand_it_over(context, served):
+    # Away from localhost, a page on plain HTTP has no Web Locks.
+    context.add_init_script("delete Navigator.prototype.locks")
+    context.add_init_script("Object.defineProperty(document, 'hidden', { get: () => window.isHidden === true })")
+    pages, askers = [context.new_page() for _ in range(4)], []
+    for page in pages:
+        visit(page, f"{served.url}/#/job-6")
+    context.on("request", lambda request: "/log/index" in request.url and askers.append(request.frame.page))
+
+    def only_asker():
+        """The tab that goes on asking, and whose reports bring a new run to all."""
+        until(lambda: pages[0].title() and askers[-2:] in ([each, each] for each in pages), "one tab asks twice")
+        del askers[:-1]
+        run = served.trigger("job-6")
+        for each in pages:
+            expect(row(card(each, "Runs"), run)).to_be_visible()
+        [asker] = set(askers)
+        return asker
+
+    for leave in (lambda asker: asker.evaluate(SET_HIDDEN, True), lambda asker: asker.close()):
+        asker = only_asker()
+        pages.remove(asker)
+        leave(asker)
+    only_asker()
+
+
+@pytest.mark.usefixtures("failing_requests")
+def test_busy_node_is_not_reported_as_lost(page, served):
+    first, refused = served.trigger("job-7"), []
+
+    def refuse(route):
+        refused.append(urlsplit(route.request.url).path)
+        route.fulfill(status=503, json={"detail": "This node is busy."}, headers={"retry-after": "1"})
+
+    visit(page, f"{served.url}/#/job-7")
+    page.route(re.compile(r"/(jobs/status|runs|cluster)\b"), refuse)
+    second = served.trigger("job-7")
+    until(lambda: page.title() and "/jobs/status" in refused, "a read is refused")
+    page.route("**/log/index*", refuse)
+    expect(page.locator(".notice", has_text="out of date")).to_have_count(0)
+    expect(page.locator(".notice", has_text="out of date")).to_contain_text("This node is busy.", timeout=30_000)
+    assert {"/log/index", "/cluster"} <= set(refused)
+    expect(page.locator("#session .state")).to_have_text("Live")
+    expect(page.locator("#nodes")).to_contain_text("leader")
+    expect(row(card(page, "Runs"), first)).to_be_visible()
+    page.unroute_all(behavior="ignoreErrors")
+    expect(row(card(page, "Runs"), second)).to_be_visible()
+    expect(page.locator(".notice", has_text="out of date")).to_have_count(0)
 
 
 def test_only_end_of_log_is_read(page, served):

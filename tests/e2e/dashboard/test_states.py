@@ -87,7 +87,7 @@ def change_responses(page, pattern, change):
     """Change the JSON that the page gets, for states that are brief or need several nodes."""
 
     def fulfill(route):
-        response = route.fetch()
+        response = route.fetch(headers={**route.request.headers, "if-none-match": '"other"'})
         route.fulfill(response=response, json=change(response.json()))
 
     page.route(re.compile(pattern), fulfill)

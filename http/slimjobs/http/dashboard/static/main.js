@@ -1,11 +1,12 @@
 // The dashboard: a client of the public REST API. This file keeps the view of the current URL up to date.
 //
-// Once a second a visible tab asks how far the log goes (lib/service.js). Each source of the view reads again when that
-// has changed (lib/source.js), and the view is drawn anew (lib/dom.js). A hidden tab makes no requests.
+// One visible tab waits for the log to change, and tells the others (lib/watch.js). Each source of the view then reads
+// again (lib/source.js), and the view is drawn anew (lib/dom.js). A hidden tab makes no requests.
 
 import { openSignIn } from "./dialogs/sign-in.js";
 import { h, render } from "./lib/dom.js";
-import { canSignIn, pollService, service, signals } from "./lib/service.js";
+import { SECOND, now } from "./lib/format.js";
+import { canSignIn, pauseService, service, signals, updateService } from "./lib/service.js";
 import { currentUrl } from "./lib/urls.js";
 import { drawFrame } from "./parts/frame.js";
 import { toast } from "./parts/toasts.js";
@@ -13,7 +14,7 @@ import { enableTooltips } from "./parts/tooltip.js";
 import { button, note, notice, pageHeader } from "./parts/widgets.js";
 import { createView, replaceReleasedUrl } from "./routes.js";
 
-const POLL_MS = 1000;
+const TICK_DELAY_MS = 10; // after the full second, since a timer may fire early
 const LOADING_DELAY_MS = 400; // until then the previous view stays, which avoids a flash
 const MAX_VISITS = 20;
 
@@ -48,8 +49,7 @@ function draw() {
     return;
   }
   const failed = view.required.find((source) => source.value === undefined);
-  const outdated =
-    service.state === "live" && sourcesOf(view).find((source) => source.error && source.value !== undefined);
+  const outdated = service.state === "live" && sourcesOf(view).find((source) => source.isBehind);
   const content = failed ? errorPage(view, failed.error) : view.draw();
   render(
     main,
@@ -71,7 +71,7 @@ function draw() {
 
 function updateSources() {
   const { view } = visit;
-  if (document.hidden || service.state === "connecting" || service.state === "lost") return;
+  if (document.hidden || !service.caller || service.state === "connecting" || service.state === "lost") return;
   for (const source of sourcesOf(view))
     source.update(service.index).then((hasRead) => hasRead && view === visit.view && draw());
 }
@@ -102,20 +102,21 @@ function openUrl() {
 }
 
 let timer;
-let isPolling = false;
 
-async function poll() {
+/** Reads what is due, and draws the view, whose durations count up. It runs at every full second, and after a change. */
+async function tick() {
   clearTimeout(timer);
-  if (document.hidden || isPolling) return;
-  isPolling = true;
-  try {
-    await pollService();
-  } finally {
-    isPolling = false;
-    timer = setTimeout(poll, POLL_MS);
-  }
+  if (document.hidden) return;
+  timer = setTimeout(tick, SECOND - (now() % SECOND) + TICK_DELAY_MS);
+  await updateService();
   updateSources();
   draw();
+}
+
+function pause() {
+  clearTimeout(timer);
+  pauseService();
+  visit.view.pause?.();
 }
 
 // Nothing that one caller has read may be shown to the next.
@@ -128,21 +129,24 @@ signals.addEventListener("identified", () => {
   render(main, note("Loading…"));
   openUrl();
 });
+signals.addEventListener("changed", tick);
 signals.addEventListener("redraw", draw);
 signals.addEventListener("refresh", () => {
   for (const source of sourcesOf(visit.view)) source.invalidate();
   updateSources();
   draw();
-  poll();
+  tick();
 });
 signals.addEventListener("expired", () =>
   toast("The service no longer accepts your token, so you are signed out.", "bad"),
 );
 addEventListener("hashchange", openUrl);
-document.addEventListener("visibilitychange", () => (document.hidden ? visit.view.pause?.() : poll()));
+document.addEventListener("visibilitychange", () => (document.hidden ? pause() : tick()));
+addEventListener("pagehide", pause);
+addEventListener("pageshow", (event) => event.persisted && tick());
 document.getElementById("skip").addEventListener("click", () => main.querySelector("h1")?.focus());
 
 history.scrollRestoration = "manual";
 enableTooltips();
 openUrl();
-poll();
+tick();

@@ -5,13 +5,19 @@ import { queryString } from "./urls.js";
 
 const READ_TIMEOUT_MS = 10_000;
 const WRITE_TIMEOUT_MS = 40_000;
+const MAX_COPIES = 16;
+const NOT_MODIFIED = 304;
 
-/** A request that did not succeed. `status` is 0 without a response; `errors` are those of a problem document. */
+/**
+ * A request that did not succeed. `status` is 0 without a response; `errors` are those of a problem document.
+ * `retryAfterMs` is set if the node is there but busy.
+ */
 export class ApiError extends Error {
-  constructor(status, message, errors = []) {
+  constructor(status, message, errors = [], retryAfterMs = 0) {
     super(message);
     this.status = status;
     this.errors = errors;
+    this.retryAfterMs = retryAfterMs;
   }
 
   /** Whether the same request would get the same response. */
@@ -43,14 +49,17 @@ export async function request(method, path, { query, body, headers, token = stor
   } catch {
     throw noResponse();
   }
-  if (response.ok) return response;
+  if (response.ok || response.status === NOT_MODIFIED) return response;
   const problem = await response.json().catch(() => null);
-  throw new ApiError(response.status, problem?.detail ?? `The response was ${response.status}.`, problem?.errors);
+  const message = problem?.detail ?? `The response was ${response.status}.`;
+  // A proxy responds with 503 when the node is gone, but not with a problem document.
+  const retryAfterMs = (problem && 1000 * response.headers.get("Retry-After")) || 0;
+  throw new ApiError(response.status, message, problem?.errors, retryAfterMs);
 }
 
 /** A GET of the service's state. */
-export const read = (path, query, signal) =>
-  request("GET", path, { query: { ...query, consistency: readsAreStale ? "stale" : null }, signal });
+export const read = (path, query, signal, headers) =>
+  request("GET", path, { query: { ...query, consistency: readsAreStale ? "stale" : null }, signal, headers });
 
 /** Keeps the digits of a whole number that JavaScript would round, such as the id of a node. */
 const keepDigits = (_, value, context) =>
@@ -67,7 +76,21 @@ export async function bodyOf(response, form = "json") {
   }
 }
 
-export const getJson = async (path, query) => bodyOf(await read(path, query));
+/** The latest responses that had an ETag. The browser's own cache would write private data to the disk. */
+const copies = new Map();
+
+/** The JSON at a path, which is transferred only if it has changed. Callers share the result, and must not change it. */
+export async function getJson(path, query) {
+  const key = `${storedToken()} ${path}${queryString(query)}`;
+  const copy = copies.get(key);
+  const response = await read(path, query, undefined, copy && { "If-None-Match": copy.etag });
+  const etag = response.headers.get("ETag");
+  const value = response.status === NOT_MODIFIED ? copy.value : await bodyOf(response);
+  copies.delete(key);
+  if (etag) copies.set(key, { etag, value });
+  if (copies.size > MAX_COPIES) copies.delete(copies.keys().next().value);
+  return value;
+}
 
 /** The periods that the history lacks, as a response names them. The one before its beginning is from 0. */
 function gapsOf({ headers }) {

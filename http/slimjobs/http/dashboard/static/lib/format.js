@@ -14,6 +14,12 @@ let skew = 0;
 /** The present by the service's clock, which all timestamps come from. The viewer's own may be wrong. */
 export const now = () => Date.now() + skew;
 
+/**
+ * The number of the present interval of this length. What is done once per interval is done by all tabs at the same
+ * moment, so the node computes one result for all of them.
+ */
+export const intervalNumber = (ms) => Math.floor(now() / ms);
+
 /** Takes the `Date` header of a response that has just arrived. */
 export function adjustClock(date) {
   const error = Date.parse(date) - now();

@@ -1,19 +1,13 @@
 // What the page knows about the service as a whole: whether it responds, how far its log goes, and who the viewer is.
-//
-// The page polls instead of holding a stream of events: a browser has only six connections for all tabs of an origin.
 
 import { ApiError, allowStaleReads, bodyOf, getJson, request } from "./api.js";
-import { adjustClock, now } from "./format.js";
+import { adjustClock, intervalNumber, now } from "./format.js";
 import { forgetToken, storedToken } from "./token.js";
+import { LogWatch } from "./watch.js";
 
-const LEADER_TIMEOUT_MS = 3000;
-const NODE_TIMEOUT_MS = 4000;
 const CALLER_INTERVAL_MS = 30_000;
-const CLUSTER_INTERVAL_MS = 5000;
+const CLUSTER_INTERVAL_MS = 10_000;
 const UNREACHABLE_MS = 5000;
-
-/** The highest index that the API takes. For an earlier one, the node would read a page of its log at every poll. */
-const AFTER_ALL_EVENTS = 999_999_999_999_999;
 
 export const service = {
   /** @type {"connecting" | "live" | "leaderless" | "lost"} */
@@ -49,8 +43,8 @@ export const isUnreachable = (member) =>
   member.Name !== service.cluster.Leader && !(member.LastContactMs >= 0 && member.LastContactMs < UNREACHABLE_MS);
 
 /**
- * Dispatches "redraw" and "refresh" for the router, "identified" as soon as `service.caller` is set, and "expired" when
- * the service stops accepting the token.
+ * Dispatches "redraw" and "refresh" for the router, "changed" for a new `state` or `index`, "identified" as soon as
+ * `service.caller` is set, and "expired" when the service stops accepting the token.
  */
 export const signals = new EventTarget();
 
@@ -63,76 +57,69 @@ export const refresh = () => signals.dispatchEvent(new Event("refresh"));
 /** Who the service takes the holder of this token for. */
 export const identify = async (token) => bodyOf(await request("GET", "whoami", { token }));
 
-let checked = { token: undefined, callerAt: 0, clusterAt: 0 };
+let checked = { token: undefined, callerAt: 0, clusterInterval: undefined };
+let isIdentifying = false;
 
 async function updateCaller() {
   const token = storedToken();
-  if (token === checked.token && performance.now() < checked.callerAt + CALLER_INTERVAL_MS) return;
-  let caller = await identify(token);
-  if (caller.TokenRefused) {
-    if (token === storedToken()) forgetToken();
-    signals.dispatchEvent(new Event("expired"));
-    caller = await identify(null);
+  if (isIdentifying || (token === checked.token && performance.now() < checked.callerAt + CALLER_INTERVAL_MS)) return;
+  isIdentifying = true;
+  try {
+    let caller = await identify(token);
+    if (caller.TokenRefused) {
+      if (token === storedToken()) forgetToken();
+      signals.dispatchEvent(new Event("expired"));
+      caller = await identify(null);
+    }
+    service.caller = caller;
+    checked = { token, callerAt: performance.now(), clusterInterval: undefined };
+    signals.dispatchEvent(new Event("identified"));
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error;
+  } finally {
+    isIdentifying = false;
   }
-  service.caller = caller;
-  checked = { token: storedToken(), callerAt: performance.now(), clusterAt: -Infinity };
-  signals.dispatchEvent(new Event("identified"));
 }
 
-/** Makes the next poll ask who the viewer is. */
+/** Makes the next update ask who the viewer is. */
 export function doubtCaller() {
   checked.callerAt = -Infinity;
 }
 
-/** The cheapest route that gives the viewer the log's index. */
-function indexRoute() {
-  if (mayUse("read")) return ["events", { from: AFTER_ALL_EVENTS }];
-  return may("trigger") ? ["jobs/status", { rows: 0 }] : ["ready", {}];
-}
-
-async function logIndex(consistency, timeoutMs) {
-  const [path, parameters] = indexRoute();
-  const query = { ...parameters, consistency };
-  const response = await request("HEAD", path, { query, signal: AbortSignal.timeout(timeoutMs) });
-  adjustClock(response.headers.get("Date"));
-  return Number(response.headers.get("X-SlimFaas-Index"));
-}
-
 async function updateCluster() {
   if (!may("admin")) service.cluster = undefined;
-  if (!may("admin") || performance.now() < checked.clusterAt + CLUSTER_INTERVAL_MS) return;
-  checked.clusterAt = performance.now();
+  if (!may("admin") || checked.clusterInterval === intervalNumber(CLUSTER_INTERVAL_MS)) return;
+  checked.clusterInterval = intervalNumber(CLUSTER_INTERVAL_MS);
   service.cluster = await getJson("cluster").catch((error) => {
     if (error.isRefusal) doubtCaller();
+    return error.retryAfterMs ? service.cluster : undefined;
   });
   redraw();
 }
 
-/** Brings `service` up to date. */
-export async function pollService() {
-  let state = "live";
-  try {
-    await updateCaller();
-    try {
-      service.index = await logIndex(null, LEADER_TIMEOUT_MS);
-    } catch (error) {
-      if (error.status === 429) throw error;
-      // A linearizable read needs a leader, a stale one only this node.
-      service.index = await logIndex("stale", NODE_TIMEOUT_MS);
-      await request("HEAD", "ready", { signal: AbortSignal.timeout(NODE_TIMEOUT_MS) }).catch((unready) => {
-        if (unready.status !== 503) throw unready;
-        state = "leaderless";
-      });
-    }
+/** @param {import("./watch.js").Report} report */
+function accept({ state, index = service.index, date }) {
+  if (state === "lost") doubtCaller();
+  else {
+    adjustClock(date);
     service.seenAt = now();
-  } catch (error) {
-    if (!(error instanceof ApiError)) throw error;
-    if (error.status === 429) return;
-    state = "lost";
-    doubtCaller();
   }
-  if (state !== service.state) checked.clusterAt = -Infinity;
-  service.state = state;
+  if (state === service.state && index === service.index) return;
+  if (state !== service.state) checked.clusterInterval = undefined;
+  Object.assign(service, { state, index });
   allowStaleReads(state === "leaderless");
-  if (state !== "lost") updateCluster();
+  signals.dispatchEvent(new Event("changed"));
 }
+
+const watch = new LogWatch(accept, doubtCaller);
+
+/** Asks for the parts of `service` that are due. A visible tab calls it every second. */
+export async function updateService() {
+  watch.resume();
+  if (service.state === "lost") return;
+  await updateCaller();
+  if (service.state !== "connecting") updateCluster();
+}
+
+/** Ends the wait for changes, until the next update. */
+export const pauseService = () => watch.pause();

@@ -1,10 +1,14 @@
 // Data that a view shows, and when it is read again.
 
 import { ApiError } from "./api.js";
+import { intervalNumber } from "./format.js";
 
 /** Some things change without an event, such as problems and the period of a chart. */
 const MAX_AGE_MS = 15_000;
 const RETRY_MS = 2000;
+
+/** For so long, a node may be too busy for a read before the page mentions it. */
+const PATIENCE_MS = 10_000;
 
 /** After a read, a source rests this many times as long as it took, so that a busy node is asked less often. */
 const REST_FACTOR = 4;
@@ -19,6 +23,8 @@ export class Source {
   #load;
   #intervalMs;
   #index;
+  #interval;
+  #failingSince;
   #restUntil = 0;
   #expiresAt = 0;
   #isLoading = false;
@@ -26,15 +32,21 @@ export class Source {
 
   /**
    * @param {() => Promise<T>} load
-   * @param {number} intervalMs the least time between two reads while the log grows
+   * @param {number} intervalMs while the log grows, it is read once in each such interval
    */
-  constructor(load, intervalMs = 1900) {
+  constructor(load, intervalMs = 2000) {
     this.#load = load;
     this.#intervalMs = intervalMs;
   }
 
   get isSettled() {
     return this.value !== undefined || this.error !== undefined;
+  }
+
+  /** Whether the viewer should be told that the value is out of date. */
+  get isBehind() {
+    if (!this.error || this.value === undefined) return false;
+    return !this.error.retryAfterMs || performance.now() > this.#failingSince + PATIENCE_MS;
   }
 
   /** Makes the next update read, however recent the last one was. */
@@ -45,13 +57,16 @@ export class Source {
   /** Reads if that is due, now that the log ends at `index`. Returns whether it did. */
   async update(index) {
     const began = performance.now();
-    const isDue = began >= this.#restUntil && (index !== this.#index || began >= this.#expiresAt);
+    const interval = intervalNumber(this.#intervalMs);
+    const mayDiffer = index !== this.#index || began >= this.#expiresAt;
+    const isDue = began >= this.#restUntil && interval !== this.#interval && mayDiffer;
     if (this.#isLoading || !(isDue || this.#isOutdated)) return false;
     [this.#isLoading, this.#isOutdated, this.#index] = [true, false, index];
     try {
       [this.value, this.error] = [await this.#load(), undefined];
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
+      if (!this.error) this.#failingSince = began;
       this.error = error;
       if (error.isRefusal) this.value = undefined;
     } finally {
@@ -59,7 +74,8 @@ export class Source {
     }
     const isRetry = this.error && !this.error.isRefusal;
     const rest = Math.min(MAX_AGE_MS, REST_FACTOR * (performance.now() - began));
-    this.#restUntil = began + (isRetry ? RETRY_MS : Math.max(this.#intervalMs, rest));
+    this.#restUntil = began + (isRetry ? Math.max(RETRY_MS, this.error.retryAfterMs) : rest);
+    this.#interval = isRetry ? undefined : interval;
     this.#expiresAt = isRetry ? 0 : began + MAX_AGE_MS;
     return true;
   }

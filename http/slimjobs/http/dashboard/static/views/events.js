@@ -37,7 +37,7 @@ export function eventsView() {
       .filter((event) => recordOf(event) <= end && !HIDDEN.has(event.Type));
     seen = end;
     return [...fresh.reverse(), ...known].slice(0, MAX_EVENTS);
-  }, 900);
+  });
 
   const draw = () => [
     pageHeader("Events", "What has just happened, newest first."),

@@ -163,11 +163,11 @@ function oldestCard({ Definitions: jobs, inputs }, kind) {
 export function overview(query) {
   const period = periodOf(query);
   const state = new Source(() => loadState(state.value?.inputs));
-  const recent = new Source(() => getJson("jobs/recent", { limit: STRIP_LENGTH }));
+  const recent = new Source(() => getJson("jobs/recent", { limit: STRIP_LENGTH }), 4 * SECOND);
   const stats = statsSource(period);
   const failures = new Source(
     () => getJson("runs", { status: "Failed", from: rangeOf(period).from, limit: 4 * MAX_RUNS }),
-    5 * SECOND,
+    4 * SECOND,
   );
   let nameFilter = "";
   const filterByName = (_, element) => {

@@ -45,15 +45,18 @@ import {
 } from "../parts/widgets.js";
 
 /** The run from the history, with `live`: what the state has about it, or null once it has left the lists. */
-async function loadRun(id, knownJob) {
+async function loadRun(id, knownJob, before) {
   const loadLive = (job) =>
     getJson(`job/${job}/${id}`).catch((error) => (error.status === 404 ? null : Promise.reject(error)));
   let run;
   try {
     run = await getJson(`runs/${id}`);
   } catch (error) {
-    // While the history is being rebuilt, the state still has the runs that have not expired.
-    const live = error instanceof ApiError && error.status === 503 && knownJob && (await loadLive(knownJob));
+    // While the history is being rebuilt, the state still has the runs that have not expired. They have fewer details,
+    // so what is shown stays until the status changes: the node may only be busy.
+    const isUnavailable = error instanceof ApiError && error.status === 503;
+    const live = isUnavailable && knownJob && (await loadLive(knownJob));
+    if (live && before && !before.isFromState && live.Status === before.Status) throw error;
     if (!live) throw error;
     return {
       Args: live.Definition.Args,
@@ -210,7 +213,7 @@ const eventsTable = (run) =>
   );
 
 export function runView(query, job, id) {
-  const source = new Source(() => loadRun(id, job), 900);
+  const source = new Source(() => loadRun(id, job, source.value));
   const output = new OutputReader();
   const attemptOf = (run) =>
     Number.isInteger(Number(query.attempt)) && query.attempt >= 1

@@ -14,7 +14,6 @@ import heapq
 from collections.abc import Collection, Iterator
 from functools import cmp_to_key
 from itertools import islice
-from typing import Any
 
 from slimjobs.eventlog.events.cluster import DependencyChanged
 from slimjobs.eventlog.events.definitions import Overrides
@@ -57,7 +56,7 @@ def _admissions(state: State, observed: Collection[str]) -> Iterator[RunAdmitted
     """
     changed, queued = state.changed_queues, state.queued
     by_arrival = cmp_to_key(queued.compare)  # within one record
-    heap: list[tuple[int, int, Any, RunId, Version]] = []
+    heap: list[tuple[int, int, object, RunId, Version]] = []
     offered: set[str] = set()
     while changed or heap:
         if EVERY_QUEUE in changed or not offered.isdisjoint(changed):  # an entry of the heap may be outdated

@@ -9,7 +9,7 @@ from __future__ import annotations
 import sqlite3
 import time
 from collections.abc import AsyncGenerator, Callable
-from contextlib import closing, nullcontext, suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from typing import Final, Protocol, TypeVar
@@ -23,6 +23,7 @@ from slimjobs.core.machine.inputs import HistoryReport
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.node.history import api, schema, transfer
 from slimjobs.core.node.history.conditions import Scope
+from slimjobs.core.node.history.connections import ReadConnections
 from slimjobs.core.node.history.limits import BoundedWriter, NodeState, NoSpace, StoreDisplaced, ballast_of
 from slimjobs.core.node.history.problems import NO_SPACE, Losses, StoreFacts
 from slimjobs.core.node.history.reader import HistoryReader
@@ -79,6 +80,7 @@ class LiveHistory:
         self._node, self._machine, self._source, self._retention = node, machine, log, retention
         self._path = Path(log.files.location) / schema.STORE_NAME
         self._writer: BoundedWriter | None = None
+        self._connections = ReadConnections(self._path)
         self._writing, self._reading = trio.CapacityLimiter(1), trio.CapacityLimiter(READERS)
         self._external_reading = trio.CapacityLimiter(READERS - 1)
         self._index = -1
@@ -141,14 +143,7 @@ class LiveHistory:
         groups = {run: group.progress for run, group in self._machine.state.groups.items()}
 
         def in_thread() -> _T:
-            try:
-                connection = schema.open_for_reading(self._path)
-            except sqlite3.Error as error:
-                kind = (
-                    api.HistoryDamaged if schema.is_damage(error) or not self._path.exists() else api.HistoryUnavailable
-                )
-                raise kind(f"The history cannot be opened: {error}.") from error
-            with closing(connection):
+            with self._connections.borrow() as connection:
                 return query(HistoryReader(connection, scope, lambda: is_cancelled[0], index, is_copying, groups))
 
         try:
@@ -440,6 +435,7 @@ class LiveHistory:
                 dispose(self._path)
 
     def _close(self) -> None:
+        self._connections.close()  # first: the last connection, if it may write, removes the write-ahead log
         writer, self._writer = self._writer, None
         if writer is not None:
             with suppress(sqlite3.Error):

@@ -45,6 +45,7 @@ from slimjobs.http.routes.declaration import WITH_BODY, Route
 from slimjobs.http.routes.parameters import RawRequest
 from slimjobs.http.routes.table import route_of
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES, MINIMUM_CONNECTIONS, REQUEST_BYTES, BodyBudget, BufferedBody
+from slimjobs.http.server.client_stream import CLIENT_STREAM
 
 # Health checks come from any address, and are exempt from the rate limit.
 PROBES: Final = frozenset({"/health", "/ready"})
@@ -124,7 +125,8 @@ class Application:
         cors_headers: Sequence[Header] = ()
         if origins := self._api.settings.cors_origins:
             caller, cors_headers = apply_cors(origins, caller, scope["method"], headers)
-        context = RequestContext(caller, scope["path"], trace_of(headers))
+        client = scope.get("state", {}).get(CLIENT_STREAM)
+        context = RequestContext(caller, scope["path"], trace_of(headers), client.has_left if client else bool)
         responder = _Responder(send, self._api, context, cors_headers)
         tokens, token = self._api.settings.access_tokens, context.caller.token
         try:

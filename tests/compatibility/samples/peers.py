@@ -315,6 +315,7 @@ REQUESTS = {
     "ListFires": ListFires(job="fib", schedule=SCHEDULE, internal=True, from_ms=AT, to_ms=AT + 1, limit=50),
     "ShowStatus": ShowStatus(True),
     "ShowStatus/rows": ShowStatus(True, 5),
+    "ShowStatus/page": ShowStatus(True, job="fib", after="default", limit=10),
     "ShowBackup": ShowBackup(),
     "ShowMeasures": ShowGauges(True),
     "ShowCluster": ShowCluster(),

@@ -81,7 +81,8 @@ class RequestFiller:
         self._settle({"long_bodies_bytes"}, send)
 
     def _hold_long_responses(self, stack):
-        request = f"GET {self._long_run}?consistency=stale HTTP/1.1\r\nHost: localhost\r\n\r\n".encode()
+        # With `wait`, each request gets a response of its own.
+        request = f"GET {self._long_run}?consistency=stale&wait=0 HTTP/1.1\r\nHost: localhost\r\n\r\n".encode()
 
         def send():
             with suppress(ConnectionError):

@@ -32,7 +32,7 @@ from slimjobs.http.routes.trigger_bodies import MAX_BATCH
 from slimjobs.http.server import ConnectionLimits
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES
 from slimjobs.projections.views import RunStatus
-from tests.http.support.client import LOOPBACK, Client, Response, exchange, running, until_closed
+from tests.http.support.client import LOOPBACK, Client, Response, exchange, running, until_closed, unshared
 from tests.http.support.memory_service import MemoryService
 from tests.timing import until
 
@@ -226,7 +226,7 @@ async def test_view_limit_is_per_caller_kind(target: str) -> None:
     service, statuses = BlockingService(), list[int]()
 
     async def list_runs(client: Client) -> None:
-        statuses.append((await client.get(target)).status)
+        statuses.append((await client.get(target, unshared())).status)
 
     async with running(service, ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),))) as client:
         external = Client(client.port, client.stop, address="127.0.0.2")
@@ -244,7 +244,7 @@ async def test_view_queue_times_out(clock: trio.abc.Clock) -> None:
     service = BlockingService()
     async with running(service, ApiSettings(trusted_networks=LOOPBACK)) as client, trio.open_nursery() as nursery:
         for _ in range(MAX_CONCURRENT_VIEWS):
-            nursery.start_soon(client.get, "/job/fibonacci")
+            nursery.start_soon(client.get, "/job/fibonacci", unshared())
         await trio.testing.wait_all_tasks_blocked(0.05)
         refused = await client.get("/job/fibonacci")
         assert is_problem(refused, 503, "/job/fibonacci")
@@ -256,7 +256,7 @@ async def test_stale_reads_do_not_queue_behind_linearizable() -> None:
     service = BlockingService()
     async with running(service, ApiSettings(trusted_networks=LOOPBACK)) as client, trio.open_nursery() as nursery:
         for _ in range(MAX_CONCURRENT_VIEWS + 1):
-            nursery.start_soon(client.get, "/job/fibonacci")
+            nursery.start_soon(client.get, "/job/fibonacci", unshared())
         await trio.testing.wait_all_tasks_blocked(0.05)
         requests = service.waiting
         nursery.start_soon(client.get, "/job/fibonacci?consistency=stale")

@@ -500,15 +500,27 @@ def test_response_budget_spares_active_readers() -> None:
     cut: list[str] = []
     budget = ResponseBudget(100, lambda _: cut.append("somebody"))
     slow, stalled, late = (partial(cut.append, name) for name in ("slow", "stalled", "late"))
-    budget.hold(slow, 90, 0.0)
-    budget.hold(stalled, 60, 0.1)
+    budget.hold(slow, bytes(90), 0.0)
+    budget.hold(stalled, bytes(60), 0.1)
     assert cut == []  # above the limit, but all have only just begun
-    budget.hold(slow, 80, STALLED_SECONDS)
-    budget.hold(late, 10, STALLED_SECONDS + 0.2)
+    budget.hold(slow, bytes(80), STALLED_SECONDS)
+    budget.hold(late, bytes(10), STALLED_SECONDS + 0.2)
     assert cut == ["somebody", "stalled"]
-    budget.hold(late, 150, STALLED_SECONDS + 0.3)
+    budget.hold(late, bytes(150), STALLED_SECONDS + 0.3)
     assert cut == ["somebody", "stalled", "somebody", "slow"]  # above twice the limit nobody is spared
     budget.release(late)
+    assert budget.taken == 0
+
+
+def test_response_budget_counts_a_shared_body_once():
+    cut = []
+    budget, body = ResponseBudget(100, cut.append), bytes(90)
+    clients = [partial(cut.append, number) for number in range(5)]
+    for client in clients:
+        budget.hold(client, body, 0.0)
+    for client in clients:
+        assert (budget.taken, cut) == (90, [])
+        budget.release(client)
     assert budget.taken == 0
 
 

@@ -96,9 +96,9 @@ async def test_large_body_is_refused_until_memory_is_free(client, metrics):
 async def test_slowest_response_is_aborted(metrics):
     cut = []
     responses = ResponseBudget(8 * MINIMUM_RESPONSE_BYTES, cut.append, metrics.memory)
-    responses.hold(lambda: cut.append("first"), 2 * MINIMUM_RESPONSE_BYTES, 0.0)
+    responses.hold(lambda: cut.append("first"), bytes(2 * MINIMUM_RESPONSE_BYTES), 0.0)
     assert cut == []
-    responses.hold(lambda: cut.append("second"), 1, 0.0)
+    responses.hold(lambda: cut.append("second"), bytes(1), 0.0)
     assert cut == [MEMORY, "first"]
 
 

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from ipaddress import ip_network
+from itertools import count
 from typing import Any, Final
 
 import h11
@@ -23,6 +24,13 @@ from tests.http.openapi.support.conformance import check_response
 NONE: Final[Mapping[str, str]] = {}
 LOOPBACK = (ip_network("127.0.0.0/8"),)
 TRUSTING = ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),))
+
+_numbers = count()
+
+
+def unshared():
+    """Headers that make a read differ from all others, so that it gets a response of its own."""
+    return {"accept": f"application/json, x/{next(_numbers)}"}
 
 
 @dataclass

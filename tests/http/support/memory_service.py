@@ -169,6 +169,10 @@ class MemoryService:
         row = views.DefinitionStatus("fibonacci", Source.CONFIGURATION, DEFINITION, 1, 0, (), ())
         return Reply(Index(self.index), views.Status((row,), ("something of 'private' is wrong",)))
 
+    async def read_index(self):
+        await trio.lowlevel.checkpoint()
+        return self.refusal or self.index
+
     async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone:
         """One event at every index, for ever, unless `gone` is set."""
         await trio.lowlevel.checkpoint()

@@ -210,7 +210,7 @@ class Node:
         return self._machine.raft_status
 
     async def read_index(self) -> int | Refusal:
-        """Wait until this node's state has all that the cluster has acknowledged, and return its index."""
+        """See `NodeService`."""
         reply = await self.query(ListRuns("", internal=True, limit=1))  # the cheapest query: no job has this name
         return reply.value if isinstance(reply.value, Refusal) else reply.index
 

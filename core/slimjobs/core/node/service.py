@@ -47,6 +47,9 @@ class NodeService(Protocol):
         acknowledged changes may be missing. Cancellation abandons the query.
         """
 
+    async def read_index(self) -> int | Refusal:
+        """Wait until this node's state has all that the cluster has acknowledged, and return its index."""
+
     def output(
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
     ) -> AsyncIterator[bytes]:

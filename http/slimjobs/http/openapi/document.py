@@ -78,7 +78,7 @@ HEADERS: Final[Mapping[str, Schema]] = {
         "description": "Whether this is the response to an earlier request with the same key.",
         "schema": {"const": "true"},
     },
-    "ETag": {"description": "Identifies the content of a file, for `If-None-Match`.", "schema": {"type": "string"}},
+    "ETag": {"description": "Identifies the content, for `If-None-Match`.", "schema": {"type": "string"}},
     "Allow": {"description": "The methods that the path supports.", "schema": {"type": "string"}},
     "Accept-Encoding": {
         "description": "The supported content codings of a request body.",
@@ -98,6 +98,7 @@ LINK_PARAMETERS: Final = {"name": "$request.path.name", "id": "$response.body#/I
 OPTIONAL_HEADERS: Final = frozenset(
     {
         "Link",
+        "ETag",
         "Idempotent-Replayed",
         "X-SlimFaas-Complete-From",
         HISTORY_GAPS,

@@ -13,12 +13,15 @@ from slimjobs.core.node.history.api import HistoryError
 from slimjobs.eventlog.events.names import job_name
 from slimjobs.eventlog.events.roles import Grant, Right
 from slimjobs.http.context import ApiContext, ApiSettings, BadRequest, RequestContext
+from slimjobs.http.etags import unless_current, with_etag
 from slimjobs.http.middleware.negotiation import not_acceptable
 from slimjobs.http.middleware.origins import OPEN_TO_OTHER_ORIGINS
+from slimjobs.http.middleware.trust import Caller
 from slimjobs.http.problems import history_problem, refusal_response, with_reason, with_token_error
-from slimjobs.http.responses import JSON, NDJSON, HttpResponse, StreamingResponse
+from slimjobs.http.reads.sharing import Read
+from slimjobs.http.responses import JSON, NDJSON, NOT_MODIFIED, HttpResponse, StreamingResponse
 from slimjobs.http.routes.bodies import Body
-from slimjobs.http.routes.parameters import JOB, Parameter, RawRequest, RouteArguments
+from slimjobs.http.routes.parameters import IF_NONE_MATCH, JOB, STALE, Parameter, RawRequest, RouteArguments
 
 JSON_TYPE: Final = JSON.decode()
 NDJSON_TYPE: Final = NDJSON.decode()
@@ -26,6 +29,9 @@ TEXT: Final = "text/plain"
 
 WITH_BODY: Final = frozenset({"POST", "PUT"})
 """The methods whose bodies are read."""
+
+_PRIVATE: Final = (b"cache-control", b"private, no-cache")
+"""A response depends on its caller, so a proxy must not keep it. A browser must ask before it uses its copy."""
 
 Media = Mapping[str, tuple[Any, object]]
 """Content by media type: its type, `Body` or JSON Schema, and an example. A schema may contain a `Body`."""
@@ -71,12 +77,16 @@ class ResponseSpec(msgspec.Struct, frozen=True):
     links: tuple[str, ...] = ()
 
 
+UNCHANGED: Final = ResponseSpec(NOT_MODIFIED, "The cached copy is current.", headers=("ETag",))
+
+
 class Route(msgspec.Struct, frozen=True):
     """One method of one path. `name` is the operation's name in generated clients.
 
     Undeclared query parameters are refused, so that a misspelt one is noticed, unless the route `ignores_query`.
     An internal caller needs the `right`, also to the job in the path.
     `external_error` is the text of the 403 that external callers get; empty if they may use the route.
+    Equal requests of a `shared` route get one response (see `slimjobs.http.reads`), which has an `ETag`.
     """
 
     handler: Handler
@@ -94,6 +104,7 @@ class Route(msgspec.Struct, frozen=True):
     ignores_query: bool
     external_error: str
     right: Right
+    shared: bool
 
     def body_limit(self, settings: ApiSettings) -> int:
         """The largest request body that the route takes, in bytes."""
@@ -139,14 +150,48 @@ class Route(msgspec.Struct, frozen=True):
             )
             return refusal_response(refusal, context.path)
         try:
-            return await self.handler(api, context, RouteArguments(self.parameters, request, self.ignores_query))
+            arguments = RouteArguments(self.parameters, request, self.ignores_query)
         except BadRequest as error:
-            # An external caller gets the same 403 for every request about a private job, valid or not.
-            job = job_name(request.path_values["name"]) if JOB in self.parameters else None
-            hidden = await api.forbidden(job, context) if job and isinstance(error.refusal, errors.Invalid) else None
-            return hidden or refusal_response(error.refusal, context.path)
+            return await self._refuse(api, context, request, error)
+        if self.shared and "wait" not in request.query:  # a long poll would keep its turn
+            return await self._share(api, context, arguments)
+        return await self._handle(api, context, arguments)
+
+    async def _share(
+        self, api: ApiContext, context: RequestContext, arguments: RouteArguments
+    ) -> HttpResponse | StreamingResponse:
+        caller, request = context.caller, arguments.request
+        # The handler learns only the caller's rights, so nothing else of one caller can reach another.
+        anonymous = msgspec.structs.replace(context, caller=Caller("", caller.internal, grant=caller.grant))
+
+        async def build() -> HttpResponse | StreamingResponse:
+            response = await self._handle(api, anonymous, arguments)
+            if isinstance(response, HttpResponse) and response.status == 200:
+                return with_etag(msgspec.structs.replace(response, headers=(*response.headers, _PRIVATE)))
+            return response
+
+        text = msgspec.json.encode((request.query, request.headers.get(b"accept")))
+        read = Read(self.name, caller.has_role, arguments[STALE], context.path, text, (anonymous.caller, context.right))
+        response = await api.reads.respond(read, build, context.has_left)
+        return unless_current(response, arguments[IF_NONE_MATCH]) if isinstance(response, HttpResponse) else response
+
+    async def _handle(
+        self, api: ApiContext, context: RequestContext, arguments: RouteArguments
+    ) -> HttpResponse | StreamingResponse:
+        try:
+            return await self.handler(api, context, arguments)
+        except BadRequest as error:
+            return await self._refuse(api, context, arguments.request, error)
         except HistoryError as error:
             return history_problem(error, context.path)
+
+    # An external caller gets the same 403 for every request about a private job, valid or not.
+    async def _refuse(
+        self, api: ApiContext, context: RequestContext, request: RawRequest, error: BadRequest
+    ) -> HttpResponse:
+        job = job_name(request.path_values["name"]) if JOB in self.parameters else None
+        hidden = await api.forbidden(job, context) if job and isinstance(error.refusal, errors.Invalid) else None
+        return hidden or refusal_response(error.refusal, context.path)
 
 
 class RouteGroup:
@@ -175,12 +220,16 @@ class RouteGroup:
         body: Body | BodySpec | None = None,
         description: str = "",
         ignores_query: bool = False,
+        shared: bool = False,
     ) -> Callable[[Handler], Handler]:
         """Declare the decorated function as the handler of an operation such as `GET /job/{name}`."""
         method, path = operation.split()
         needed, external_error = right or self._right, external_error or self._external_error
         if needed in (Right.ADMIN, Right.BACKUP) and not external_error:
             external_error = "Only internal callers may do this."
+        if shared:
+            tagged = (msgspec.structs.replace(spec, headers=(*spec.headers, "ETag")) for spec in responses)
+            responses, refusals, parameters = (*tagged, UNCHANGED), (*refusals, 503), (*parameters, IF_NONE_MATCH)
         media = tuple(dict.fromkeys(media for spec in responses for media in spec.media))
         if isinstance(body, Body):
             body = BodySpec({JSON_TYPE: (body, body.example)}, required=any(field.required for field in body.fields))
@@ -202,6 +251,7 @@ class RouteGroup:
                 ignores_query=ignores_query or self._ignores_query,
                 external_error=external_error,
                 right=needed,
+                shared=shared,
             )
             self.routes.append(route)
             return handler

@@ -182,6 +182,7 @@ def _list_response(description: str, items: object, example: msgspec.Struct, csv
     parameters=(*RUN_FILTERS, *LIST_PARAMETERS),
     description="A run is in a period if the time from its trigger to its end overlaps it. External callers see only "
     "runs of public jobs, without `Caller`.",
+    shared=True,
 )
 async def search_runs(
     api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments
@@ -212,6 +213,7 @@ async def search_runs(
     refusals=(*REFUSALS, UnknownRun),
     parameters=(parameters.RUN, parameters.STALE),
     description="For an external caller, a run of a private job does not exist.",
+    shared=True,
 )
 async def show_run(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
     found = await _find_run(api, context, arguments, lambda history, run: history.run(run))
@@ -297,6 +299,7 @@ async def show_output(
     parameters=(JOB_FILTER, FROM, TO, STEP, parameters.STALE),
     description="By default, the period begins 24 hours before `to` or now. It is widened to whole steps, which are "
     "counted from 1970 in UTC.",
+    shared=True,
 )
 async def show_stats(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
     stale = arguments[parameters.STALE]
@@ -331,6 +334,7 @@ async def show_stats(api: ApiContext, context: RequestContext, arguments: parame
     refusals=REFUSALS,
     parameters=(JOB_FILTER, KIND, FROM, TO, CALLER, *LIST_PARAMETERS),
     description="External callers see only changes of public jobs, without `Caller` and without values of variables.",
+    shared=True,
 )
 async def list_changes(
     api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments

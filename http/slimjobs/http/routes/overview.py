@@ -42,6 +42,7 @@ _EXAMPLE: Final = OutcomeJson(examples.ID, "fibonacci", HistoryStatus.SUCCEEDED,
     refusals=REFUSALS,
     parameters=(LIMIT, STALE),
     description="With many definitions, each has fewer than `limit` runs, so that there are at most 5000.",
+    shared=True,
 )
 async def list_recent(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     def encoded(history: HistoryQueries) -> HttpResponse:  # in the query's thread
@@ -65,6 +66,7 @@ async def list_recent(api: ApiContext, context: RequestContext, arguments: Route
     parameters=(TIME, JOB_FILTER, STALE),
     description="`GET /runs` lists these runs with `queuedAt` and `activeAt`. Counts are too low for a moment before "
     "the history begins.",
+    shared=True,
 )
 async def show_loads(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     at, job, stale = arguments[TIME], arguments[JOB_FILTER], arguments[STALE]

@@ -242,6 +242,15 @@ STALE: Final[Parameter[bool]] = Parameter(
     default=False,
     expected="linearizable or stale",
 )
+IF_NONE_MATCH: Final[Parameter[bytes]] = Parameter(
+    "If-None-Match",
+    "header",
+    {"type": "string"},
+    '"9f86d081884c7d659a2feaa0c55ad015"',
+    "The `ETag` of a cached copy.",
+    lambda text: text.encode("latin-1"),
+    b"",
+)
 CONTINUE: Final[Parameter[str]] = Parameter(
     "continue",
     "query",

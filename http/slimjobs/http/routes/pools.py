@@ -48,10 +48,11 @@ group: Final = RouteGroup("queues", external_error="Only internal callers may se
     right=Right.READ,
     refusals=READ,
     parameters=(STALE,),
+    shared=True,
 )
 async def list_pools(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     caller = context.caller
-    reply = await api.view(ShowStatus(caller.internal, rows=0, grant=caller.grant), arguments[STALE])
+    reply = await api.view(ShowStatus(caller.internal, grant=caller.grant, limit=0), arguments[STALE])
     if not isinstance(reply.value, Status):
         return api.refusal(reply, context)
     return json_response(200, [pool_json(each, caller.has_role) for each in reply.value.pools], reply.index)

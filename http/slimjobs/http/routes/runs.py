@@ -12,7 +12,6 @@ from urllib.parse import urlencode
 import msgspec
 import trio
 
-from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.decide.commands import Deleted, DeleteRun
 from slimjobs.core.decide.errors import OutcomeUnknown, UnknownRun
 from slimjobs.core.json.tree import printable
@@ -22,12 +21,13 @@ from slimjobs.core.node.history.api import HistoryError, HistoryQueries
 from slimjobs.core.node.history.rendering import OUTPUT_SOURCE, last_lines
 from slimjobs.core.node.service import Reply
 from slimjobs.core.ports import OutputMissing, OutputUnavailable
+from slimjobs.eventlog.events.names import job_name
 from slimjobs.eventlog.events.record import TYPE_NAMES
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import CANCELLED, RunFailed, job_object_name, parse_run_id, run_id_text
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import PROBLEM_TYPES, plain_problem, problem, unknown_outcome
-from slimjobs.http.rendering import row_json, run_json, status_json
+from slimjobs.http.rendering import StatusJson, row_json, run_json, status_json
 from slimjobs.http.responses import Header, HttpResponse, StreamingResponse, json_response
 from slimjobs.http.routes import examples, parameters
 from slimjobs.http.routes.creation import CreatedJson
@@ -70,6 +70,9 @@ ROWS: Final = parameters.integer(
     "rows", 0, MAX_STATUS_ROWS, MAX_STATUS_ROWS, 5, "The most runs in each `Queue` and `Active`."
 )
 STATUS_OF: Final = parameters.job_filter("Only the definition that this job uses.")
+DEFINITIONS: Final = parameters.integer(
+    "limit", 1, MAX_ROWS, None, 100, "Maximum number of definitions, by default all; `Link` has the next page."
+)
 
 OUTPUT: Final[Media] = {TEXT: ({"type": "string", "description": "The output of the run, byte for byte."}, "one\n")}
 PLAIN_TEXT: Final = b"text/plain; charset=utf-8"
@@ -91,6 +94,7 @@ group: Final = RouteGroup("runs", right=Right.SEE)
     ),
     refusals=READ,
     parameters=(parameters.JOB, STATUS, LIMIT, parameters.CONTINUE, parameters.STALE),
+    shared=True,
 )
 async def list_runs(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
     job = arguments[parameters.JOB]
@@ -117,6 +121,7 @@ async def list_runs(api: ApiContext, context: RequestContext, arguments: paramet
     refusals=(*READ, UnknownRun),
     parameters=(parameters.JOB, parameters.RUN, WAIT, parameters.STALE),
     description="Only administrators see the values of variables.",
+    shared=True,
 )
 async def show_run(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
     job, run, stale = arguments[parameters.JOB], parse_run_id(arguments[parameters.RUN]), arguments[parameters.STALE]
@@ -247,29 +252,36 @@ def _no_output_reason(detail: RunDetail, internal: bool) -> str:
     "GET /jobs/status",
     "showStatus",
     "Show all definitions that the caller may see",
-    json_spec(200, "Every definition with its queue, its runs and its schedules.", examples.STATUS_NOW),
+    ResponseSpec(
+        200,
+        "The definitions by name, with their queues, runs and schedules. Every page has all problems and pools.",
+        {JSON_TYPE: (StatusJson, examples.STATUS_NOW)},
+        ("Link",),
+    ),
     refusals=READ,
-    parameters=(STATUS_OF, ROWS, parameters.STALE),
+    parameters=(STATUS_OF, ROWS, DEFINITIONS, parameters.CONTINUE, parameters.STALE),
+    shared=True,
 )
 async def show_status(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
     job = arguments[STATUS_OF]
     if job is not None and (refusal := await api.forbidden(job, context, arguments[parameters.STALE])) is not None:
         return refusal
-    query = ShowStatus(context.caller.internal, arguments[ROWS], grant=context.caller.grant)
+    caller, limit, after = context.caller, arguments[DEFINITIONS], arguments[parameters.CONTINUE]
+    if after and job_name(after) != after:
+        raise parameters.bad_request("'continue' must be taken unchanged from the Link header of the previous page.")
+    # One more definition shows whether a page follows.
+    query = ShowStatus(caller.internal, arguments[ROWS], caller.grant, job=job, after=after, limit=limit and limit + 1)
     reply = await api.view(query, arguments[parameters.STALE])
     if not isinstance(reply.value, Status):
         return api.refusal(reply, context)
+    page = reply.value.definitions[:limit]
+    names = [each.name for each in page]
     # The state forgets a run at the end of its TTL, the history does not.
-    last_ended = await _from_history(api, context, lambda history: history.last_ended().value) or {}
-    shown = {each.name: each for each in reply.value.definitions}
-    definitions = tuple(
-        _with_last_ended(each, last_ended.get(name))
-        for name, each in shown.items()
-        if job is None or name == (job if job in shown else DEFAULT)
-    )
+    last_ended = await _from_history(api, context, lambda history: history.last_ended(names).value) or {}
+    definitions = tuple(_with_last_ended(each, last_ended.get(each.name)) for each in page)
     status = msgspec.structs.replace(reply.value, definitions=definitions)
-    caller = context.caller
-    return json_response(200, status_json(status, caller.internal, has_role=caller.has_role), reply.index)
+    link = next_link("/jobs/status", arguments, names[-1] if len(page) < len(reply.value.definitions) else None)
+    return json_response(200, status_json(status, caller.internal, has_role=caller.has_role), reply.index, link)
 
 
 def _with_last_ended(status: DefinitionStatus, run: StoredRun | None) -> DefinitionStatus:

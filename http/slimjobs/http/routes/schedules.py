@@ -125,6 +125,7 @@ async def add(api: ApiContext, context: RequestContext, arguments: RouteArgument
     right=Right.READ,
     refusals=READ,
     parameters=(JOB, STALE),
+    shared=True,
 )
 async def list_schedules(
     api: ApiContext, context: RequestContext, arguments: RouteArguments

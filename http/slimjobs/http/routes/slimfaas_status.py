@@ -82,6 +82,7 @@ _EXAMPLE: Final = SlimFaasJobJson(
     ResponseSpec(200, "The definitions.", {JSON_TYPE: (Sequence[SlimFaasJobJson], [_EXAMPLE])}),
     refusals=READ,
     parameters=(STALE,),
+    shared=True,
 )
 async def show_status(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     internal = context.caller.internal

@@ -38,7 +38,7 @@ from hypercorn.typing import (
 from slimjobs.core.ports import OutputMissing
 from slimjobs.http.problems import DETAILS
 from slimjobs.http.server.budgets import ResponseBudget
-from slimjobs.http.server.client_stream import WRITE_BYTES, ClientStream
+from slimjobs.http.server.client_stream import CLIENT_STREAM, WRITE_BYTES, ClientStream
 from slimjobs.http.server.strict_h11 import HEAD_BYTES, StrictParser, closing_response, head_length
 
 HEAD_SECONDS: Final = 75.0  # from the first byte of a head to its last, however long the keep-alive timeout is
@@ -90,6 +90,7 @@ class AsgiRequest(TaskGroup, ABC):
         """Hypercorn has parsed the head. Returns the function to which it passes the body."""
         assert scope["type"] == "http"
         self._scope, self._send = scope, send
+        scope["state"][CLIENT_STREAM] = self._client
         self._client.add_request(self)
         return self._put
 
@@ -138,7 +139,7 @@ class AsgiRequest(TaskGroup, ABC):
             body, responses = event["body"], self._context.responses
             for start in range(0, len(body) or 1, WRITE_BYTES):
                 if len(body) > WRITE_BYTES:
-                    responses.hold(self._abort, len(body) - start, trio.current_time())
+                    responses.hold(self._abort, body, trio.current_time())
                 self._is_last_part = not event["more_body"] and start + WRITE_BYTES >= len(body)
                 part = body[start : start + WRITE_BYTES]
                 await self._send_part({"type": "http.response.body", "body": part, "more_body": not self._is_last_part})

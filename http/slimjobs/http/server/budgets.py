@@ -5,6 +5,7 @@ A body is charged only for the bytes that have arrived, so a client cannot reser
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable
 from typing import Final
 
@@ -121,7 +122,9 @@ class BufferedBody:
 
 
 class ResponseBudget:
-    """The memory for large responses. `taken` is how many of their bytes clients have not read yet.
+    """The memory for large responses. `taken` is the size of the bodies that clients have not read whole yet.
+
+    A body that is sent to several clients counts once.
 
     Above `size`, the client that has read nothing for longest is aborted if it has stalled; above twice `size`, in any
     case, and so while memory is short. `on_abort` is called each time, with the name of the limit.
@@ -131,14 +134,16 @@ class ResponseBudget:
         self._memory = memory or MemoryBudget()
         self.size, self.taken = size, 0
         self._on_abort = on_abort
-        self._unsent: dict[Callable[[], None], tuple[int, float]] = {}  # ordered by the last time that the client read
+        self._unsent: dict[Callable[[], None], tuple[bytes, float]] = {}  # ordered by the client's last read
+        self._clients = Counter[int]()  # by the `id` of the body
 
-    def hold(self, abort: Callable[[], None], remaining: int, now: float) -> None:
-        """Record the unsent bytes of a response, at its start and before each part. `abort` ends the response."""
+    def hold(self, abort: Callable[[], None], body: bytes, now: float) -> None:
+        """Record that a response is being sent, at its start and before each part. `abort` ends the response."""
         self.release(abort)
-        self._unsent[abort] = remaining, now
-        self.taken += remaining
-        is_short = self.taken > MINIMUM_RESPONSE_BYTES and not self._memory.allows(remaining)
+        self._unsent[abort] = body, now
+        self.taken += 0 if self._clients[id(body)] else len(body)
+        self._clients[id(body)] += 1
+        is_short = self.taken > MINIMUM_RESPONSE_BYTES and not self._memory.allows(len(body))
         while self.taken > (MINIMUM_RESPONSE_BYTES if is_short else self.size):
             slowest, (_, since) = next(iter(self._unsent.items()))
             is_spared = not is_short and now - since < STALLED_SECONDS and self.taken <= 2 * self.size
@@ -150,4 +155,9 @@ class ResponseBudget:
 
     def release(self, abort: Callable[[], None]) -> None:
         """Forget a response that has ended."""
-        self.taken -= self._unsent.pop(abort, (0, 0.0))[0]
+        if abort in self._unsent:
+            body, _ = self._unsent.pop(abort)
+            self._clients[id(body)] -= 1
+            if not self._clients[id(body)]:
+                del self._clients[id(body)]
+                self.taken -= len(body)

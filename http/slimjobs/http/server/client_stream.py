@@ -25,6 +25,9 @@ HANDSHAKE_SECONDS: Final = 10.0
 LINGER_SECONDS: Final = 1.0
 HALF_CLOSED_SECONDS: Final = 6.0  # for a response after the client closed its sending side; the node takes at most 5
 
+CLIENT_STREAM: Final = "slimjobs.client"
+"""The key of a request's `ClientStream` in the `state` of its ASGI scope."""
+
 
 class RequestProgress(Protocol):
     """What eviction needs to know about a request."""
@@ -52,6 +55,7 @@ class ClientStream:
         self.scope = trio.CancelScope(deadline=self.unchanged_since + keep_alive_seconds)
         self.closing = trio.Event()
         """Set when no further request will be accepted."""
+        self._has_left = False
         self._stream: trio.SocketStream | trio.SSLStream[trio.SocketStream] = stream
         self._keep_alive_seconds = keep_alive_seconds
 
@@ -74,6 +78,10 @@ class ClientStream:
     def is_responding(self) -> bool:
         """Whether the client has received a part of a response, but not all of it."""
         return any(each.is_responding for each in self.requests)
+
+    def has_left(self) -> bool:
+        """Whether `wait_disconnected` has seen the client close, at least its sending side."""
+        return self._has_left
 
     def add_request(self, request: RequestProgress) -> None:
         """Register a request whose head has arrived, and stop the idle timeout."""
@@ -146,6 +154,7 @@ class ClientStream:
                 self.buffer.clear()
             if not await self.fill():
                 break
+        self._has_left = True
         if not self.closing.is_set():
             await trio.sleep(HALF_CLOSED_SECONDS)
 

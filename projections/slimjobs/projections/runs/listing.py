@@ -349,16 +349,16 @@ def status_of_definitions(
     rows: int = MAX_STATUS_ROWS,
     *,
     internal: bool = True,
+    select: Callable[[list[str]], list[str]] = list,
 ) -> tuple[DefinitionStatus, ...]:
     """All definitions with their queues, active runs and schedules, without what the reader may not see.
 
     Lists have the first `rows` runs and the first 100 schedules. A removed definition is included as long as it has
-    queued or active runs.
+    queued or active runs. `select` gets the sorted names, and returns those that are wanted.
     """
     latest = {version.name: version for version in state.versions.values()}  # sorted by version number
-    shown = (
-        name for name in sorted(latest) if (name in state.current or _is_draining(state, name)) and is_visible(name)
-    )
+    existing = (name for name in sorted(latest) if name in state.current or _is_draining(state, name))
+    shown = select(list(filter(is_visible, existing)))
     return tuple(_status_of_definition(state, latest[name], is_visible, now_ms, rows, internal) for name in shown)
 
 

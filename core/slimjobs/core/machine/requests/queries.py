@@ -83,12 +83,19 @@ class ListFires(msgspec.Struct, frozen=True, array_like=True, tag="ListFires"):
 
 @added(2, "rows", optional=True)
 @added(3, "grant", name="roles")
+@added(3, "job", "after", "limit", name="pages of the status")
 class ShowStatus(msgspec.Struct, frozen=True, array_like=True, tag="ShowStatus"):
-    """Every definition that the caller may see, with at most `rows` queued runs and as many active ones."""
+    """The definitions that the caller may see, by name, with at most `rows` queued runs and as many active ones.
+
+    It has only the one that `job` uses, if that is set, and at most `limit` whose names come `after` this one.
+    """
 
     internal: bool
     rows: int = 100
     grant: Grant | None = None
+    job: str | None = None
+    after: str = ""
+    limit: int | None = None
 
 
 class ShowBackup(msgspec.Struct, frozen=True, array_like=True, tag="ShowBackup"):

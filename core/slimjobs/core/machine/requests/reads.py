@@ -7,6 +7,7 @@ from functools import partial
 
 import msgspec
 
+from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.decide import access
 from slimjobs.core.decide.errors import FieldError, Invalid, Refusal, UnknownRun, UnknownSchedule
 from slimjobs.core.decide.runs.deletion import unknown_run
@@ -99,11 +100,18 @@ def _page_of_runs(state: State, query: queries.ListRuns, now_ms: int) -> RunPage
 
 def _status(state: State, query: queries.ShowStatus, problems: Problems, now_ms: int) -> Status:
     is_visible = partial(access.may_use_job, state, query, Right.SEE)
-    shown = listing.status_of_definitions(state, is_visible, now_ms, query.rows, internal=not access.is_external(query))
+    internal, select = not access.is_external(query), partial(_page_of_names, query)
+    shown = listing.status_of_definitions(state, is_visible, now_ms, query.rows, internal=internal, select=select)
     if not query.internal:
         shown = tuple(_status_without_hidden_runs(state, query, each) for each in shown)
     pools = _pools(state, query, with_holders=True)
     return Status(shown, tuple(problems(state)) if query.internal else (), pools=pools)
+
+
+def _page_of_names(query: queries.ShowStatus, names: list[str]) -> list[str]:
+    if query.job is not None:
+        names = [name for name in (query.job, DEFAULT) if name in names][:1]
+    return [name for name in names if name > query.after][: query.limit]
 
 
 def _status_without_hidden_runs(state: State, caller: access.Rights, status: DefinitionStatus) -> DefinitionStatus:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Callable, Iterable
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from slimjobs.core.decide.commands import ItemRequest
@@ -88,8 +88,8 @@ class HistoryQueries(Protocol):
     def result(self, run: RunId) -> views.HistoryResult[dict[str, Any]]:
         """The fields `result` and `result_truncated` for a response about the run; empty if it has no result."""
 
-    def last_ended(self) -> views.HistoryResult[dict[str, StoredRun]]:
-        """For each definition, the `row` of its run that succeeded or failed last."""
+    def last_ended(self, names: Iterable[str] | None = None) -> views.HistoryResult[dict[str, StoredRun]]:
+        """For each definition, or each of these, the `row` of its run that succeeded or failed last."""
 
     def recent(self, limit: int) -> views.HistoryResult[list[RecentJson]]:
         """For each definition, its last runs that succeeded or failed, latest first, without cancelled ones."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial, wraps
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
@@ -301,9 +301,10 @@ class HistoryReader:
     # All jobs at once -----------------------------------------------------------------------------------------------
 
     @_query
-    def last_ended(self) -> views.HistoryResult[dict[str, history_rows.StoredRun]]:
+    def last_ended(self, names: Iterable[str] | None = None) -> views.HistoryResult[dict[str, history_rows.StoredRun]]:
         """See `HistoryQueries`."""
-        rows = self.tables.runs(self.progress.last_ended.values())
+        ids = self.progress.last_ended
+        rows = self.tables.runs(ids.values() if names is None else [ids[name] for name in names if name in ids])
         if (scope := self._scope) is not None:
             rows = [row for row in rows if scope.includes_run(row)]
         return self._result({row.queue or row.job: row for row in rows})

@@ -1,0 +1,159 @@
+"""Builds a response once for all equal requests.
+
+A request may take another's response in two cases, and is linearizable in both:
+
+- Building it began after the request arrived.
+- It reflects a read index that was confirmed after the request arrived.
+
+A response also has parts that are not in the log, such as problems and estimated times. So the second case lasts only
+`MAX_AGE_SECONDS`.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Hashable
+from typing import Final, NamedTuple
+
+import trio
+
+from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.node.memory_budget import REQUEST_MARGIN_BYTES, MemoryBudget
+from slimjobs.core.node.service import NodeService
+from slimjobs.http.problems import plain_problem, refusal_response
+from slimjobs.http.reads.turns import Turns
+from slimjobs.http.responses import HttpResponse, StreamingResponse
+
+MAX_AGE_SECONDS: Final = 1.0
+CACHE_BYTES: Final = 2 << 20
+ENTRY_BYTES: Final = 2048
+"""What a cached response takes besides its body and its request's text."""
+
+COMMAND_SECONDS: Final = 1.0
+"""For so long after a command, more are expected."""
+
+BUSY: Final = "This node has too many reads to serve this one in time. Try again, or ask another node."
+
+Build = Callable[[], Awaitable[HttpResponse | StreamingResponse]]
+
+
+class Read(NamedTuple):
+    """All that a response depends on, besides the state. `rights` are the caller's, and `request` is text."""
+
+    route: str
+    has_role: bool
+    stale: bool
+    path: str
+    request: bytes
+    rights: Hashable
+
+
+class _Built(NamedTuple):
+    response: HttpResponse
+    began: float
+    ended: float
+
+    def serves(self, arrived: float, index: float) -> bool:
+        """Whether a request that arrived at this time may take it. `index` is its read index; infinite without one."""
+        if arrived < self.began:
+            return True
+        is_recent = arrived < self.ended + MAX_AGE_SECONDS
+        return is_recent and self.response.status == 200 and (self.response.index or 0) >= index
+
+
+class _EqualRequests:
+    """The equal requests in progress. One at a time builds a response, unless the last one serves it."""
+
+    def __init__(self) -> None:
+        self.count = 0
+        self.lock = trio.Lock()
+        self.last: _Built | None = None
+
+
+class _Cache:
+    """The latest responses, oldest first. It keeps nothing while memory is short."""
+
+    def __init__(self, memory: MemoryBudget) -> None:
+        self._memory = memory
+        self._entries: dict[Read, tuple[_Built, int]] = {}
+        self._size = 0
+
+    def get(self, read: Read) -> _Built | None:
+        entry = self._entries.get(read)
+        return None if entry is None else entry[0]
+
+    def put(self, read: Read, built: _Built) -> None:
+        has_room = self._memory.limit is None or self._memory.free() >= CACHE_BYTES + REQUEST_MARGIN_BYTES
+        size = ENTRY_BYTES + len(read.path) + len(read.request) + len(built.response.body)
+        self._remove(read)
+        if size <= CACHE_BYTES:
+            self._entries[read] = built, size
+            self._size += size
+        while self._entries:
+            oldest, (entry, _) = next(iter(self._entries.items()))
+            if has_room and self._size <= CACHE_BYTES and built.ended < entry.ended + MAX_AGE_SECONDS:
+                break
+            self._remove(oldest)
+
+    def _remove(self, read: Read) -> None:
+        if (entry := self._entries.pop(read, None)) is not None:
+            self._size -= entry[1]
+
+
+class SharedReads:
+    """The reads of one node. Set `last_command_at` whenever it gets a command."""
+
+    def __init__(self, service: NodeService, memory: MemoryBudget) -> None:
+        self.last_command_at = -math.inf
+        self._service = service
+        self._cache = _Cache(memory)
+        self._in_progress: dict[Read, _EqualRequests] = {}
+        # External callers cannot use up the turns of internal ones. Stale reads never wait behind those for a leader.
+        self._turns: defaultdict[tuple[str, bool, bool], Turns] = defaultdict(Turns)
+
+    async def respond(self, read: Read, build: Build, has_left: Callable[[], bool]) -> HttpResponse | StreamingResponse:
+        """The response of an equal request, or else that of `build`. `has_left` says whether the client has closed."""
+        arrived, index = trio.current_time(), math.inf
+        turns, cached = self._turns[read.route, read.has_role, read.stale], self._cache.get(read)
+        # The index also comes before any wait here, so that waiting for a leader does not count as overload.
+        if read in self._in_progress or turns.must_wait or (cached and cached.serves(arrived, self._service.settled)):
+            confirmed = self._service.settled if read.stale else await self._service.read_index()
+            if isinstance(confirmed, Refusal):
+                return refusal_response(confirmed, read.path)
+            index = confirmed
+            if (cached := self._cache.get(read)) is not None and cached.serves(arrived, index):
+                return cached.response
+        equal = self._in_progress.get(read) or self._in_progress.setdefault(read, _EqualRequests())
+        equal.count += 1
+        try:
+            async with equal.lock:
+                if equal.last is not None and equal.last.serves(arrived, index):
+                    return equal.last.response
+                return await self._build(read, build, has_left, turns, equal)
+        finally:
+            equal.count -= 1
+            if not equal.count:
+                del self._in_progress[read]
+
+    async def _build(
+        self, read: Read, build: Build, has_left: Callable[[], bool], turns: Turns, equal: _EqualRequests
+    ) -> HttpResponse | StreamingResponse:
+        waits = turns.must_wait
+        async with turns.take() as has_turn:
+            # A client that has closed only its sending side looks the same, so it is served unless there is overload.
+            if waits and has_left():
+                return _busy(read)
+            began = trio.current_time()
+            response = await build() if has_turn else _busy(read)
+            if isinstance(response, HttpResponse):
+                equal.last = built = _Built(response, began, trio.current_time())
+                if response.status == 200:
+                    self._cache.put(read, built)
+                if began < self.last_command_at + COMMAND_SECONDS:
+                    turns.pause_after(len(response.body), built.ended - began)
+            return response
+
+
+def _busy(read: Read) -> HttpResponse:
+    return plain_problem(503, BUSY, read.path, ((b"retry-after", b"1"),))

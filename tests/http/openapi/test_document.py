@@ -92,6 +92,12 @@ def test_operations_have_unique_ids_and_tags() -> None:
     assert {tag for _, _, operation in operations() for tag in operation["tags"]} == TAGS.keys()
 
 
+def test_descriptions_name_a_right_instead_of_internal_callers() -> None:
+    """Every role is internal, so the word does not say who may use a route."""
+    texts = [*TAGS.values(), *(each.description for route in ROUTES for each in (route, *route.parameters))]
+    assert [text for text in texts if "internal caller" in text.lower()] == []
+
+
 def test_links_match_target_parameters() -> None:
     taken = {
         each["operationId"]: {

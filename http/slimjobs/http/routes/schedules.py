@@ -40,7 +40,7 @@ SCHEDULE: Final = in_path("id", ID, examples.ID, "The id of a schedule.")
 FROM: Final = integer("from", 0, MAX_MS, 0, 0, "Start of the period (Unix ms).")
 TO: Final = integer("to", 0, MAX_MS, MAX_MS, MAX_MS, "End of the period (Unix ms).")
 LIMIT: Final = integer("limit", 1, MAX_FIRES, MAX_FIRES, 10, "Maximum number, latest first.")
-FOR: Final = instant("for", "A past time at which the schedule skipped a run, to make up for. Internal callers only.")
+FOR: Final = instant("for", "A past time at which the schedule skipped a run, to make up for. It needs `operate`.")
 
 _WHO_MAY: Final = (
     "External callers may not change a declared schedule. If the job has `AllowedOverrides`, they may change only "

@@ -125,15 +125,19 @@ class RequestRefused(ClientError):
 
     def __str__(self) -> str:
         detail, errors = self.detail, self.errors
-        # A single error about a top-level field or a parameter repeats the detail. Print it once, with its name.
-        if [each.detail for each in errors] == [detail] and (
-            errors[0].pointer.count("/") <= 1 or f"'{errors[0].pointer.removeprefix('/Parameters/')}'" in detail
-        ):
-            if detail.startswith("must "):
+        # The detail begins with the first error. That needs no line of its own if it is clear which field is meant.
+        if errors and detail.startswith(errors[0].detail):
+            is_only_top_level = len(errors) == 1 and errors[0].pointer.count("/") <= 1
+            if is_only_top_level and detail.startswith("must "):
                 detail = f"{errors[0].pointer[1:]} {detail}".strip()
-            errors = ()
-        lines = (f"  {each.pointer or '/'}: {each.detail}" for each in errors)
-        return "\n".join((f"{detail or self.title} (HTTP {self.status})".strip(), *lines))
+            if is_only_top_level or _names_parameter(errors[0]):
+                errors = errors[1:]
+        lines = (each.detail if _names_parameter(each) else f"{each.pointer or '/'}: {each.detail}" for each in errors)
+        return "\n  ".join((f"{detail or self.title} (HTTP {self.status})".strip(), *lines))
+
+
+def _names_parameter(error: InvalidField) -> bool:
+    return f"'{error.pointer.removeprefix('/Parameters/')}'" in error.detail
 
 
 class RequestInvalid(RequestRefused):

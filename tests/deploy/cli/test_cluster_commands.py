@@ -190,7 +190,7 @@ async def test_status_is_forbidden_to_external_callers(service: MemoryService) -
     async with running(service, ApiSettings()) as client:
         result = await run_command(f"http://127.0.0.1:{client.port}", "cluster", "status")
     assert (result.returncode, result.stdout) == (1, "")
-    assert result.stderr.endswith(" (HTTP 403)\n")
+    assert result.stderr.endswith(" (HTTP 403)\n  to send a token, set SLIMJOBS_TOKEN\n")
 
 
 # Several nodes --------------------------------------------------------------------------------------------------------

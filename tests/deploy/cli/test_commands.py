@@ -141,7 +141,7 @@ def test_interrupted_run_wait_leaves_the_run(served: Node) -> None:
         command.send_signal(signal.SIGINT)
         assert command.communicate(timeout=TIMEOUT_SECONDS) == (
             "",
-            f"slimjobs: {run} continues; `slimjobs delete {run}` stops it\n",
+            f"slimjobs: {run} continues; `slimjobs cancel {run}` stops it\n",
         )
         assert command.returncode == 130
     assert run_command(served, "delete", run).returncode == 0

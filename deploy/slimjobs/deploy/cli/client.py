@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from slimjobs import client
-from slimjobs.client.client import CA_FILE_VARIABLE, TOKEN_VARIABLE
+from slimjobs.client.client import CA_FILE_VARIABLE, TOKEN_VARIABLE, URL_VARIABLE
 from slimjobs.client.connector import certificate_error_text
 from slimjobs.client.transport import JsonObject
 from slimjobs.deploy.exits import CommandError, ExitCode
@@ -30,15 +30,20 @@ def connect(url: str) -> client.Client:
 
     The token comes from the environment: as an option, other users of the machine could read it.
     """
-    return client.Client(
-        url,
-        connect_timeout=30,
-        retry_seconds=0,
-        generate_keys=False,
-        on_retry=lambda error: print_stderr(printable(f"slimjobs: {command_error(error)}; retrying")),
-        on_warning=cache(_print_warning),  # once, although a preview and its request have the same warnings
-        connector=_LocalConnector(os.environ.get(TOKEN_VARIABLE), os.environ.get(CA_FILE_VARIABLE)),
-    )
+    try:
+        return client.Client(
+            url,
+            connect_timeout=30,
+            retry_seconds=0,
+            generate_keys=False,
+            on_retry=lambda error: print_stderr(printable(f"slimjobs: {command_error(error)}; retrying")),
+            on_warning=cache(_print_warning),  # once, although a preview and its request have the same warnings
+            connector=_LocalConnector(os.environ.get(TOKEN_VARIABLE), os.environ.get(CA_FILE_VARIABLE)),
+        )
+    except client.InvalidArgument as error:
+        if error.subject == "url" and url and url == os.environ.get(URL_VARIABLE):
+            raise client.InvalidArgument(URL_VARIABLE, error.reason) from None
+        raise
 
 
 def print_warnings(response: JsonObject) -> None:
@@ -88,8 +93,19 @@ def command_error(error: client.ClientError) -> CommandError:
             message += "; check --url"
         case client.ServerTooOld():
             message += "; upgrade it"
+        case client.AccessDenied():
+            message += _token_advice()
         case client.RequestRefused():
             code = ExitCode.USAGE if error.status == 400 else code
             if (location := str(error.problem.get("Location", ""))).startswith("/job/"):
                 message += f"\n  slimjobs show {location.removeprefix('/job/')}"
     return CommandError(code, message)
+
+
+# The service ignores a wrong token, so its refusal cannot name these mistakes.
+def _token_advice() -> str:
+    if not (token := os.environ.get(TOKEN_VARIABLE)):
+        return f"\n  to send a token, set {TOKEN_VARIABLE}"
+    if ":" in token:
+        return f"\n  {TOKEN_VARIABLE} must hold only the token, without the name and colon before it"
+    return ""

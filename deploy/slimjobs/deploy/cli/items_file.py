@@ -38,7 +38,7 @@ class ItemsFile(NamedTuple):
 
     def explain(self, refused: RequestRefused) -> CommandError:
         """The errors of a refusal, each with the line of its item."""
-        messages = [f"{refused.status} {refused.title}: nothing was enqueued"]
+        messages = [f"the items were refused, so none was queued (HTTP {refused.status})"]
         for pointer, detail in refused.errors[:MAX_ERRORS_SHOWN]:
             match = re.match(r"/Items/([0-9]+)/?(.*)", pointer)
             place = (f"{self.name}, line {self.lines[int(match[1])]}", match[2]) if match else (pointer[1:],)

@@ -43,7 +43,7 @@ SECTIONS: Final = {
         LazyCommand("wait", "cli.wait:wait", "Wait for runs to end."),
         LazyCommand("status", "cli.status:status", "Show what needs attention."),
         LazyCommand("list", "cli.runs:list_command", "List the current runs of a job, or all jobs."),
-        LazyCommand("show", "cli.runs:show_run", "Show a run, or a job's latest run."),
+        LazyCommand("show", "cli.runs:show_run", "Show a run and why it waits, or a job's latest run."),
         LazyCommand("logs", "cli.output:show_output", "Print the output of a run, or of a job's latest run."),
         LazyCommand("retry", "cli.actions:retry", "Run ended runs again."),
         LazyCommand("start", "cli.actions:start", "Start a delayed run now."),
@@ -56,7 +56,7 @@ SECTIONS: Final = {
     "History": [
         LazyCommand("history", "cli.history:history", "List past runs; with --failed, also why they failed."),
         LazyCommand("changes", "cli.history:changes", "List who changed jobs, schedules and queues."),
-        LazyCommand("explain", "cli.explain:explain", "Show what happened to a run, and what it waited for."),
+        LazyCommand("explain", "cli.explain:explain", "List every event of a run, and how long it waited for what."),
         LazyCommand("events", "cli.events:print_events", "Print or follow the events of the service."),
         LazyCommand("replay", "cli.replay:replay", "Show runs and jobs as they were at an earlier time."),
         LazyCommand("log", "cli.log:log_group", "Print or verify the event log of a data directory."),
@@ -95,7 +95,7 @@ class _SectionedGroup(click.Group):
 )
 @click.version_option(VERSION, prog_name="slimjobs")
 def slimjobs() -> None:
-    """Jobs on Kubernetes or as plain processes: triggered by HTTP, queued, capped, and never lost."""
+    """Run jobs on a schedule or on request: as processes, in containers or on Kubernetes."""
 
 
 @click.command()

@@ -16,7 +16,7 @@ from slimjobs.deploy.cli.history_location import open_source
 from slimjobs.deploy.cli.latest_run import run_or_latest
 from slimjobs.deploy.cli.options import LogLocation, history_options
 from slimjobs.deploy.cli.run_text import report_status
-from slimjobs.deploy.exits import CommandError
+from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 
 
@@ -49,11 +49,15 @@ def show_output(
     try:
         with open_source(url, directory) as source:
             found = source.find_run(run if directory is None else run_or_latest(source, run, for_output=not follow))
-            write_output(source.output(found["Id"], attempt, tail))
+            if not (is_group := bool(found.get("Progress"))):
+                write_output(source.output(found["Id"], attempt, tail))
     except (CommandError, ClientError):
         if refusal is None or "History" in refusal.problem:
             raise
         raise refusal from None
+    if is_group:
+        advice = f"`slimjobs history --group {found['Id']}` lists its items"
+        raise CommandError(ExitCode.FAILED, f"a group has no output of its own; {advice}")
     if attempt is None and (note := source.earlier_attempt_note(found)):
         print_stderr(f"slimjobs: {note}")
     if source.truncated:

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from slimjobs.client import GroupProgress, JobRun
 from slimjobs.deploy.cli.client import Row
-from slimjobs.deploy.cli.tables import local_time
+from slimjobs.deploy.cli.tables import local_time, with_local_times
 from slimjobs.deploy.streams import print_stderr, printable
 
 
@@ -37,6 +37,11 @@ def outcome_text(run: JobRun) -> str:
     return printable(f"{run.status.lower()}{f': {reason}' if reason else ''}")
 
 
+def exit_text(run: JobRun) -> str:
+    """A short outcome for one of several failed runs: the exit code, if there is one."""
+    return f"exited with {run.exit_code}" if run.exit_code else outcome_text(run)
+
+
 def result_lines(run: JobRun) -> list[str]:
     """The run's result under a label, safe for a terminal. Empty if it has none."""
     if run.result is None:
@@ -49,9 +54,10 @@ def result_lines(run: JobRun) -> list[str]:
 def report_status(name: str, run: JobRun) -> None:
     """Say on stderr where a run stands; while it waits, with the reason."""
     text = f"queued, number {run.position}" if run.position else run.status.lower()
-    if estimate := local_time(run.raw.get("EstimatedStartTimestamp", -1)):
+    why = f": {with_local_times(run.why[0].detail)}" if run.why else ""
+    if (estimate := local_time(run.raw.get("EstimatedStartTimestamp", -1))) and estimate not in why:
         text += f", expected to start at {estimate}"
-    print_stderr(printable(f"{name} is {text}{f': {run.why[0].detail}' if run.why else ''}"))
+    print_stderr(printable(f"{name} is {text}{why}"))
 
 
 def command_text(definition: Row) -> str:

@@ -9,7 +9,7 @@ from typing import Final
 
 import click
 
-from slimjobs.client import JobRun
+from slimjobs.client import JobRun, WaitCause
 from slimjobs.client.json_reader import JsonReader
 from slimjobs.client.transport import quote_segment
 from slimjobs.core.configuration.nearest import nearest
@@ -20,7 +20,7 @@ from slimjobs.deploy.cli.json_stream import print_array, print_chunks
 from slimjobs.deploy.cli.latest_run import run_or_latest
 from slimjobs.deploy.cli.options import LogLocation, client_options, history_options, json_option
 from slimjobs.deploy.cli.service_status import job_names, read_jobs
-from slimjobs.deploy.cli.tables import local_time, print_line, print_table, truncate
+from slimjobs.deploy.cli.tables import local_time, print_line, print_table, truncate, with_local_times
 from slimjobs.deploy.streams import print_stderr, printable
 
 RUN_COLUMNS: Final = {
@@ -159,14 +159,21 @@ def print_run(detail: Row, as_json: bool) -> None:
     for line in _details(run):
         print_line(f"  {line}")
     for why in run.why:
-        label = "waiting" if in_words else f"waiting ({why.kind})"
-        print_line(f"  {label}: {why.detail} {' '.join(why.run_ids)}".rstrip())
+        line = f"waiting: {_wait_words(why)}" if in_words else f"waiting ({why.kind}): {why.detail}"
+        print_line("  " + " ".join((line, *why.run_ids)))
     for event in detail["Events"]:
         if in_words and event["Type"] in _BOOKKEEPING:
             continue
         what = _event_words(event["Type"], run) if in_words else event["Type"]
         by = f"by {actor}" if event["Type"] != "RunEnqueued" and (actor := run_text.actor_text(event)) else ""
         print_line("  " + "  ".join(filter(None, (local_time(event["At"]), what, event["Detail"], by))))
+
+
+def _wait_words(why: WaitCause) -> str:
+    """The cause, worded so that the ids of the runs that hold the slots can follow."""
+    if why.run_ids and why.detail.endswith(" held."):
+        return f"{why.detail.removesuffix('.')} by"
+    return with_local_times(why.detail)
 
 
 def _event_words(kind: str, run: JobRun) -> str:

@@ -12,7 +12,7 @@ from slimjobs.deploy.cli.client import Row, connect
 from slimjobs.deploy.cli.options import client_options
 from slimjobs.deploy.cli.run_text import job_notes
 from slimjobs.deploy.cli.service_status import read_jobs
-from slimjobs.deploy.cli.tables import local_time, print_line
+from slimjobs.deploy.cli.tables import local_time, print_line, with_local_times
 from slimjobs.deploy.exits import CommandError, ExitCode
 
 
@@ -41,7 +41,7 @@ def status(url: str, as_json: bool) -> None:
         click.echo(json.dumps({"Running": running, "Queued": queued, "Problems": problems, "Jobs": jobs}))
     else:
         for line in (*(lines or ["nothing needs attention"]), f"{running:,} running, {queued:,} queued"):
-            print_line(line)
+            print_line(with_local_times(line))
     if lines:
         raise CommandError(ExitCode.FAILED)
 

@@ -7,6 +7,7 @@ all rows first, and about 5 KiB for each; it is imported only to measure text th
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -25,6 +26,7 @@ SAMPLE_ROWS: Final = 1000
 SAMPLE_CHARACTERS: Final = 256 * 1024
 
 _GAP: Final = "   "
+_ISO_TIME: Final = re.compile(r"\b20\d\d-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?\+00:00")
 
 
 def print_line(line: str) -> None:
@@ -45,6 +47,18 @@ def local_time(at_ms: int, *, dated: bool = False) -> str:
     at = datetime.fromtimestamp(at_ms / 1000, UTC).astimezone()
     is_today = at.date() == datetime.now(UTC).astimezone().date()
     return at.strftime("%H:%M:%S %Z" if is_today and not dated else "%Y-%m-%d %H:%M:%S %Z")
+
+
+def with_local_times(sentence: str) -> str:
+    """A sentence of the service, with its times in the form of `local_time`."""
+
+    def convert(found: re.Match[str]) -> str:
+        try:
+            return local_time(int(datetime.fromisoformat(found[0]).timestamp() * 1000))
+        except ValueError:  # the sentence may quote a caller
+            return found[0]
+
+    return _ISO_TIME.sub(convert, sentence)
 
 
 def utc_time(milliseconds: int) -> str:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from itertools import islice
 from typing import Final
 
@@ -12,11 +13,11 @@ import click
 
 from slimjobs.client import Client, ClientError, DryRunResult, JobRun, RequestRefused, RunRef, TriggerOptions
 from slimjobs.deploy.cli import options as cli_options
-from slimjobs.deploy.cli.client import connect, print_warnings
+from slimjobs.deploy.cli.client import command_error, connect, print_warnings
 from slimjobs.deploy.cli.group_progress import ProgressBar, report_failed_items
 from slimjobs.deploy.cli.items_file import read_items
 from slimjobs.deploy.cli.output import write_output
-from slimjobs.deploy.cli.run_text import command_text, outcome_text, report_status, result_lines
+from slimjobs.deploy.cli.run_text import command_text, exit_text, outcome_text, report_status, result_lines
 from slimjobs.deploy.cli.tables import local_time, print_line, truncate
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import clear_progress, discard_output, print_stderr
@@ -72,7 +73,11 @@ class _RunCommand(click.Command):
     "--key", help="Any text, such as an order number: repeating the command with the same key starts no second run."
 )
 @click.option("--priority", type=cli_options.PRIORITY, help="Runs with a higher priority start first [0].")
-@click.option("--concurrency-key", metavar="KEY", help="What the run works on, such as a customer.")
+@click.option(
+    "--concurrency-key",
+    metavar="KEY",
+    help="What the run works on, such as a customer. The job can limit or replace runs with the same key.",
+)
 @click.option("--at", type=cli_options.InstantParameter(), help="Start no earlier than this; UTC without an offset.")
 @click.option(
     "--in", "delay", type=cli_options.DurationParameter(), help="Start no earlier than after this, such as 1h30m."
@@ -98,10 +103,14 @@ def run_job(
 ) -> None:
     """Trigger the job NAME. ARGS, if given, replace its default arguments.
 
+    Put options before NAME: after it, --param, --items, --priority, --concurrency-key, --at, --in and --dry-run go to
+    the job.
+
     Unknown options are passed on as ARGS, and so is everything after `--`.
 
-    --param, --items, --priority, --concurrency-key, --at, --in and --dry-run must stand before NAME.
-    After it they are passed on as ARGS too.
+    \b
+    Example:
+      slimjobs run --logs --param DAYS=7 report -- --format csv
     """
     if logs and as_json:
         raise click.UsageError("--logs and --json both write to stdout: use --wait --json, then `slimjobs logs`.")
@@ -125,13 +134,23 @@ def run_job(
             return
         run = client.trigger(name, arguments or None, key=key, **options)
     except RequestRefused as refused:
-        if file is None or not refused.errors:
-            raise
-        raise file.explain(refused) from None
+        if file is not None and any(each.pointer.startswith("/Items/") for each in refused.errors):
+            raise file.explain(refused) from None
+        error = command_error(refused)
+        raise CommandError(error.code, str(error), *_advice(refused, parameters)) from None
     if due is not None:
         is_past = at is not None and at < time.time() * 1000
         print_stderr(f"{run} is due at {local_time(due, dated=True)}{', which has passed' if is_past else ''}")
     report_new_run(client, run, wait=wait, logs=logs, as_json=as_json)
+
+
+def _advice(refused: RequestRefused, parameters: Mapping[str, str]) -> Iterator[str]:
+    """The options that a refusal calls for. The service knows only the fields of a request."""
+    if refused.status == 422:
+        yield "  --key names one request; to name a customer or a document, use --concurrency-key"
+    names = [each.pointer.removeprefix("/Parameters/") for each in refused.errors if each.detail.endswith(" required")]
+    if not parameters and (missing := [f"--param {name}=VALUE" for name in names if "/" not in name]):
+        yield f"  give {'it' if len(missing) == 1 else 'them'} before the job's name: {' '.join(missing)}"
 
 
 def _print_dry_run(result: DryRunResult, as_json: bool) -> None:
@@ -177,8 +196,10 @@ def wait_for_run(client: Client, run: RunRef, *, logs: bool) -> JobRun:
 
     def on_status(state: JobRun) -> None:
         nonlocal run
+        _report_earlier_tries(client, run, state)
         run = RunRef(run.job, state.id)  # it may be a later try
-        if state.progress is None or state.status != "Running":
+        # Output and progress show that it runs. With `logs`, the status would come only after the attempt's output.
+        if state.status != "Running" or (state.progress is None and not logs):
             report_status(str(run), state)
 
     def on_gap(attempt: int, error: ClientError | None) -> None:
@@ -193,8 +214,20 @@ def wait_for_run(client: Client, run: RunRef, *, logs: bool) -> JobRun:
                 write_output(client.follow_logs(run, on_status=on_status, on_gap=on_gap))
             except BrokenPipeError:  # nobody reads the output any more, but the exit code still depends on the run
                 discard_output()
-        return client.wait(run, on_status=on_status, on_progress=ProgressBar().show)
+        ended = client.wait(run, on_status=on_status, on_progress=ProgressBar().show)
+        _report_earlier_tries(client, run, ended)
+        return ended
     except KeyboardInterrupt:
-        raise CommandError(ExitCode.INTERRUPTED, f"{run} continues; `slimjobs delete {run}` stops it") from None
+        raise CommandError(ExitCode.INTERRUPTED, f"{run} continues; `slimjobs cancel {run}` stops it") from None
     finally:
         clear_progress()
+
+
+def _report_earlier_tries(client: Client, first: RunRef, current: JobRun) -> None:
+    """Say how each try ended, from `first` to the one before `current`."""
+    run_id: str | None = first.id
+    with suppress(ClientError):  # the wait must go on, even if these cannot be read
+        while run_id not in (None, current.id):
+            failed = client.get(f"{first.job}/{run_id}")
+            print_stderr(f"{failed.ref} {exit_text(failed)}")
+            run_id = failed.requeued_as

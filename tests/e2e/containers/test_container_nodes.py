@@ -7,7 +7,7 @@ from tests.support.nodes import Node
 from tests.support.processes import memory_mib, until
 from tests.timing import HANG_SECONDS
 
-RUNS = {"podman": 40, "docker": 200}
+RUNS = 200
 BACKOFF_LIMITS = {"once": 0, "retried": 3}
 CAP = 2
 KILLS = 3
@@ -51,7 +51,7 @@ def test_no_run_is_lost_or_doubled_when_node_and_engine_are_killed(engine, tmp_p
         long = node.trigger("long")
         node.until_status("long", long, "Running")
         until(lambda: node.client.logs(long), "the long job has started", pause=0.1)
-        runs = {node.trigger(name): name for _ in range(RUNS[engine.kind] // 2) for name in BACKOFF_LIMITS}
+        runs = {node.trigger(name): name for _ in range(RUNS // 2) for name in BACKOFF_LIMITS}
         until_marked(0.2)
     with start_node() as node:
         until_marked(0.4)

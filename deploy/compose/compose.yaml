@@ -16,6 +16,9 @@ services:
     # Root can open the socket on any host. Another user would be no safer: the socket gives root on the host.
     user: "0:0"
     security_opt: [no-new-privileges]
+    # With these, the node can kill a program that Docker has forgotten in a crash.
+    # pid: host
+    # cap_add: [SYS_PTRACE]
     # The first start creates an administrator's token.
     entrypoint:
       - sh

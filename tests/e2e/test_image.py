@@ -82,10 +82,17 @@ def test_image_runs_job_as_pod_and_stops_on_sigterm(
         assert node.exit_code(GRACE_SECONDS) == 0, node.messages
 
 
-def test_compose_file_runs_jobs_and_dependencies(image: Image, tmp_path: Path) -> None:
-    name, archive = f"docker.io/library/{image.name}", tmp_path / "image.tar"
+@pytest.fixture(scope="module")
+def archive(image: Image, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    """The image as a file for Docker."""
+    name, file = f"docker.io/library/{image.name}", tmp_path_factory.mktemp("archive") / "image.tar"
     subprocess.run([*image.podman, "tag", image.name, name], check=True)
-    subprocess.run([*image.podman, "save", "--quiet", f"--output={archive}", name], check=True)
+    subprocess.run([*image.podman, "save", "--quiet", f"--output={file}", name], check=True)
+    yield file
+    file.unlink()
+
+
+def test_compose_file_runs_jobs_and_dependencies(archive: Path) -> None:
     script = "trap 'wget -qO- $SLIMJOBS_URL/whoami; exit $?' USR1; echo ready; sleep 600 & wait"
     with real_engine("docker") as engine:
         engine.load(archive)
@@ -106,6 +113,32 @@ def test_compose_file_runs_jobs_and_dependencies(image: Image, tmp_path: Path) -
         run = project.get("/job/call", token)[0]["Id"]
         assert '"Internal":false' in project.in_node("slimjobs", "logs", f"call/{run}")
         assert project.get("/jobs/status", token)["Problems"] == []
+
+
+def test_compose_node_that_sees_the_hosts_processes_kills_a_forgotten_program(archive: Path) -> None:
+    job = {"Image": BUSYBOX, "Command": ["sleep", "777"], "Container": {"User": "1234"}, "BackoffLimit": 3}
+    with real_engine("docker") as engine:
+        engine.load(archive)
+        project = ComposeProject(engine, {"stay": job}, node={"pid": "host", "cap_add": ["SYS_PTRACE"]})
+        project.compose("up", "--detach", "--wait", "--no-build", "slimfaas")
+        token = project.in_node("cat", "/database/tokens").strip().removeprefix("admin:")
+        project.in_node("slimjobs", "run", "stay")
+        until(lambda: "sleep 777" in engine.run("ps", "axww"), "the program runs", pause=0.2)
+        project.compose("stop", "slimfaas")
+        engine.forget_start(engine.inspect(*engine.names("stay"))["Id"])
+        assert "sleep 777" in engine.run("ps", "axww")
+
+        project.compose("up", "--detach", "--wait", "--no-build", "slimfaas")
+        until(lambda: project.get("/job/stay", token)[0]["Status"] == "Failed", "the run has failed", pause=0.2)
+        assert "sleep 777" not in engine.run("ps", "axww")
+        until(lambda: engine.has_none("stay"), "the container is removed", pause=0.2)
+
+        engine.kill()
+        engine.start()  # with a new socket, which the node's container has not mounted
+        until(lambda: "container engine" in str(project.get("/jobs/status", token)), "the outage is listed", pause=0.2)
+        project.compose("restart", "slimfaas")
+        project.compose("up", "--detach", "--wait", "--no-build", "slimfaas")
+        assert "hello Ada" in project.in_node("slimjobs", "run", "--logs", "greet", "Ada")
 
 
 def test_only_volumes_are_writable(image: Image, tmp_path: Path) -> None:

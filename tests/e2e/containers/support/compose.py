@@ -15,9 +15,9 @@ COMPOSE: Final = Path(sys.prefix, "compose/bin/docker-compose")
 
 
 class ComposeProject:
-    """The project with further jobs. Its service `site` is idle after 1 s."""
+    """The project with further jobs, and further keys for the node's service. Its service `site` is idle after 1 s."""
 
-    def __init__(self, engine: RealEngine, jobs: dict[str, Any]) -> None:
+    def __init__(self, engine: RealEngine, jobs: dict[str, Any], node: dict[str, object] | None = None) -> None:
         self._engine = engine
         self._folder = shutil.copytree(PROJECT_ROOT / "deploy/compose", engine.directory / "deploy/compose")
         file = self._folder / "configuration/jobs.json"
@@ -25,7 +25,8 @@ class ComposeProject:
         configuration["Configurations"] |= jobs
         file.write_text(json.dumps(configuration))
         site = {"labels": {"SlimFaas/TimeoutSecondBeforeSetReplicasMin": "1"}}
-        (self._folder / "compose.override.yaml").write_text(json.dumps({"services": {"site": site}}))
+        services = {"site": site, "slimfaas": node or {}}
+        (self._folder / "compose.override.yaml").write_text(json.dumps({"services": services}))
 
     def compose(self, *arguments: str) -> str:
         socket = str(self._engine.socket)

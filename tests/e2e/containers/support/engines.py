@@ -99,12 +99,15 @@ class RealEngine:
             self.call("POST", f"/libpod/containers/{container}/init")
             self.run("runc", "start", container)
             return
-        record = self.directory / f"var/lib/docker/containers/{container}/config.v2.json"
-        before = record.read_bytes()
+        before = self._record(container).read_bytes()
         self.call("POST", f"/containers/{container}/start")
-        self.kill()
-        record.write_bytes(before)
-        self.start()
+        self._restart_with_record(container, before)
+
+    def forget_start(self, container: str) -> None:
+        """Restart Docker without its knowledge that this container, which runs, was started."""
+        record = json.loads(self._record(container).read_bytes())
+        record |= {"State": {}, "HasBeenStartedBefore": False, "LogPath": ""}
+        self._restart_with_record(container, json.dumps(record).encode())
 
     def call(self, method: str, path: str, body: object = None, headers: Mapping[str, str] | None = None) -> Any:
         """The body of a successful response: its value if it is JSON, else its bytes."""
@@ -143,6 +146,14 @@ class RealEngine:
 
     def inspect(self, name: str) -> dict[str, Any]:
         return self.call("GET", f"/containers/{name}/json")
+
+    def _record(self, container: str) -> Path:
+        return self.directory / f"var/lib/docker/containers/{container}/config.v2.json"
+
+    def _restart_with_record(self, container: str, content: bytes) -> None:
+        self.kill()
+        self._record(container).write_bytes(content)
+        self.start()
 
     def _set_up_user(self) -> list[str]:
         """Give `NOBODY` a home and subordinate ids on this host. Returns what makes a command run as that user."""

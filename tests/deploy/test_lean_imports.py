@@ -11,11 +11,13 @@ import pytest
 
 from tests.support import nodes
 
+# Without `click.testing`, which imports `pdb`, and from Python 3.14 on `asyncio` with it.
 SERVED: Final = """
-import sys
-from click.testing import CliRunner
+import contextlib, os, sys
 from slimjobs.deploy.cli.main import slimjobs
-CliRunner().invoke(slimjobs, ["serve"], env={"SlimFaas__HttpPort": "no port"})
+os.environ["SlimFaas__HttpPort"] = "no port"
+with contextlib.suppress(SystemExit):
+    slimjobs(["serve"])
 import slimjobs.deploy.server.serve
 unused = ("kubernetes", "rich", "pygments", "greenlet", "jinja2", "h2", "hpack", "priority", "wsproto", "difflib")
 unused += ("asyncio", "http.cookiejar")

@@ -66,10 +66,10 @@ async def test_change_ends_the_wait(service, clock, change, expected):
 
 
 async def test_election_that_takes_long_counts_as_no_leader(external_client, service, clock):
-    async def never_answered(query):
+    async def never_answered():
         await trio.sleep_forever()
 
-    service.not_ready, service.query = "no leader is known", never_answered
+    service.not_ready, service.read_index = "no leader is known", never_answered
     assert (await external_client.get(WAITING)).json == {"Index": 7, "HasLeader": False}
 
 

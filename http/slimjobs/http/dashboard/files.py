@@ -6,14 +6,14 @@ release. Browsers revalidate each file at each load, and therefore never run a s
 
 from __future__ import annotations
 
-import hashlib
 import re
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
 from slimjobs.http.dashboard.modules import join_modules
-from slimjobs.http.responses import NOT_MODIFIED, HttpResponse
+from slimjobs.http.etags import unless_current, with_etag
+from slimjobs.http.responses import HttpResponse
 
 DIRECTORY: Final = Path(__file__).with_name("static")
 INDEX: Final = "index.html"
@@ -67,9 +67,5 @@ def _response(path: str, media_type: str, if_none_match: bytes) -> HttpResponse 
         content = _content(path)
     except (FileNotFoundError, NotADirectoryError, IsADirectoryError):
         return None
-    etag = b'"%b"' % hashlib.sha256(content).hexdigest()[:32].encode()
-    headers = (*_SECURITY_HEADERS, (b"etag", etag))
-    # The comparison is weak (RFC 9110 §13.1.2): a proxy that compresses the file puts `W/` before its ETag.
-    if {etag, b"*"} & {each.strip().removeprefix(b"W/") for each in if_none_match.split(b",")}:
-        return HttpResponse(NOT_MODIFIED, b"", headers=headers)
-    return HttpResponse(200, content, f"{media_type}; charset=utf-8".encode(), headers)
+    response = HttpResponse(200, content, f"{media_type}; charset=utf-8".encode(), _SECURITY_HEADERS)
+    return unless_current(with_etag(response), if_none_match)

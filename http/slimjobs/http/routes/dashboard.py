@@ -8,9 +8,9 @@ from slimjobs.eventlog.events.roles import Right
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.dashboard import files
 from slimjobs.http.problems import DETAILS, plain_problem
-from slimjobs.http.responses import NOT_MODIFIED, HttpResponse
-from slimjobs.http.routes.declaration import ResponseSpec, RouteGroup
-from slimjobs.http.routes.parameters import Parameter, RouteArguments, in_path
+from slimjobs.http.responses import HttpResponse
+from slimjobs.http.routes.declaration import UNCHANGED, ResponseSpec, RouteGroup
+from slimjobs.http.routes.parameters import IF_NONE_MATCH, RouteArguments, in_path
 
 group: Final = RouteGroup("node", right=Right.NONE, ignores_query=True)
 
@@ -18,17 +18,7 @@ FILES_PREFIX: Final = "/static/"
 
 FOLDER: Final = in_path("folder", f"^{files.FOLDER_NAME}$", "views", "A folder of the dashboard.")
 FILE: Final = in_path("file", f"^{files.FILE_NAME}$", "main.js", "A script, style sheet or image of the dashboard.")
-IF_NONE_MATCH: Final[Parameter[bytes]] = Parameter(
-    "If-None-Match",
-    "header",
-    {"type": "string"},
-    '"9f86d081884c7d659a2feaa0c55ad015"',
-    "The `ETag` of a cached copy.",
-    lambda text: text.encode("latin-1"),
-    b"",
-)
 
-_UNCHANGED: Final = ResponseSpec(NOT_MODIFIED, "The cached copy is current.", headers=("ETag",))
 _FILE: Final = ResponseSpec(
     200, "The file.", {media: ({"type": "string"}, "") for media in files.MEDIA_TYPES.values()}, ("ETag",)
 )
@@ -41,7 +31,7 @@ _FILE: Final = ResponseSpec(
     ResponseSpec(
         200, "A web page that uses the other routes.", {"text/html": ({"type": "string"}, "<!doctype html>")}, ("ETag",)
     ),
-    _UNCHANGED,
+    UNCHANGED,
     refusals=(404, 429),
     parameters=(IF_NONE_MATCH,),
 )
@@ -54,7 +44,7 @@ async def show_dashboard(api: ApiContext, context: RequestContext, arguments: Ro
     "showDashboardFileInFolder",
     "Show a file in a folder of the dashboard",
     _FILE,
-    _UNCHANGED,
+    UNCHANGED,
     refusals=(429,),
     parameters=(FOLDER, FILE, IF_NONE_MATCH),
 )
@@ -63,7 +53,7 @@ async def show_dashboard(api: ApiContext, context: RequestContext, arguments: Ro
     "showDashboardFile",
     "Show a file of the dashboard",
     _FILE,
-    _UNCHANGED,
+    UNCHANGED,
     refusals=(429,),
     parameters=(FILE, IF_NONE_MATCH),
 )

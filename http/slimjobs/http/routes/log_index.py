@@ -12,7 +12,6 @@ import msgspec
 import trio
 
 from slimjobs.core.decide.errors import Invalid, Refusal
-from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
@@ -79,6 +78,5 @@ async def _wait_for_change(api: ApiContext, known: int | None, seconds: float) -
 async def _reaches_leader(api: ApiContext) -> bool:
     """Whether a linearizable read succeeds. It may on a node that is not ready, such as one that is not a voter yet."""
     with trio.move_on_after(ELECTION_SECONDS):
-        reply = await api.service.query(ListRuns("", internal=True, limit=1))  # the cheapest: no job has this name
-        return not isinstance(reply.value, Refusal)
+        return not isinstance(await api.service.read_index(), Refusal)
     return False

@@ -1,0 +1,250 @@
+"""Equal reads share a response, and reads yield to commands."""
+
+import math
+
+import pytest
+import trio
+import trio.testing
+
+from slimjobs.core.decide.errors import NoLeader
+from slimjobs.core.node.memory_budget import MemoryBudget
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Visibility
+from slimjobs.http.reads import sharing, turns
+from slimjobs.http.reads.sharing import Read, SharedReads
+from slimjobs.http.responses import HttpResponse
+from slimjobs.http.routes.table import ROUTES
+from tests.http.support.client import TRUSTING, Client, running, unshared, until_closed
+from tests.http.support.live_node import FakeOrchestrator, node_with_history
+from tests.http.support.memory_service import MemoryService
+from tests.http.support.roles import signed_in
+
+SECRET = (EnvironmentVariable("LEVEL", "hush"),)
+DEFINITIONS = [
+    ("default", Definition()),
+    ("deploy-a", Definition(image="a:1", visibility=Visibility.PUBLIC, environments=SECRET)),
+    ("deploy-b", Definition(image="a:1")),
+    ("other", Definition(image="a:1")),
+]
+
+
+class Reads:
+    """`SharedReads` with a handler that takes `seconds`, and whose body begins with the number of its call."""
+
+    def __init__(self, memory=None):
+        self.service = MemoryService()
+        self.service.index = 1
+        self.shared = SharedReads(self.service, memory or MemoryBudget())
+        self.builds, self.seconds, self.size, self.status = 0, 0.1, 1, 200
+
+    async def _build(self):
+        self.builds += 1
+        body, index = bytes([self.builds]).ljust(self.size), self.service.index
+        await trio.sleep(self.seconds)
+        return HttpResponse(self.status, body, index=index)
+
+    async def get(self, path="/", *, route="list", has_role=True, stale=False, has_left=bool):
+        return await self.shared.respond(Read(route, has_role, stale, path, b"", None), self._build, has_left)
+
+    async def together(self, paths, **options):
+        responses = []
+
+        async def get(path):
+            responses.append(await self.get(path, **options))
+
+        async with trio.open_nursery() as nursery:
+            for path in paths:
+                nursery.start_soon(get, path)
+        return responses
+
+
+@pytest.fixture
+async def reads():
+    return Reads()
+
+
+@pytest.fixture
+async def node(tmp_path):
+    async with node_with_history(tmp_path / "data", DEFINITIONS, FakeOrchestrator()) as started:
+        await started.history.read(lambda history: history.last_ended(), internal=True)
+        yield started
+
+
+async def test_response_is_built_once_for_an_index(clock, reads):
+    await reads.together(["/"] * 64)
+    await reads.get()
+    assert reads.builds == 1
+    reads.service.index += 1
+    assert {each.index for each in await reads.together(["/"] * 64)} == {2}
+    assert reads.builds == 2
+
+
+async def test_response_that_began_before_a_write_is_not_shared_after_it(clock, reads, nursery):
+    nursery.start_soon(reads.get)
+    await trio.sleep(reads.seconds / 2)
+    reads.service.index += 1
+    assert {each.index for each in await reads.together(["/"] * 10)} == {2}
+    assert reads.builds == 2
+
+
+async def test_node_that_is_behind_does_not_serve_its_cached_response(clock, reads):
+    await reads.get()
+    reads.service.index, reads.service.unwritten = 2, 1
+    assert (await reads.get()).index == 2
+
+
+async def test_cached_response_needs_a_leader_unless_the_read_is_stale(clock, reads):
+    await reads.get()
+    await reads.get(stale=True)
+    reads.service.refusal = NoLeader("there is none")
+    assert (await reads.get()).status == 503
+    assert (await reads.get(stale=True)).status == 200
+    assert reads.builds == 2
+
+
+async def test_response_expires_without_a_new_index(clock, reads):
+    await reads.get()
+    await trio.sleep(sharing.MAX_AGE_SECONDS)
+    assert (await reads.get()).body == b"\x02"
+
+
+async def test_error_reaches_only_the_requests_that_waited_for_it(clock, reads):
+    reads.status = 503
+    await reads.together(["/"] * 64)
+    assert reads.builds <= 2
+    reads.status = 200
+    assert (await reads.get()).status == 200
+
+
+async def test_another_request_builds_if_the_first_is_cancelled(clock, reads, nursery):
+    first = trio.CancelScope(deadline=trio.current_time() + reads.seconds / 2)
+
+    async def impatient():
+        with first:
+            await reads.get()
+
+    nursery.start_soon(impatient)
+    await trio.testing.wait_all_tasks_blocked()
+    assert {each.body for each in await reads.together(["/"] * 10)} == {b"\x02"}
+    assert first.cancelled_caught
+
+
+async def test_cache_drops_its_oldest_responses(clock, reads):
+    reads.size, reads.seconds = sharing.CACHE_BYTES // 3, 0
+    for path in "abc":
+        await reads.get(path)
+    assert [(await reads.get(path)).body[0] for path in "cba"] == [3, 2, 4]
+
+
+async def test_nothing_is_cached_while_memory_is_short(clock):
+    reads = Reads(MemoryBudget(limit=1))
+    await reads.together(["/"] * 10)
+    assert reads.builds == 1
+    await reads.get()
+    assert reads.builds == 2
+
+
+async def test_read_without_a_turn_is_refused_in_time(clock, reads, nursery):
+    reads.seconds = 5
+    nursery.start_soon(reads.together, map(str, range(turns.MAX_CONCURRENT)))
+    await trio.testing.wait_all_tasks_blocked()
+    began = trio.current_time()
+    refused = await reads.together(["a", "a", "b"])
+    assert trio.current_time() - began == pytest.approx(turns.WAIT_SECONDS)
+    assert {(each.status, each.headers) for each in refused} == {(503, ((b"retry-after", b"1"),))}
+    assert reads.builds == turns.MAX_CONCURRENT
+    reads.seconds = 0
+    for other in ({"route": "show"}, {"has_role": False}, {"stale": True}):
+        assert (await reads.get("a", **other)).status == 200
+
+
+@pytest.mark.parametrize(
+    ("size", "command_age", "seconds", "pause"),
+    [
+        (turns.LARGE_BYTES, 0, 0.25, 0.75),
+        (turns.LARGE_BYTES, 0, 4, turns.MAX_PAUSE_SECONDS),
+        (turns.LARGE_BYTES, math.inf, 0.25, 0),
+        (turns.LARGE_BYTES - 1, 0, 0.25, 0),
+    ],
+)
+async def test_large_responses_pause_while_commands_arrive(clock, reads, size, command_age, seconds, pause):
+    reads.size, reads.seconds, reads.shared.last_command_at = size, seconds, trio.current_time() - command_age
+    await reads.get("a")
+    began, reads.seconds = trio.current_time(), 0
+    assert (await reads.get("b")).status == 200
+    assert trio.current_time() - began == pytest.approx(pause)
+
+
+async def test_waiting_read_of_a_closed_connection_is_dropped():
+    service, blocked = MemoryService(), trio.Event()
+    query = service.query
+
+    async def blocking(*arguments):
+        reply = await query(*arguments)
+        await blocked.wait()
+        return reply
+
+    service.query = blocking
+    async with running(service, TRUSTING) as client, trio.open_nursery() as nursery:
+        for _ in range(turns.MAX_CONCURRENT):
+            nursery.start_soon(client.get, "/job/fibonacci", unshared())
+        await trio.testing.wait_all_tasks_blocked(0.05)
+        async with await client.connect() as stream:
+            await stream.send_all(b"GET /job/fibonacci HTTP/1.1\r\nhost: x\r\n\r\n")
+            await stream.send_eof()
+            await trio.testing.wait_all_tasks_blocked(0.05)
+            blocked.set()
+            assert (await until_closed(stream)).startswith(b"HTTP/1.1 503 ")
+    assert len(service.queries) == turns.MAX_CONCURRENT
+
+
+def shared_paths(run):
+    paths = (route.path.format(name="deploy-a", id=run) for route in ROUTES if route.shared)
+    return [f"{path}?time=2100-01-01T00:00Z" if path == "/jobs/at" else path for path in paths]
+
+
+async def test_no_caller_gets_the_response_of_another(node, tmp_path):
+    async with signed_in(node, tmp_path) as clients:
+        await clients.admin.post("/pools/all/pause")  # so that the state stands still
+        await clients.admin.post("/job/other")
+        await clients.other_trigger.post("/job/deploy-a")
+        run = (await clients.trigger.post("/job/deploy-a")).json["Id"]
+        external = Client(clients.admin.port, clients.admin.stop, validated=True)
+        foreign = {"origin": "https://elsewhere.example"}
+        callers = [(each, {}) for each in (clients.admin, clients.read, clients.trigger, clients.other_trigger)]
+        for path in shared_paths(run):
+            for client, headers in [*callers, (external, foreign)]:
+                shared, own = await client.get(path, headers), await client.get(path, headers | unshared())
+                assert (shared.status, shared.body) == (own.status, own.body), path
+                assert client is clients.admin or b"hush" not in shared.body
+
+
+async def test_unchanged_response_is_304(node):
+    async with running(node, TRUSTING) as client:
+        await client.post("/queues/deploy-a/pause")
+        run = (await client.post("/job/deploy-a")).json["Id"]
+        for path in shared_paths(run):
+            first = await client.get(path)
+            assert (first.status, first.headers["cache-control"]) == (200, "private, no-cache"), path
+            again = await client.get(path, {"if-none-match": f'"other", W/{first.headers["etag"]}'})
+            assert (again.status, again.body, again.headers["etag"]) == (304, b"", first.headers["etag"])
+            assert again.headers["x-slimfaas-index"] == first.headers["x-slimfaas-index"]
+        etag = (await client.get("/runs")).headers["etag"]
+        await client.post("/job/deploy-a")
+        changed = await client.get("/runs", {"if-none-match": etag})
+        assert (changed.status, len(changed.json)) == (200, 2)
+
+
+async def test_status_has_pages_on_request(node, tmp_path):
+    async def pages(client, target):
+        response = await client.get(target)
+        link = response.headers.get("link", "<>").split(">")[0][1:]
+        return [[each["Name"] for each in response.json["Definitions"]], *(await pages(client, link) if link else ())]
+
+    async with signed_in(node, tmp_path) as clients:
+        assert await pages(clients.admin, "/jobs/status") == [["default", "deploy-a", "deploy-b", "other"]]
+        assert await pages(clients.admin, "/jobs/status?limit=2") == [["default", "deploy-a"], ["deploy-b", "other"]]
+        assert await pages(clients.read, "/jobs/status?limit=1") == [["deploy-a"], ["deploy-b"]]
+        assert await pages(clients.admin, "/jobs/status?limit=1&job=other") == [["other"]]
+        assert await pages(clients.admin, "/jobs/status?job=undefined") == [["default"]]
+        for query in ("limit=0", "limit=1001", "continue=no%20name"):
+            assert (await clients.admin.get(f"/jobs/status?{query}")).status == 400

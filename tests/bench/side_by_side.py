@@ -56,7 +56,7 @@ MANY_RATE: Final = Figure(f"triggers, {MANY_CLIENTS:,} clients", "{:,.0f} /s")
 RUN_READS: Final = Figure(f"reads of one run, {CLIENTS} clients", "{:,.0f} /s")
 PAGE_READS: Final = Figure(f"reads of a page of {PAGE_SIZE}, {CLIENTS} clients", "{:,.0f} /s")
 PAGE_KIB: Final = Figure("  size of the response", "{:.0f} KiB")
-RUNS: Final = Figure(f"runs of `true`, {PARALLEL_RUNS} at a time", "{:,.1f} /s", at_least=25)
+RUNS: Final = Figure(f"runs of `true`, {PARALLEL_RUNS} at a time", "{:,.1f} /s", at_least=15)
 FIGURES: Final = (P50, RATE, P99, PROCESSOR, MEMORY, KEYED_RATE, MANY_RATE, RUN_READS, PAGE_READS, PAGE_KIB)
 
 

@@ -72,23 +72,26 @@ def require_wrk() -> None:
         raise SystemExit("this benchmark needs wrk on the PATH (Debian: apt install wrk)")
 
 
-def wrk(request: HttpRequest, clients: int, seconds: int) -> WrkResult:
-    """Repeat the request for this long. Raises LoadError for any response but 2xx, and for any socket error."""
+def wrk(request: HttpRequest, clients: int, seconds: int, *, may_refuse: bool = False) -> WrkResult:
+    """Repeat the request for this long. Raises LoadError as `read_result` does."""
     raise_descriptor_limit(clients + 64)
     options = ["--threads=1", f"--connections={clients}", f"--duration={seconds}s", f"--timeout={TIMEOUT_SECONDS}s"]
     arguments = [secrets.token_hex(4), request.method, request.path, request.body, *chain(*request.headers.items())]
     command = ["wrk", *options, f"--script={SCRIPT}", f"http://{HOST}:{request.port}", "--", *arguments]
-    return read_result(request, subprocess.run(command, capture_output=True, text=True, errors="replace", check=False))
+    process = subprocess.run(command, capture_output=True, text=True, errors="replace", check=False)
+    return read_result(request, process, may_refuse=may_refuse)
 
 
-def read_result(request: HttpRequest, process: subprocess.CompletedProcess[str]) -> WrkResult:
-    """The result in the output of wrk. Raises LoadError unless there were responses, and only successful ones."""
+def read_result(
+    request: HttpRequest, process: subprocess.CompletedProcess[str], *, may_refuse: bool = False
+) -> WrkResult:
+    """The result in the output of wrk. Raises LoadError without responses, for a socket error, and for a refusal."""
     what = f"{request.method} {request.path}"
     try:
         result = msgspec.json.decode(process.stdout.strip().rpartition("\n")[2], type=WrkResult)
     except msgspec.DecodeError:
         raise LoadError(f"{what}: wrk failed: {process.stderr}") from None
-    if result.refused or result.socket_errors or not result.responses:
+    if (result.refused and not may_refuse) or result.socket_errors or not result.responses:
         counts = f"{result.responses} responses, {result.refused} of them not 2xx, {result.socket_errors} socket errors"
         raise LoadError(f"{what}: {counts}. {process.stderr}".strip())
     return result

@@ -1,4 +1,7 @@
-"""A real memory limit: a control group below that of the test process, with cgroup v1 or v2. It needs root."""
+"""Real limits on memory and processor time: a control group below that of the test process.
+
+It works with cgroup v1 or v2, and needs root.
+"""
 
 import os
 import signal
@@ -61,9 +64,9 @@ class MemoryGroup:
 @contextmanager
 def memory_group(limit_mib):
     """A new group with this limit. Its processes are killed and the group is removed at the end of the block."""
-    parent, is_v2 = _own_group()
+    parent, is_v2 = _own_group("memory")
     group = MemoryGroup(parent / f"slimjobs-test-{uuid.uuid4().hex[:8]}", is_v2)
-    with _memory_controller(parent) if is_v2 else nullcontext():
+    with _controller(parent, "memory") if is_v2 else nullcontext():
         group.path.mkdir()
         stopped = threading.Event()
         sampler = threading.Thread(target=group.sample_until, args=(stopped,))
@@ -78,6 +81,20 @@ def memory_group(limit_mib):
             group.path.rmdir()
 
 
+@contextmanager
+def processor_limit(pid, millicores):
+    """Limit a running process during the block, as Kubernetes does: to a share of every 100 ms."""
+    parent, is_v2 = _own_group("cpu")
+    group = parent / f"slimjobs-test-{uuid.uuid4().hex[:8]}"
+    with _controller(parent, "cpu") if is_v2 else nullcontext(), ExitStack() as undo:
+        group.mkdir()
+        undo.callback(group.rmdir)
+        (group / ("cpu.max" if is_v2 else "cpu.cfs_quota_us")).write_text(str(100 * millicores))
+        (group / "cgroup.procs").write_text(str(pid))
+        undo.callback(_move_own_processes, group, parent / LEAF if (parent / LEAF).exists() else parent)
+        yield
+
+
 def _kill_all(group):
     """Kill the processes of a group. True if there were none."""
     pids = group.pids
@@ -87,21 +104,22 @@ def _kill_all(group):
     return not pids
 
 
-def _own_group():
-    """The directory of this process's group in the hierarchy that has the memory controller, and whether that is v2."""
-    paths = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
-    if "memory" in paths:
-        nested = ROOT / "memory" / paths["memory"].lstrip("/")
-        return nested if nested.exists() else ROOT / "memory", False  # a container has its own group as the root
+def _own_group(controller):
+    """The directory of this process's group in the hierarchy that has this controller, and whether that is v2."""
+    lines = [line.split(":", 2) for line in Path("/proc/self/cgroup").read_text().splitlines()]
+    paths = {name: path for _, names, path in lines for name in names.split(",")}
+    if controller in paths:
+        nested = ROOT / controller / paths[controller].lstrip("/")
+        return nested if nested.exists() else ROOT / controller, False  # a container has its own group as the root
     return ROOT / paths[""].lstrip("/").removesuffix(LEAF), True
 
 
-# With v2, only a group without processes of its own can give its children a memory limit (cgroup-v2.rst, "No Internal
+# With v2, only a group without processes of its own can give its children a limit (cgroup-v2.rst, "No Internal
 # Process Constraint"). So this process and those that it started move into a leaf meanwhile. No others are moved.
 @contextmanager
-def _memory_controller(parent):
+def _controller(parent, name):
     control, leaf = parent / "cgroup.subtree_control", parent / LEAF
-    if "memory" in control.read_text().split():
+    if name in control.read_text().split():
         yield
         return
     with ExitStack() as undo:
@@ -110,11 +128,11 @@ def _memory_controller(parent):
         undo.callback(_move_own_processes, leaf, parent)
         _move_own_processes(parent, leaf)
         try:
-            control.write_text("+memory")
+            control.write_text(f"+{name}")
         except OSError as error:
             error.add_note("run the tests in a group of their own: systemd-run --scope -p Delegate=yes pytest ...")
             raise
-        undo.callback(control.write_text, "-memory")
+        undo.callback(control.write_text, f"-{name}")
         yield
 
 

@@ -1,0 +1,135 @@
+"""What reads cost the leader of three nodes, and what they do to triggers within the chart's limit of 400m.
+
+    python -m tests.bench.reads [costs] [limited]
+
+`limited` needs root.
+"""
+
+from __future__ import annotations
+
+import http.client
+import statistics
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+from pathlib import Path
+from typing import Final
+
+from tests.bench.cpu_time import processor_seconds
+from tests.bench.slimjobs_contender import BODY
+from tests.bench.table import Row, at_most, print_table
+from tests.bench.three_nodes import HOST, JOB, Member, three_nodes
+from tests.bench.wrk import KEY, HttpRequest, WrkResult, require_wrk, wrk
+from tests.e2e.support.cgroups import processor_limit
+
+COSTS_TITLE: Final = "The leader's processor time for a read, as a multiple of a trigger's"
+LIMITED_TITLE: Final = "Triggers beside readers, with a leader that is limited to 400m"
+
+CLIENTS: Final = 64
+ROUNDS: Final = 3
+SECONDS: Final = 2
+LIMITED_SECONDS: Final = 15
+MILLICORES: Final = 400
+TRIGGERS_PER_SECOND: Final = 20
+
+AIMS: Final = {
+    "/health": 0.6,
+    "/job/{name}/{id}": 1.2,
+    "/runs/{id}": 2,
+    "/job/{name}?limit=100": 2.5,
+    "/runs?limit=100": 4,
+    "/jobs/status": 2,
+}
+UNSHARED: Final = {"Accept": f"application/json, x/{KEY}"}
+"""Makes every request differ from the others, so that each builds its own response."""
+
+
+@contextmanager
+def _leader_with_runs(count: int) -> Iterator[tuple[Member, str]]:
+    """The leader of new nodes with so many queued runs, and the id of the last."""
+    require_wrk()
+    with tempfile.TemporaryDirectory(dir=".") as folder, three_nodes(Path(folder)) as nodes:
+        leader = nodes.leader
+        yield leader, [_trigger(leader).send()["Id"] for _ in range(count + 1)][-1]
+
+
+def _trigger(leader: Member) -> HttpRequest:
+    return HttpRequest(leader.http_port, "POST", f"/job/{JOB}", BODY)
+
+
+def costs() -> list[Row]:
+    rounds = [_costs_in_triggers() for _ in range(ROUNDS)]
+    medians = {key: statistics.median(each[key] for each in rounds) for key in rounds[0]}
+    rows = [Row("a trigger", f"{1000 * medians['trigger']:.2f} ms", "")]
+    for path, aim in AIMS.items():
+        equal, different = medians[path], medians[f"{path} unshared"]
+        measured = f"{equal:.2f} if the requests are equal, else {different:.2f}"
+        rows.append(Row(f"GET {path}", measured, at_most(aim, equal, "a trigger")))
+    return rows
+
+
+def _costs_in_triggers() -> dict[str, float]:
+    """Reads come first, while 200 runs are queued. The trigger's own cost is in seconds."""
+    with _leader_with_runs(200) as (leader, run):
+        seconds = {}
+        for path in AIMS:
+            read = HttpRequest(leader.http_port, "GET", path.format(name=JOB, id=run))
+            seconds[path] = _seconds_each(leader, read)
+            seconds[f"{path} unshared"] = _seconds_each(leader, read._replace(headers=UNSHARED))
+        trigger = _seconds_each(leader, _trigger(leader))
+    return {"trigger": trigger} | {key: each / trigger for key, each in seconds.items()}
+
+
+def _seconds_each(leader: Member, request: HttpRequest) -> float:
+    before = processor_seconds(leader.pid)
+    responses = wrk(request, CLIENTS, SECONDS).responses
+    return (processor_seconds(leader.pid) - before) / responses
+
+
+def limited() -> list[Row]:
+    with _leader_with_runs(1000) as (leader, _), processor_limit(leader.pid, MILLICORES), ThreadPoolExecutor() as pool:
+        page, term = HttpRequest(leader.http_port, "GET", "/runs?limit=1000"), leader.get("/cluster").body["Term"]
+        alone = _paced_triggers(leader)
+        rows = [Row(f"{TRIGGERS_PER_SECOND} triggers a second of one client", _percentiles(alone), "")]
+        for kind, read in (("equal", page), ("different", page._replace(headers=UNSHARED))):
+            readers = pool.submit(wrk, read, CLIENTS, LIMITED_SECONDS, may_refuse=True)
+            beside = _paced_triggers(leader)
+            aim = at_most(3, beside[98] / alone[98], "the p99 without them")
+            rows.append(Row(f"  beside {CLIENTS} readers of {kind} pages of 1,000 runs", _percentiles(beside), aim))
+            rows.append(Row("    the readers", _served(readers.result()), ""))
+        rows.append(Row(f"{CLIENTS} readers of equal pages alone", _served(wrk(page, CLIENTS, LIMITED_SECONDS)), ""))
+        rows.append(Row("512 callers of triggers", _served(wrk(_trigger(leader), 512, LIMITED_SECONDS)), ""))
+        rows.append(Row("elections", str(leader.get("/cluster").body["Term"] - term), ""))
+    return rows
+
+
+def _paced_triggers(leader: Member) -> list[float]:
+    """The percentiles from 1 to 99 of the time of a trigger, in seconds."""
+    times, end = [], time.perf_counter() + LIMITED_SECONDS
+    with closing(http.client.HTTPConnection(HOST, leader.http_port, timeout=30)) as connection:
+        while (began := time.perf_counter()) < end:
+            connection.request("POST", f"/job/{JOB}", BODY)
+            response = connection.getresponse()
+            assert response.read()
+            assert response.status == 202
+            times.append(time.perf_counter() - began)
+            time.sleep(max(0.0, 1 / TRIGGERS_PER_SECOND - times[-1]))
+    return statistics.quantiles(times, n=100, method="inclusive")
+
+
+def _percentiles(seconds: list[float]) -> str:
+    return f"p50 {1000 * seconds[49]:.1f} ms, p99 {1000 * seconds[98]:.1f} ms"
+
+
+def _served(result: WrkResult) -> str:
+    rate = result.rate * (1 - result.refused / result.responses)
+    return f"{rate:,.1f} /s served, {result.refused} refused, p99 {result.p99_us / 1e6:.2f} s"
+
+
+if __name__ == "__main__":
+    for name in sys.argv[1:] or ("costs", "limited"):
+        title, measure = {"costs": (COSTS_TITLE, costs), "limited": (LIMITED_TITLE, limited)}[name]
+        print_table(title, measure())

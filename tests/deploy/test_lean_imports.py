@@ -15,8 +15,9 @@ from tests.support import nodes
 SERVED: Final = """
 import contextlib, os, sys
 from slimjobs.deploy.cli.main import slimjobs
+from slimjobs.deploy.exits import CommandError
 os.environ["SlimFaas__HttpPort"] = "no port"
-with contextlib.suppress(SystemExit):
+with contextlib.suppress(CommandError):
     slimjobs(["serve"])
 import slimjobs.deploy.server.serve
 unused = ("kubernetes", "rich", "pygments", "greenlet", "jinja2", "h2", "hpack", "priority", "wsproto", "difflib")

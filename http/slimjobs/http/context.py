@@ -30,6 +30,7 @@ from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.middleware.tracing import Trace
 from slimjobs.http.middleware.trust import Caller, Network
 from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response
+from slimjobs.http.reads.sharing import SharedReads
 from slimjobs.http.responses import HttpResponse
 from slimjobs.http.server import ConnectionLimits
 from slimjobs.projections.views import RunDetail
@@ -108,11 +109,13 @@ class RequestContext(msgspec.Struct, frozen=True):
     """What every route needs of a request: its caller, its path, and its ids for tracing.
 
     `right` is the one that the route needs. It is set only for a caller with a grant.
+    `has_left` says whether the client has closed its connection, or the sending side of it.
     """
 
     caller: Caller
     path: str
     trace: Trace
+    has_left: Callable[[], bool] = bool
     right: Right = Right.ADMIN
 
 
@@ -149,6 +152,7 @@ class ApiContext:
         self.service = service
         self.settings = settings
         self.metrics = metrics
+        self.reads = SharedReads(service, metrics.memory)
         self._stop = stop
         self.awaits_pods: Callable[[], bool] = lambda: False
         self.backups: BackupService = NoBackups()
@@ -175,6 +179,7 @@ class ApiContext:
 
     async def command(self, command: Command, context: RequestContext) -> Reply:
         """Submit a command, with the caller as its actor. Routes send all commands this way."""
+        self.reads.last_command_at = trio.current_time()
         return self.observe(await self.service.command(command, context.caller.actor(context.trace.request)))
 
     # All reads that wait for the same index complete in one iteration of the event loop. Without a limit, external

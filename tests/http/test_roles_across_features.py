@@ -149,12 +149,12 @@ async def test_item_names_only_a_visible_group(clients, is_ended):
             assert [group for group in (*hidden, visible) if group in text] == expected, target
 
 
-async def test_filter_does_not_confirm_the_key_of_another_caller(clients):
+async def test_filter_by_key_needs_the_right_to_trigger(clients):
     await trigger(clients.admin, "deploy-index", {"ConcurrencyKey": "acme"})
     own = await trigger(clients.trigger, "deploy-index", {"ConcurrencyKey": "acme"})
     assert [run["Id"] for run in (await clients.trigger.get("/runs?concurrencyKey=acme")).json] == [own]
-    for target in ("GET /runs", "POST /runs/cancel", "POST /runs/delete", "POST /runs/retry"):
-        response = await clients.operate_all.request(*f"{target}?concurrencyKey=acme".split())
-        assert (response.status, b"the right 'admin'" in response.body) == (403, True), target
+    response = await clients.read.get("/runs?concurrencyKey=acme")
+    assert (response.status, b"the right 'trigger'" in response.body) == (403, True)
+    assert (await clients.operate.post("/runs/cancel?concurrencyKey=acme&dryRun")).json["Count"] == 2
     external = await clients.address.get("/runs?concurrencyKey=acme", {"x-forwarded-for": "203.0.113.1"})
     assert external.status == 403

@@ -388,18 +388,18 @@ async def check_filters(
     job, grant = arguments[JOB_FILTER], context.caller.grant
     if not context.caller.internal:
         if caller is not None:
-            return _forbid_filter(CALLER.name, context)
-        # The filter would confirm a guessed key. A caller that sees only its own runs has chosen their keys.
-        if CONCURRENCY_KEY.name in arguments.request.query and (grant is None or grant.only_owner is None):
-            return _forbid_filter(CONCURRENCY_KEY.name, context)
+            return _forbid_filter(CALLER.name, Right.ADMIN, context)
+        # The filter would confirm a guessed key. So it is for the roles that work with keys.
+        if CONCURRENCY_KEY.name in arguments.request.query and not (grant and grant.has(Right.TRIGGER)):
+            return _forbid_filter(CONCURRENCY_KEY.name, Right.TRIGGER, context)
     return None if job is None else await api.forbidden(job, context, stale)
 
 
-def _forbid_filter(name: str, context: RequestContext) -> HttpResponse:
+def _forbid_filter(name: str, right: Right, context: RequestContext) -> HttpResponse:
     if (grant := context.caller.grant) is None:
         return refusal_response(Forbidden(f"Only internal callers may filter by {name}."), context.path)
-    reason = missing_right(grant, Right.ADMIN).detail
-    return refusal_response(Forbidden(f"Only administrators may filter by {name}. {reason}"), context.path)
+    reason = missing_right(grant, right).detail
+    return refusal_response(Forbidden(f"This caller may not filter by {name}. {reason}"), context.path)
 
 
 def _with_position(api: ApiContext, shown: _Run) -> _Run:

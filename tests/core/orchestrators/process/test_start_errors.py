@@ -81,6 +81,12 @@ async def test_program_in_the_working_directory_gets_a_hint(tmp_path, monkeypatc
     assert line.endswith(": it is not in PATH; write ./ before the name of a file in the working directory")
 
 
+@pytest.mark.parametrize("line", ["sh import.sh", "/bin/sh import.sh"])
+async def test_command_line_in_one_string_gets_a_hint(tmp_path, line):
+    cause = "there is no program of this name; in Command, write each argument as a string of its own"
+    assert await failure(tmp_path, line) == ("StartError", 127, f"slimjobs: cannot start {line}: {cause}")
+
+
 @pytest.mark.parametrize("name", ["no-such-program", "/no/such/program"])
 async def test_missing_program_is_missing(tmp_path, name):
     assert (await failure(tmp_path, name))[2] == f"slimjobs: cannot start {name}: {os.strerror(2)}"

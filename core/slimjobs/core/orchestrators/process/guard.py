@@ -540,8 +540,10 @@ def _start_error_cause(name: bytes, error: OSError) -> bytes | None:
         return None
     path = _find_program(name)
     if not path:
-        hint = b"it is not in PATH; write ./ before the name of a file in the working directory"
-        return hint if os.path.isfile(name) else None
+        if os.path.isfile(name):
+            return b"it is not in PATH; write ./ before the name of a file in the working directory"
+        hint = b"there is no program of this name; in Command, write each argument as a string of its own"
+        return hint if b" " in name else None
     if os.path.isdir(path):
         return b"it is a directory"
     if not os.access(path, os.X_OK):

@@ -163,7 +163,8 @@ def test_occupied_port_exits_3(tmp_path: Path) -> None:
         port = taken.getsockname()[1]
         result = slimjobs("serve", "--directory", str(tmp_path / "data"), "--http-port", str(port))
     assert result.returncode == 3
-    message = f"cannot listen on 127.0.0.1 port {port}: Address already in use (SlimFaas__HttpHost, SlimFaas__HttpPort)"
+    settings = "--http-host or SlimFaas__HttpHost, --http-port or SlimFaas__HttpPort"
+    message = f"cannot listen on 127.0.0.1 port {port}: Address already in use ({settings})"
     assert result.stderr == f"slimjobs: {message}\n"
     assert not (tmp_path / "data").exists()
 

@@ -44,9 +44,8 @@ class AddressUnavailable(Exception):
     """The server cannot listen on an address. The message is for the operator who configured it."""
 
     def __init__(self, host: str | None, port: int, reason: str) -> None:
-        super().__init__(
-            f"cannot listen on {host or '*'} port {port}: {reason} (SlimFaas__HttpHost, SlimFaas__HttpPort)"
-        )
+        settings = "--http-host or SlimFaas__HttpHost, --http-port or SlimFaas__HttpPort"
+        super().__init__(f"cannot listen on {host or '*'} port {port}: {reason} ({settings})")
         self.host = host
         self.port = port
 

@@ -173,6 +173,10 @@ class Autoscaler:
                     progress.retry_ns = now_ns + _backoff_ns(progress.scaled_up)
                     progress.scaled_up += 1
 
+    def is_idle(self, cache: ServiceCache, needed: Collection[str]) -> bool:
+        """After `due`: whether no request keeps failing, and none can become due by time alone."""
+        return not (self.woken or self.persistent_error) and self.next_wake_ns(cache, needed) is None
+
     def next_wake_ns(self, cache: ServiceCache, needed: Collection[str], may_wake: bool = True) -> int | None:
         """The next retry or idle timeout, on the monotonic clock."""
         return min(self._deadlines(cache, needed, may_wake), default=None)

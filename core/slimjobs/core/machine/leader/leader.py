@@ -38,6 +38,7 @@ from slimjobs.core.machine.requests.dispatcher import RequestDispatcher
 from slimjobs.core.machine.requests.query_server import QueryServer
 from slimjobs.core.machine.requests.responses import PendingResponses
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.machine.state_cache import StateCache
 from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.cluster import EffectsFailing, LevelRaised, SightLost
@@ -45,7 +46,7 @@ from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import CANCELLED, FollowUpDropped, RequeueDropped, RunFailed, RunId, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason, schedule_id_text
 from slimjobs.eventlog.raft import Raft, Role, Term
-from slimjobs.projections.state import EFFECTS, Condition
+from slimjobs.projections.state import EFFECTS, Condition, State
 
 CLOCK_CHECK_INTERVAL_NS = 1_000_000_000
 """The wall clock may jump, so it is read at least this often while something is due by it."""
@@ -122,6 +123,7 @@ class Leader:
         self.services = ServiceTracker(journal, outbox, settings.owns_services)
         self.discovery = DefinitionDiscovery(journal, timetables, settings)
         self.notifier = Notifier(journal, outbox, problems, self._reconciler.may_keep_output, settings)
+        self._restrictions_due = StateCache(_restrictions_due_ms)
         self._checkpoints = checkpoints
         self._compaction = compaction
         self._retention = retention
@@ -260,7 +262,8 @@ class Leader:
         """Do what is due by the clock: expiries, deadlines, schedules, scaling and notifications."""
         journal, wall_ms = self._journal, now.wall_ms
         journal.record(expire_due(journal.state, wall_ms), causes.TIME, wall_ms)
-        journal.record(end_due_restrictions(journal.state, wall_ms), causes.TIME, wall_ms)
+        if (due_ms := self._restrictions_due(journal.state)) is not None and due_ms <= wall_ms:
+            journal.record(end_due_restrictions(journal.state, wall_ms), causes.TIME, wall_ms)
         self._reconciler.fail_overdue_starts(now)
         if self._reconciler.is_synced:  # otherwise an image may have been pulled unnoticed
             journal.record(give_up_overdue_pulls(journal.state, wall_ms), causes.TIME, wall_ms)
@@ -314,6 +317,8 @@ class Leader:
             self._outbox.log("membership change", step=change.kind.value, node=node)
 
     def _raise_level(self, now: Now) -> None:
+        if self._journal.state.level >= self._gate.accepted_level:
+            return
         level = self._gate.common_level()
         if level > self._journal.state.level and self._journal.record(
             (LevelRaised(level),), causes.MEMBERSHIP, now.wall_ms
@@ -382,7 +387,7 @@ class Leader:
         times = (
             next_expiry(state),
             next_delay_end(state),
-            next_restriction_end(state),
+            self._restrictions_due(state),
             state.health.next_event_at,
             now.wall_ms if self._has_group_steps else None,
             pull_deadline,
@@ -396,3 +401,8 @@ class Leader:
         until_ns = max(min(due) - now.wall_ms, 0) * 1_000_000
         due_ns = now.monotonic_ns + min(max(until_ns, MIN_WAIT_NS), CLOCK_CHECK_INTERVAL_NS)
         return due_ns if retry_ns is None else min(due_ns, retry_ns)
+
+
+def _restrictions_due_ms(state: State) -> int | None:
+    """When a restriction must be ended next (Unix ms). Those of a removed definition are due at any time."""
+    return 0 if end_due_restrictions(state, 0) else next_restriction_end(state)

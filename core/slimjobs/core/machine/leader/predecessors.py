@@ -18,6 +18,7 @@ from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.outputs import StartEffect
 from slimjobs.core.machine.problems.known import KnownProblems
+from slimjobs.core.machine.state_cache import StateCache
 from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged, HeldSlots
@@ -25,6 +26,7 @@ from slimjobs.eventlog.events.levels import blocking
 from slimjobs.eventlog.events.names import object_prefix
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.runs.why import why_held_back, why_held_back_by_pool
+from slimjobs.projections.state import State
 from slimjobs.projections.views import Why
 
 RECORD_INTERVAL_NS: Final = 10_000_000_000
@@ -39,6 +41,8 @@ class Predecessors:
         self._supervisor = supervisor
         self._problems = problems
         self._outbox = outbox
+        self._recorded_slots = StateCache(State.held_slots)
+        self._jobs_by_prefix = StateCache(lambda state: {object_prefix(name): name for name in state.queues})
         self._next_record_ns = 0
         self._is_record_due = False
 
@@ -57,7 +61,7 @@ class Predecessors:
         event = ForeignJobsChanged(supervisor.foreign.clusters, slots)
         if blocking(event, state.level):
             self._problems.of_foreign_jobs = event.clusters
-        elif held != state.held_slots() or (
+        elif held != self._recorded_slots(state) or (
             event.clusters != state.foreign_clusters and now.monotonic_ns >= self._next_record_ns
         ):
             self._is_record_due = not self._journal.record((event,), causes.ORCHESTRATOR, now.wall_ms)
@@ -76,10 +80,8 @@ class Predecessors:
     def _held_slots(self) -> dict[str, int]:
         """The running Jobs of predecessors by definition. Names without a definition count for Default."""
         state, held = self._journal.state, Counter[str]()
-        running = self._supervisor.foreign.running
-        jobs = {object_prefix(name): name for name in state.queues} if running else {}
-        for prefix, count in running.items():
-            job = jobs.get(prefix, prefix)
+        for prefix, count in self._supervisor.foreign.running.items():
+            job = self._jobs_by_prefix(state).get(prefix, prefix)
             if (version := state.definition_for(job)) is not None:
                 held[version.name] += count
             if job in state.queues and job not in state.current:  # removed, but runs accepted under it go on

@@ -11,6 +11,7 @@ from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.outputs import StartScaling
+from slimjobs.core.machine.state_cache import state_key
 from slimjobs.core.ports import DiscoveryEvent, Outcome
 from slimjobs.core.supervisor.autoscaler import Autoscaler
 from slimjobs.core.supervisor.service_cache import ServiceCache
@@ -32,6 +33,7 @@ class ServiceTracker:
         self._woken_index = 0
         self._may_wake = True
         self._is_dirty = False
+        self._idle_at: object = None
 
     def on_elected(self) -> None:
         """Start to lead, with an empty cache."""
@@ -39,17 +41,17 @@ class ServiceTracker:
         self._cache = ServiceCache()
         self._autoscaler.on_elected(self._journal.state.woken)
         self._woken_index, self._may_wake = 0, True
-        self._is_dirty = False
+        self._is_dirty, self._idle_at = False, None
 
     def observe(self, event: DiscoveryEvent) -> None:
         """Update the cache."""
         self._cache.observe(event)
-        self._is_dirty = True
+        self._is_dirty, self._idle_at = True, None
 
     def on_scaled(self, number: int, outcome: Outcome, now: Now) -> None:
         """A request to scale has ended."""
         self._autoscaler.ended(number, outcome, now.monotonic_ns)
-        self._is_dirty = True
+        self._is_dirty, self._idle_at = True, None
 
     @property
     def watch_error(self) -> str | None:
@@ -59,7 +61,7 @@ class ServiceTracker:
     @property
     def persistent_error(self) -> str:
         """Why a request to scale keeps failing; empty if none does."""
-        return self._autoscaler.persistent_error
+        return "" if self._is_idle else self._autoscaler.persistent_error
 
     @property
     def has_changes(self) -> bool:
@@ -99,13 +101,21 @@ class ServiceTracker:
 
     def scale(self, now: Now) -> None:
         """Scale needed services up, and idle ones down."""
-        if self._cache.listed:
-            needed, named = needed_now(self._journal.state), self._journal.state.named
-            self._autoscaler.update_woken(self._cache, needed, now.monotonic_ns)
-            self._may_wake = self._record_woken(now)
-            for number, scale in self._autoscaler.due(self._cache, needed, named, now.monotonic_ns, self._may_wake):
-                self._outbox.outputs.append(StartScaling(number, scale))
-                self._is_dirty = True  # a service that is scaled down is no longer ready
+        if not self._cache.listed or self._is_idle:
+            return
+        state, autoscaler = self._journal.state, self._autoscaler
+        needed = needed_now(state)
+        autoscaler.update_woken(self._cache, needed, now.monotonic_ns)
+        self._may_wake = self._record_woken(now)
+        for number, scale in autoscaler.due(self._cache, needed, state.named, now.monotonic_ns, self._may_wake):
+            self._outbox.outputs.append(StartScaling(number, scale))
+            self._is_dirty = True  # a service that is scaled down is no longer ready
+        self._idle_at = state_key(state) if self._may_wake and autoscaler.is_idle(self._cache, needed) else None
+
+    @property
+    def _is_idle(self) -> bool:
+        """Whether `scale` left nothing to do, and no record, observation or outcome has come since."""
+        return self._idle_at == state_key(self._journal.state)
 
     # A service is scaled up only after the commit, or a leader that fails in between would leave it running for ever.
     # At event level 1 only this leader knows what it woke.
@@ -123,6 +133,6 @@ class ServiceTracker:
 
     def next_wake_ns(self) -> int | None:
         """When a service must be scaled up or down."""
-        if not self._cache.listed:
+        if not self._cache.listed or self._is_idle:
             return None
         return self._autoscaler.next_wake_ns(self._cache, needed_now(self._journal.state), self._may_wake)

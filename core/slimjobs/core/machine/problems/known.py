@@ -15,7 +15,9 @@ from slimjobs.core.machine.problems.stalled_work import StalledWork
 from slimjobs.core.machine.problems.unknown_authors import UnknownAuthors
 from slimjobs.core.machine.problems.webhooks import webhook_problems
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.machine.state_cache import StateCache
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
+from slimjobs.projections.notifications.folds import webhooks_in_use
 from slimjobs.projections.runs.follow_ups import describe_dropped_follow_ups
 from slimjobs.projections.state import EFFECTS, State
 
@@ -43,6 +45,8 @@ class KnownProblems:
         self.of_history: tuple[str, ...] = ()
         self.of_disks: tuple[str, ...] = ()
         self._unknown_authors = UnknownAuthors()
+        self._time_zones = StateCache(lambda state: state.schedules.time_zones())
+        self._webhooks_in_use = StateCache(webhooks_in_use)
         self.of_foreign_jobs: tuple[ForeignCluster, ...] = ()  # what the leader cannot record at event level 1
         self._is_log_ahead = False
         self.webhooks: WebhooksLoaded | None = None
@@ -82,13 +86,13 @@ class KnownProblems:
                 "and nothing expires. If the clocks of the nodes are right now, run 'slimjobs cluster reset-clock'"
             )
         yield from key_problems(state, self._limits, self.wall_ms)
-        for zone in sorted(filterfalse(is_time_zone, state.schedules.time_zones())):
+        for zone in sorted(filterfalse(is_time_zone, self._time_zones(state))):
             yield f"This node does not know the time zone '{zone}': its schedules do not fire while this node leads"
         if (expected := state.schedules.expected) is not None:
             yield f"The schedules in the backup of {expected.node} are not restored yet"
         yield from self._unknown_authors.problems(state)
         yield from archive_problems(state)
-        yield from webhook_problems(state, self.webhooks, self.wall_ms)
+        yield from webhook_problems(state, self._webhooks_in_use(state), self.webhooks, self.wall_ms)
         yield from map(_describe_foreign_jobs, state.foreign_clusters or self.of_foreign_jobs)
         for name, problems in sorted(state.refused.items()):
             yield from (f"CronJob '{name}': {problem}" for problem in problems)

@@ -12,12 +12,13 @@ from slimjobs.core.decide.commands import RunRequest, Trigger
 from slimjobs.core.decide.runs.group_items import GroupItems
 from slimjobs.core.decide.runs.trigger import validate_runs
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.machine.state_cache import StateCache
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
 from slimjobs.projections.queues.restrictions import is_halted, needed_now
-from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
 
 LISTED_PER_KIND: Final = 20
@@ -41,13 +42,15 @@ class StalledWork:
         self._now_ms = 0
         self._awaited_since: dict[str, int] = {}
         self._cache_key: object = None
-        self._invalid: list[ScheduleId] = []
+        self._invalid: set[ScheduleId] = set()
+        self._unready = StateCache(_unready_dependencies)
+        self._full_queues = StateCache(_full_queues)
+        self._failed_schedules = StateCache(self._find_failed_schedules)
 
     def observe(self, state: State, now_ms: int) -> None:
         """Note the time, and since when runs wait for each dependency."""
         self._now_ms = now_ms
-        needed = needed_now(state)
-        awaited = (name for name in needed if name in state.dependencies and not state.dependencies[name].ready)
+        awaited = self._unready(state)
         self._awaited_since = {name: min(self._awaited_since.get(name, now_ms), now_ms) for name in awaited}
 
     def problems(self, state: State) -> Iterator[str]:
@@ -69,9 +72,7 @@ class StalledWork:
                 f"The overrides and paths of queued runs take {state.queued_bytes} of {limits.queued_bytes} bytes "
                 "(SlimFaas__MaxQueuedBytes); triggers that do not fit are refused"
             )
-        for queue in state.waiting_queues():
-            if queue.max_queued is not None and queue.order.length >= queue.max_queued:
-                yield f"The queue of '{queue.name}' is at its MaxQueuedJobs of {queue.max_queued}; triggers are refused"
+        yield from self._full_queues(state)
 
     def _dependency_problems(self, state: State) -> Iterator[str]:
         for name, since in self._awaited_since.items():
@@ -82,12 +83,8 @@ class StalledWork:
 
     def _schedule_problems(self, state: State) -> Iterator[str]:
         by_id, since = state.schedules.by_id, max(self._now_ms, state.at) - REFUSAL_LISTED_MS
-        invalid = {each for each in self._invalid_schedules(state) if each in by_id}
-        stalled = [
-            each
-            for each in by_id.values()
-            if not each.is_paused and (each.schedule in invalid or each.refused_at > since)
-        ]
+        failed = (by_id[each] for each in self._failed_schedules(state))
+        stalled = [each for each in failed if each.schedule in self._invalid or each.refused_at > since]
         for schedule in stalled[:LISTED_PER_KIND]:
             name = f"Schedule {schedule_id_text(schedule.schedule)} of job '{schedule.job}'"
             if reason := self._validate_schedule(state, schedule):
@@ -97,13 +94,22 @@ class StalledWork:
         if len(stalled) > LISTED_PER_KIND:
             yield f"{len(stalled) - LISTED_PER_KIND} more schedules do not fire"
 
+    def _find_failed_schedules(self, state: State) -> list[ScheduleId]:
+        """The schedules that are invalid or whose latest instant was refused, except paused ones."""
+        invalid = self._invalid_schedules(state)
+        return [
+            each.schedule
+            for each in state.schedules.by_id.values()
+            if not each.is_paused and (each.schedule in invalid or each.refused_at != NEVER)
+        ]
+
     # A schedule was valid when it was added, so only a change of the definitions or a restore needs a new check.
-    def _invalid_schedules(self, state: State) -> list[ScheduleId]:
+    def _invalid_schedules(self, state: State) -> set[ScheduleId]:
         cache_key = state.restored_from, state.next_version, len(state.current), state.schedules.restored
         if cache_key != self._cache_key:
             self._cache_key = cache_key
             added = (each for each in state.schedules.by_id.values() if each.source is Source.API)
-            self._invalid = [each.schedule for each in added if self._validate_schedule(state, each)]
+            self._invalid = {each.schedule for each in added if self._validate_schedule(state, each)}
         return self._invalid
 
     def _validate_schedule(self, state: State, schedule: Schedule) -> str:
@@ -117,6 +123,18 @@ class StalledWork:
             [(requested, version), *items], items.problems, self._settings.image_required, (), internal=internal
         )
         return "" if refusal is None else refusal.detail
+
+
+def _unready_dependencies(state: State) -> list[str]:
+    return [name for name in needed_now(state) if name in state.dependencies and not state.dependencies[name].ready]
+
+
+def _full_queues(state: State) -> list[str]:
+    return [
+        f"The queue of '{queue.name}' is at its MaxQueuedJobs of {queue.max_queued}; triggers are refused"
+        for queue in state.waiting_queues()
+        if queue.max_queued is not None and queue.order.length >= queue.max_queued
+    ]
 
 
 def _overdue_problems(state: State) -> Iterator[str]:

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from typing import Final
 
 from slimjobs.core.machine.inputs import WebhooksLoaded
-from slimjobs.projections.notifications.folds import webhooks_in_use
 from slimjobs.projections.state import State
 
 BEHIND_MS: Final = 60_000
@@ -16,11 +15,16 @@ BEHIND_MS: Final = 60_000
 GIVEN_UP_LISTED_MS: Final = 3_600_000
 
 
-def webhook_problems(state: State, loaded: WebhooksLoaded | None, wall_ms: int) -> Iterator[str]:
-    """The problems of this node's webhooks, if they are `loaded` yet, and those that are in the log."""
+def webhook_problems(
+    state: State, in_use: Mapping[str, str], loaded: WebhooksLoaded | None, wall_ms: int
+) -> Iterator[str]:
+    """The problems of this node's webhooks, if they are `loaded` yet, and those that are in the log.
+
+    `in_use`: the webhooks that definitions name, each with one of these definitions.
+    """
     if loaded is not None:
         yield from loaded.problems
-        for name, definition in webhooks_in_use(state).items():
+        for name, definition in in_use.items():
             if name not in loaded.names:
                 yield f"Webhook '{name}', which '{definition}' notifies, is not in this node's configuration"
     for name, queue in state.notifications.queues.items():

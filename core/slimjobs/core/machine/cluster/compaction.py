@@ -135,10 +135,11 @@ class Compaction:
             disk.is_out_of_space = disk.slack_after_snapshot < 0 or (disk.slack < 0 and not self._snapshot_fits(space))
         disk.is_out_of_space |= now.monotonic_ns < self._download_failed_until_ns
         resolved = self._resolve_demands(space, now)
-        self._update_space_demand(space, now)
+        is_tight = self._is_tight(space)
+        self._update_space_demand(space, is_tight, now)
         self._list_problems(space, now)
-        is_waiting = disk.is_reclaiming or (self._is_tight(space) and bool(self._journal.state.finished))
-        if not (is_waiting or self._is_tight(space) or self._full_since_ns is not None):
+        is_waiting = disk.is_reclaiming or (is_tight and bool(self._journal.state.finished))
+        if not (is_waiting or is_tight or self._full_since_ns is not None):
             self.next_wake_ns = now.monotonic_ns if resolved else None
             return
         # Other processes share the volume, and no input reports that they have freed space. So poll.
@@ -288,12 +289,12 @@ class Compaction:
 
     # Space of the history store -------------------------------------------------------------------------------------
 
-    def _update_space_demand(self, space: VolumeUsage, now: Now) -> None:
-        if not self._is_tight(space) and not self._disk.is_low:
+    def _update_space_demand(self, space: VolumeUsage, is_tight: bool, now: Now) -> None:
+        if not is_tight and not self._disk.is_low:
             self.space_demand = NO_DEMAND
         elif self._checkpoints.is_busy or (self._is_snapshot_useful(space) and self._snapshot_fits(space)):
             self.space_demand = SpaceDemand(is_tight=True)
-        elif self._is_measured or not self._is_tight(space):
+        elif self._is_measured or not is_tight:
             lacking = int(self._lacking_bytes(space, now))
             # The margins grow with the free space, and a little more keeps the next request from waiting again.
             free_bytes = space.free + lacking + lacking // 4 + space.margin // 8 if lacking > 0 else 0

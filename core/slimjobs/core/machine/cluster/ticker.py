@@ -10,7 +10,7 @@ from typing import Final
 
 from slimjobs.core.machine.cluster.members import Members
 from slimjobs.core.machine.inputs import Now
-from slimjobs.eventlog.raft import Membership, Options, Raft, Role
+from slimjobs.eventlog.raft import Options, Raft, Role
 
 ELECTION_TICKS: Final = Options(election_ticks=100, heartbeat_ticks=10, one_notice_a_tick=True)
 """A tick is a hundredth of the election timeout, so that random timeouts differ enough."""
@@ -54,9 +54,9 @@ class Ticker:
     def _needs_ticks(self) -> bool:
         """Whether Raft needs ticks on this node."""
         membership = self._raft.membership
-        if membership.voters == (self._raft.id,) and self._raft.role is not Role.LEADER:
-            return self._is_sole_voter
-        return bool(membership.voters or self._raft.leader) and membership != Membership((self._raft.id,))
+        if membership.voters != (self._raft.id,):
+            return bool(membership.voters or self._raft.leader)
+        return bool(membership.learners) if self._raft.role is Role.LEADER else self._is_sole_voter
 
     # With an old copy of its directory, a node only seems to be the sole voter, and would delete the Jobs that it does
     # not know. So if peers are expected, it waits until a majority is connected, and then an election timeout for the

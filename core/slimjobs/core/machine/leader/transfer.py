@@ -116,8 +116,11 @@ class LeadershipTransfer:
     def check_disks(self) -> None:
         """New work needs space on a majority of the disks. If this one is full but a majority is not, transfer."""
         voters, disk = self._raft.membership.voters, self._journal.disk
-        progress, timeout = self._raft.progress, self._raft.options.election_ticks
         is_any_full = any(map(self._reports.is_full, voters))
+        if not is_any_full and not disk.is_full:
+            self._journal.quorum_lacks_space = False
+            return
+        progress, timeout = self._raft.progress, self._raft.options.election_ticks
         responsive = (each for each in self._connected_voters() if progress[each].silent_ticks < timeout)
         with_space = [each for each in responsive if not self._reports.is_full(each)]
         self._journal.quorum_lacks_space = is_any_full and 1 + len(with_space) < majority(len(voters))

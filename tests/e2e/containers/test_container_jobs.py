@@ -117,6 +117,13 @@ async def test_long_output_keeps_its_head_and_tail(engine, tmp_path):
     assert output == whole[:2048] + b"\n[... %d bytes left out ...]\n" % (len(whole) - 4096) + whole[-2048:]
 
 
+async def test_bursts_of_output_are_followed_without_loss(world):
+    script = "for at in 0 5 10; do sleep 0.6; seq $((at * 1000 + 1)) $((at * 1000 + 5000)); done"
+    job = await world.reached(await world.start(shell(script)), ports.Phase.RUNNING)
+    output = await world.output(job, follow=True)
+    assert output.split(b"\n") == [*(b"%d" % number for number in range(1, 15001)), b""]
+
+
 async def test_secret_is_masked_in_output_and_result_after_adoption_and_rotation(engine, tmp_path):
     (secret := tmp_path / "secret").write_text("correct-horse\n")
     tmp_path.chmod(0o755)

@@ -20,6 +20,18 @@ def test_connection_may_break_at_any_byte():
         assert output + decoder.feed(whole) == b"a\na\nb\na\nc"
 
 
+def test_last_frame_of_a_poll_counts_when_the_next_poll_ends_with_it_too():
+    def poll(*texts):
+        decoder.restart()
+        return decoder.feed(frames(*((1, b"01", text) for text in texts)), hold_last=True) + decoder.confirm_last()
+
+    decoder = OutputDecoder([])
+    assert poll() == b""
+    assert poll(b"one\n", b"t\n") == b"one\n"
+    assert poll(b"one\n", b"two\n", b"t\n") == b"two\n"
+    assert [poll(b"one\n", b"two\n", b"three\n") for _ in range(5)] == [b"", b"three\n", b"", b"", b""]
+
+
 def test_rotation_of_copied_lines_loses_nothing():
     decoder = OutputDecoder([])
     decoder.feed(frames(*LINES[:3]))

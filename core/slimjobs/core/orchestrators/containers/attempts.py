@@ -147,7 +147,7 @@ class ContainerAttempt:
                 exit = await self._wait(found)
                 nursery.cancel_scope.cancel()
             try:
-                await engine.until_answered(partial(copy.read, self._engine, found.id, follow=False))
+                await engine.until_answered(partial(copy.read_rest, self._engine, found.id))
                 await copy.finish()
             except engine.EngineRefusal as refusal:
                 await copy.finish(f"slimjobs: cannot read the rest of the output: {refusal}\n".encode())
@@ -179,10 +179,7 @@ class ContainerAttempt:
 
     async def _follow(self, container: str, copy: OutputCopy) -> None:
         await trio.sleep(_FOLLOW_AFTER_SECONDS)  # a short job needs only the request after its exit
-        while True:
-            with suppress(engine.EngineError):
-                await copy.read(self._engine, container, follow=True)
-            await trio.sleep(engine.RETRY_SECONDS)
+        await copy.follow(self._engine, container)
 
     async def _send_signals(self, container: objects.InspectedContainer) -> None:
         async def send(signal: str | int) -> None:

@@ -77,7 +77,7 @@ TEXT_IN_ARGS: Final = _text(
     "q", "42", "Only runs with this text in their arguments or parameters, ignoring case. No wildcards."
 )
 CONCURRENCY_KEY: Final = _text(
-    "concurrencyKey", "acme", "Only runs with exactly this `ConcurrencyKey`. For administrators and the role `trigger`."
+    "concurrencyKey", "acme", "Only runs with exactly this `ConcurrencyKey`. It needs the right `trigger`."
 )
 CALLER: Final = _text(
     "caller",

@@ -32,7 +32,7 @@ from slimjobs.http.routes.trigger_bodies import MAX_BATCH
 from slimjobs.http.server import ConnectionLimits
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES
 from slimjobs.projections.views import RunStatus
-from tests.http.support.client import LOOPBACK, Client, Response, exchange, running, until_closed, unshared
+from tests.http.support.client import LOOPBACK, Client, Response, exchange, running, unshared, until_closed
 from tests.http.support.memory_service import MemoryService
 from tests.timing import until
 

@@ -76,6 +76,12 @@ def test_every_event_reads_as_a_sentence(apply):
         assert not re.search("undefined|null|NaN|Object|instant|ledger", text)
 
 
+def test_failure_is_named_once(apply):
+    event = {"Type": "RunFailed", "Reason": "BackoffLimitExceeded", "Detail": "attempt 2 failed: OOMKilled"}
+    texts = apply("parts/sentences.js", "module.eventSentence(each)[0].textContent", [event])
+    assert texts == ["The run failed in attempt 2: OOMKilled."]
+
+
 def test_control_codes_act_as_in_a_terminal(apply):
     shown = apply("lib/terminal.js", "module.terminalSpans(each).filter((span) => span.text)", OUTPUTS)
     assert [[(span["text"], span["classes"]) for span in spans] for spans in shown] == list(OUTPUTS.values())

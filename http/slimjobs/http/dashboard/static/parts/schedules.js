@@ -27,6 +27,9 @@ import {
 
 const OUTCOMES = { Fired: "On time", MadeUp: "Made up" };
 
+/** Where a schedule comes from. */
+export const sourceName = ({ Source: source }) => (source === "Api" ? "API" : source);
+
 export const schedulesTable = (schedules, hasJob) =>
   table(
     [
@@ -39,13 +42,13 @@ export const schedulesTable = (schedules, hasJob) =>
           each.Paused && badge("Paused", "waiting"),
         ],
       },
-      { title: "Arguments", kind: "text plain", cell: (each) => inputOf(each, 120) },
+      { title: "Arguments", kind: "text plain arguments", cell: (each) => inputOf(each, 120) },
       {
         title: "Next",
         cell: ({ Paused, NextExecutionTimestamp: next }) => !Paused && next >= 0 && [time(next), " ", quiet(ago(next))],
       },
       { title: "Last", cell: (each) => time(each.LastExecutionTimestamp) },
-      { title: "Source", kind: "optional", cell: (each) => each.Source },
+      { title: "Source", kind: "optional", cell: sourceName },
       { title: "Actions", kind: "controls", cell: (each) => buttons(scheduleButtons(each, "small")) },
     ],
     schedules,

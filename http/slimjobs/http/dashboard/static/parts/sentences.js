@@ -29,7 +29,10 @@ function attemptEnded({ Attempt: attempt, ExitCode: code, Reason: reason }) {
 
 function runFailed(event) {
   if (event.ReplacedBy) return "A newer run replaced this one";
-  return event.Reason === "Cancelled" ? "The run was cancelled" : `The run failed${why(event)}`;
+  if (event.Reason === "Cancelled") return "The run was cancelled";
+  // "attempt 2 failed: Error" would say "failed" twice.
+  const [, attempt, cause] = event.Detail?.match(/^(the only attempt|attempt \d+) failed(.*)/s) ?? [];
+  return attempt ? `The run failed in ${attempt}${cause}` : `The run failed${why(event)}`;
 }
 
 /** Each takes an event as `GET /events` has it. */

@@ -8,7 +8,7 @@ import { SECOND, duration } from "../lib/format.js";
 import { Source } from "../lib/source.js";
 import { runsUrl } from "../lib/urls.js";
 import { parameterValues } from "../parts/parameters.js";
-import { ledgerTable, loadInstants, nextList } from "../parts/schedules.js";
+import { ledgerTable, loadInstants, nextList, sourceName } from "../parts/schedules.js";
 import { badge, card, columns, command, facts, jobLink, link, note, pageHeader, quiet } from "../parts/widgets.js";
 
 export function scheduleView(_, job, id) {
@@ -27,7 +27,7 @@ export function scheduleView(_, job, id) {
       ["Priority", schedule.Priority],
       ["Concurrency", schedule.ConcurrencyPolicy],
       ["Deadline", duration(schedule.StartingDeadlineSeconds * SECOND)],
-      ["Source", schedule.Source],
+      ["Source", sourceName(schedule)],
       ["Id", h("code", null, id)],
     ]);
     return [

@@ -3,8 +3,11 @@
 import { ApiError } from "./api.js";
 import { intervalNumber } from "./format.js";
 
-/** Some things change without an event, such as problems and the period of a chart. */
-const MAX_AGE_MS = 15_000;
+/**
+ * Some things change without an event, such as problems and the period of a chart. So a source reads at least once in
+ * this many of its intervals.
+ */
+const MAX_AGE_INTERVALS = 8;
 const RETRY_MS = 2000;
 
 /** For so long, a node may be too busy for a read before the page mentions it. */
@@ -12,6 +15,7 @@ const PATIENCE_MS = 10_000;
 
 /** After a read, a source rests this many times as long as it took, so that a busy node is asked less often. */
 const REST_FACTOR = 4;
+const MAX_REST_MS = 15_000;
 
 /** @template T */
 export class Source {
@@ -23,10 +27,10 @@ export class Source {
   #load;
   #intervalMs;
   #index;
-  #interval;
+  /** The number of the interval of the last read; -1 if it is to be repeated. */
+  #interval = -1;
   #failingSince;
   #restUntil = 0;
-  #expiresAt = 0;
   #isLoading = false;
   #isOutdated = true;
 
@@ -58,7 +62,8 @@ export class Source {
   async update(index) {
     const began = performance.now();
     const interval = intervalNumber(this.#intervalMs);
-    const mayDiffer = index !== this.#index || began >= this.#expiresAt;
+    const hasExpired = Math.floor(interval / MAX_AGE_INTERVALS) !== Math.floor(this.#interval / MAX_AGE_INTERVALS);
+    const mayDiffer = index !== this.#index || hasExpired;
     const isDue = began >= this.#restUntil && interval !== this.#interval && mayDiffer;
     if (this.#isLoading || !(isDue || this.#isOutdated)) return false;
     [this.#isLoading, this.#isOutdated, this.#index] = [true, false, index];
@@ -73,10 +78,9 @@ export class Source {
       this.#isLoading = false;
     }
     const isRetry = this.error && !this.error.isRefusal;
-    const rest = Math.min(MAX_AGE_MS, REST_FACTOR * (performance.now() - began));
+    const rest = Math.min(MAX_REST_MS, REST_FACTOR * (performance.now() - began));
     this.#restUntil = began + (isRetry ? Math.max(RETRY_MS, this.error.retryAfterMs) : rest);
-    this.#interval = isRetry ? undefined : interval;
-    this.#expiresAt = isRetry ? 0 : began + MAX_AGE_MS;
+    this.#interval = isRetry ? -1 : interval;
     return true;
   }
 }

@@ -98,7 +98,6 @@ LINK_PARAMETERS: Final = {"name": "$request.path.name", "id": "$response.body#/I
 OPTIONAL_HEADERS: Final = frozenset(
     {
         "Link",
-        "ETag",
         "Idempotent-Replayed",
         "X-SlimFaas-Complete-From",
         HISTORY_GAPS,
@@ -172,6 +171,8 @@ def _operation(route: Route, schemas: Iterator[Schema], responses: dict[str, Sch
             "content": _content(route.body.media, schemas),
         }
     operation["responses"] = {str(spec.status): _response(spec, schemas) for spec in route.responses}
+    if route.shared:  # a streamed response and that of a long poll have none
+        operation["responses"]["200"]["headers"]["ETag"] = {**HEADERS["ETag"], "required": False}
     for status, kinds in _by_status(route):
         name = name_of(kinds)
         responses.setdefault(name, _refusal(status, kinds))

@@ -228,8 +228,7 @@ class RouteGroup:
         if needed in (Right.ADMIN, Right.BACKUP) and not external_error:
             external_error = "Only internal callers may do this."
         if shared:
-            tagged = (msgspec.structs.replace(spec, headers=(*spec.headers, "ETag")) for spec in responses)
-            responses, refusals, parameters = (*tagged, UNCHANGED), (*refusals, 503), (*parameters, IF_NONE_MATCH)
+            responses, refusals, parameters = (*responses, UNCHANGED), (*refusals, 503), (*parameters, IF_NONE_MATCH)
         media = tuple(dict.fromkeys(media for spec in responses for media in spec.media))
         if isinstance(body, Body):
             body = BodySpec({JSON_TYPE: (body, body.example)}, required=any(field.required for field in body.fields))

@@ -213,7 +213,7 @@ async def test_unreachable_error_names_every_url() -> None:
 
 async def test_empty_url_in_a_list_is_bad_usage(url: str) -> None:
     result = await run_command(f"{url},", "list")
-    assert (result.returncode, result.stderr) == (2, "slimjobs: --url must be http://HOST:PORT, not ''\n")
+    assert (result.returncode, result.stderr) == (2, "slimjobs: SLIMJOBS_URL must be http://HOST:PORT, not ''\n")
 
 
 @pytest.mark.parametrize(("method", "path"), [("GET", "/jobs/status"), ("POST", "/job/echo")])

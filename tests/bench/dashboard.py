@@ -19,7 +19,10 @@ TABS, LOADS = 10, 5
 CPU_SECONDS = 30
 BATCH = 1000
 QUICK, *BLOCKED = JOBS
-DEFINITIONS = {QUICK: {"Command": ["true"]}} | {job: {"Command": ["sleep", "3600"]} for job in BLOCKED}
+DEFINITIONS = {
+    QUICK: {"Command": ["true"], "TtlSecondsAfterFinished": 3600},  # an expiry is a change, also in an idle period
+    **{job: {"Command": ["sleep", "3600"]} for job in BLOCKED},
+}
 
 # The time from the start of navigation to the frame after the overview's jobs were inserted.
 PAINTED = """window.painted = new Promise((resolve) => new MutationObserver(() => {
@@ -46,13 +49,15 @@ def request_ms(served, target):
     return f"{statistics.median(taken):.0f} ms"
 
 
-def open_tab(browser, url):
-    """A tab with an empty cache, and the ms until its first useful paint."""
-    page = browser.new_page()
+def open_tab(context, url):
+    """Opens a tab. Returns the ms until its first useful paint, and the number of requests until it shows all."""
+    page, requests = context.new_page(), []
+    page.on("request", lambda request: requests.append(request))
     page.add_init_script(PAINTED)
     page.goto(url)
     page.get_by_role("link", name=QUICK).first.wait_for()
-    return page, page.evaluate("window.painted")
+    page.locator("main:not(:has-text('Loading…'))").wait_for()
+    return page.evaluate("window.painted"), len(requests)
 
 
 def cpu_share(served, *, busy):
@@ -93,19 +98,24 @@ def main(history=1_000_000, queued=50_000):
                 "/runs for a slot timeline": f"/runs?job={BLOCKED[0]}&started=true&from={now - 86_400_000}",
             }.items():
                 rows.append(Row(name, request_ms(served, target), ""))
-            paints = []
+            loads = []
             for _ in range(LOADS):
-                page, ms = open_tab(browser, served.url)
-                page.close()
-                paints.append(ms)
-            rows.append(Row("first useful paint, empty cache", f"{statistics.median(paints):.0f} ms", "under 1000 ms"))
+                with browser.new_context() as context:
+                    loads.append(open_tab(context, served.url))
+            paint_ms, requests = statistics.median(ms for ms, _ in loads), min(count for _, count in loads)
+            rows.append(Row("first useful paint, empty cache", f"{paint_ms:.0f} ms", "under 1000 ms"))
+            rows.append(Row("requests of a first load", f"{requests}, with those for data", ""))
             alone = {busy: cpu_share(served, busy=busy) for busy in (False, True)}
-            for _ in range(TABS):
-                open_tab(browser, served.url)
-            for busy, name in ((False, "nothing changes"), (True, "a run every second")):
-                share = cpu_share(served, busy=busy)
-                measured = f"{share - alone[busy]:.1%} of a core, besides {alone[busy]:.1%} without them"
-                rows.append(Row(f"{TABS} visible tabs, {name}", measured, "under 5 %"))
+            for browsers, where in ((1, "one browser"), (TABS, f"{TABS} browsers")):
+                contexts = [browser.new_context() for _ in range(browsers)]
+                for number in range(TABS):
+                    open_tab(contexts[number % browsers], served.url)
+                for busy, name in ((False, "nothing changes"), (True, "a run every second")):
+                    share = cpu_share(served, busy=busy)
+                    measured = f"{share - alone[busy]:.1%} of a core, besides {alone[busy]:.1%} without them"
+                    rows.append(Row(f"{TABS} visible tabs in {where}, {name}", measured, "under 3 %"))
+                for context in contexts:
+                    context.close()
             served.stop()
     return rows
 

@@ -31,8 +31,8 @@ ROUNDS: Final = 3
 RUNS: Final = 50_000
 SEEDS: Final = 30
 STARTS: Final = 7
-READING_AIM: Final = 3
-SIMULATOR_AIM: Final = 2
+READING_AIM: Final = 1
+SIMULATOR_AIM: Final = 1
 
 
 def main(runs: int = RUNS, seeds: int = SEEDS) -> list[Row]:

@@ -53,7 +53,8 @@ def _leader_with_runs(count: int) -> Iterator[tuple[Member, str]]:
     require_wrk()
     with tempfile.TemporaryDirectory(dir=".") as folder, three_nodes(Path(folder)) as nodes:
         leader = nodes.leader
-        yield leader, [_trigger(leader).send()["Id"] for _ in range(count + 1)][-1]
+        _trigger(leader)._replace(body="{}").send()  # it keeps the only slot
+        yield leader, [_trigger(leader).send()["Id"] for _ in range(count)][-1]
 
 
 def _trigger(leader: Member) -> HttpRequest:
@@ -92,15 +93,15 @@ def _seconds_each(leader: Member, request: HttpRequest) -> float:
 def limited() -> list[Row]:
     with _leader_with_runs(1000) as (leader, _), processor_limit(leader.pid, MILLICORES), ThreadPoolExecutor() as pool:
         page, term = HttpRequest(leader.http_port, "GET", "/runs?limit=1000"), leader.get("/cluster").body["Term"]
+        rows = [Row(f"{CLIENTS} readers of equal pages alone", _served(wrk(page, CLIENTS, LIMITED_SECONDS)), "")]
         alone = _paced_triggers(leader)
-        rows = [Row(f"{TRIGGERS_PER_SECOND} triggers a second of one client", _percentiles(alone), "")]
+        rows.append(Row(f"{TRIGGERS_PER_SECOND} triggers a second of one client", _percentiles(alone), ""))
         for kind, read in (("equal", page), ("different", page._replace(headers=UNSHARED))):
             readers = pool.submit(wrk, read, CLIENTS, LIMITED_SECONDS, may_refuse=True)
             beside = _paced_triggers(leader)
             aim = at_most(3, beside[98] / alone[98], "the p99 without them")
             rows.append(Row(f"  beside {CLIENTS} readers of {kind} pages of 1,000 runs", _percentiles(beside), aim))
             rows.append(Row("    the readers", _served(readers.result()), ""))
-        rows.append(Row(f"{CLIENTS} readers of equal pages alone", _served(wrk(page, CLIENTS, LIMITED_SECONDS)), ""))
         rows.append(Row("512 callers of triggers", _served(wrk(_trigger(leader), 512, LIMITED_SECONDS)), ""))
         rows.append(Row("elections", str(leader.get("/cluster").body["Term"] - term), ""))
     return rows

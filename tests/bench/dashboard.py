@@ -42,9 +42,9 @@ def fill_queues(served, queued):
 
 def request_ms(served, target):
     taken = []
-    for _ in range(LOADS):
+    for number in range(LOADS):
         began = time.perf_counter()
-        served.client.request("GET", target)
+        served.client.request("GET", target, None, {"Accept": f"application/json, x/{number}"})  # not from the cache
         taken.append(1000 * (time.perf_counter() - began))
     return f"{statistics.median(taken):.0f} ms"
 

@@ -44,7 +44,7 @@ def rebuild(directory):
 
 
 def median_ms(directory, queries):
-    """Each query gets a new connection, as in a node."""
+    """Each query gets a new connection, as in an offline command."""
     taken = []
     for query in queries:
         began = time.perf_counter()

@@ -33,6 +33,7 @@ JOBS = {
     "parent": {**SUCCEEDS, "OnSuccess": ["child"]},
     "child": SUCCEEDS,
     "keys": SLEEPS,
+    "reopened": WAITS,
     "answer": {
         "Command": ["/bin/sh", "-c", f"yes '{MARKUP}' | head -n 200 > $SLIMFAAS_RESULT_FILE"],
         "Environments": [{"name": "PASSWORD", "value": "hunter2"}],
@@ -363,6 +364,18 @@ def test_keyboard_triggers_and_cancels(page, served):
     tab_to(page.get_by_role("button", name="Cancel"))
     tab_to(page.get_by_role("button", name="Cancel run"))
     expect(status_of(page)).to_have_text("Cancelled")
+
+
+def test_form_opens_again_in_the_frame_in_which_it_was_closed(page, served):
+    form = open_form(page, served, "reopened")
+    form.get_by_label("Arguments").fill("discarded")
+    page.get_by_role("main").get_by_role("button", name="Trigger").evaluate(
+        "(button) => { document.querySelector('dialog').close(); button.click(); }"
+    )
+    expect(form.get_by_label("Arguments")).to_be_focused()
+    page.keyboard.type("kept\n")
+    expect(page.locator("dialog")).to_have_count(0)
+    assert [run["Args"] for run in runs_of(served, "reopened")] == [["kept"]]
 
 
 def test_markup_stays_text(page, served):

@@ -74,7 +74,9 @@ function showError(form, error) {
  * @param {{text: string, run: Function}} [options.secondary] another button; it works like `submit`, but the form stays
  */
 export function openDialog({ title, action, submit, isDestructive, secondary }, ...content) {
-  if (document.querySelector("dialog")) return null;
+  const previous = document.querySelector("dialog");
+  if (previous?.open) return null;
+  previous?.remove(); // its `close` event comes only with the next frame
   const attempt = async (run) => {
     if (form.ariaBusy) return false;
     form.ariaBusy = "true";

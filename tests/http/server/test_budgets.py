@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
+import pytest
 import trio
 from hypercorn.typing import ASGIReceiveEvent
 
@@ -27,3 +30,30 @@ async def test_large_bodies_yield_between_parses() -> None:
             happened.append("heartbeat")
             await trio.lowlevel.checkpoint()
     assert "read read read" not in " ".join(happened)  # one may end a pass of the loop, and one begin the next
+
+
+@pytest.mark.parametrize("every_other_is_cancelled", [False, True])
+async def test_short_bodies_are_parsed_a_slice_in_each_pass(every_other_is_cancelled) -> None:
+    per_slice, slices = 64, 8
+    budget, passes, parsed = BodyBudget(PARSE_SLICE_BYTES), 0, Counter()
+    scopes = [trio.CancelScope() for _ in range(per_slice * slices)]
+    unused, ended = iter(scopes), []
+
+    async def read():
+        with next(unused) as scope:
+            await budget.parse_slot(PARSE_SLICE_BYTES // per_slice)
+            assert not scope.cancel_called
+            parsed[passes] += 1
+        ended.append(scope)
+
+    async with trio.open_nursery() as nursery:
+        for _ in scopes:
+            nursery.start_soon(read)
+        while len(ended) < len(scopes):
+            await trio.lowlevel.checkpoint()
+            passes += 1
+            if every_other_is_cancelled and passes == 2:
+                for scope in scopes[::2]:  # among them the first of each slice
+                    scope.cancel()
+    assert passes <= 2 * slices
+    assert max(parsed.values()) <= 2 * per_slice  # the counter may run anywhere within a pass

@@ -10,7 +10,7 @@ import math
 import socket
 import struct
 from collections import Counter
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 
 import pytest
@@ -250,6 +250,25 @@ async def test_pipelined_requests_let_other_tasks_run() -> None:
         nursery.cancel_scope.cancel()
     # Tasks run in any order within a pass, so two requests may see the same count.
     assert max(Counter(seen).values()) <= 2
+
+
+async def test_probe_behind_a_burst_of_connections_waits_few_passes() -> None:
+    burst, passes = 160, 0
+
+    async def count_passes():
+        nonlocal passes
+        while True:
+            passes += 1
+            await trio.lowlevel.checkpoint()
+
+    async with serving(hello) as client, trio.open_nursery() as nursery:
+        with ExitStack() as others:
+            for _ in range(burst):  # without a checkpoint, so that all of them wait to be accepted
+                others.enter_context(socket.create_connection(("127.0.0.1", client.port)))
+            nursery.start_soon(count_passes)
+            assert (await client.get("/")).body == HELLO
+        nursery.cancel_scope.cancel()
+    assert passes < burst / 2
 
 
 async def test_slow_head_times_out(clock: trio.abc.Clock) -> None:

@@ -42,6 +42,8 @@ class BodyBudget:
         self._free = budget
         self._parsed = self._complete = 0
         self._parse_lock = trio.Lock()
+        self._slice_begun = trio.Event()
+        self._slice_begun.set()
 
     @property
     def taken(self) -> int:
@@ -68,12 +70,19 @@ class BodyBudget:
     async def parse_slot(self, size: int) -> None:
         """Wait until a body of this size may be parsed.
 
-        Otherwise external callers could keep a leader parsing for so long that it misses its heartbeats.
+        Bodies are grouped into slices, and one slice begins in each pass of the event loop. Otherwise external callers
+        could keep a leader parsing for so long that it misses its heartbeats.
         """
         self._parsed += size
         if self._parsed > PARSE_SLICE_BYTES:
-            async with self._parse_lock:  # a checkpoint: other tasks run, even if the lock is free
-                self._parsed = size
+            self._parsed = size
+            self._slice_begun = begun = trio.Event()
+            with trio.CancelScope(shield=True):  # the other bodies of the slice wait for this one
+                async with self._parse_lock:  # a checkpoint: other tasks run, even if the lock is free
+                    begun.set()
+        elif not self._slice_begun.is_set():
+            await self._slice_begun.wait()
+        await trio.lowlevel.checkpoint_if_cancelled()
 
     def release(self, size: int, complete: int = 0) -> None:
         """Release the bytes that `take` reserved and `complete` admitted."""

@@ -6,6 +6,7 @@ Hypercorn's own (`hypercorn.trio.serve`) has no connection limit, and an error i
 from __future__ import annotations
 
 import errno
+import os
 import socket
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -27,6 +28,7 @@ from slimjobs.http.server.strict_h11 import closing_response
 from slimjobs.http.server.tls import ServerCertificate
 
 BACKLOG: Final = 1024
+ACCEPT_BATCH: Final = 64  # bounded, so that a flood of connections does not hold up the open ones
 GRACE_SECONDS: Final = 2.0  # for open requests at shutdown; a node stops within 5 s, plus its jobs' grace period
 MAX_CONCURRENT_REFUSALS: Final = 64  # connections above a limit that get a 503; others are closed without a response
 EVICTION_GRACE_SECONDS: Final = 1.0  # a connection that was active this recently is not evicted for another of its host
@@ -94,6 +96,20 @@ async def serve(
         await server.finish()
 
 
+def _accept_waiting(listener: trio.SocketListener) -> list[trio.SocketStream]:
+    """Accept connections that are already waiting, without yielding.
+
+    trio accepts one in each pass of the event loop. Passes are long under load, so a probe would wait for seconds
+    behind a burst of clients. An error ends the batch; if it lasts, trio's next `accept` reports it.
+    """
+    streams: list[trio.SocketStream] = []
+    with suppress(OSError), socket.socket(fileno=os.dup(listener.socket.fileno())) as duplicate:
+        duplicate.setblocking(False)
+        while len(streams) < ACCEPT_BATCH:
+            streams.append(trio.SocketStream(trio.socket.from_stdlib_socket(duplicate.accept()[0])))
+    return streams
+
+
 class Server:
     """The open connections of one node, and their limits."""
 
@@ -130,7 +146,8 @@ class Server:
                     log.error("cannot accept connections", cause=error.strerror)
                     await trio.sleep(OUT_OF_FILES_SECONDS)
                 else:
-                    self._start(stream, nursery)
+                    for each in (stream, *_accept_waiting(listener)):
+                        self._start(each, nursery)
 
     async def finish(self) -> None:
         """End every connection: idle ones at once, others after their responses, and all after the grace period."""

@@ -78,6 +78,20 @@ async def test_response_is_built_once_for_an_index(clock, reads):
     assert reads.builds == 2
 
 
+async def test_waiting_requests_get_the_response_together(clock, reads, nursery):
+    served, first = [], trio.Event()
+
+    async def get():
+        served.append(await reads.get())
+        first.set()
+
+    for _ in range(64):
+        nursery.start_soon(get)
+    await first.wait()
+    await trio.lowlevel.checkpoint()
+    assert len(served) == 64
+
+
 async def test_response_that_began_before_a_write_is_not_shared_after_it(clock, reads, nursery):
     nursery.start_soon(reads.get)
     await trio.sleep(reads.seconds / 2)

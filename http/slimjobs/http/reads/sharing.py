@@ -13,7 +13,8 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Hashable
+from collections.abc import Awaitable, Callable, Hashable, Iterator
+from contextlib import contextmanager
 from typing import Final, NamedTuple
 
 import trio
@@ -67,8 +68,19 @@ class _EqualRequests:
 
     def __init__(self) -> None:
         self.count = 0
-        self.lock = trio.Lock()
+        # Not a lock, which would release only one waiting request in each pass of the event loop.
+        self.building: trio.Event | None = None
         self.last: _Built | None = None
+
+    @contextmanager
+    def build(self) -> Iterator[None]:
+        """Make the other requests wait during the block."""
+        self.building = ended = trio.Event()
+        try:
+            yield
+        finally:
+            self.building = None
+            ended.set()
 
 
 class _Cache:
@@ -127,10 +139,12 @@ class SharedReads:
         equal = self._in_progress.get(read) or self._in_progress.setdefault(read, _EqualRequests())
         equal.count += 1
         try:
-            async with equal.lock:
-                if equal.last is not None and equal.last.serves(arrived, index):
-                    return equal.last.response
-                return await self._build(read, build, has_left, turns, equal)
+            while equal.last is None or not equal.last.serves(arrived, index):
+                if equal.building is None:
+                    with equal.build():
+                        return await self._build(read, build, has_left, turns, equal)
+                await equal.building.wait()
+            return equal.last.response
         finally:
             equal.count -= 1
             if not equal.count:

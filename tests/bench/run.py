@@ -38,7 +38,7 @@ from tests.bench import (
     side_by_side,
     what_if,
 )
-from tests.bench.on_kubernetes import finished_jobs, latency, sustained
+from tests.bench.on_kubernetes import burst, finished_jobs, latency, sustained
 from tests.bench.table import Row, print_table
 
 PARTS: Final[Mapping[str, tuple[str, Callable[[], list[Row]]]]] = {
@@ -62,6 +62,7 @@ PARTS: Final[Mapping[str, tuple[str, Callable[[], list[Row]]]]] = {
     "scaling": (scaling.TITLE, scaling.main),
     "containers": (containers.TITLE, containers.main),
     "kubernetes": (sustained.TITLE, sustained.main),
+    "kubernetes-burst": (burst.TITLE, burst.main),
     "kubernetes-latency": ("Single runs and schedules on Kubernetes, beside Jobs and CronJobs", latency.main),
     "kubernetes-memory": ("A node with many finished Jobs", finished_jobs.main),
     "failover": ("The outage after the leader's death, beside etcd", failover.main),

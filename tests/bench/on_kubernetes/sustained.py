@@ -4,7 +4,6 @@
 
 Both keep `CAP` Jobs active, and their Jobs have the same short TTL. Counting begins once the first `CAP` are
 deleted, so that the window includes the cost of expiries and deletions. A turn ends when all its Jobs are gone.
-Last, each starts a burst of Jobs without waiting for any.
 """
 
 from __future__ import annotations
@@ -30,7 +29,6 @@ AIM: Final = 0.85
 ROUNDS: Final = 3
 TTL_SECONDS: Final = 10
 WINDOW_SECONDS: Final = 25
-BURST: Final = 1000
 TIMEOUT_SECONDS: Final = 240
 """For the part of a turn that is outside its window."""
 
@@ -67,7 +65,6 @@ async def _measure(rounds: int, window_seconds: int) -> list[Row]:
                 print(f"  {number + 1}/{rounds}, {name}: {turns[-1].completed_per_second:.1f} /s", file=sys.stderr)
             loads.reverse()
         writes, others = _node_requests(cluster, audit_start)
-        burst, direct_burst = await _burst(cluster, cluster.trigger), await _burst(cluster, cluster.create_job)
 
     share = ratio([each.completed_per_second for each in ours], [each.completed_per_second for each in direct])
     median, beside = _median(ours), _median(direct)
@@ -88,30 +85,7 @@ async def _measure(rounds: int, window_seconds: int) -> list[Row]:
         Row("processor time of a Job: node", f"{median.node_ms:.1f} ms", ""),
         Row("the node's writes for a run", f"{writes / sum(each.jobs for each in ours):.3f}", "3"),
         Row("its other requests meanwhile", f"{others}", "no polling"),
-        Row(
-            f"a burst of {BURST:,}: completed",
-            f"{burst:.1f} /s beside {direct_burst:.1f}: {burst / direct_burst:.2f} times",
-            at_least(AIM, burst / direct_burst, "the direct Jobs"),
-        ),
     ]
-
-
-async def _burst(cluster: BenchCluster, start_job: Callable[[], Awaitable[str]]) -> float:
-    """The Jobs a second, from the first request until the last Job has ended."""
-    start, names = time.time(), list[str]()
-
-    async def client() -> None:
-        for _ in range(BURST // CAP):
-            names.append(await start_job())
-
-    with trio.fail_after(TIMEOUT_SECONDS):
-        async with trio.open_nursery() as nursery:
-            for _ in range(CAP):
-                nursery.start_soon(client)
-        end = max([await cluster.seen.ended.wait(name) for name in names])
-        for name in names:
-            await cluster.seen.deleted.wait(name)
-    return len(names) / (end - start)
 
 
 async def _turn(cluster: BenchCluster, start_job: Callable[[], Awaitable[str]], window_seconds: int) -> LoadTurn:

@@ -5,6 +5,7 @@ schedule and a limit were added. After the snapshot, a run was queued with an id
 """
 
 import io
+import time
 from pathlib import Path
 
 import pytest
@@ -17,6 +18,13 @@ from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.projections.history.views import ChangeFilter, RunFilter
 
 BACKUPS = Path(__file__).with_name("full_backups")
+DAY_MS = 86_400_000
+
+
+def finished_at(file):
+    reader = BlockReader(io.BytesIO(file.read_bytes()).read)
+    list(reader.blocks())
+    return reader.finish().at
 
 
 def test_present_format_is_written_as_before():
@@ -29,7 +37,10 @@ def test_present_format_is_written_as_before():
 
 
 @pytest.mark.parametrize("file", sorted(BACKUPS.iterdir()), ids=lambda file: file.name)
-def test_backup_is_restored_whole(file, tmp_path):
+@pytest.mark.parametrize(("days_later", "keys"), [(0, 1), (400, 0)])
+def test_backup_is_restored_whole(file, days_later, keys, tmp_path, monkeypatch):
+    now_ms = finished_at(file) + days_later * DAY_MS  # an idempotency key expires after a day
+    monkeypatch.setattr(time, "time_ns", lambda: now_ms * 1_000_000)
     with file.open("rb") as content:
         result = restore_directory(BlockReader(content.read), tmp_path, "a")
     assert (result.queued, result.failed, result.paused) == (1, 1, ("long",))
@@ -39,7 +50,7 @@ def test_backup_is_restored_whole(file, tmp_path):
         pass
     assert (log.state.cluster, set(log.state.current)) == (result.cluster, {"default", "fail", "long", "report"})
     assert [each.plan.expression for each in log.state.schedules.by_id.values()] == ["@yearly"]
-    assert (log.state.queues["report"].effective_cap, len(log.state.keys)) == (2, 1)
+    assert (log.state.queues["report"].effective_cap, len(log.state.keys)) == (2, keys)
 
     with open_history(tmp_path) as history:
         runs = history.runs(RunFilter(), 10)

@@ -1,6 +1,6 @@
 """Event levels: the additions to stored and transmitted types, and how nodes of different versions stay compatible.
 
-Level 1 is what release 0.1.0 understands, and level 2 what 0.2.0.dev0 does. Every type, field and enum member after
+Release 0.1.0 understands level 1, 0.2.0.dev0 level 2, and 0.3.0 level 3. Every type, field and enum member after
 level 1 is declared with `added`. An older decoder fails on an unknown type and silently drops an unknown field, so two
 rules apply:
 
@@ -22,7 +22,7 @@ from msgspec.structs import astuple, replace
 
 FIRST_LEVEL: Final = 1
 
-EVENT_LEVEL: Final = 3
+EVENT_LEVEL: Final = 4
 """The highest level that this code supports. The first addition after a release raises it by one."""
 
 T = TypeVar("T")

@@ -12,7 +12,7 @@ from typing import Final
 
 from slimjobs.core.machine.machine import Machine
 from slimjobs.projections.state import State
-from tests.core.machine.support.invariants import CheckCounter, Invariant
+from tests.simulation.checkers.invariants import CheckCounter, Invariant
 
 MAX_IDLE_SIZE: Final = 100
 """The most that any container of an idle machine may hold, beside the runs that the state knows."""

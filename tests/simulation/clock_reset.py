@@ -9,9 +9,9 @@ from slimjobs.core.decide.commands import ResetClock
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.schedules import ScheduleFired
-from tests.core.machine.support.cluster_world import EPOCH_MS
-from tests.core.machine.support.invariants import Invariant
-from tests.core.machine.support.timeline import MILLISECOND
+from tests.simulation.checkers.invariants import Invariant
+from tests.simulation.engine.cluster_world import EPOCH_MS
+from tests.simulation.engine.timeline import MILLISECOND
 
 if TYPE_CHECKING:
     from tests.simulation.simulation import Simulation

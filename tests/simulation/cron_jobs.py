@@ -16,9 +16,9 @@ from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.projections.state import State
-from tests.core.machine.support.discovery import SimulatedDiscovery
-from tests.core.machine.support.invariants import CheckCounter, Invariant
-from tests.core.machine.support.world import definition
+from tests.simulation.checkers.invariants import CheckCounter, Invariant
+from tests.simulation.engine.discovery import SimulatedDiscovery
+from tests.simulation.engine.world import definition
 from tests.simulation.schedules import draw_plan
 
 OWN: Final = ("nightly", "import")

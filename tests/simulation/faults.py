@@ -21,13 +21,13 @@ from slimjobs.eventlog.events.runs import job_object_name
 from slimjobs.eventlog.raft import Index, NodeId, Raft, Role, Term
 from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.snapshots import snapshot_indices, snapshot_name
-from tests.core.machine.support import chaos, disk_chaos
-from tests.core.machine.support.cluster_world import Host
-from tests.core.machine.support.network import HEALTHY
-from tests.core.machine.support.timeline import MILLISECOND
-from tests.core.machine.support.world import definition
+from tests.simulation.checkers.expiry_checker import TIMES_TO_LIVE
 from tests.simulation.cron_jobs import NAMES as CRON_JOBS
-from tests.simulation.expiry_checker import TIMES_TO_LIVE
+from tests.simulation.engine import chaos, disk_chaos
+from tests.simulation.engine.cluster_world import Host
+from tests.simulation.engine.network import HEALTHY
+from tests.simulation.engine.timeline import MILLISECOND
+from tests.simulation.engine.world import definition
 from tests.simulation.groups import with_groups
 from tests.simulation.notifications import break_receiver
 from tests.simulation.predecessor import delete_left_job, leave_jobs

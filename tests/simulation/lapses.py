@@ -2,7 +2,7 @@
 
 from slimjobs.eventlog.events.cluster import ClockReset, DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.notifications import JobOverdue, JobRecovered
-from tests.core.machine.support.invariants import Invariant
+from tests.simulation.checkers.invariants import Invariant
 
 
 class LapseChecker:

@@ -15,8 +15,8 @@ from slimjobs.eventlog.events.notifications import GiveUpReason, JobOverdue, Not
 from slimjobs.eventlog.events.runs import CANCELLED, RunEnqueued, RunFailed, RunSucceeded
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
 from slimjobs.projections.notifications.tables import SKIP_WINDOW_MS, unpack_notification
-from tests.core.machine.support.invariants import Invariant
-from tests.core.machine.support.timeline import MILLISECOND, SECOND
+from tests.simulation.checkers.invariants import Invariant
+from tests.simulation.engine.timeline import MILLISECOND, SECOND
 from tests.simulation.lapses import LapseChecker
 
 WEBHOOKS = ("ops", "chat")

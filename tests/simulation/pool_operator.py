@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import PausePool, Trigger
 from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed
-from tests.core.machine.support.timeline import MILLISECOND
+from tests.simulation.engine.timeline import MILLISECOND
 
 if TYPE_CHECKING:
     from tests.simulation.simulation import Simulation

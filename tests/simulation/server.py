@@ -13,9 +13,9 @@ import msgspec
 
 from slimjobs.core import ports
 from slimjobs.eventlog.events.runs import RunId
-from tests.core.machine.support.invariants import Invariant
-from tests.core.machine.support.orchestrator import FINAL
-from tests.core.machine.support.shared_orchestrator import SharedOrchestrator
+from tests.simulation.checkers.invariants import Invariant
+from tests.simulation.engine.orchestrator import FINAL
+from tests.simulation.engine.shared_orchestrator import SharedOrchestrator
 
 ANOTHER_CLUSTER = "another-cluster"
 INSTALLATION = "simulated"

@@ -22,15 +22,15 @@ from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.raft import Index
 from tests.core.decide.support.log_builder import run_of
-from tests.core.machine.support.chaos import Chaos, restore_disk
-from tests.core.machine.support.cluster_world import Host
-from tests.core.machine.support.stored_world import StoredWorld
-from tests.core.machine.support.timeline import MILLISECOND, SECOND
-from tests.core.machine.support.world import definition
 from tests.simulation.bounds import check_bounds
+from tests.simulation.checkers.expiry_checker import TIMES_TO_LIVE, ExpiryChecker
 from tests.simulation.clock_reset import ClockOperator
 from tests.simulation.cron_jobs import OWN, CronJobs
-from tests.simulation.expiry_checker import TIMES_TO_LIVE, ExpiryChecker
+from tests.simulation.engine.chaos import Chaos, restore_disk
+from tests.simulation.engine.cluster_world import Host
+from tests.simulation.engine.stored_world import StoredWorld
+from tests.simulation.engine.timeline import MILLISECOND, SECOND
+from tests.simulation.engine.world import definition
 from tests.simulation.faults import TABLE, Disks, Fault, restore_service
 from tests.simulation.groups import GroupTriggers, with_groups
 from tests.simulation.notifications import Receivers

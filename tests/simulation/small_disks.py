@@ -9,11 +9,11 @@ from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.errors import DiskFull
 from slimjobs.eventlog.events.definitions import Overrides
 from tests.core.decide.support.log_builder import run_of
-from tests.core.machine.support import disk_chaos
-from tests.core.machine.support.invariants import Invariant
+from tests.simulation.checkers.invariants import Invariant
+from tests.simulation.engine import disk_chaos
 
 if TYPE_CHECKING:
-    from tests.core.machine.support.cluster_world import Host
+    from tests.simulation.engine.cluster_world import Host
     from tests.simulation.simulation import Simulation
 
 VOLUME_BYTES: Final = (6 << 20, 10 << 20)
@@ -38,7 +38,7 @@ class SmallDisks:
             return
         self._bursts += 1
         self.size = self.size or simulation.random.choice(VOLUME_BYTES)
-        simulation.expiry_checker.is_space_short = True
+        simulation.checkers.expiry_checker.is_space_short = True
         for host in simulation.world.hosts.values():
             self.resize(host)
         count, within_ms = simulation.random.choice([20, 60]), simulation.random.choice([100, 5000, 20_000])

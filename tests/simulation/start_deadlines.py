@@ -5,7 +5,7 @@ from __future__ import annotations
 from slimjobs.eventlog.events.cluster import ClockReset, DefinitionDeclared
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import AttemptStarted, RunAdmitted, RunEnqueued, RunFailed, RunId, RunStopping
-from tests.core.machine.support.invariants import CheckCounter, Invariant
+from tests.simulation.checkers.invariants import CheckCounter, Invariant
 
 START_DEADLINES = (None, None, 4, 20)
 

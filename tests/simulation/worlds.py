@@ -10,9 +10,9 @@ from slimjobs.core.machine.cluster.messages import PeerMessage
 from slimjobs.core.machine.outputs import Output, StartDelivery
 from slimjobs.core.ports import Scaling
 from slimjobs.eventlog.events.definitions import Definition
-from tests.core.machine.support.cluster_world import ClusterWorld, Host
-from tests.core.machine.support.discovery import SLEEPS
-from tests.core.machine.support.stored_world import StoredWorld
+from tests.simulation.engine.cluster_world import ClusterWorld, Host
+from tests.simulation.engine.discovery import SLEEPS
+from tests.simulation.engine.stored_world import StoredWorld
 from tests.simulation.server import FaultyOrchestrator
 
 DEPENDENCIES: Final = ("db", "cache")

@@ -17,7 +17,7 @@ from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.raft import EntryKind
 from tests.core.machine.support.cluster_steps import three_nodes
 from tests.core.machine.support.failing_attempts import run_id, wait, work
-from tests.core.machine.support.world import World, definition
+from tests.simulation.engine.world import World, definition
 
 
 def attributed(entries, kind):

@@ -16,7 +16,7 @@ from slimjobs.eventlog.transport.hello import BackupMark
 from slimjobs.projections.schedules.backups import Backup, BackupView
 from slimjobs.projections.views import ScheduleList
 from tests.core.machine.support.backup_steps import is_ready, new_world, problems
-from tests.core.machine.support.cluster_world import ClusterWorld
+from tests.simulation.engine.cluster_world import ClusterWorld
 
 MINUTELY = Plan("* * * * *", "UTC")
 ID = ScheduleId(b"schedule-1")

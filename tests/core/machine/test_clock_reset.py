@@ -19,12 +19,12 @@ from slimjobs.projections.schedules.tables import Schedules
 from tests.core.decide.support.schedule_clock import NOON, WITH_ARGUMENTS, Clock
 from tests.core.machine.support.backup_steps import is_ready, new_world, problems
 from tests.core.machine.support.cluster_steps import NAMES, all_ready, followers, leader_of, three_nodes, upgraded
-from tests.core.machine.support.invariants import CheckCounter
 from tests.core.machine.support.requests import records_of
-from tests.core.machine.support.schedule_checker import ScheduleChecker
-from tests.core.machine.support.timeline import MILLISECOND
-from tests.core.machine.support.world import World, definition
 from tests.projections.support.random_logs import reset
+from tests.simulation.checkers.invariants import CheckCounter
+from tests.simulation.checkers.schedule_checker import ScheduleChecker
+from tests.simulation.engine.timeline import MILLISECOND
+from tests.simulation.engine.world import World, definition
 
 MINUTE, HOUR, DAY = 60_000, 3_600_000, 86_400_000
 MIDNIGHT = 20_000 * DAY

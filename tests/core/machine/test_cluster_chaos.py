@@ -10,10 +10,10 @@ import os
 
 import pytest
 
-from tests.core.machine.support.chaos import DEFINITIONS, FAULTS, NAMES, Chaos
-from tests.core.machine.support.cluster_world import ClusterWorld
-from tests.core.machine.support.reporting import run_or_report, traces
 from tests.seeds import seeds
+from tests.simulation.engine.chaos import DEFINITIONS, FAULTS, NAMES, Chaos
+from tests.simulation.engine.cluster_world import ClusterWorld
+from tests.simulation.engine.reporting import run_or_report, traces
 
 SEEDS = 5_000 if os.environ.get("SLIMJOBS_SOAK") else 10
 

@@ -27,7 +27,6 @@ from slimjobs.eventlog.storage.slots import HARD_STATE, SLOT_OFFSETS
 from slimjobs.eventlog.storage.snapshots import snapshot_indices, snapshot_name
 from slimjobs.projections.views import RunDetail
 from tests.core.decide.support.log_builder import run_of
-from tests.core.machine.support.chaos import DEFINITIONS, NAMES
 from tests.core.machine.support.cluster_steps import (
     FREQUENT_SNAPSHOTS,
     all_ready,
@@ -40,14 +39,15 @@ from tests.core.machine.support.cluster_steps import (
     scale,
     seconds_until,
 )
-from tests.core.machine.support.cluster_world import ClusterWorld, Host
-from tests.core.machine.support.disk_chaos import DiskChaos
-from tests.core.machine.support.reporting import run_or_report, traces
 from tests.core.machine.support.requests import BIG, show, trigger
 from tests.core.machine.support.stored_steps import RARE_SNAPSHOTS, accept, three_nodes
-from tests.core.machine.support.stored_world import StoredWorld
-from tests.core.machine.support.timeline import SECOND
 from tests.seeds import seeds
+from tests.simulation.engine.chaos import DEFINITIONS, NAMES
+from tests.simulation.engine.cluster_world import ClusterWorld, Host
+from tests.simulation.engine.disk_chaos import DiskChaos
+from tests.simulation.engine.reporting import run_or_report, traces
+from tests.simulation.engine.stored_world import StoredWorld
+from tests.simulation.engine.timeline import SECOND
 from tests.support.simulated_files import SimulatedFiles
 
 SEEDS = 2_000 if os.environ.get("SLIMJOBS_SOAK") else 10

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from slimjobs.core.machine.requests.queries import ClusterView, ShowCluster
-from tests.core.machine.support.cluster_world import ClusterWorld
-from tests.core.machine.support.world import definition
+from tests.simulation.engine.cluster_world import ClusterWorld
+from tests.simulation.engine.world import definition
 
 NAMES = ("node-0", "node-1", "node-2")
 MAX_ELECTION_SECONDS = 2.0

@@ -12,8 +12,8 @@ from slimjobs.core.machine.requests.queries import ShowCluster
 from slimjobs.eventlog.raft import Index, NodeId, Term
 from slimjobs.eventlog.raft.messages import CommitNotice
 from slimjobs.eventlog.transport.hello import Hello, PeerConnected, PeerDisconnected
-from tests.core.machine.support.network import Endpoint, MessageNetwork, NetworkConditions
-from tests.core.machine.support.timeline import MILLISECOND, SECOND, Timeline
+from tests.simulation.engine.network import Endpoint, MessageNetwork, NetworkConditions
+from tests.simulation.engine.timeline import MILLISECOND, SECOND, Timeline
 
 
 class Pair:

@@ -10,8 +10,8 @@ from slimjobs.core.configuration.stateful_set import StatefulSet, peers_of
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, TransferLeadership, Transferred, Trigger
 from slimjobs.core.machine.machine import Machine
 from slimjobs.eventlog.events.runs import RunId
-from tests.core.machine.support.cluster_world import ClusterWorld
-from tests.core.machine.support.world import definition
+from tests.simulation.engine.cluster_world import ClusterWorld
+from tests.simulation.engine.world import definition
 
 DEFINITIONS = {"fib": definition(cap=2)}
 

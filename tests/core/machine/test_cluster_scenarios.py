@@ -44,9 +44,9 @@ from tests.core.machine.support.cluster_steps import (
     seconds_until,
     three_nodes,
 )
-from tests.core.machine.support.cluster_world import ClusterWorld, Host
 from tests.core.machine.support.requests import BIG, delete, show, trigger
-from tests.core.machine.support.timeline import SECOND
+from tests.simulation.engine.cluster_world import ClusterWorld, Host
+from tests.simulation.engine.timeline import SECOND
 
 LATER = ("node-3", "node-4")
 NEWER = MachineSettings(event_level=2)

@@ -15,10 +15,10 @@ from slimjobs.eventlog.storage.snapshots import snapshot_indices, snapshot_name
 from slimjobs.eventlog.storage.store import StorageOptions
 from slimjobs.eventlog.storage.writer import SEGMENT_BYTES
 from slimjobs.projections.snapshot import snapshot_frames
-from tests.core.machine.support import stored_disk
 from tests.core.machine.support.cluster_steps import assert_converged, followers, is_caught_up, leader_of
 from tests.core.machine.support.requests import delete, trigger
 from tests.core.machine.support.stored_steps import three_nodes
+from tests.simulation.engine import stored_disk
 
 pytestmark = pytest.mark.slow
 

@@ -14,8 +14,8 @@ from slimjobs.core.ports import Unavailable
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.storage.requests import Persist
 from tests.core.decide.support.log_builder import run_of
-from tests.core.machine.support.world import World, definition, runs_in
 from tests.seeds import seeds
+from tests.simulation.engine.world import World, definition, runs_in
 
 DEFINITIONS = {"fib": definition(cap=2), "web": definition(cap=1)}
 FREQUENT_SNAPSHOTS = MachineSettings(snapshot_interval_entries=7)

@@ -19,11 +19,11 @@ from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from tests.core.decide.support.log_builder import run_of
 from tests.core.decide.support.schedule_clock import HOUR, ID
-from tests.core.machine.support.timeline import SECOND
-from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import FIRST
 from tests.core.orchestrators.kubernetes.support.cron_jobs import ADOPT, TOKYO, cron_job
 from tests.core.orchestrators.kubernetes.support.cron_jobs import read as read_cron_job
+from tests.simulation.engine.timeline import SECOND
+from tests.simulation.engine.world import World, definition
 
 PUBLIC = Definition(command=("run",), visibility=Visibility.PUBLIC)
 VARIABLE = Overrides(args=("$(TARGET)",))

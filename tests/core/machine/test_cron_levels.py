@@ -22,7 +22,7 @@ from slimjobs.eventlog.events.schedules import ScheduleFired, ScheduleId
 from slimjobs.eventlog.raft.types import EntryKind
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from slimjobs.projections.schedules.tables import Schedules
-from tests.core.machine.support.world import World, definition
+from tests.simulation.engine.world import World, definition
 
 ID = ScheduleId(b"schedule-1")
 MINUTE = 60_000

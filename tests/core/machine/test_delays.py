@@ -9,9 +9,9 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.projections.views import RunStatus
 from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.requests import trigger
-from tests.core.machine.support.timeline import SECOND
-from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import ASLEEP, status_of
+from tests.simulation.engine.timeline import SECOND
+from tests.simulation.engine.world import World, definition
 
 
 @pytest.fixture

@@ -12,8 +12,8 @@ from slimjobs.eventlog.storage import requests
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from slimjobs.eventlog.storage.worker import RETRY_SECONDS, DiskWorker
 from tests.core.machine.support.failing_attempts import run_id, wait
-from tests.core.machine.support.world import KEPT, World, definition
 from tests.eventlog.storage.support.entries import entries
+from tests.simulation.engine.world import KEPT, World, definition
 from tests.support.simulated_files import SimulatedFiles
 
 RECORD_BYTES = 1 << 20

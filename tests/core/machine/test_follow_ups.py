@@ -14,9 +14,9 @@ from slimjobs.eventlog.events.runs import FollowUpDropped, parse_run_id, run_id_
 from slimjobs.projections.views import RunStatus
 from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.requests import delete, show, trigger
-from tests.core.machine.support.timeline import SECOND
-from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import configure, run_until
+from tests.simulation.engine.timeline import SECOND
+from tests.simulation.engine.world import World, definition
 
 ONE = definition(cap=1)
 PARENT = msgspec.structs.replace(definition(cap=2), on_success=("next", "other"), on_failure=("mend",))

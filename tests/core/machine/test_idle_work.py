@@ -18,9 +18,9 @@ from slimjobs.core.ports import Scaling
 from slimjobs.eventlog.events.queues import QueuePaused
 from slimjobs.eventlog.events.schedules import Plan
 from tests.core.machine.support.cluster_steps import NAMES, all_ready, is_caught_up, leader_of
-from tests.core.machine.support.cluster_world import ClusterWorld, Host
 from tests.core.machine.support.requests import trigger
-from tests.core.machine.support.world import definition
+from tests.simulation.engine.cluster_world import ClusterWorld, Host
+from tests.simulation.engine.world import definition
 
 SLEEP_AFTER_SECONDS = 5
 LEAP_DAY = Plan("0 0 29 2 *", "Europe/Paris")

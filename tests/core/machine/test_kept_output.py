@@ -14,10 +14,10 @@ from slimjobs.eventlog.events.runs import OutputKept, RunFailed
 from slimjobs.eventlog.storage.requests import FreeSpace
 from slimjobs.projections.snapshot import snapshot_frames
 from tests.core.machine.support.failing_attempts import run_id, wait, work
-from tests.core.machine.support.orchestrator import output_of
-from tests.core.machine.support.timeline import SECOND
-from tests.core.machine.support.world import KEPT, World, definition
 from tests.core.machine.support.world_steps import logged
+from tests.simulation.engine.orchestrator import output_of
+from tests.simulation.engine.timeline import SECOND
+from tests.simulation.engine.world import KEPT, World, definition
 
 
 def failed(runs=1, ttl=KEPT, settings=None, **fields):

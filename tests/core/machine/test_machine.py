@@ -26,9 +26,9 @@ from slimjobs.projections.snapshot import state_hash
 from slimjobs.projections.views import RunDetail, RunPage, RunStatus, Status, WhyKind
 from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.requests import delete, show, trigger
-from tests.core.machine.support.timeline import SECOND
-from tests.core.machine.support.world import InFlight, World, definition
 from tests.core.machine.support.world_steps import DEFINITIONS, run_until, status_of
+from tests.simulation.engine.timeline import SECOND
+from tests.simulation.engine.world import InFlight, World, definition
 
 BIG = Overrides(args=("x" * 10_000,))
 

@@ -23,9 +23,9 @@ from slimjobs.projections.schedules.tables import ROWS_KEPT, Schedules
 from tests.core.decide.support.log_builder import run_of
 from tests.core.decide.support.schedule_clock import HOUR, ID
 from tests.core.machine.support.requests import records_of
-from tests.core.machine.support.timeline import SECOND
-from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import FIRST
+from tests.simulation.engine.timeline import SECOND
+from tests.simulation.engine.world import World, definition
 
 
 def new_world(**settings):

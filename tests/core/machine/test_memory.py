@@ -27,7 +27,6 @@ from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
 from slimjobs.eventlog.storage.requests import Persist, Persisted
 from slimjobs.projections.state import State
-from tests.core.machine.support.world import DEFAULT, definition
 from tests.core.orchestrators.kubernetes.support.objects import (
     CLUSTER,
     NAME,
@@ -41,6 +40,7 @@ from tests.core.orchestrators.kubernetes.support.objects import (
     pod_json,
     running,
 )
+from tests.simulation.engine.world import DEFAULT, definition
 from tests.support.disk import SimulatedDisk
 
 BATCH_SIZE = 32

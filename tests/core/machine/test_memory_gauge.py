@@ -14,7 +14,7 @@ from slimjobs.projections.views import RunPage
 from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.cluster_steps import OLDER, followers, leader_of, three_nodes
 from tests.core.machine.support.requests import delete, trigger
-from tests.core.machine.support.world import World, definition
+from tests.simulation.engine.world import World, definition
 
 SHORT, PLENTY = MemoryMeasured(-1), MemoryMeasured(20 << 20)
 BLOCKED = Overrides(depends_on=("absent",))

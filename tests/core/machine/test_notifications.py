@@ -25,8 +25,8 @@ from slimjobs.projections.metrics.webhooks import WebhookGauges, webhook_gauges
 from slimjobs.projections.notifications.health import FAILING_NAMES_KEPT
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from tests.core.machine.support.notifying import SECOND, deliver, end_runs, respond, trigger, wait, work
-from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import logged
+from tests.simulation.engine.world import World, definition
 
 FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED = NotifyOutcome
 

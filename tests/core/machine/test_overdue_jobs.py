@@ -11,8 +11,8 @@ from slimjobs.eventlog.storage.requests import FreeSpace
 from slimjobs.projections.metrics.gauges import gauges_of
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from tests.core.machine.support.notifying import deliver, end_runs, trigger, wait, work
-from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import configure, logged
+from tests.simulation.engine.world import World, definition
 
 FAILED, SUCCEEDED, _, FIRST_FAILURE, OVERDUE, RECOVERED = NotifyOutcome
 

@@ -16,7 +16,7 @@ from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.views import RunStatus, WhyKind
 from tests.core.machine.support.cluster_steps import NAMES, all_ready, new_world
-from tests.core.machine.support.world import World, definition
+from tests.simulation.engine.world import World, definition
 
 SECOND = 10**9
 HOUR_MS = 3_600_000

@@ -10,8 +10,8 @@ from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.machine.requests.recent_retries import RecentRetries
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import RunId
-from tests.core.machine.support.cluster_world import ClusterWorld
-from tests.core.machine.support.world import definition
+from tests.simulation.engine.cluster_world import ClusterWorld
+from tests.simulation.engine.world import definition
 
 NAMES = ("node-0", "node-1", "node-2")
 ORIGINAL, OTHER = RunId(b"original-1"), RunId(b"original-2")

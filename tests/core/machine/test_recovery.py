@@ -6,8 +6,8 @@ from slimjobs.core.decide.commands import Removed, RemoveMember
 from slimjobs.core.node.recovery import recover_directory
 from slimjobs.eventlog.raft import NodeId
 from tests.core.machine.support.cluster_steps import DEFINITIONS, NAMES, followers, leader_of
-from tests.core.machine.support.stored_disk import OPTIONS
-from tests.core.machine.support.stored_world import StoredWorld
+from tests.simulation.engine.stored_disk import OPTIONS
+from tests.simulation.engine.stored_world import StoredWorld
 
 
 class Successor(StoredWorld):

@@ -11,8 +11,8 @@ from slimjobs.eventlog.events.roles import Grant, Role
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId, ScheduleSkipped
 from tests.core.decide.support.log_builder import LogBuilder, run_of
 from tests.core.machine.support.requests import records_of
-from tests.core.machine.support.timeline import SECOND
-from tests.core.machine.support.world import World
+from tests.simulation.engine.timeline import SECOND
+from tests.simulation.engine.world import World
 
 DEFINITIONS = {
     "open": Definition(command=("true",), visibility=Visibility.PUBLIC),

@@ -19,9 +19,9 @@ from slimjobs.projections.views import RunStatus
 from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.notifying import deliver, work
 from tests.core.machine.support.requests import show, trigger
-from tests.core.machine.support.timeline import SECOND
-from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import configure, logged, run_until
+from tests.simulation.engine.timeline import SECOND
+from tests.simulation.engine.world import World, definition
 
 ONE = definition(1, 3600)
 FLAKY = replace(ONE, requeue=Requeue(2, 30), on_failure=("mend",))

@@ -17,9 +17,9 @@ from slimjobs.projections.views import RunStatus, WhyKind
 from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.cluster_steps import OLDER, followers, leader_of, three_nodes
 from tests.core.machine.support.requests import delete, show, trigger
-from tests.core.machine.support.timeline import SECOND
-from tests.core.machine.support.world import DEFAULT, World, definition
 from tests.core.machine.support.world_steps import ASLEEP, ON_CACHE, configure, run_until
+from tests.simulation.engine.timeline import SECOND
+from tests.simulation.engine.world import DEFAULT, World, definition
 
 PAUSE, RESUME = QueuePaused("fib"), QueueResumed("fib")
 

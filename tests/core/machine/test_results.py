@@ -9,8 +9,8 @@ from slimjobs.core.supervisor import output_reads
 from slimjobs.eventlog.events.runs import OutputKept, ResultKept, RunSucceeded
 from slimjobs.projections.snapshot import snapshot_frames
 from tests.core.machine.support.failing_attempts import run_id, wait, work
-from tests.core.machine.support.world import KEPT, World, definition
 from tests.core.machine.support.world_steps import logged
+from tests.simulation.engine.world import KEPT, World, definition
 
 ANSWER = b"the answer is 42"
 

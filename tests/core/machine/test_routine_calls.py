@@ -30,11 +30,11 @@ from slimjobs.eventlog.storage.requests import FreeSpace
 from slimjobs.eventlog.transport.hello import PROTOCOL, Hello, PeerConnected
 from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.cluster_steps import three_nodes
-from tests.core.machine.support.cluster_world import ClusterWorld, Host
 from tests.core.machine.support.requests import show, trigger
-from tests.core.machine.support.timeline import MILLISECOND, SECOND
-from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import DEFINITIONS
+from tests.simulation.engine.cluster_world import ClusterWorld, Host
+from tests.simulation.engine.timeline import MILLISECOND, SECOND
+from tests.simulation.engine.world import World, definition
 from tests.support.disk import SimulatedDisk
 
 NAMES = ("node-0", "node-1", "node-2")

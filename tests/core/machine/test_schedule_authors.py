@@ -17,8 +17,8 @@ from slimjobs.eventlog.events.roles import Grant, Role
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from tests.core.machine.support.requests import records_of
-from tests.core.machine.support.timeline import SECOND
-from tests.core.machine.support.world import World
+from tests.simulation.engine.timeline import SECOND
+from tests.simulation.engine.world import World
 
 ID = schedule_events.ScheduleId(b"schedule-1")
 PUBLIC = Definition(command=("run",), visibility=Visibility.PUBLIC)

@@ -24,12 +24,12 @@ from slimjobs.eventlog.events.runs import RunEnqueued, RunId
 from slimjobs.projections.views import Status
 from tests.core.configuration.support.wall_clock import brute_force_instants, ms
 from tests.core.decide.support.schedule_clock import ID
-from tests.core.machine.support.cluster_world import ClusterWorld
-from tests.core.machine.support.invariants import CheckCounter
 from tests.core.machine.support.requests import records_of
-from tests.core.machine.support.schedule_checker import ScheduleChecker
-from tests.core.machine.support.timeline import MILLISECOND, SECOND
-from tests.core.machine.support.world import World, definition
+from tests.simulation.checkers.invariants import CheckCounter
+from tests.simulation.checkers.schedule_checker import ScheduleChecker
+from tests.simulation.engine.cluster_world import ClusterWorld
+from tests.simulation.engine.timeline import MILLISECOND, SECOND
+from tests.simulation.engine.world import World, definition
 
 NAMES = ("node-0", "node-1", "node-2")
 QUARTER = timedelta(minutes=15)

@@ -18,8 +18,8 @@ from slimjobs.eventlog.events.schedules import Plan, ScheduleId, schedule_id_tex
 from tests.core.decide.support.log_builder import LogBuilder
 from tests.core.machine.support.cluster_steps import NAMES, three_nodes
 from tests.core.machine.support.requests import trigger
-from tests.core.machine.support.timeline import SECOND
-from tests.core.machine.support.world import World
+from tests.simulation.engine.timeline import SECOND
+from tests.simulation.engine.world import World
 
 RUNNABLE = Definition(command=("run",))
 ID = ScheduleId(b"schedule-1")

@@ -11,9 +11,9 @@ from slimjobs.http.rendering import run_json
 from slimjobs.projections.views import RunStatus
 from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.requests import trigger
-from tests.core.machine.support.timeline import SECOND
-from tests.core.machine.support.world import World, definition
 from tests.core.machine.support.world_steps import NAME, pass_seconds, status_of
+from tests.simulation.engine.timeline import SECOND
+from tests.simulation.engine.world import World, definition
 
 DEADLINE = 30
 NO_SECRET = {"reason": "CreateContainerConfigError", "detail": 'secret "db" not found'}

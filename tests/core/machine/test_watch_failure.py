@@ -8,7 +8,7 @@ from slimjobs.core.machine.inputs import JobObserved, Now
 from slimjobs.core.machine.leader.transfer import INITIAL_TIMEOUT_SECONDS, MAX_TIMEOUT_SECONDS, WatchFailureTimer
 from slimjobs.core.ports import Unobserved
 from tests.core.machine.support.cluster_steps import three_nodes
-from tests.core.machine.support.cluster_world import ClusterWorld
+from tests.simulation.engine.cluster_world import ClusterWorld
 
 SECOND = 10**9
 

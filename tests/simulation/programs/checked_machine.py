@@ -20,8 +20,8 @@ from slimjobs.eventlog.raft.messages import VoteRequest, VoteResponse
 from slimjobs.eventlog.storage.requests import Persist
 from slimjobs.eventlog.transport.hello import NO_BACKUP, BackupMark
 from slimjobs.projections.state import State
-from tests.core.machine.support.cluster_world import ROUND_TRIP_NS
-from tests.core.machine.support.consistency_checker import raft_of
+from tests.simulation.checkers.consistency_checker import raft_of
+from tests.simulation.engine.cluster_world import ROUND_TRIP_NS
 from tests.simulation.programs.process import current_process
 from tests.support.disk import SimulatedDisk, SnapshotFile
 

@@ -12,7 +12,7 @@ from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import RunId
 from tests.core.decide.support.log_builder import run_of
-from tests.core.machine.support.run_actions import draw_ending
+from tests.simulation.engine.run_actions import draw_ending
 from tests.simulation.programs.cluster import CAPS, ProgramCluster
 
 KEYS: Final = 8

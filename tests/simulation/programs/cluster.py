@@ -24,9 +24,9 @@ from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.raft import NodeId, Role, Term
 from slimjobs.eventlog.storage.errors import DiskFailed
 from slimjobs.eventlog.storage.retention import Retention
-from tests.core.machine.support.client_checker import ClientChecker
-from tests.core.machine.support.consistency_checker import ConsistencyChecker, raft_of
-from tests.core.machine.support.stored_disk import OPTIONS
+from tests.simulation.checkers.client_checker import ClientChecker
+from tests.simulation.checkers.consistency_checker import ConsistencyChecker, raft_of
+from tests.simulation.engine.stored_disk import OPTIONS
 from tests.simulation.programs.histories import AgingFiles, Histories
 from tests.simulation.programs.network import SimulatedNetwork
 from tests.simulation.programs.process import NodeProcess

@@ -11,7 +11,7 @@ from typing import Final
 import trio
 
 from slimjobs.core.decide.commands import TransferLeadership
-from tests.core.machine.support.consistency_checker import raft_of
+from tests.simulation.checkers.consistency_checker import raft_of
 from tests.simulation.programs.cluster import FAST, NAMES, ProgramCluster, configuration
 from tests.simulation.programs.histories import AgingFiles
 from tests.simulation.programs.network import HEALTHY

@@ -20,7 +20,7 @@ from slimjobs.core.node.event_feed.text import format_event
 from slimjobs.core.node.program import Node
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.raft import EntryKind, Index
-from tests.core.machine.support.invariants import Invariant
+from tests.simulation.checkers.invariants import Invariant
 from tests.simulation.programs.cluster import NAMES, ProgramCluster
 from tests.simulation.programs.process import NodeProcess
 

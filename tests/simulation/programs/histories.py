@@ -16,8 +16,8 @@ from slimjobs.eventlog.raft import EntryKind
 from slimjobs.eventlog.storage.errors import StorageError
 from slimjobs.projections.history.statistics import DAY_MS
 from slimjobs.projections.history.views import HistoryCondition
-from tests.core.machine.support.invariants import Invariant
 from tests.core.node.history.support.oracle import assert_equals_fold, fold_runs
+from tests.simulation.checkers.invariants import Invariant
 from tests.support.simulated_files import SimulatedFiles
 
 

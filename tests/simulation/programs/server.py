@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from slimjobs.core import ports
-from tests.core.machine.support.shared_orchestrator import SharedOrchestrator
+from tests.simulation.engine.shared_orchestrator import SharedOrchestrator
 from tests.simulation.programs.trace import ProgramTrace
 
 if TYPE_CHECKING:

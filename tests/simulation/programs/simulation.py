@@ -22,8 +22,8 @@ from slimjobs.core.node.event_feed.cursor import EventQuery
 from slimjobs.eventlog.raft import Index
 from slimjobs.eventlog.storage.store import Storage
 from slimjobs.projections.views import RunDetail
-from tests.core.machine.support.chaos import EXPECTED_OUTCOMES
-from tests.core.machine.support.stored_disk import OPTIONS
+from tests.simulation.engine.chaos import EXPECTED_OUTCOMES
+from tests.simulation.engine.stored_disk import OPTIONS
 from tests.simulation.programs.clients import Clients
 from tests.simulation.programs.cluster import ProgramCluster
 from tests.simulation.programs.determinism import run

@@ -7,7 +7,7 @@ from slimjobs.eventlog.transport.hello import BackupMark
 from slimjobs.projections.schedules.backups import Backup
 from slimjobs.projections.views import Status
 from tests.core.machine.support.cluster_steps import DEFINITIONS, NAMES
-from tests.core.machine.support.cluster_world import ClusterWorld
+from tests.simulation.engine.cluster_world import ClusterWorld
 
 LATER_SECONDS = 150
 

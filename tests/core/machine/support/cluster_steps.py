@@ -12,8 +12,8 @@ from slimjobs.core.machine.cluster.messages import PeerMessage
 from slimjobs.core.machine.disk_gauge import HEADROOM_BYTES
 from slimjobs.core.machine.inputs import PeersExpected
 from slimjobs.core.machine.settings import MachineSettings
-from tests.core.machine.support.cluster_world import ClusterWorld, Host
-from tests.core.machine.support.world import definition
+from tests.simulation.engine.cluster_world import ClusterWorld, Host
+from tests.simulation.engine.world import definition
 
 NAMES = ("node-0", "node-1", "node-2")
 DEFINITIONS = {"fib": definition(cap=2)}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from slimjobs.eventlog.events.runs import RunId
-from tests.core.machine.support.timeline import SECOND
+from tests.simulation.engine.timeline import SECOND
 
 
 def run_id(number):

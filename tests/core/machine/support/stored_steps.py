@@ -7,11 +7,11 @@ import msgspec
 from slimjobs.core.decide.commands import RunsAccepted
 from slimjobs.core.machine.settings import MachineSettings
 from tests.core.decide.support.log_builder import run_of
-from tests.core.machine.support.chaos import DEFINITIONS, NAMES
 from tests.core.machine.support.cluster_steps import all_ready, is_caught_up
-from tests.core.machine.support.cluster_world import Host
 from tests.core.machine.support.requests import BIG, trigger
-from tests.core.machine.support.stored_world import StoredWorld
+from tests.simulation.engine.chaos import DEFINITIONS, NAMES
+from tests.simulation.engine.cluster_world import Host
+from tests.simulation.engine.stored_world import StoredWorld
 
 RARE_SNAPSHOTS = MachineSettings()
 DAYS = 30 / 86_400

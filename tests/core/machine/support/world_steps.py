@@ -9,8 +9,8 @@ from slimjobs.eventlog.events.runs import job_object_name
 from slimjobs.projections.views import RunDetail, RunStatus
 from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.requests import records_of, show
-from tests.core.machine.support.timeline import SECOND
-from tests.core.machine.support.world import DEFAULT, World, definition
+from tests.simulation.engine.timeline import SECOND
+from tests.simulation.engine.world import DEFAULT, World, definition
 
 DEFINITIONS = {"fib": definition(cap=2), "web": definition(cap=1)}
 FIRST = 1_700_002_800_000  # the first full hour of a world

@@ -14,8 +14,8 @@ from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.raft import Index
 from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, Page
 from tests.core.decide.support.log_builder import run_of
-from tests.core.machine.support.world import World
 from tests.http.support.live_node import live_node
+from tests.simulation.engine.world import World
 
 EVERYTHING = EventQuery(None, internal=True)
 READERS = 20

@@ -7,7 +7,7 @@ import subprocess
 import sys
 from collections.abc import Callable
 
-from tests.core.machine.support.chaos import Chaos
+from tests.simulation.engine.chaos import Chaos
 
 REPORTED_LINES = 60
 

@@ -24,7 +24,7 @@ from slimjobs.eventlog.storage.snapshots import SnapshotReader
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from slimjobs.eventlog.storage.worker import DiskWorker
 from slimjobs.projections.snapshot import restore
-from tests.core.machine.support.timeline import SECOND, Timeline
+from tests.simulation.engine.timeline import SECOND, Timeline
 from tests.support.disk import SimulatedDisk, SnapshotFile, StartupState
 from tests.support.simulated_files import PowerLost, SimulatedFiles
 

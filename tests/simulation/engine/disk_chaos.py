@@ -21,7 +21,7 @@ from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.slots import HARD_STATE, MARKER, SLOT_OFFSETS
 from slimjobs.eventlog.storage.snapshots import snapshot_indices, snapshot_name
 from slimjobs.eventlog.storage.store import Storage
-from tests.core.machine.support.chaos import (
+from tests.simulation.engine.chaos import (
     Chaos,
     cut,
     degrade_network,
@@ -31,10 +31,10 @@ from tests.core.machine.support.chaos import (
     suspend,
     transfer,
 )
-from tests.core.machine.support.cluster_world import Host
-from tests.core.machine.support.stored_disk import OPTIONS, StoredDisk
-from tests.core.machine.support.stored_world import StoredWorld
-from tests.core.machine.support.timeline import MILLISECOND
+from tests.simulation.engine.cluster_world import Host
+from tests.simulation.engine.stored_disk import OPTIONS, StoredDisk
+from tests.simulation.engine.stored_world import StoredWorld
+from tests.simulation.engine.timeline import MILLISECOND
 from tests.support.simulated_files import SimulatedFiles
 
 MAX_ARGUMENT_LENGTH: Final = 20_000

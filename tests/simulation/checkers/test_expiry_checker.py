@@ -6,10 +6,10 @@ from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import EntryKind
-from tests.core.machine.support.invariants import CheckCounter, Invariant
-from tests.core.machine.support.timeline import SECOND
-from tests.core.machine.support.world import World, definition
-from tests.simulation.expiry_checker import ExpiryChecker
+from tests.simulation.checkers.expiry_checker import ExpiryChecker
+from tests.simulation.checkers.invariants import CheckCounter, Invariant
+from tests.simulation.engine.timeline import SECOND
+from tests.simulation.engine.world import World, definition
 
 
 def test_run_keeps_ttl_of_its_definition_version() -> None:

@@ -10,7 +10,7 @@ from collections import deque
 import msgspec
 
 from slimjobs.core import ports
-from tests.core.machine.support.invariants import CheckCounter, Invariant
+from tests.simulation.checkers.invariants import CheckCounter, Invariant
 
 SLEEPS = "it sleeps"
 STARTS = "0 of 1 replicas are ready"

@@ -14,7 +14,7 @@ import msgspec
 from slimjobs.core import ports
 from slimjobs.core.supervisor.output_reads import OutputRead, ReadOutput
 from slimjobs.eventlog.events.runs import RunId, job_object_name
-from tests.core.machine.support.invariants import CheckCounter, Invariant
+from tests.simulation.checkers.invariants import CheckCounter, Invariant
 
 FINAL = frozenset({ports.Phase.SUCCEEDED, ports.Phase.FAILED})
 

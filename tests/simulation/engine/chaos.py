@@ -22,12 +22,12 @@ from slimjobs.eventlog.raft import Membership, NodeId
 from slimjobs.projections.state import EFFECTS
 from slimjobs.projections.views import RunDetail, RunStatus
 from tests.core.decide.support.log_builder import run_of
-from tests.core.machine.support.cluster_world import ClusterWorld, Host
-from tests.core.machine.support.invariants import Invariant
-from tests.core.machine.support.network import HEALTHY, NetworkConditions
-from tests.core.machine.support.run_actions import draw_ending, draw_retry
-from tests.core.machine.support.timeline import MILLISECOND
-from tests.core.machine.support.world import definition
+from tests.simulation.checkers.invariants import Invariant
+from tests.simulation.engine.cluster_world import ClusterWorld, Host
+from tests.simulation.engine.network import HEALTHY, NetworkConditions
+from tests.simulation.engine.run_actions import draw_ending, draw_retry
+from tests.simulation.engine.timeline import MILLISECOND
+from tests.simulation.engine.world import definition
 
 NAMES: Final = ("node-0", "node-1", "node-2")
 DEFINITIONS: Final[Mapping[str, Definition]] = {"fib": definition(cap=2), "web": definition(cap=1)}

@@ -16,9 +16,9 @@ from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.raft import NodeId, Term
 from slimjobs.eventlog.raft.messages import VoteRequest, VoteResponse
 from slimjobs.eventlog.storage.snapshots import snapshot_indices
-from tests.core.machine.support.cluster_world import ClusterWorld, Host
-from tests.core.machine.support.stored_disk import StoredDisk
-from tests.core.machine.support.timeline import MILLISECOND
+from tests.simulation.engine.cluster_world import ClusterWorld, Host
+from tests.simulation.engine.stored_disk import StoredDisk
+from tests.simulation.engine.timeline import MILLISECOND
 from tests.support.simulated_files import PowerLost
 
 

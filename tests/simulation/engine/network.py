@@ -18,7 +18,7 @@ from slimjobs.core.machine.cluster.messages import PeerMessage, decode_message, 
 from slimjobs.core.machine.inputs import Input
 from slimjobs.eventlog.raft import Message
 from slimjobs.eventlog.transport.hello import Hello, PeerConnected, PeerDisconnected
-from tests.core.machine.support.timeline import MILLISECOND, SECOND, Timeline
+from tests.simulation.engine.timeline import MILLISECOND, SECOND, Timeline
 
 
 class NetworkConditions(msgspec.Struct, frozen=True):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from slimjobs.core.ports import Observation
-from tests.core.machine.support.orchestrator import SimulatedOrchestrator, SimulatedWatch
+from tests.simulation.engine.orchestrator import SimulatedOrchestrator, SimulatedWatch
 
 
 class SharedOrchestrator(SimulatedOrchestrator):

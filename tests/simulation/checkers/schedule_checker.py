@@ -12,7 +12,7 @@ from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import RunDeleted, RunEnqueued, RunFailed, RunId, RunSucceeded
-from tests.core.machine.support.invariants import CheckCounter, Invariant
+from tests.simulation.checkers.invariants import CheckCounter, Invariant
 
 NEVER = -1
 

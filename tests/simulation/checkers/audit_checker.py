@@ -11,8 +11,8 @@ from slimjobs.eventlog.events.cluster import ClusterFounded, LevelRaised
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.schedules import ScheduleFired
-from tests.core.machine.support.invariants import CheckCounter, Invariant
-from tests.core.machine.support.orchestrator import output_of
+from tests.simulation.checkers.invariants import CheckCounter, Invariant
+from tests.simulation.engine.orchestrator import output_of
 
 
 class AuditChecker:

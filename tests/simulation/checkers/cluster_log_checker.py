@@ -9,7 +9,7 @@ from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.runs import RunAdmitted, RunId
 from slimjobs.projections.state import State
 from tests.core.decide.support.log_checker import LogChecker
-from tests.core.machine.support.invariants import CheckCounter, Invariant
+from tests.simulation.checkers.invariants import CheckCounter, Invariant
 
 
 class ClusterLogChecker(LogChecker):

@@ -9,8 +9,8 @@ from slimjobs.eventlog.events.cluster import ClockReset, DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import RunDeleted, RunEnqueued, RunFailed, RunId, RunsExpired, RunSucceeded
-from tests.core.machine.support.invariants import CheckCounter, Invariant
-from tests.core.machine.support.world import KEPT
+from tests.simulation.checkers.invariants import CheckCounter, Invariant
+from tests.simulation.engine.world import KEPT
 
 TIMES_TO_LIVE: Final = (KEPT, KEPT, 0, 20, 60)
 SHOWN_MS: Final = 10_000

@@ -31,7 +31,7 @@ from slimjobs.projections.snapshot import state_hash
 from slimjobs.projections.state import State
 from slimjobs.projections.views import RunDetail, RunPage, RunStatus
 from tests.core.decide.support.log_checker import LogChecker
-from tests.core.machine.support.orchestrator import SimulatedOrchestrator
+from tests.simulation.engine.orchestrator import SimulatedOrchestrator
 from tests.support.disk import SimulatedDisk
 
 FINAL = frozenset({RunStatus.SUCCEEDED, RunStatus.FAILED})

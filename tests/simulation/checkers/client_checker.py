@@ -22,9 +22,9 @@ from slimjobs.eventlog.events.runs import RunDeleted, RunEnqueued, RunId, parse_
 from slimjobs.eventlog.events.schedules import ScheduleFired
 from slimjobs.eventlog.raft import Index
 from slimjobs.projections.views import RunDetail, RunPage
-from tests.core.machine.support.consistency_checker import ConsistencyChecker
-from tests.core.machine.support.invariants import Invariant
-from tests.core.machine.support.shared_orchestrator import SharedOrchestrator
+from tests.simulation.checkers.consistency_checker import ConsistencyChecker
+from tests.simulation.checkers.invariants import Invariant
+from tests.simulation.engine.shared_orchestrator import SharedOrchestrator
 
 NOT_APPLIED = (
     errors.Forbidden,

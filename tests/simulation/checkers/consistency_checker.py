@@ -19,10 +19,10 @@ from slimjobs.projections.runs.listing import status_of
 from slimjobs.projections.snapshot import state_hash
 from slimjobs.projections.state import State
 from slimjobs.projections.views import RunStatus
-from tests.core.machine.support.audit_checker import AuditChecker
-from tests.core.machine.support.cluster_log_checker import ClusterLogChecker
-from tests.core.machine.support.invariants import CheckCounter, Invariant
-from tests.core.machine.support.schedule_checker import ScheduleChecker
+from tests.simulation.checkers.audit_checker import AuditChecker
+from tests.simulation.checkers.cluster_log_checker import ClusterLogChecker
+from tests.simulation.checkers.invariants import CheckCounter, Invariant
+from tests.simulation.checkers.schedule_checker import ScheduleChecker
 from tests.support.disk import SimulatedDisk, SnapshotFile
 
 

@@ -32,14 +32,14 @@ from slimjobs.eventlog.raft import Index, NodeId, Raft, Role
 from slimjobs.eventlog.storage.requests import InstallSnapshot, PublishSnapshot, SnapshotRefused
 from slimjobs.eventlog.transport.hello import NO_BACKUP, Hello
 from slimjobs.projections.queues.restrictions import needed_now
-from tests.core.machine.support.client_checker import ClientChecker
-from tests.core.machine.support.consistency_checker import ConsistencyChecker, raft_of
-from tests.core.machine.support.discovery import SimulatedDiscovery
-from tests.core.machine.support.invariants import Invariant
-from tests.core.machine.support.network import Endpoint, MessageNetwork
-from tests.core.machine.support.shared_orchestrator import SharedOrchestrator
-from tests.core.machine.support.timeline import MILLISECOND, SECOND, Timeline
-from tests.core.machine.support.world import DEFAULT
+from tests.simulation.checkers.client_checker import ClientChecker
+from tests.simulation.checkers.consistency_checker import ConsistencyChecker, raft_of
+from tests.simulation.checkers.invariants import Invariant
+from tests.simulation.engine.discovery import SimulatedDiscovery
+from tests.simulation.engine.network import Endpoint, MessageNetwork
+from tests.simulation.engine.shared_orchestrator import SharedOrchestrator
+from tests.simulation.engine.timeline import MILLISECOND, SECOND, Timeline
+from tests.simulation.engine.world import DEFAULT
 from tests.support.disk import SimulatedDisk
 
 EPOCH_MS = 1_700_000_000_000

@@ -19,7 +19,7 @@ def empty_working_directory(tmp_path, monkeypatch):
 
 def read(environment, flags=None):
     result = read_settings(environment, flags or {}, detect_environment(environment))
-    return result.settings, result.warnings
+    return result.settings, tuple(each.text for each in result.warnings)
 
 
 def test_both_are_read_with_a_warning():

@@ -55,4 +55,4 @@ def test_check_warns_of_a_schedule_whose_items_lack_a_parameter():
     jobs = {"work": {**WORK, "Parameters": {"DAY": {"Type": "string", "Required": True}}}, "g": GROUP}
     text = json.dumps({"Configurations": jobs, "Schedules": {"g": [{"Schedule": "@daily"}]}})
     [warning] = warnings_about(read_configuration(text).configuration, None)
-    assert "would never start a run: the parameter 'DAY' is required" in warning
+    assert "would never start a run: the parameter 'DAY' is required" in warning.text

@@ -41,7 +41,7 @@ def configured(jobs, **sections):
 
 
 def warnings(job, orchestrator=None, **sections):
-    return list(configuration_warnings(configured({"report": job}, **sections), orchestrator))
+    return [each.text for each in configuration_warnings(configured({"report": job}, **sections), orchestrator)]
 
 
 def keys(found):
@@ -86,7 +86,7 @@ def test_only_written_resources_of_default_are_named():
     job = {"Command": ["true"]}
     assert list(configuration_warnings(configured({"Default": job}), PROCESS)) == []
     job["Resources"] = FOR_PODS["Resources"]
-    assert keys(configuration_warnings(configured({"Default": job}), PROCESS)) == ["Resources"]
+    assert keys(each.text for each in configuration_warnings(configured({"Default": job}), PROCESS)) == ["Resources"]
 
 
 def test_overrides_of_schedules_are_named_once():
@@ -97,7 +97,7 @@ def test_overrides_of_schedules_are_named_once():
 
 def test_external_caller_learns_nothing_of_hidden_keys():
     definition = configured({"report": {"Command": ["true"], **FOR_PODS}}).definitions["report"]
-    shown = keys(job_warnings("report", definition, PROCESS, internal=False))
+    shown = keys(each.text for each in job_warnings("report", definition, PROCESS, internal=False))
     assert FOR_PODS.keys() - shown == {"Environments", "PodTemplate", "JobMetadata", "PodFailurePolicy"}
 
 

@@ -60,8 +60,8 @@ def test_parent_must_declare_what_its_follow_up_requires():
 def test_check_warns_of_incomplete_schedules_and_unsafe_names():
     configuration = read({"PATH": {"Required": True}}, schedules=[{"Schedule": "@daily"}]).configuration
     schedule, name = warnings_about(configuration, None)
-    assert "would never start a run: the parameter 'PATH' is required" in schedule
-    assert "rename it" in name
+    assert "would never start a run: the parameter 'PATH' is required" in schedule.text
+    assert "rename it" in name.text
 
 
 def test_cron_job_declares_parameters_as_json():

@@ -38,4 +38,4 @@ def test_mistake_gives_one_error(pools, job, error):
 
 def test_cap_per_key_without_effect_is_a_warning():
     [warning] = configuration_warnings(read({}, NumberParallelPerKey=1).configuration, None)
-    assert warning == "job: NumberParallelPerKey has no effect, since NumberParallelJob is only 1"
+    assert warning.text == "job: NumberParallelPerKey has no effect, since NumberParallelJob is only 1"

@@ -51,7 +51,9 @@ def test_older_nodes_never_get_one():
 
 @pytest.mark.parametrize("kind", OrchestratorKind)
 def test_only_kubernetes_cannot_read_one(kind):
-    assert any("Environments" in each for each in job_warnings("a", JOB, kind)) == (kind is OrchestratorKind.KUBERNETES)
+    assert any("Environments" in each.text for each in job_warnings("a", JOB, kind)) == (
+        kind is OrchestratorKind.KUBERNETES
+    )
 
 
 def test_check_warns_about_literal_secrets(tmp_path, capsys):

@@ -230,7 +230,7 @@ def test_conflicting_settings_are_refused(environment: dict[str, str], words: st
 def test_unknown_key_warns_with_suggestion() -> None:
     read = read_result(SlimFaas__HtpPort="1", SlimData__Whatever="1", HOME="/", SLIMFAAS_PORT="tcp://10.0.0.1:5000")
     assert read.settings is not None
-    assert read.warnings == (
+    assert tuple(each.text for each in read.warnings) == (
         "SlimFaas__HtpPort: unknown setting, ignored; did you mean 'SlimFaas__HttpPort'?",
         "SlimData__Whatever: unknown setting, ignored",
     )

@@ -7,6 +7,7 @@ Each warning begins with the job's name.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import Final, NamedTuple
 
 import msgspec
@@ -17,6 +18,7 @@ from slimjobs.core.configuration.job_fields import JOB_FIELDS
 from slimjobs.core.configuration.jobs import Configuration
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.configuration.settings import OrchestratorKind
+from slimjobs.core.configuration.severity import InputWarning, Severity, strict_warning
 from slimjobs.core.json.characters import visible
 from slimjobs.core.json.relaxed import shortened
 from slimjobs.eventlog.events.definitions import Definition, RestartPolicy
@@ -32,7 +34,11 @@ class Limitation(NamedTuple):
     key: str
     applies: Callable[[Definition], object]
     effect: str
+    severity: Severity = Severity.ADVICE
 
+
+_strict: Final = partial(Limitation, severity=Severity.STRICT)
+"""A row of release 0.3.0. A new row is a plain `Limitation`."""
 
 _UNSET: Final = Definition()
 _NO_CONTAINERS: Final = "is ignored: the Process orchestrator runs programs on its host, not in containers"
@@ -41,85 +47,88 @@ _ONLY_CONTAINERS: Final = "is ignored: the Docker orchestrator creates container
 
 LIMITATIONS: Final = {
     OrchestratorKind.PROCESS: (
-        Limitation("Command", lambda job: not job.command, "is missing: the Process orchestrator cannot start the job"),
-        Limitation(
+        _strict("Command", lambda job: not job.command, "is missing: the Process orchestrator cannot start the job"),
+        _strict(
             "Environments",
             lambda job: any(each.value_from for each in job.environments),
             "has a reference (valueFrom): the Process orchestrator cannot start the job",
         ),
-        Limitation("Image", lambda job: job.image, _NO_CONTAINERS),
-        Limitation("ImagesWhitelist", lambda job: job.images_whitelist, _NO_CONTAINERS),
-        Limitation(
+        _strict("Image", lambda job: job.image, _NO_CONTAINERS),
+        _strict("ImagesWhitelist", lambda job: job.images_whitelist, _NO_CONTAINERS),
+        _strict(
             "ImagePullDeadlineSeconds",
             lambda job: job.image_pull_deadline_seconds != _UNSET.image_pull_deadline_seconds,
             _NO_CONTAINERS,
         ),
-        Limitation("Resources", lambda job: job.resources.requests or job.resources.limits, _NO_CONTAINERS),
-        Limitation("Container", lambda job: job.container, _NO_CONTAINERS),
-        Limitation("StopSidecars", lambda job: job.stop_sidecars, _NO_CONTAINERS),
-        Limitation("PodTemplate", lambda job: job.pod_template, _NO_PODS),
-        Limitation("JobMetadata", lambda job: job.job_metadata, _NO_PODS),
-        Limitation("PodFailurePolicy", lambda job: job.pod_failure_policy, _NO_PODS),
-        Limitation(
+        _strict("Resources", lambda job: job.resources.requests or job.resources.limits, _NO_CONTAINERS),
+        _strict("Container", lambda job: job.container, _NO_CONTAINERS),
+        _strict("StopSidecars", lambda job: job.stop_sidecars, _NO_CONTAINERS),
+        _strict("PodTemplate", lambda job: job.pod_template, _NO_PODS),
+        _strict("JobMetadata", lambda job: job.job_metadata, _NO_PODS),
+        _strict("PodFailurePolicy", lambda job: job.pod_failure_policy, _NO_PODS),
+        _strict(
             "AllowReferenceOverrides",
             lambda job: job.allow_reference_overrides,
             "is of no use: the Process orchestrator cannot start a run with a reference (valueFrom)",
         ),
     ),
     OrchestratorKind.KUBERNETES: (
-        Limitation(
+        _strict(
             "Environments",
             lambda job: any(each.file for each in job.environments),
             "has a variable from a file: the Kubernetes orchestrator cannot start the job; use secretKeyRef",
         ),
-        Limitation(
+        _strict(
             "Image",
             lambda job: not job.image and not job.images_whitelist,
             "is missing: the Kubernetes orchestrator cannot start the job",
         ),
-        Limitation(
+        _strict(
             "RestartPolicy",
             lambda job: job.stop_sidecars and job.restart_policy is not RestartPolicy.NEVER,
             "is ignored: with StopSidecars, the Kubernetes orchestrator always uses Never",
         ),
-        Limitation("Container", lambda job: job.container, "is ignored: on Kubernetes, use PodTemplate"),
+        _strict("Container", lambda job: job.container, "is ignored: on Kubernetes, use PodTemplate"),
     ),
     OrchestratorKind.DOCKER: (
-        Limitation(
+        _strict(
             "Image",
             lambda job: not job.image and not job.images_whitelist,
             "is missing: the Docker orchestrator cannot start the job",
         ),
-        Limitation(
+        _strict(
             "Environments",
             lambda job: any(each.value_from for each in job.environments),
             "refers to a Kubernetes object (valueFrom): the Docker orchestrator cannot start the job",
         ),
-        Limitation(
+        _strict(
             "Resources",
             lambda job: job.resources.limits.keys() - {"cpu", "memory"},
             "has a limit that is ignored: the Docker orchestrator enforces only cpu and memory",
         ),
-        Limitation("StopSidecars", lambda job: job.stop_sidecars, _ONLY_CONTAINERS),
-        Limitation("PodTemplate", lambda job: job.pod_template, _ONLY_CONTAINERS),
-        Limitation("JobMetadata", lambda job: job.job_metadata, _ONLY_CONTAINERS),
-        Limitation("PodFailurePolicy", lambda job: job.pod_failure_policy, _ONLY_CONTAINERS),
-        Limitation("AllowReferenceOverrides", lambda job: job.allow_reference_overrides, _ONLY_CONTAINERS),
+        _strict("StopSidecars", lambda job: job.stop_sidecars, _ONLY_CONTAINERS),
+        _strict("PodTemplate", lambda job: job.pod_template, _ONLY_CONTAINERS),
+        _strict("JobMetadata", lambda job: job.job_metadata, _ONLY_CONTAINERS),
+        _strict("PodFailurePolicy", lambda job: job.pod_failure_policy, _ONLY_CONTAINERS),
+        _strict("AllowReferenceOverrides", lambda job: job.allow_reference_overrides, _ONLY_CONTAINERS),
     ),
 }
 
 _CONFIDENTIAL_KEYS: Final = frozenset(field.key for field in JOB_FIELDS if field.redact is not None)
 
 
-def configuration_warnings(configuration: Configuration, orchestrator: OrchestratorKind | None) -> Iterator[str]:
+def configuration_warnings(
+    configuration: Configuration, orchestrator: OrchestratorKind | None
+) -> Iterator[InputWarning]:
     """The warnings about all jobs and schedules. Without an orchestrator, only those that hold for any."""
-    found: dict[str, None] = {}
+    found: dict[InputWarning, None] = {}
     for name, definition in configuration.definitions.items():
         # A Default without a program is usual: it makes triggers of unknown names fail.
         if name != DEFAULT or definition.image or definition.images_whitelist or definition.command:
             found |= dict.fromkeys(job_warnings(name, definition, orchestrator))
         if (definition.number_parallel_per_key or 0) >= (cap := definition.number_parallel_job):
-            found[f"{name}: NumberParallelPerKey has no effect, since NumberParallelJob is only {cap}"] = None
+            text = f"{name}: NumberParallelPerKey has no effect, since NumberParallelJob is only {cap}"
+            found[strict_warning(text)] = None
     for job, schedules in configuration.schedules.items():
         for schedule in schedules:
             found |= dict.fromkeys(step_warnings(job, schedule.expression))
@@ -128,15 +137,19 @@ def configuration_warnings(configuration: Configuration, orchestrator: Orchestra
     yield from found
     if orchestrator is OrchestratorKind.KUBERNETES:
         for name in configuration.services:
-            yield f"{name}: its entry in Dependencies is ignored: on Kubernetes, use a Deployment or StatefulSet"
+            yield strict_warning(
+                f"{name}: its entry in Dependencies is ignored: on Kubernetes, use a Deployment or StatefulSet"
+            )
     elif orchestrator is OrchestratorKind.DOCKER:
         for name in configuration.services:
-            yield f"{name}: its entry in Dependencies is ignored: with Docker, use a service of the Compose project"
+            yield strict_warning(
+                f"{name}: its entry in Dependencies is ignored: with Docker, use a service of the Compose project"
+            )
 
 
 def job_warnings(
     name: str, definition: Definition, orchestrator: OrchestratorKind | None, *, internal: bool = True
-) -> Iterator[str]:
+) -> Iterator[InputWarning]:
     """The warnings about the definition `name`, which may include a run's overrides.
 
     An external caller gets none about the keys that are hidden from it.
@@ -145,13 +158,15 @@ def job_warnings(
         return
     if name == DEFAULT and definition.resources == BUILT_IN_DEFAULT.resources:  # the user did not set them
         definition = msgspec.structs.replace(definition, resources=_UNSET.resources)
-    for key, applies, effect in () if orchestrator is None else LIMITATIONS[orchestrator]:
+    for key, applies, effect, severity in () if orchestrator is None else LIMITATIONS[orchestrator]:
         if applies(definition) and (internal or key not in _CONFIDENTIAL_KEYS):
-            yield f"{name}: {key} {effect}"
+            yield InputWarning(f"{name}: {key} {effect}", severity)
     for image in (definition.image, *definition.images_whitelist, *(_template_images(definition) if internal else ())):
         if not image.isascii():
             shown = visible(shortened(image, 200))
-            yield f"{name}: the image '{shown}' cannot be pulled: names of images have only ASCII characters"
+            yield strict_warning(
+                f"{name}: the image '{shown}' cannot be pulled: names of images have only ASCII characters"
+            )
 
 
 def _template_images(definition: Definition) -> list[str]:
@@ -166,10 +181,10 @@ def _template_images(definition: Definition) -> list[str]:
         return []
 
 
-def step_warnings(job: str, expression: CronExpression) -> Iterator[str]:
+def step_warnings(job: str, expression: CronExpression) -> Iterator[InputWarning]:
     """Warn of steps that match only one value: `*/90` for minutes is hourly. `*/60` is meant so, and passes."""
     for field, item in expression.items():
         numbers = item.numbers
         if len(numbers) == 1 and numbers.step not in (1, field.last - field.first + 1):
             meaning = f"{item.text} means only {field.name} {numbers[0]}, since its range ends at {numbers.stop - 1}"
-            yield f"{job}: in the schedule '{visible(expression.text)}', {meaning}"
+            yield strict_warning(f"{job}: in the schedule '{visible(expression.text)}', {meaning}")

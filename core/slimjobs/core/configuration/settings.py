@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import dataclasses
 import enum
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -19,6 +19,7 @@ from slimjobs.core.configuration.earlier_variables import read_earlier_variables
 from slimjobs.core.configuration.host import Environment
 from slimjobs.core.configuration.nearest import nearest
 from slimjobs.core.configuration.setting_types import Network, Peer, RunnerAddress, SettingType, T
+from slimjobs.core.configuration.severity import InputWarning, strict_warning
 from slimjobs.core.json.characters import visible
 from slimjobs.core.json.relaxed import shortened
 from slimjobs.eventlog.events.roles import Role
@@ -431,7 +432,7 @@ class SettingsResult:
 
     settings: Settings | None
     problems: tuple[str, ...]
-    warnings: tuple[str, ...]
+    warnings: tuple[InputWarning, ...]
 
 
 def read_settings(environment: Mapping[str, str], flags: Mapping[str, str], host: Environment) -> SettingsResult:
@@ -445,7 +446,7 @@ def read_settings(environment: Mapping[str, str], flags: Mapping[str, str], host
     given = _given(environment, problems) | by_flag
     earlier = list(read_earlier_variables(environment, given, default_directory_used=host.default_directory_used))
     given |= {each.key.casefold(): (each.name, environment[each.name]) for each in earlier if each.key}
-    warnings = (*(each.warning for each in earlier), *_warnings(environment))
+    warnings = (*(strict_warning(each.warning) for each in earlier), *map(InputWarning, unknown_settings(environment)))
     # Other defaults depend on the orchestrator, so it is read first. Its errors are reported with the rest.
     chosen = _read(BY_KEY["slimfaas__orchestrator"], given, host, OrchestratorKind.PROCESS, [])
     orchestrator = chosen if isinstance(chosen, OrchestratorKind) else OrchestratorKind.PROCESS
@@ -470,8 +471,9 @@ def _given(environment: Mapping[str, str], problems: list[str]) -> dict[str, tup
     return given
 
 
-def _warnings(environment: Mapping[str, str]) -> Iterator[str]:
-    for key in environment:
+def unknown_settings(variables: Iterable[str]) -> Iterator[str]:
+    """A message for each of these names that looks like a setting, but is none."""
+    for key in variables:
         folded = key.casefold()
         if folded.startswith(PREFIXES) and folded not in BY_KEY:
             # All keys begin alike, so only the part after the section is compared.

@@ -11,7 +11,9 @@ from typing import Final
 from slimjobs.core.configuration.job_warnings import configuration_warnings
 from slimjobs.core.configuration.jobs import EMPTY, Configuration, ConfigurationResult, read_configuration
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
+from slimjobs.core.configuration.severity import InputWarning
 from slimjobs.core.json.relaxed import MAX_CHARACTERS, ConfigurationProblem
+from slimjobs.core.text_files import TextFileError, read_text_file
 
 MAX_BYTES: Final = 4 * MAX_CHARACTERS  # a character takes up to four bytes in UTF-8
 
@@ -26,7 +28,7 @@ class ConfigurationSource:
     def __init__(self, text: str, file: Path | None = None, orchestrator: OrchestratorKind | None = None) -> None:
         self.configuration: Configuration | None = None
         self.problems: tuple[ConfigurationProblem, ...] = ()
-        self.warnings: tuple[str, ...] = ()
+        self.warnings: tuple[InputWarning, ...] = ()
         self.file = file
         self._text = text
         self._orchestrator = orchestrator
@@ -73,10 +75,6 @@ class ConfigurationSource:
 
 def _content(file: Path) -> bytes | ConfigurationProblem:
     try:
-        with file.open("rb") as opened:
-            content = opened.read(MAX_BYTES + 1)
-    except OSError as error:
-        return ConfigurationProblem("$", 0, 0, f"the file {file} cannot be read: {error.strerror}")
-    if len(content) > MAX_BYTES:
-        return ConfigurationProblem("$", 0, 0, f"the file {file} is larger than the limit of {MAX_BYTES} bytes")
-    return content
+        return read_text_file(file, MAX_BYTES)
+    except TextFileError as error:
+        return ConfigurationProblem("$", 0, 0, f"the file {file} cannot be read: {error}")

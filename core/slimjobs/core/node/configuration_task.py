@@ -72,7 +72,7 @@ async def propose_forever(
 
 def _log_warnings(source: ConfigurationSource) -> None:
     for warning in source.warnings:
-        _log.warning("the configuration may not do what is meant", warning=warning)
+        _log.warning("the configuration may not do what is meant", warning=warning.text)
 
 
 async def _propose(node: Node, configuration: Configuration, command: Configure, actor: Actor) -> Refusal | None:

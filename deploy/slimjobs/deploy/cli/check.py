@@ -5,9 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
-import sys
 from collections.abc import Sequence
-from contextlib import nullcontext
 from pathlib import Path
 from typing import Final
 
@@ -17,12 +15,13 @@ import msgspec
 from slimjobs.core.configuration.jobs import Configuration, read_configuration
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.configuration.settings import OrchestratorKind, read_settings
-from slimjobs.core.json.characters import EncodingError, to_utf8
+from slimjobs.core.configuration.severity import InputWarning, Severity, strict_warning
 from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.json.tree import JsonMembers
 from slimjobs.core.node.configuration_source import MAX_BYTES, ConfigurationSource
 from slimjobs.core.node.host import detect_environment
-from slimjobs.deploy.cli.check_warnings import fails_strict_check, warnings_about
+from slimjobs.core.text_files import TextFileError, read_text_argument
+from slimjobs.deploy.cli.check_warnings import warnings_about
 from slimjobs.deploy.cli.options import FileName, json_option
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
@@ -49,7 +48,7 @@ class _Findings(msgspec.Struct):
     """What was checked. Each valid configuration or CronJob has the prefix of its messages."""
 
     problems: list[str] = []
-    warnings: list[str] = []
+    warnings: list[InputWarning] = []
     configurations: list[tuple[str, Configuration]] = []
 
 
@@ -62,7 +61,7 @@ class _Findings(msgspec.Struct):
     metavar="Kubernetes|Process|Docker",
     help="Also warn of keys that do not work where the jobs will run.",
 )
-@click.option("--strict", is_flag=True, help="Exit with 1 if there are warnings, except about literal passwords.")
+@click.option("--strict", is_flag=True, help="Exit with 1 if there are warnings, except those that are only advice.")
 @json_option
 def check_configuration(
     file: Path | None, as_json: bool, more: Sequence[Path] = (), strict: bool = False, orchestrator: str | None = None
@@ -76,7 +75,7 @@ def check_configuration(
     """
     kind = None if orchestrator is None else OrchestratorKind(orchestrator)
     found = _check_environment(kind) if file is None else _check_files([file, *more], kind)
-    problems, warnings = found.problems, found.warnings
+    problems, warnings = found.problems, [each.text for each in found.warnings]
     if as_json:
         click.echo(json.dumps({"Valid": not problems, "Problems": problems, "Warnings": warnings}))
     if problems:
@@ -90,7 +89,7 @@ def check_configuration(
             click.echo(f"{prefix}valid: {_plural(len(names), 'definition')} ({', '.join(names)}), {schedules}")
         for warning in warnings:
             click.echo(f"warning: {warning}")
-    if strict and any(map(fails_strict_check, warnings)):
+    if strict and any(each.severity is Severity.STRICT for each in found.warnings):
         raise CommandError(ExitCode.FAILED)
 
 
@@ -115,15 +114,11 @@ def _check_files(files: Sequence[Path], orchestrator: OrchestratorKind | None) -
         name = "stdin" if file == Path("-") else str(file)
         prefix = f"{name}: " if len(files) > 1 else ""
         try:
-            with nullcontext(sys.stdin.buffer) if file == Path("-") else file.open("rb") as opened:
-                content = opened.read(MAX_BYTES + 1)
-            text = to_utf8(content).decode(errors="surrogateescape")
-        except (OSError, EncodingError) as error:
-            found.problems.append(f"the file {name} cannot be read: {getattr(error, 'strerror', error)}")
+            content = read_text_argument(file, MAX_BYTES)
+        except TextFileError as error:
+            found.problems.append(f"the file {name} cannot be read: {error}")
             continue
-        if len(content) > MAX_BYTES:
-            found.problems.append(f"the file {name} is larger than the limit of {MAX_BYTES} bytes")
-            continue
+        text = content.decode(errors="surrogateescape")
         result = read_configuration(content)
         if result.configuration is not None:
             found.configurations.append((prefix, result.configuration))
@@ -138,7 +133,7 @@ def _check_files(files: Sequence[Path], orchestrator: OrchestratorKind | None) -
         _check_manifests(manifests, found, orchestrator)
     else:
         for prefix, configuration in found.configurations:
-            found.warnings += (prefix + warning for warning in warnings_about(configuration, orchestrator))
+            found.warnings += (warning.prefixed(prefix) for warning in warnings_about(configuration, orchestrator))
     return found
 
 
@@ -169,13 +164,17 @@ def _check_manifests(
     found.configurations += ((f"{place}: ", configuration) for place, configuration in check.configurations)
     declared = {each.name: each.definition for _, each in check.cron_jobs if each.definition is not None}
     for prefix, configuration in found.configurations:
-        found.warnings += (prefix + warning for warning in warnings_about(configuration, orchestrator, declared))
+        found.warnings += (
+            warning.prefixed(prefix) for warning in warnings_about(configuration, orchestrator, declared)
+        )
     configured = {name for _, each in found.configurations for name in each.definitions if name != DEFAULT}
     for place, cron_job in check.cron_jobs:
         if cron_job.name in configured:
-            found.warnings.append(f"{place}: the configuration also defines {cron_job.name}, and takes precedence")
+            found.warnings.append(
+                strict_warning(f"{place}: the configuration also defines {cron_job.name}, and takes precedence")
+            )
         alone = Configuration({cron_job.name: declared[cron_job.name]}, {cron_job.name: cron_job.schedules})
-        found.warnings += (f"{place}: {warning}" for warning in warnings_about(alone, orchestrator))
+        found.warnings += (warning.prefixed(f"{place}: ") for warning in warnings_about(alone, orchestrator))
         found.configurations.append((f"{place}: ", alone))
     if not found.configurations and not found.problems:
         found.problems.append(f'nothing to check: found no {VARIABLE}, and no CronJob with SlimFaas/Job: "true"')

@@ -12,6 +12,7 @@ from slimjobs.core.configuration.job_warnings import configuration_warnings
 from slimjobs.core.configuration.jobs import Configuration
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.configuration.settings import OrchestratorKind
+from slimjobs.core.configuration.severity import InputWarning, strict_warning
 from slimjobs.core.configuration.webhooks import WebhookFormat
 from slimjobs.core.decide.commands import RunRequest
 from slimjobs.core.decide.overrides.references import defined_variables, first_container, is_confidential
@@ -35,14 +36,12 @@ _SECRET_NAME: Final = re.compile(
 _HARMLESS_VALUE: Final = re.compile(r"|true|false|yes|no|[01]|.*\$\(\w+\).*", re.IGNORECASE)
 """Nothing, a switch, or the expansion of another variable."""
 
-_SECRET_ADVICE: Final = "use valueFrom in the job's definition, with file or on Kubernetes secretKeyRef"
-
 
 def warnings_about(
     configuration: Configuration,
     orchestrator: OrchestratorKind | None,
     cron_jobs: Mapping[str, Definition] | None = None,
-) -> Iterator[str]:
+) -> Iterator[InputWarning]:
     """All warnings. `cron_jobs` has further jobs that the configuration's schedules may start."""
     definitions = {**(cron_jobs or {}), **configuration.definitions}
     yield from _rejected_schedules(msgspec.structs.replace(configuration, definitions=definitions))
@@ -51,13 +50,8 @@ def warnings_about(
     yield from configuration_warnings(configuration, orchestrator)
 
 
-def fails_strict_check(warning: str) -> bool:
-    """False for a literal secret: it is a guess from a name, and such a job passed with release 0.2.0.dev0."""
-    return not warning.endswith(_SECRET_ADVICE)
-
-
 # Only a warning, since a CronJob may declare the job.
-def _rejected_schedules(configuration: Configuration) -> Iterator[str]:
+def _rejected_schedules(configuration: Configuration) -> Iterator[InputWarning]:
     """Schedules whose runs a node would refuse, according to the configuration alone."""
     definitions = configuration.definitions
     for job, schedules in configuration.schedules.items():
@@ -71,30 +65,32 @@ def _rejected_schedules(configuration: Configuration) -> Iterator[str]:
                 runs.append((item, Version(0, each, version.source, definitions[each])))
             rejection = validate_runs(runs, (), image_required=False, names=definitions, internal=True)
             if rejection is not None:
-                yield f"the schedule {schedule.expression.text!r} of {job} would never start a run: {rejection.detail}"
+                yield strict_warning(
+                    f"the schedule {schedule.expression.text!r} of {job} would never start a run: {rejection.detail}"
+                )
 
 
 # Only a warning, since Kubernetes may have a Deployment of that name.
-def _job_dependencies(configuration: Configuration) -> Iterator[str]:
+def _job_dependencies(configuration: Configuration) -> Iterator[InputWarning]:
     """Jobs that depend on other jobs, although only services can be depended on."""
     jobs = configuration.definitions.keys() - configuration.services.keys()
     for name, definition in configuration.definitions.items():
         for dependency in definition.depends_on:
             if dependency in jobs:
                 message = f"{name} would wait for a service named {dependency!r}, not for the job"
-                yield f"{message}; to chain jobs, use OnSuccess"
+                yield strict_warning(f"{message}; to chain jobs, use OnSuccess")
 
 
-def _unsafe_parameters(configuration: Configuration) -> Iterator[str]:
+def _unsafe_parameters(configuration: Configuration) -> Iterator[InputWarning]:
     """Parameters such as `PATH`, through which any caller of the job could choose its code."""
     for name, definition in configuration.definitions.items():
         for each in definition.parameters:
             if is_unsafe(each.name) and not each.choices:
                 risk = "a variable of that name can make a program load code or redirect its traffic"
-                yield f"{name} has the parameter {each.name}, but {risk}; rename it, or give it an Enum"
+                yield strict_warning(f"{name} has the parameter {each.name}, but {risk}; rename it, or give it an Enum")
 
 
-def _unrestricted_jobs(configuration: Configuration) -> Iterator[str]:
+def _unrestricted_jobs(configuration: Configuration) -> Iterator[InputWarning]:
     """Public jobs in which an external caller's overrides can do the most harm."""
     for name, definition in configuration.definitions.items():
         if definition.visibility is not Visibility.PUBLIC or definition.group_of:
@@ -102,38 +98,44 @@ def _unrestricted_jobs(configuration: Configuration) -> Iterator[str]:
         has_command = bool(definition.command or first_container(definition.pod_template).command)
         if definition.allowed_overrides is not None:
             if "Args" in definition.allowed_overrides and not has_command:
-                yield f"{name} allows Args and has no Command, so a caller's Args can be the command; add a Command"
+                yield strict_warning(
+                    f"{name} allows Args and has no Command, so a caller's Args can be the command; add a Command"
+                )
             continue
         start, advice = f"{name} is Public without AllowedOverrides", "list what external callers may override"
         if _has_references(definition):
-            yield f"{start} and refers to a Secret or ConfigMap, which a caller's overrides may expose; {advice}"
+            yield strict_warning(
+                f"{start} and refers to a Secret or ConfigMap, which a caller's overrides may expose; {advice}"
+            )
         if not has_command:
-            yield f"{start} and has no Command, so a caller's Args can be the command; add a Command"
+            yield strict_warning(f"{start} and has no Command, so a caller's Args can be the command; add a Command")
 
 
-def _literal_secrets(configuration: Configuration) -> Iterator[str]:
+def _literal_secrets(configuration: Configuration) -> Iterator[InputWarning]:
     """Variables of jobs and schedules whose names suggest a secret, and whose values would enter the log."""
     variables = [(job, each) for job, defined in configuration.definitions.items() for each in defined.environments]
     for job, schedules in configuration.schedules.items():
         variables += ((job, each) for schedule in schedules for each in schedule.overrides.environments or ())
     yield from dict.fromkeys(
-        f"{job}: the variable {variable.name!r} looks like a secret, and its value would be stored in the log; "
-        + _SECRET_ADVICE
+        InputWarning(
+            f"{job}: the variable {variable.name!r} looks like a secret, and its value would be stored in the log; "
+            "use valueFrom in the job's definition, with file or on Kubernetes secretKeyRef"
+        )
         for job, variable in variables
         if _SECRET_NAME.search(variable.name) and not _HARMLESS_VALUE.fullmatch(variable.value or "")
     )
 
 
 # Only a warning, since the files and variables may exist only where the nodes run.
-def _doubtful_webhooks(configuration: Configuration) -> Iterator[str]:
+def _doubtful_webhooks(configuration: Configuration) -> Iterator[InputWarning]:
     """Webhooks whose URL or secret cannot be read here, or whose receiver cannot verify the sender."""
     for name, webhook in configuration.webhooks.items():
         try:
             load_endpoint(webhook)
         except WebhookError as error:
-            yield f"the webhook {name} cannot be used here: {error}"
+            yield strict_warning(f"the webhook {name} cannot be used here: {error}")
         if webhook.secret is None and webhook.format is WebhookFormat.STANDARD:
-            yield f"the webhook {name} has no secret, so its requests are not signed"
+            yield strict_warning(f"the webhook {name} has no secret, so its requests are not signed")
 
 
 def _has_references(definition: Definition) -> bool:

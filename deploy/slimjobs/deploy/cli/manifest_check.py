@@ -14,7 +14,8 @@ from slimjobs.core.configuration.earlier_variables import EARLIER_CONFIGURATION,
 from slimjobs.core.configuration.job_fields import ANNOTATION_PREFIX
 from slimjobs.core.configuration.jobs import Configuration, read_configuration
 from slimjobs.core.configuration.nearest import is_typo, nearest
-from slimjobs.core.configuration.settings import PREFIXES, read_settings
+from slimjobs.core.configuration.settings import PREFIXES, read_settings, unknown_settings
+from slimjobs.core.configuration.severity import InputWarning, strict_warning
 from slimjobs.core.json.characters import visible
 from slimjobs.core.node.host import detect_environment
 from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, found_definition
@@ -38,7 +39,7 @@ class ManifestCheck:
 
     def __init__(self) -> None:
         self.problems: list[str] = []
-        self.warnings: list[str] = []
+        self.warnings: list[InputWarning] = []
         self.configurations: list[tuple[str, Configuration]] = []
         self.cron_jobs: list[tuple[str, FoundDefinition]] = []
         self._objects: list[ManifestValue] = []
@@ -65,7 +66,7 @@ class ManifestCheck:
             elif kind in _REFERENCES.values():
                 self._check_data(each)
             elif not kind:
-                self.warnings.append(f"{each.place()}: it has no 'kind', so it was not checked")
+                self.warnings.append(strict_warning(f"{each.place()}: it has no 'kind', so it was not checked"))
             elif meant := [known for known in _KINDS if is_typo(kind.casefold(), known.casefold())]:
                 self.problems.append(f"{each.place()}: unknown kind '{visible(kind)}'; did you mean '{meant[0]}'?")
             elif not re.fullmatch("[A-Za-z0-9]+", kind):
@@ -78,7 +79,9 @@ class ManifestCheck:
                 self._check_setting(workload, each.at("name").text, each.at("value"))
         names = {each.at("name").text: "set" for each in variables.values()}
         for earlier in list(read_earlier_variables(names, variables, default_directory_used=False)):
-            self.warnings.append(f"{_place(workload, variables[earlier.name.casefold()])}: {earlier.warning}")
+            self.warnings.append(
+                strict_warning(f"{_place(workload, variables[earlier.name.casefold()])}: {earlier.warning}")
+            )
             if earlier.key:
                 variables[earlier.key.casefold()] = variables[earlier.name.casefold()]
         variable, file = variables.get(VARIABLE.casefold()), variables.get(FILE_VARIABLE.casefold())
@@ -98,7 +101,8 @@ class ManifestCheck:
             self.problems.append(f"{place}: {_quoting_advice(value)}")
         result = read_settings({name: "" if "$(" in value.text else value.text}, {}, detect_environment({}))
         self.problems += (f"{place}: {each}" for each in result.problems if each.startswith(f"{name}: "))
-        self.warnings += (f"{place}: {each}" for each in result.warnings)
+        unknown = [strict_warning(each) for each in unknown_settings([name])]  # only advice in a shell's environment
+        self.warnings += (each.prefixed(f"{place}: ") for each in unknown or result.warnings)
 
     def _check_variable(self, workload: ManifestValue, variable: ManifestValue) -> bool:
         """Check the variable that holds the jobs configuration. Returns True if it is known not to be empty."""
@@ -124,9 +128,11 @@ class ManifestCheck:
             kind, name, key = (unknown or keys)[0]
             start = f"{needed_by} comes from the {kind} '{visible(name)}'"
             if unknown:
-                self.warnings.append(f"{start}, which is not in these files and was not checked")
+                self.warnings.append(strict_warning(f"{start}, which is not in these files and was not checked"))
+            elif is_optional:
+                self.warnings.append(strict_warning(f"{start}, which has no '{visible(key)}'"))
             else:
-                (self.warnings if is_optional else self.problems).append(f"{start}, which has no '{visible(key)}'")
+                self.problems.append(f"{start}, which has no '{visible(key)}'")
         return found
 
     def _check_data(self, holder: ManifestValue) -> None:
@@ -139,10 +145,10 @@ class ManifestCheck:
             is_misspelled = not is_used and key.casefold() != FILE_VARIABLE.casefold() and _resembles_variable(key)
             if is_misspelled and key == EARLIER_CONFIGURATION:
                 [earlier] = read_earlier_variables({key: "set"}, (), default_directory_used=False)
-                self.warnings.append(f"{_place(holder, value)}: {earlier.warning}")
+                self.warnings.append(strict_warning(f"{_place(holder, value)}: {earlier.warning}"))
             elif is_misspelled:
                 self.warnings.append(
-                    f"{_place(holder, value)}: unknown key '{visible(key)}'; did you mean '{VARIABLE}'?"
+                    strict_warning(f"{_place(holder, value)}: unknown key '{visible(key)}'; did you mean '{VARIABLE}'?")
                 )
             if is_used or is_misspelled or _HAS_CONFIGURATIONS.search(value.text):
                 self._check_configuration(holder, value, is_base64=is_base64)
@@ -186,14 +192,18 @@ class ManifestCheck:
             return
         if not cron_job.declares:
             if any(key.startswith(ANNOTATION_PREFIX) for key in annotations) and "SlimFaas/Job" not in annotations:
-                self.warnings.append(f'{_place(manifest, manifest)}: it declares no job without SlimFaas/Job: "true"')
+                self.warnings.append(
+                    strict_warning(f'{_place(manifest, manifest)}: it declares no job without SlimFaas/Job: "true"')
+                )
             return
         self.problems += (f"{_place(manifest, each)}: {_quoting_advice(each)}" for each in unquoted)
         found = found_definition(cron_job)
-        if found.definition is not None:
+        messages = (f"{_place_of_problem(manifest, problem)}: {problem}" for problem in found.problems)
+        if found.definition is None:
+            self.problems += messages
+        else:
             self.cron_jobs.append((_place(manifest, manifest), found))
-        messages = self.problems if found.definition is None else self.warnings
-        messages += (f"{_place_of_problem(manifest, problem)}: {problem}" for problem in found.problems)
+            self.warnings += map(strict_warning, messages)
 
 
 def _identity(manifest: ManifestValue) -> tuple[str, str]:

@@ -114,7 +114,7 @@ def load_settings(flags: Mapping[str, str | None], *, is_node: bool = True) -> S
     environment = {key: value for key, value in os.environ.items() if is_node or key.casefold() != PEERS_VARIABLE}
     result = read_settings(environment, given, detect_environment(environment))
     for warning in result.warnings:
-        print_stderr(f"slimjobs: {warning}")
+        print_stderr(f"slimjobs: {warning.text}")
     if result.settings is None:
         raise CommandError(ExitCode.USAGE, *result.problems)
     return result.settings

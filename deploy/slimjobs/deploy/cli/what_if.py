@@ -17,6 +17,7 @@ from slimjobs.core.configuration.jobs import Configuration, read_configuration
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.node.configuration_source import MAX_BYTES
 from slimjobs.core.node.configuration_task import proposal
+from slimjobs.core.text_files import TextFileError, read_text_argument
 from slimjobs.deploy.cli.log import LOG_ERRORS, records_after, retry_if_compacted
 from slimjobs.deploy.cli.options import MIN_TIME_MS, ArchiveLocation, LogLocation, load_settings
 from slimjobs.deploy.cli.tables import duration_text, print_line, print_table
@@ -84,12 +85,9 @@ def _open_period(directory: LogLocation, from_ms: int, to_ms: int) -> tuple[Stat
 
 def _read_file(file: Path) -> Configuration:
     try:
-        with click.open_file(file, "rb") as opened:
-            content = opened.read(MAX_BYTES + 1)
-    except OSError as error:
-        raise CommandError(ExitCode.USAGE, f"the file {file} cannot be read: {error.strerror}") from None
-    if len(content) > MAX_BYTES:
-        raise CommandError(ExitCode.USAGE, f"the file {file} is larger than the limit of {MAX_BYTES} bytes")
+        content = read_text_argument(file, MAX_BYTES)
+    except TextFileError as error:
+        raise CommandError(ExitCode.USAGE, f"the file {file} cannot be read: {error}") from None
     result = read_configuration(content)
     if result.configuration is None:
         raise CommandError(ExitCode.USAGE, *(f"{file}: {problem}" for problem in result.problems))

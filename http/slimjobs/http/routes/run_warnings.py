@@ -27,7 +27,9 @@ def run_warnings(api: ApiContext, context: RequestContext, runs: Iterable[tuple[
         if checked.get(job) != rest and (version := api.service.definition_for(job)) is not None:
             checked[job] = rest
             definition = effective(version.definition, rest)
-            found |= dict.fromkeys(job_warnings(version.name, definition, orchestrator, internal=internal))
+            found |= dict.fromkeys(
+                each.text for each in job_warnings(version.name, definition, orchestrator, internal=internal)
+            )
         if len(found) >= MAX_WARNINGS:
             break
     return tuple(found)

@@ -110,7 +110,7 @@ async def add(api: ApiContext, context: RequestContext, arguments: RouteArgument
     if isinstance(reply.value, commands.ScheduleCreated):
         warnings = (
             *query_warnings(arguments.request.query, SCHEDULE_KEYS),
-            *step_warnings(job, parse_cron(parsed.plan.expression)),
+            *(each.text for each in step_warnings(job, parse_cron(parsed.plan.expression))),
             *run_warnings(api, context, [(job, parsed.plan.overrides)]),
         )
         return created(201, f"/job-schedules/{job}", reply.value.schedule, reply.value.replayed, reply.index, warnings)

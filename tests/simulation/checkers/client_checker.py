@@ -19,7 +19,6 @@ from slimjobs.core.machine.requests.queries import ListRuns, Query, ShowCluster,
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import RunDeleted, RunEnqueued, RunId, parse_run_id
-from slimjobs.eventlog.events.schedules import ScheduleFired
 from slimjobs.eventlog.raft import Index
 from slimjobs.projections.views import RunDetail, RunPage
 from tests.simulation.checkers.consistency_checker import ConsistencyChecker
@@ -62,7 +61,6 @@ class ClientChecker:
         self.unknown: set[RunId] = set()
         self.deletion_requested: set[RunId] = set()
         self._refused: set[RunId] = set()
-        self._fired: set[RunId] = set()
         self._deletions: dict[RunId, int] = {}
         self._keys: dict[RunId, tuple[bytes, RunId]] = {}
         self._enqueued_keys: dict[bytes, RunId] = {}
@@ -231,13 +229,11 @@ class ClientChecker:
                 assert event.run not in self._refused, f"{event.run.hex()} was refused and is enqueued at {index}"
                 self._enqueue_key(event.run)
             elif isinstance(event, RunDeleted):
-                replaced = event.run in self._fired and record.cause.startswith("schedule ")
+                replaced = record.cause.startswith(causes.SCHEDULE_PREFIX)  # `ScheduleChecker` checks these
                 if record.cause == causes.GROUP:  # the request to delete a group counts for its items
                     self._deletions[event.run] = self._deletions.get(event.run, 0) + 1
                 assert replaced or self._deletions.get(event.run), f"{event.run.hex()} is deleted without a request"
                 self.deletion_requested.add(event.run)
-            elif isinstance(event, ScheduleFired):
-                self._fired.add(event.run)
 
     def _enqueue_key(self, run: RunId) -> None:
         if run in self._keys:

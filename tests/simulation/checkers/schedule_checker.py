@@ -8,7 +8,7 @@ from __future__ import annotations
 import msgspec
 
 from slimjobs.core.configuration.cron import Timetable, parse_cron
-from slimjobs.eventlog.events import schedules
+from slimjobs.eventlog.events import causes, schedules
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import RunDeleted, RunEnqueued, RunFailed, RunId, RunSucceeded
@@ -73,6 +73,8 @@ class ScheduleChecker:
                     pause = event.schedule in pauses
                     fires = any(attempt is not event for attempt in attempts)
                     self._skipped(event, record.at, fires=fires, may_fire=may_fire, pauses=pause)
+                case RunDeleted(run) if record.cause.startswith(causes.SCHEDULE_PREFIX):
+                    self._replaced(run, record.cause.removeprefix(causes.SCHEDULE_PREFIX))
                 case RunSucceeded(run) | RunFailed(run) | RunDeleted(run):
                     for expected in self.schedules.values():
                         if run in expected.runs and isinstance(event, RunFailed) and event.requeued_as is not None:
@@ -131,6 +133,14 @@ class ScheduleChecker:
         assert not (is_exclusive and expected.runs), f"{event} fires beside {[run.hex() for run in expected.runs]}"
         expected.runs.add(event.run)
         self._advance(expected, event.instant, event.next_due, at)
+
+    def _replaced(self, run: RunId, schedule: str) -> None:
+        """Only a schedule with `Replace` deletes runs, and only its own unfinished ones, including their tries."""
+        self._checked.count(Invariant.OVERLAP)
+        [expected] = (each for key, each in self.schedules.items() if schedules.schedule_id_text(key) == schedule)
+        replaces = expected.plan.concurrency is schedules.ConcurrencyPolicy.REPLACE and run in expected.runs
+        assert replaces, f"the schedule {schedule} deletes {run.hex()}, which it does not replace"
+        expected.runs.remove(run)
 
     def _made_up(self, event: schedules.ScheduleMadeUp, record: Record) -> None:
         self._knows_instant(event, record)

@@ -166,7 +166,7 @@ class Installation:
         settings = {"SlimData__RetentionDays": 36_500, "SlimFaas__BackoffSeconds": 0.05, **settings}
         if (root / "jobs.json").exists():
             settings["SlimFaas__JobsConfigurationFile"] = root / "jobs.json"
-        return self.cluster(root, archive.nodes, **settings)
+        return self.cluster(root, archive.nodes, **archive.release.token_settings | settings)
 
 
 SLIMJOBS = Installation(sysconfig.get_path("scripts"))

@@ -9,6 +9,7 @@ add it to `RELEASED_CODE` in `mixed_versions/builds.py`.
 """
 
 import json
+import re
 import tarfile
 from dataclasses import dataclass
 from pathlib import Path
@@ -27,6 +28,17 @@ class Release:
 
     def load(self, name):
         return json.loads((self.folder / name).read_bytes())
+
+    @property
+    def token_settings(self):
+        """The settings that give a node this release's token file, if it has one."""
+        file = self.folder / "test-only.tokens"
+        return {"SlimFaas__AccessTokenFile": file} if file.exists() else {}
+
+    def authorization(self, name):
+        """The header with the token of this name."""
+        [file] = self.token_settings.values()
+        return {"Authorization": "Bearer " + re.search(rf"(?m)^{name}:(\S+)", file.read_text())[1]}
 
     def unpack(self, name, directory):
         with tarfile.open(self.folder / name) as archive:
@@ -62,6 +74,7 @@ RELEASES = [Release(folder) for folder in sorted(RELEASED.iterdir()) if folder.i
 ARCHIVES = [Archive(release, name) for release in RELEASES for name in release.load("expected.json")["archives"]]
 FIRST_RELEASE = Release(RELEASED / "32f4a49")
 SECOND_RELEASE = Release(RELEASED / "9c22740")
+THIRD_RELEASE = Release(RELEASED / "3eea37c")
 
 
 def expectations(section):

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.compatibility.public_surface import SLIMJOBS, json_lines
-from tests.compatibility.releases import FIRST_RELEASE, SECOND_RELEASE, Archive
+from tests.compatibility.releases import FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, Archive
 
 HOLD = {"SlimData__HoldEventLevel": "true"}
 
@@ -13,7 +13,7 @@ def runs_of(node):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("release", "level"), [(FIRST_RELEASE, 1), (SECOND_RELEASE, 2)], ids=["level 1", "level 2"])
+@pytest.mark.parametrize(("release", "level"), [(FIRST_RELEASE, 1), (SECOND_RELEASE, 2), (THIRD_RELEASE, 3)], ids=str)
 def test_backup_is_restored_without_a_needless_rise_of_the_level(release, level, tmp_path):
     archive, file = Archive(release, "stopped.tar.gz"), tmp_path / "all.backup"
     root, [name] = archive.unpack(tmp_path / "data"), archive.nodes
@@ -26,7 +26,10 @@ def test_backup_is_restored_without_a_needless_rise_of_the_level(release, level,
     result = SLIMJOBS.json("cluster", "recover", "--from", file, "--directory", root / name, "--name", name)
     with SLIMJOBS.open_archive(archive, root, **HOLD) as nodes:
         cluster, after = nodes[name].get("/cluster"), runs_of(nodes[name])
-    assert (cluster["ClusterId"], cluster["EventLevel"]) == (result["cluster"], 2 if result["paused"] else level)
+    assert (cluster["ClusterId"], cluster["EventLevel"]) == (
+        result["cluster"],
+        max(level, 2) if result["paused"] else level,
+    )
     ended = {run: status for run, status in before.items() if status in {"Succeeded", "Failed"}}
     assert ended
     assert ended.items() <= after.items()

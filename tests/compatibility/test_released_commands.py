@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from tests.compatibility.public_surface import SLIMJOBS, json_lines, runner_address, wait_for
-from tests.compatibility.releases import FIRST_RELEASE, RELEASES, SECOND_RELEASE, Archive, differences
+from tests.compatibility.releases import FIRST_RELEASE, RELEASES, SECOND_RELEASE, THIRD_RELEASE, Archive, differences
 from tests.compatibility.runner_limits import RUNNER_JOBS, assert_runner_limits
 from tests.support.processes import free_ports
 
@@ -33,6 +33,8 @@ JOBS = {
         "lines": {"Command": ["printf", "%s\\n"], "TtlSecondsAfterFinished": 3600},
         "fail": {"Command": ["false"], "BackoffLimit": 0},
         "noisy": {"Command": ["sh", "-c", "echo $0; exit 1"], "BackoffLimit": 0, "TtlSecondsAfterFinished": 3600},
+        "part": {"Command": ["true"], "Parameters": {"DAY": {}}},
+        "whole": {"GroupOf": ["part"]},
         "restricted": {"Command": ["true"], "NumberParallelJob": 4},
         "blocked": {"Command": ["true"], "DependsOn": ["absent"]},
         "listed": {"Command": ["true"], "DependsOn": ["absent"]},  # only for `list`, which compares all its runs
@@ -121,10 +123,11 @@ def selections(node, run_id):
     """Lists of filters: the first two select the run alone, and the third nothing."""
     run = node.get(f"/runs/{run_id}")
     start, text = run["InQueueTimestamp"], run["Args"][0]
+    of_others = ["--schedule", "a" * 16, "--group", "a" * 16, "--concurrency-key", "other"]
     return (
         [run["Job"], "--status", run["Status"], "--from", start, "--to", start + 1, "--search", text],
         [run["Job"], "--caller", "Internal", "--since", start, "--until", start + 1, "-q", text],
-        [run["Job"], "--failed", "--reason", "Evicted", "--schedule", "a" * 16, "--active-at", start],
+        [run["Job"], "--failed", "--reason", "Evicted", *of_others, "--active-at", start],
     )
 
 
@@ -140,7 +143,7 @@ def version(command):
     assert re.fullmatch(r"slimjobs, version \d+\.\d+\S*\n", command.run("--version"))
 
 
-@exercise("audit", "cluster", "log", "queue", "schedule")
+@exercise("audit", "cluster", "log", "pool", "queue", "schedule")
 def group(command):
     command.run("no-such-command", exit_code=2)
 
@@ -156,6 +159,9 @@ def check(command, old_directory):
     assert differences({"Valid": True, "Problems": []}, command.json(old_directory.parent / "jobs.json")) == []
     assert command.json(settings={"SlimFaas__JobsConfiguration": json.dumps(JOBS)})["Valid"]
     assert command.json("-", "--strict", stdin='{"Configurations": {"greet": {"Command": ["true"]}}}')["Warnings"] == []
+    with_image = json.dumps({"Configurations": {"greet": {"Image": "example/app:1", "Command": ["true"]}}})
+    for orchestrator, exit_code in [("Kubernetes", 0), ("Process", 1)]:
+        command.run("-", "--strict", "--orchestrator", orchestrator, stdin=with_image, exit_code=exit_code)
 
 
 @exercise("bench")
@@ -174,7 +180,16 @@ def demo(command):
 
 @exercise("runner")
 def runner(command, tmp_path):
-    limits = ["--backoff-seconds", 0.05, "--grace-seconds", 0.05, "--max-output-bytes", 1024]
+    limits = [
+        "--backoff-seconds",
+        0.05,
+        "--grace-seconds",
+        0.05,
+        "--max-output-bytes",
+        1024,
+        "--orchestrator",
+        "Process",
+    ]
     logging = ["--log-format", "console", "--log-level", "debug"]
     with (
         runner_address() as address,
@@ -201,6 +216,50 @@ def run(command, node):
     due_ms = ended["InQueueTimestamp"] + 3_600_000
     delayed = command.json("--priority", 3, "--at", due_ms, "blocked", "--url", node.url)
     assert differences({"Priority": 3, "NotBeforeTimestamp": due_ms}, node.get(f"/job/blocked/{delayed['Id']}")) == []
+    keyed = command.json("--param", "DAY=1", "--concurrency-key", "acme", "part", "--url", node.url)
+    assert differences({"Parameters": {"DAY": "1"}, "ConcurrencyKey": "acme"}, node.get(f"/runs/{keyed['Id']}")) == []
+    group = command.json("--items", "-", "--wait", "whole", "--url", node.url, stdin="a\nb\n")
+    assert group["Progress"]["Succeeded"] == 2
+
+
+@exercise("start")
+def start(command, node):
+    run_id = node.trigger("lines", {"NotBefore": int(time.time() + 86_400) * 1000})
+    assert command.json(run_id, "--url", node.url)["Id"] == run_id
+    node.wait_for_status("lines", run_id, "Succeeded")
+
+
+@exercise("wait")
+def wait(command, node):
+    assert '"Succeeded"' in command.run(node.trigger("lines"), "--json", "--url", node.url)
+    command.run(node.trigger("lines"), node.trigger("fail"), "--url", node.url, exit_code=1)
+
+
+@exercise("status")
+def status(command, node):
+    assert ended_run(node) in command.run("--json", "--url", node.url, exit_code=1)
+
+
+@exercise("pool list")
+def pool_list(command, node):
+    assert [pool["Name"] for pool in command.json("--url", node.url)] == ["all"]
+
+
+@exercise("pool pause")
+def pool_pause(command, node):
+    tomorrow_ms = int(time.time() + 86_400) * 1000
+    try:
+        paused = command.json("all", "--until", tomorrow_ms, "--reason", "repairs", "--url", node.url)
+        assert differences({"Until": tomorrow_ms, "Reason": "repairs"}, paused["Pause"]) == []
+        assert 0 < command.json("all", "--for", "1h", "--url", node.url)["Pause"]["Until"] < tomorrow_ms
+    finally:
+        node.request("POST", "/pools/all/resume")
+
+
+@exercise("pool resume")
+def pool_resume(command, node):
+    assert node.request("POST", "/pools/all/pause", {}).body["Pause"]
+    assert command.json("all", "--url", node.url)["Pause"] is None
 
 
 @exercise("list")
@@ -252,6 +311,8 @@ def retry(command, node):
     run_id = ended_run(node)
     assert_bulk_action(command, node, run_id)
     assert len(node.get(f"/runs/{run_id}")["Retries"]) == 1
+    again = [*selections(node, run_id)[0], "--dry-run", "--url", node.url]
+    assert (command.json(*again)["Count"], command.json(*again, "--include-retried")["Count"]) == (0, 1)
     run_id = node.run_to_success("lines", {"Args": ["again"]})
     ended = command.json(run_id, "--key", "retried", "--wait", "--url", node.url)
     assert differences({"Status": "Succeeded", "RetryOf": run_id}, ended) == []
@@ -380,6 +441,9 @@ def schedule_add(command, node):
     assert command.json(*arguments) == added
     expected = {"Schedule": "0 0 29 2 *", "TimeZone": "Asia/Tokyo", "Args": ["a", "b"], "Priority": 2}
     assert differences(expected, node.get(f"/job-schedules/lines/{added['Id']}")) == []
+    keyed = command.json("--param", "DAY=1", "--concurrency-key", "acme", "part", "@yearly", "--url", node.url)
+    expected = {"Parameters": {"DAY": "1"}, "ConcurrencyKey": "acme"}
+    assert differences(expected, node.get(f"/job-schedules/part/{keyed['Id']}")) == []
 
 
 @exercise("schedule list")
@@ -506,6 +570,16 @@ def cluster_recover(command, tmp_path):
         assert differences({"name": name, "queued": 2, "failed": 0}, recovered) == []
     with SLIMJOBS.serve(tmp_path / "slimfaas-0") as node:
         assert [row["Status"] for row in node.wait_until_ready().get("/job/needy")] == ["Queued", "Queued"]
+    recovered = command.json("--from", THIRD_RELEASE.folder / "full.backup", "--directory", tmp_path / "restored")
+    assert differences({"queued": 12, "failed": 1}, recovered) == []
+
+
+@exercise("cluster backup")
+def cluster_backup(command, node, tmp_path):
+    run_id = node.run_to_success("lines")
+    command.json(tmp_path / "all.backup", "--url", node.url)
+    SLIMJOBS.run("cluster", "recover", "--from", tmp_path / "all.backup", "--directory", tmp_path / "restored")
+    assert SLIMJOBS.json("show", run_id, "--directory", tmp_path / "restored")["Status"] == "Succeeded"
 
 
 @pytest.mark.parametrize("name", COMMANDS)

@@ -14,6 +14,7 @@ from tests.compatibility.releases import (
     RELEASED,
     RELEASES,
     SECOND_RELEASE,
+    THIRD_RELEASE,
     Archive,
     differences,
     expectations,
@@ -23,6 +24,8 @@ CHECKED = {
     "archives": {"events", "commands", "answers", "keys", "new_run_of"},
     "backups": {"configuration", "answers", "restore"},
     "soon_after": {"at", "answers", "webhook_variables", "notifications"},
+    "continued": {"as", "method", "path", "body", "status", "holds", "hides"},
+    "full_backups": {"configuration", "at", "recover", "new_run_of", "keys", "answers_of", "continued"},
     "histories": {"only_in_store", "answers", "commands"},  # in test_released_history
     "signed": {"log", "run", "verify", "verify_proof", "commands"},  # in test_released_signed_archives
 }
@@ -63,6 +66,22 @@ def assert_responses_and_keys(nodes, expected):
         node.assert_responses(expected["answers"])  # also shows that the repeated requests added nothing
 
 
+def assert_continues(node, release, steps):
+    """Send the requests of a section `continued` in order. A read is repeated until it shows what is expected."""
+
+    def mismatches(step):
+        response = node.request(step["method"], step["path"], step.get("body"), release.authorization(step["as"]))
+        assert "hides" not in step or step["hides"] not in response.text
+        found = differences(step["status"], response.status, "status")
+        return found + differences(step["holds"], response.body) if "holds" in step else found
+
+    for step in steps:
+        if step["method"] == "GET":
+            wait_for(lambda step=step: not mismatches(step), str(step))
+        else:
+            assert mismatches(step) == [], step
+
+
 def clock_after(archive):
     """Variables that set a node's clock to a minute after the archive's last event: keys expire after 24 hours."""
     last_ms = max(events[-1]["At"] for events in archive.expected["events"].values())
@@ -81,7 +100,7 @@ def test_fixtures_are_unchanged(release):
 
 
 def test_no_release_is_removed():
-    assert {FIRST_RELEASE, SECOND_RELEASE} <= set(RELEASES)
+    assert {FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE} <= set(RELEASES)
     assert {file.stem for file in RELEASED.glob("*.sha256")} == set(map(str, RELEASES))
 
 
@@ -95,7 +114,9 @@ def test_every_archive_has_expectations(release):
 @pytest.mark.parametrize("release", RELEASES, ids=str)
 def test_every_kind_of_expectation_is_checked(release):
     for section, files in release.load("expected.json").items():
-        assert {name: set(expected) for name, expected in files.items()} == dict.fromkeys(files, CHECKED[section])
+        for name, expected in files.items():
+            keys = set().union(*expected) if isinstance(expected, list) else set(expected)
+            assert keys == CHECKED[section], (section, name)
 
 
 @pytest.mark.parametrize(
@@ -219,3 +240,28 @@ def test_restore_command_reads_released_backup(release, name, expected, tmp_path
         restored = SLIMJOBS.json("restore", file, "--url", node.wait_until_ready().url)
         assert (restored["Restored"], restored["Known"]) == (len(json.loads(file.read_bytes())["Schedules"]), 0)
         node.assert_responses(expected["answers"])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("release", "name", "steps"), expectations("continued"))
+def test_released_roles_apply_and_unfinished_work_ends(release, name, steps, tmp_path):
+    archive = Archive(release, name)
+    with SLIMJOBS.open_archive(archive, archive.unpack(tmp_path)) as nodes:
+        assert_continues(nodes[archive.nodes[-1]], release, steps)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("release", "name", "expected"), expectations("full_backups"))
+def test_released_full_backup_is_recovered_whole(release, name, expected, tmp_path):
+    archive = Archive(release, expected["answers_of"])
+    [node_name], clock = archive.nodes, shifted_clock(expected["at"] / 1000 + 60 - time.time())
+    flags = ["--from", release.folder / name, "--directory", tmp_path / node_name, "--name", node_name]
+    assert differences(expected["recover"], [SLIMJOBS.json("cluster", "recover", *flags, settings=clock)]) == []
+
+    (tmp_path / "jobs.json").write_text(json.dumps(expected["configuration"]))
+    with SLIMJOBS.open_archive(archive, tmp_path, **clock) as nodes:
+        node = nodes[node_name]
+        node.assert_responses(release.load("expected.json")["histories"][archive.name]["answers"])
+        assert_responses_and_keys(nodes, archive.expected | {"keys": expected["keys"]})
+        node.run_to_success(expected["new_run_of"])
+        assert_continues(node, release, expected["continued"])

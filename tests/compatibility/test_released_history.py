@@ -5,9 +5,9 @@ import json
 import pytest
 
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
-from tests.compatibility.mixed_versions.builds import SECOND_CODE, extract_release
+from tests.compatibility.mixed_versions.builds import SECOND_CODE, THIRD_CODE, extract_release
 from tests.compatibility.public_surface import SLIMJOBS, Installation, json_lines, wait_for
-from tests.compatibility.releases import SECOND_RELEASE, Archive, expectations
+from tests.compatibility.releases import SECOND_RELEASE, THIRD_RELEASE, Archive, expectations
 
 pytestmark = pytest.mark.slow
 
@@ -42,12 +42,13 @@ def test_history_is_whole_before_and_after_the_level_rises(release, name, expect
     SLIMJOBS.assert_prints(commands, "--directory", directory)
 
 
-def test_history_survives_a_rollback_and_a_refused_one(tmp_path):
+@pytest.mark.parametrize(("release", "code"), [(SECOND_RELEASE, SECOND_CODE), (THIRD_RELEASE, THIRD_CODE)], ids=str)
+def test_history_survives_a_rollback_and_a_refused_one(release, code, tmp_path):
     """A single node has no peer from which it could copy rows that it has lost."""
-    archive = Archive(SECOND_RELEASE, "killed.tar.gz")
-    expected = SECOND_RELEASE.load("expected.json")["histories"][archive.name]
-    root, level = archive.unpack(tmp_path / "data"), SECOND_CODE.event_level
-    build = extract_release(tmp_path / "released", release=SECOND_CODE)
+    archive = Archive(release, "killed.tar.gz")
+    expected = release.load("expected.json")["histories"][archive.name]
+    root, level = archive.unpack(tmp_path / "data"), code.event_level
+    build = extract_release(tmp_path / "released", release=code)
     old = Installation(build.write_script(tmp_path))
 
     assert_serves_history(SLIMJOBS, archive, root, expected, level, SlimData__HoldEventLevel="true")

@@ -13,7 +13,7 @@ import pytest
 from tests.compatibility.openapi_changes import breaking_changes
 from tests.compatibility.openapi_client import ReleasedClient
 from tests.compatibility.public_surface import SLIMJOBS, forbidding_server, json_lines, wait_for
-from tests.compatibility.releases import FIRST_RELEASE, RELEASES, differences
+from tests.compatibility.releases import FIRST_RELEASE, RELEASES, SECOND_RELEASE, THIRD_RELEASE, differences
 from tests.support.api_server import write_kubeconfig
 
 pytestmark = pytest.mark.parametrize("release", RELEASES, ids=str)
@@ -32,6 +32,8 @@ JOBS = {
         "yearly": GREET,
         "blocked": {"Command": ["true"], "DependsOn": ["absent"]},
         "later": GREET,
+        "part": {"Command": ["true"], "DependsOn": ["absent"], "Parameters": {"DAY": {}}},
+        "whole": {"GroupOf": ["part"], "Parameters": {"DAY": {}}},
         "fail": {"Command": ["false"], "BackoffLimit": 0, "TtlSecondsAfterFinished": 3600},
     }
 }
@@ -258,6 +260,60 @@ def use_dashboard_and_clock(client):
         client.call("GET", template, 304, {**file, "If-None-Match": tag})
 
 
+def use_conditional_reads(client):
+    """Needs a node on which nothing changes."""
+    job, run = {"name": "yearly"}, {"id": client.node.run_to_success("yearly")}
+    at = client.node.get(f"/runs/{run['id']}")["InQueueTimestamp"]
+    reads = {"/job-schedules/{name}": job, "/job/{name}": job, "/job/{name}/{id}": job | run, "/runs/{id}": run}
+    reads |= {"/jobs/at": {"time": at}, "/stats": {"from": at - DAY_MS, "to": at}}
+    for template in (*reads, "/changes", "/jobs/recent", "/jobs/status", "/pools", "/runs", "/status-jobs"):
+        parameters = reads.get(template, {})
+        tag = client.call("GET", template, 200, parameters).headers["ETag"]
+        client.call("GET", template, 304, {**parameters, "If-None-Match": tag})
+
+    cursor = next_cursor(client.call("GET", "/jobs/status", 200, {"limit": 1}))
+    rest = client.call("GET", "/jobs/status", 200, {"continue": cursor}).body["Definitions"]
+    assert rest == client.node.get("/jobs/status")["Definitions"][1:]
+    assert client.call("GET", "/log/index", 200, {"after": 1, "wait": 1}).body["Index"] > 1
+
+
+def use_groups_and_keys(client):
+    node, keyed = client.node, {"ConcurrencyKey": "acme", "Parameters": {"DAY": "monday"}}
+    body = {**keyed, "Items": [{"ConcurrencyKey": "first"}, {}]}
+    for template, path in [("/dry-run/{name}", {}), ("/dry-run/{name}/{id}", {"id": "a"})]:
+        client.call("POST", template, 400 if path else 200, {"name": "whole", **path}, body)  # a group takes no path
+    for template in ("/job/{name}/{id}", "/job/{name}/{id}/logs"):
+        client.call("POST", template, 400, {"name": "whole", "id": "a"}, body)
+        client.call("POST", template, 202, {"name": "part", "id": "a"}, keyed)
+    [line] = client.call("POST", "/jobs", 202, body=[{"Name": "part", **keyed}]).body
+    assert differences(keyed, node.get(f"/runs/{line['Id']}")) == []
+    client.call("POST", "/job-schedules/{name}", 201, {"name": "part"}, {"Schedule": "@yearly", **keyed})
+    assert differences([keyed], node.get("/job-schedules/part")) == []
+
+    group = client.call("POST", "/job/{name}", 202, {"name": "whole"}, body).body["Id"]
+    item = {"group": group, "concurrencyKey": "first"}
+    assert differences([{"Job": "part"}], client.call("GET", "/runs", 200, item).body) == []
+    for action, more in [("cancel", {}), ("retry", {"reason": "Cancelled", "includeRetried": "true"}), ("delete", {})]:
+        assert client.call("POST", f"/runs/{action}", 200, item | more).body["Count"] == 1
+
+
+def use_pools(client):
+    pool, pause = {"pool": "all"}, {"Until": int(time.time() * 1000) + DAY_MS, "Reason": "maintenance"}
+    client.call("POST", "/pools/{pool}/pause", 200, pool, pause)
+    assert differences([{"Pause": pause}], client.call("GET", "/pools", 200, {"consistency": "stale"}).body) == []
+    client.call("POST", "/pools/{pool}/resume", 200, pool)
+    delayed = client.node.trigger("yearly", {"NotBefore": pause["Until"]})
+    client.call("POST", "/runs/{id}/start", 200, {"id": delayed})
+    client.node.wait_for_status("yearly", delayed, "Succeeded")
+
+
+def use_backups(client):
+    backup = (THIRD_RELEASE.folder / "schedule-jobs-backup.json").read_bytes()
+    assert client.call("POST", "/cluster/restore", 200, body=backup).body["Restored"] == 4
+    assert client.node.get("/jobs/status?job=greet")["Definitions"][0]["Limit"]["Limit"] == 2
+    assert client.node.get("/cluster")["ClusterId"] in client.call("GET", "/cluster/backup", 200).text
+
+
 @pytest.fixture(scope="module")
 def shared_node(tmp_path_factory):
     """For tests that do not depend on the node's history."""
@@ -281,6 +337,10 @@ def test_openapi_document_only_grows(release, shared_node):
 def test_every_route_works_with_every_parameter_and_field(release, tmp_path):
     with SLIMJOBS.serve(tmp_path / "node", SlimFaas__JobsConfiguration=json.dumps(JOBS)) as node:
         client = ReleasedClient(node.wait_until_ready(), release)
+        if release not in (FIRST_RELEASE, SECOND_RELEASE):
+            use_conditional_reads(client)
+            use_groups_and_keys(client)
+            use_pools(client)
         use_runs(client)
         use_events(client)
         use_schedules(client)
@@ -293,6 +353,8 @@ def test_every_route_works_with_every_parameter_and_field(release, tmp_path):
             use_run_actions(client)
             use_archives(client)
             use_dashboard_and_clock(client)
+        if release not in (FIRST_RELEASE, SECOND_RELEASE):
+            use_backups(client)
     assert client.unused() == set()
 
 

@@ -50,6 +50,8 @@ CA_VARIABLE = "SLIMJOBS_CA_FILE"
 JOB_VARIABLES = ("SLIMFAAS_JOB_ID", "SLIMFAAS_JOB_PATH", "SLIMFAAS_SERVICE_OUTPUT")
 CONTEXT_VARIABLES = ("SLIMFAAS_JOB_NAME", "SLIMFAAS_JOB_ATTEMPT", "SLIMFAAS_SCHEDULED_AT")
 PARENT_VARIABLE = "SLIMFAAS_PARENT_JOB_ID"
+RESULT_VARIABLE = "SLIMFAAS_RESULT_FILE"
+EARLIER_VARIABLES = ("SLIMDATA_DIRECTORY", "SLIMFAAS_JOBS_CONFIGURATION")
 SCENARIOS = []
 
 
@@ -135,6 +137,22 @@ def lifetimes_and_url_for_jobs(launcher):
         with launcher.serve(environment={"DOWN_URL": url, **shifted_clock(660)}, **settings) as node:
             second = node.wait_until_ready().request("POST", "/job/url", {}, {"Idempotency-Key": "key"}).body["Id"]
             assert second != first
+
+
+@scenario("SlimFaas__InternalRole", "SlimFaas__PublicUrl")
+def internal_role_and_links(launcher):
+    job = {"Command": ["false"], "BackoffLimit": 0, "Notify": ["ops"]}
+    jobs = {"Configurations": {"fail": job}, "Webhooks": {"ops": {"UrlVariable": "OPS_URL"}}}
+    settings = {
+        "SlimFaas__JobsConfiguration": json.dumps(jobs),
+        "SlimFaas__InternalRole": "trigger",
+        "SlimFaas__PublicUrl": "https://jobs.example.com",
+    }
+    with webhook_receiver() as (url, received), launcher.serve(environment={"OPS_URL": url}, **settings) as node:
+        run_id = node.wait_until_ready().trigger("fail")
+        assert node.request("POST", "/queues/fail/pause", {}).status == 403
+        wait_for(lambda: received, "the notification")
+        assert f"https://jobs.example.com/#/fail/{run_id}" in json.dumps(received)
 
 
 @scenario("SlimFaas__AccessTokenFile", "SlimFaas__TrustedProxyUserHeader", "SlimFaas__CorsAllowOrigin")
@@ -369,7 +387,8 @@ def test_every_setting_and_flag_has_a_scenario(release):
     covered = {setting for each in SCENARIOS for setting in each.values[1]}
     listed = release.load("settings.json")
     of_clients_and_jobs = {*CLIENT_VARIABLES, CA_VARIABLE, *JOB_VARIABLES, *CONTEXT_VARIABLES, PARENT_VARIABLE}
-    assert {*listed["in_help"], *listed["in_documents"]} - covered - of_clients_and_jobs == set()
+    without_flags = {*of_clients_and_jobs, RESULT_VARIABLE, *EARLIER_VARIABLES}
+    assert {*listed["in_help"], *listed["in_documents"]} - covered - without_flags == set()
     flags = {flag.rstrip("=") for flag in release.load("commands.json")["slimjobs serve"]["flags"]}
     assert flags - set(map(flag_of, covered)) == {"--help", "-h"}
 
@@ -415,3 +434,14 @@ with socket.create_server(("127.0.0.1", {port})):
         assert node.get(f"/job/env/{accepted}/logs") == f"{accepted}\nsome/path\n"
         output = Path((tmp_path / "variable").read_text())
         wait_for(lambda: b"from the service" in output.read_bytes(), "the service's output")
+
+
+@pytest.mark.slow
+def test_earlier_variables_configure_a_job_with_a_result(tmp_path):
+    job = {"Command": ["sh", "-c", f'printf 42 > "${RESULT_VARIABLE}"'], "KeepResult": True}
+    settings = dict(zip(EARLIER_VARIABLES, [tmp_path, json.dumps({"Configurations": {"sum": job}})], strict=True))
+    (port,) = free_ports(1)
+    with SLIMJOBS.start("serve", "--http-host", "127.0.0.1", "--http-port", port, settings=settings) as process:
+        node = Node(process, port).wait_until_ready()
+        assert node.request("POST", "/job/sum?wait=60", {}).body["Result"] == "42"
+    assert SLIMJOBS.json("log", "verify", "--directory", tmp_path)["Usable"]

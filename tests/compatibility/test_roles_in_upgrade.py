@@ -3,7 +3,7 @@
 import pytest
 
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
-from tests.compatibility.mixed_versions.builds import CURRENT, RELEASED_CODE, extract_release
+from tests.compatibility.mixed_versions.builds import CURRENT, SECOND_CODE, extract_release
 from tests.compatibility.mixed_versions.cluster import Cluster
 
 pytestmark = pytest.mark.slow
@@ -21,7 +21,7 @@ def cluster(tmp_path):
 def test_no_leader_widens_a_forwarded_request(cluster, tmp_path):
     leader, other, follower = cluster.nodes
     (tmp_path / "tokens").write_text(f"ci:{TOKEN} trigger blocked\n")
-    leader.start(extract_release(tmp_path / "released-code", release=RELEASED_CODE[-1]))
+    leader.start(extract_release(tmp_path / "released-code", release=SECOND_CODE))
     for process in (cluster.runner, other):
         process.start(CURRENT)
     follower.start(CURRENT, SlimFaas__AccessTokenFile=str(tmp_path / "tokens"))

@@ -398,7 +398,9 @@ def test_own_labels_replace_recommended_ones() -> None:
     assert re.findall(rf"{RECOMMENDED}name: (\w+)", texts["slimjobs/templates/nodes.yaml"]) == ["slimjobs", "billing"]
 
 
-@pytest.mark.parametrize(("commit", "values"), [("32f4a49", {}), ("9c22740", {"archive": CHOSEN["archive"]})])
+@pytest.mark.parametrize(
+    ("commit", "values"), [("32f4a49", {}), ("9c22740", {"archive": CHOSEN["archive"]}), ("3eea37c", CHOSEN)]
+)
 def test_released_installation_can_be_upgraded(
     admin: AdminApi, tmp_path: Path, commit: str, values: Mapping[str, Any]
 ) -> None:

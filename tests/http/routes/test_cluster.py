@@ -8,6 +8,7 @@ import pytest
 
 from slimjobs.core.decide.commands import RemoveMember, ResetClock, TransferLeadership
 from slimjobs.core.decide.errors import NoLeader, NotPossible, OutcomeUnknown
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from tests.http.support.client import Client
 from tests.http.support.memory_service import MemoryService
 
@@ -20,7 +21,7 @@ async def test_members_show_replication_progress(internal_client: Client) -> Non
         "Leader": "a",
         "Term": 3,
         "ToldBy": "a",
-        "EventLevel": 3,
+        "EventLevel": EVENT_LEVEL,
         "Problems": [],
     }
     assert response.json["Members"][2] == {

@@ -16,7 +16,8 @@ from typing import Final, NamedTuple, NoReturn
 import structlog
 import trio
 
-from slimjobs.core.json.characters import EncodingError, to_utf8, visible
+from slimjobs.core.json.characters import visible
+from slimjobs.core.text_files import TextFileError, read_text_file
 from slimjobs.eventlog.events.names import MAX_JOB_NAME
 from slimjobs.eventlog.events.roles import Grant, Role
 
@@ -93,13 +94,8 @@ class AccessTokens:
     def _read(self) -> bytes | str:
         """The file's content, or why it cannot be read."""
         try:
-            with self._file.open("rb") as file:
-                content = file.read(MAX_FILE_BYTES + 1)
-        except OSError as error:
-            return f"cannot be read: {error.strerror}"
-        try:
-            return to_utf8(content) if len(content) <= MAX_FILE_BYTES else f"is larger than {MAX_FILE_BYTES} bytes"
-        except EncodingError as error:
+            return read_text_file(self._file, MAX_FILE_BYTES)
+        except TextFileError as error:
             return f"cannot be read: {error}"
 
     def _update(self, content: bytes | str) -> bool:

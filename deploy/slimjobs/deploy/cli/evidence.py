@@ -15,6 +15,7 @@ from slimjobs.core.audit.archive.parts import open_checkpoint
 from slimjobs.core.audit.archive.proofs import job_of, prove_run, verify_proof
 from slimjobs.core.audit.archive.stores import MAX_FILE_BYTES, open_store
 from slimjobs.core.audit.archive.verification import LogComparison, verify_archive
+from slimjobs.core.text_files import TextFileError, read_text_file
 from slimjobs.deploy.cli.archive import archive_errors
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.offline import parse_job_name
@@ -152,10 +153,9 @@ def forget(archive: str, url: str, as_json: bool) -> None:
 
 def _read(path: Path) -> bytes:
     try:
-        with path.open("rb") as file:
-            return file.read(MAX_FILE_BYTES)
-    except OSError as error:
-        raise ArchiveMismatch(f"cannot read {path}: {error.strerror}") from None
+        return read_text_file(path, MAX_FILE_BYTES)
+    except TextFileError as error:
+        raise ArchiveMismatch(f"cannot read {path}: {error}") from None
 
 
 def _write(path: Path, content: bytes, *, replace: bool = False) -> None:

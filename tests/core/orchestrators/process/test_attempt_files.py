@@ -91,7 +91,7 @@ async def test_unusable_secret_fails_the_attempt_with_its_name(tmp_path):
         "pipe": "regular file",
         "runner": "regular file",
         "binary": "NUL",
-        "large": "64 KiB",
+        "large": "65536 bytes",
     }
     async with open_world(tmp_path / "runner") as world:
         for name, cause in causes.items():

@@ -20,6 +20,7 @@ from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 
 from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveMismatch
+from slimjobs.core.text_files import TextFileError, read_text_file
 
 DEFAULT_KEY_NAME: Final = "slimjobs"
 MAX_KEY_FILE_BYTES: Final = 64 * 1024
@@ -110,8 +111,7 @@ def generate_key(name: str = DEFAULT_KEY_NAME, replaces: SigningKey | None = Non
 def read_keys(path: Path) -> tuple[tuple[VerifierKey, ...], SigningKey | None]:
     """The public keys of a file, and its signing key if it is a private one. Raises `ArchiveMismatch`."""
     try:
-        with path.open("rb") as file:
-            lines = file.read(MAX_KEY_FILE_BYTES).decode("ascii").split()
+        lines = read_text_file(path, MAX_KEY_FILE_BYTES).decode("ascii").split()
         if not lines[0].startswith("PRIVATE+"):
             return tuple(map(_parse_public, lines)), None
         own, digest = _KEY.fullmatch(lines[0]), _DIGEST_KEY.fullmatch(lines[1])
@@ -121,8 +121,8 @@ def read_keys(path: Path) -> tuple[tuple[VerifierKey, ...], SigningKey | None]:
         if key.public.id.hex() != own[3]:
             raise ValueError
         return key.verifiers, key
-    except OSError as error:
-        raise ArchiveMismatch(f"cannot read the key {path}: {error.strerror}") from None
+    except TextFileError as error:
+        raise ArchiveMismatch(f"cannot read the key {path}: {error}") from None
     except (ValueError, IndexError):
         raise ArchiveMismatch(f"{path} is not a key from 'slimjobs audit keygen', or it is damaged") from None
 

@@ -11,6 +11,7 @@ from urllib.parse import unquote_to_bytes
 import msgspec
 
 from slimjobs.core.configuration.webhooks import Credential, Webhook, WebhookFormat, parse_secrets, parse_url
+from slimjobs.core.text_files import TextFileError, read_regular_text_file
 
 MAX_FILE_BYTES: Final = 8192
 
@@ -67,11 +68,9 @@ def _load(credential: Credential, parse: Callable[[str], T]) -> T:
             raise WebhookError(f"its {credential.key} names a variable that is not set")
     elif credential.key.endswith("File"):
         try:
-            # Opening a pipe would otherwise wait for a writer.
-            with open(text, "rb", opener=lambda path, flags: os.open(path, flags | os.O_NONBLOCK)) as file:
-                text = (file.read(MAX_FILE_BYTES) or b"").decode(errors="replace")
-        except OSError as error:
-            raise WebhookError(f"its {credential.key} cannot be read: {error.strerror}") from None
+            text = read_regular_text_file(text, MAX_FILE_BYTES).decode(errors="replace")
+        except TextFileError as error:
+            raise WebhookError(f"its {credential.key} cannot be read: {error}") from None
     try:
         return parse(text.strip())
     except ValueError as error:

@@ -15,7 +15,9 @@ import msgspec
 import trio
 
 from slimjobs.core.orchestrators.containers.engine import Engine, EngineRefusal
+from slimjobs.core.text_files import TextFileError, read_text_file
 
+MAX_LOGINS_BYTES: Final = 1 << 20
 STALL_SECONDS: Final = 600.0
 """A pull that reports no progress for this long is started again."""
 
@@ -75,10 +77,9 @@ class _Logins(msgspec.Struct):
 def read_credentials(path: Path, registry: str) -> dict[str, str]:
     """The credentials for a registry, as the engine takes them; empty if there are none. Raises `PullFailed`."""
     try:
-        logins = msgspec.json.decode(path.read_bytes().strip() or b"{}", type=_Logins).auths or {}
-    except FileNotFoundError:
-        return {}
-    except (OSError, msgspec.DecodeError, UnicodeDecodeError) as error:
+        content = read_text_file(path, MAX_LOGINS_BYTES) if path.exists() else b""
+        logins = msgspec.json.decode(content.strip() or b"{}", type=_Logins).auths or {}
+    except (OSError, TextFileError, msgspec.DecodeError, UnicodeDecodeError) as error:
         raise PullFailed(f"the credentials in {path} cannot be read: {error}") from None
     for address, login in logins.items():
         if _registry(address) == registry and login != _Login():

@@ -6,10 +6,8 @@ A secret's value exists only in the runner's memory and in the attempt's environ
 
 from __future__ import annotations
 
-import errno
 import os
 import shutil
-import stat
 from collections.abc import Sequence
 from pathlib import Path
 from typing import BinaryIO, Final
@@ -17,6 +15,7 @@ from typing import BinaryIO, Final
 from slimjobs.core.orchestrators.process.guard import Masker
 from slimjobs.core.orchestrators.process.states import Exit, Program
 from slimjobs.core.ports import MAX_RESULT_BYTES, ObservedResult
+from slimjobs.core.text_files import TextFileError, open_regular, read_regular_text_file
 
 MAX_SECRET_BYTES: Final = 64 * 1024
 """Linux starts no process that has a variable of 128 KiB."""
@@ -41,12 +40,9 @@ def read_secrets(program: Program) -> dict[str, str]:
 
 def _read_secret(name: str, path: str) -> str:
     try:
-        with _open_regular(path) as file:
-            content = file.read(MAX_SECRET_BYTES + 1)
-    except OSError as error:
-        raise SecretUnavailable(name, error.strerror or type(error).__name__) from None
-    if len(content) > MAX_SECRET_BYTES:
-        raise SecretUnavailable(name, f"it is larger than {MAX_SECRET_BYTES // 1024} KiB")
+        content = read_regular_text_file(path, MAX_SECRET_BYTES)
+    except TextFileError as error:
+        raise SecretUnavailable(name, str(error)) from None
     if b"\0" in content:
         raise SecretUnavailable(name, "it contains a NUL byte, which a variable cannot hold")
     return os.fsdecode(content.rstrip(b"\r\n"))
@@ -62,7 +58,7 @@ def create_result_file(path: Path) -> None:
 def take_result(path: Path, secrets: Sequence[bytes]) -> ObservedResult | None:
     """Read a result file and remove its folder. None if the job left it empty, or left no readable file."""
     try:
-        with _open_regular(path) as file:
+        with open_regular(path) as file:
             return result_of(file, secrets)
     except OSError:
         return None
@@ -81,12 +77,3 @@ def result_of(file: BinaryIO, secrets: Sequence[bytes]) -> ObservedResult | None
     content = file.read(limit + 1)
     is_whole = len(content) <= limit
     return ObservedResult.of(Masker(secrets).feed(content, is_last=is_whole), truncated=not is_whole)
-
-
-def _open_regular(path: str | Path) -> BinaryIO:
-    """Open a regular file. Raises OSError, also for a pipe or a device, which could block for ever."""
-    fd = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY)
-    if not stat.S_ISREG(os.fstat(fd).st_mode):
-        os.close(fd)
-        raise OSError(errno.EINVAL, "it is not a regular file")
-    return open(fd, "rb")

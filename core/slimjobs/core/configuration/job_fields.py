@@ -23,7 +23,7 @@ from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.configuration.parameters import read_parameter_values, read_parameters
 from slimjobs.core.configuration.resources import read_resources
 from slimjobs.core.configuration.webhooks import read_notify
-from slimjobs.core.json.tree import JsonLocation, JsonMembers, printable, to_builtins
+from slimjobs.core.json.tree import JsonLocation, JsonMembers, printable
 from slimjobs.eventlog.events.definitions import (
     MAX_CONCURRENCY_KEY_BYTES,
     MAX_PRIORITY,
@@ -114,11 +114,8 @@ def read_command(location: JsonLocation) -> tuple[str, ...] | None:
 
 def _read_pod_template(location: JsonLocation) -> bytes | None:
     """A PodTemplateSpec as canonical JSON. The API server validates its content."""
-    if not isinstance(location.value, JsonMembers):
-        location.expected("an object, a Kubernetes PodTemplateSpec")
-        return None
-    readers.report_large_numbers(location)
-    return msgspec.json.encode(to_builtins(location.value), order="sorted")
+    template = readers.read_kubernetes_object(location, "PodTemplateSpec")
+    return None if template is None else msgspec.json.encode(template, order="sorted")
 
 
 def _read_container(location: JsonLocation) -> bytes | None:

@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration import readers
-from slimjobs.core.json.tree import JsonLocation, JsonMembers, printable, to_builtins
+from slimjobs.core.json.tree import JsonLocation, printable
 from slimjobs.eventlog.events.definitions import Definition, RestartPolicy
 
 KUEUE_QUEUE: Final = "kueue.x-k8s.io/queue-name"
@@ -79,11 +79,8 @@ class _PodTemplate(msgspec.Struct):
 
 def read_pod_failure_policy(location: JsonLocation) -> bytes | None:
     """A PodFailurePolicy as canonical JSON. The API server validates its content."""
-    if not isinstance(location.value, JsonMembers):
-        location.expected("an object, a Kubernetes PodFailurePolicy")
+    if (policy := readers.read_kubernetes_object(location, "PodFailurePolicy")) is None:
         return None
-    readers.report_large_numbers(location)
-    policy = to_builtins(location.value)
     try:
         msgspec.convert(policy, _Policy)
     except msgspec.ValidationError as error:

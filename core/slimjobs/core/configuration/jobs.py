@@ -1,9 +1,13 @@
-"""Reads the whole jobs configuration, from the variable or the file, or reports all that is wrong with it."""
+"""Reads the whole jobs configuration, from one text or several, or reports all that is wrong with it.
+
+A parsed text takes about twenty times its size, so only one is kept at a time. The references between names are checked
+when all are read. A text with such an error is parsed again, to find its line.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from typing import Final, TypeVar
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
 
@@ -20,15 +24,17 @@ from slimjobs.core.configuration.names import (
 from slimjobs.core.configuration.readers import IntegerReader, JsonObject, Reader, known_keys
 from slimjobs.core.configuration.schedules import DeclaredSchedule, read_schedules
 from slimjobs.core.configuration.services import Service, read_service
-from slimjobs.core.configuration.webhooks import Webhook, read_webhooks, report_unknown_webhooks
-from slimjobs.core.json.relaxed import ConfigurationProblem, RelaxedDocument
+from slimjobs.core.configuration.texts import ConfigurationText
+from slimjobs.core.configuration.webhooks import MAX_WEBHOOKS, Webhook, read_webhooks, unknown_webhook_errors
+from slimjobs.core.json.relaxed import MAX_CHARACTERS, MAX_PROBLEMS, ConfigurationProblem, RelaxedDocument
 from slimjobs.core.json.tree import JsonLocation, JsonMembers
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.names import lower_case
 
 T = TypeVar("T")
 
-KEYS: Final = known_keys("Configurations", "Schedules", "Dependencies", "Webhooks", "Pools")
+IGNORED_KEYS: Final = r"^(x-|\$schema$)"
+"""Top-level keys that hold YAML's anchors, or tell an editor where the schema is."""
 
 MAX_POOLS: Final = 200
 
@@ -53,6 +59,7 @@ class Configuration(msgspec.Struct, frozen=True):
 
 EMPTY: Final = Configuration({DEFAULT: BUILT_IN_DEFAULT})
 BLANK: Final = "the configuration is empty; to configure no jobs, use {}"
+MISNAMED_YAML: Final = "this is YAML, which is read only from a file whose name ends in .yaml or .yml"
 
 
 class ConfigurationResult(msgspec.Struct, frozen=True):
@@ -61,51 +68,132 @@ class ConfigurationResult(msgspec.Struct, frozen=True):
     configuration: Configuration | None
     problems: tuple[ConfigurationProblem, ...] = ()
 
+    @classmethod
+    def failure(cls, text: str) -> ConfigurationResult:
+        """The result with one problem, which has no position."""
+        return cls(None, (ConfigurationProblem("$", 0, 0, text),))
+
 
 def read_configuration(source: str | bytes) -> ConfigurationResult:
-    """Read the configuration from this text, or from these bytes."""
-    # A file that is being written, or whose writer failed, is empty. Accepting it would remove every job.
-    if not source.strip():
-        return ConfigurationResult(None, (ConfigurationProblem("$", 0, 0, BLANK),))
-    document = RelaxedDocument(source)
-    sections = JsonObject(document.root, KEYS)
-    webhooks = sections.get("Webhooks", read_webhooks) or {}
-    pools = sections.get("Pools", _by_name(_read_slots, pool_name_error)) or {}
+    """Read the configuration from this JSON."""
+    return read_texts([ConfigurationText(source)])
+
+
+def read_texts(texts: Sequence[ConfigurationText]) -> ConfigurationResult:
+    """Read the configuration that these texts make up together."""
+    collector = _Collector()
+    for text in texts:
+        collector.add(text)
+        if collector.size > MAX_CHARACTERS:
+            break
+    return collector.finish()
+
+
+class _NameError(NamedTuple):
+    """An error that depends on other names. `path` leads to it from the section that declares `name`."""
+
+    section: str
+    name: str
+    path: tuple[str, ...]
+    text: str
+
+
+class _Collector:
+    """The declarations and the problems of the texts so far."""
+
+    def __init__(self) -> None:
+        self.size = 0
+        self._sections: dict[str, dict[str, Any]] = {section: {} for section in _SECTION_READERS}
+        self._origins: dict[tuple[str, str], ConfigurationText] = {}
+        self._problems: list[ConfigurationProblem] = []
+        self._unlisted = 0
+        self._knows_all_names = True
+
+    def add(self, text: ConfigurationText) -> None:
+        document = text.parse()
+        self.size += document.size
+        if error := self._whole_text_error(text, document):
+            document.problems, document.unlisted = [ConfigurationProblem("$", 0, 0, error)], 0
+        else:
+            sections = JsonObject(document.root, KEYS, IGNORED_KEYS)
+            for section, location in sections.members.items():
+                self._declare(text, section, location, sections.get(section, _SECTION_READERS[section]) or {})
+        self._knows_all_names &= not error and isinstance(document.root.value, JsonMembers)
+        self._add_problems(text, document.problems, document.unlisted)
+
+    def _whole_text_error(self, text: ConfigurationText, document: RelaxedDocument) -> str:
+        # A file that is being written, or whose writer failed, is empty. Accepting it would remove its jobs.
+        if not text.content.strip() or (text.may_be_yaml and document.root.value is None):
+            return BLANK
+        if document.size <= MAX_CHARACTERS < self.size:
+            return f"with this file and all aliases, the configuration has more than {MAX_CHARACTERS} characters"
+        return MISNAMED_YAML if document.problems and not text.may_be_yaml and text.looks_like_yaml else ""
+
+    def _declare(self, text: ConfigurationText, section: str, location: JsonLocation, values: dict[str, Any]) -> None:
+        for name, value in values.items():
+            if (origin := self._origins.setdefault((section, name), text)) is text:
+                self._sections[section][name] = value
+            else:
+                message = f"this name is also declared in {origin.name}; rename or remove one of the two"
+                (_find(location, name) or location).error(message, at_key=True)
+
+    def _add_problems(self, text: ConfigurationText, problems: list[ConfigurationProblem], unlisted: int) -> None:
+        listed = problems[: MAX_PROBLEMS - len(self._problems)]
+        self._problems += (msgspec.structs.replace(problem, file=text.name) for problem in listed)
+        self._unlisted += unlisted + len(problems) - len(listed)
+
+    def finish(self) -> ConfigurationResult:
+        definitions = self._sections["Configurations"]
+        if self._knows_all_names:
+            self._report_name_errors()
+        problems = sorted(self._problems, key=lambda problem: (problem.file, problem.line, problem.column))
+        if self._unlisted:
+            problems.append(ConfigurationProblem("$", 0, 0, f"and {self._unlisted} more problems"))
+        configuration = Configuration(
+            definitions={DEFAULT: BUILT_IN_DEFAULT} | definitions,
+            schedules=self._sections["Schedules"],
+            services=self._sections["Dependencies"],
+            default_is_built_in=DEFAULT not in definitions,
+            webhooks=self._sections["Webhooks"],
+            pools=self._sections["Pools"],
+        )
+        return ConfigurationResult(None if problems else configuration, tuple(problems))
+
+    def _report_name_errors(self) -> None:
+        by_text: dict[ConfigurationText, list[_NameError]] = {}
+        for error in _name_errors(self._sections):
+            by_text.setdefault(self._origins[error.section, error.name], []).append(error)
+        for text, errors in by_text.items():
+            document = text.parse()
+            document.problems.clear()  # `add` has reported them
+            for error in errors[:MAX_PROBLEMS]:
+                # A key that another one implies is absent. The other one has an error of its own.
+                if (location := _find(document.root, error.section, *error.path)) is not None:
+                    location.error(error.text)
+            self._add_problems(text, document.problems, len(errors[MAX_PROBLEMS:]))
+
+
+def _name_errors(sections: Mapping[str, Mapping[str, Any]]) -> Iterator[_NameError]:
+    definitions, pools, webhooks = sections["Configurations"], sections["Pools"], sections["Webhooks"]
     if len(pools) > MAX_POOLS:
-        sections.members["Pools"].error(f"there can be at most {MAX_POOLS} pools, not {len(pools)}")
-
-    def read_job(location: JsonLocation) -> Definition:
-        definition = read_definition(location)
-        report_unknown_webhooks(location, definition.notify, webhooks)
+        yield _NameError("Pools", [*pools][-1], (), f"there can be at most {MAX_POOLS} pools, not {len(pools)}")
+    if len(webhooks) > MAX_WEBHOOKS:
+        yield _NameError("Webhooks", [*webhooks][-1], (), f"at most {MAX_WEBHOOKS} webhooks are allowed")
+    for job, definition in definitions.items():
+        for text in unknown_webhook_errors(definition.notify, webhooks):
+            yield _NameError("Configurations", job, (job, "Notify"), text)
         if error := unknown_pool_error(definition.pool, pools):
-            next(each for key, each in location.members() if key.casefold() == "pool").error(error)
-        return definition
-
-    definitions = sections.get("Configurations", _by_name(read_job, job_name_error)) or {}
-    if definitions:
-        _check_follow_ups(sections.members["Configurations"], definitions)
-    configuration = Configuration(
-        definitions={DEFAULT: BUILT_IN_DEFAULT} | definitions,
-        schedules=sections.get("Schedules", _by_name(read_schedules, job_name_error)) or {},
-        services=sections.get("Dependencies", _by_name(read_service, dependency_name_error)) or {},
-        default_is_built_in=DEFAULT not in definitions,
-        webhooks={name: webhook for name, webhook in webhooks.items() if webhook is not None},
-        pools=pools,
-    )
-    problems = sorted(document.problems, key=lambda problem: (problem.line, problem.column))
-    if document.unlisted:
-        problems.append(ConfigurationProblem("$", 0, 0, f"and {document.unlisted} more problems"))
-    return ConfigurationResult(None if problems else configuration, tuple(problems))
-
-
-# A follow-up must be defined in this configuration. A CronJob may be deleted at any time, and a misspelt name would
-# silently run Default.
-def _check_follow_ups(section: JsonLocation, definitions: Mapping[str, Definition]) -> None:
-    locations = {lower_case(name): member for name, member in reversed(list(section.members()))}
+            yield _NameError("Configurations", job, (job, "Pool"), error)
+    # A follow-up must be defined in this configuration. A CronJob may be deleted at any time, and a misspelt name would
+    # silently run Default.
     for job, key, text in (*follow_up_errors(definitions, definitions), *group_errors(definitions)):
-        for name, member in locations[job].members():
-            if name.casefold() == key.lower():
-                member.error(text)
+        yield _NameError("Configurations", job, (job, key), text)
+
+
+def _find(location: JsonLocation, key: str, *rest: str) -> JsonLocation | None:
+    """The first value at these keys, in any case."""
+    member = next((each for name, each in location.members() if name.casefold() == key.casefold()), None)
+    return _find(member, *rest) if rest and member is not None else member
 
 
 def _read_slots(location: JsonLocation) -> int:
@@ -133,3 +221,13 @@ def _by_name(reader: Reader[T], name_error: Callable[[str], str | None]) -> Read
         return values
 
     return read
+
+
+_SECTION_READERS: Final[Mapping[str, Reader[dict[str, Any]]]] = {
+    "Configurations": _by_name(read_definition, job_name_error),
+    "Schedules": _by_name(read_schedules, job_name_error),
+    "Dependencies": _by_name(read_service, dependency_name_error),
+    "Webhooks": read_webhooks,
+    "Pools": _by_name(_read_slots, pool_name_error),
+}
+KEYS: Final = known_keys(*_SECTION_READERS)

@@ -16,7 +16,7 @@ from typing import Final, Generic, TypeVar
 import msgspec
 
 from slimjobs.core.configuration.nearest import did_you_mean
-from slimjobs.core.json.tree import JsonLocation, JsonMembers, JsonNumber, printable
+from slimjobs.core.json.tree import JsonLocation, JsonMembers, JsonNumber, printable, to_builtins
 
 MAX_INTEGER: Final = 2**31 - 1  # Kubernetes stores counts and seconds as int32
 MAX_TEXT_BYTES: Final = 128 * 1024 - 1  # the longest argument or variable that Linux accepts (MAX_ARG_STRLEN)
@@ -57,8 +57,8 @@ def known_keys(*keys: str) -> Mapping[str, str]:
 class JsonObject:
     """The members of an object by known key. Keys are case-insensitive, and null counts as absent."""
 
-    def __init__(self, location: JsonLocation, known: Mapping[str, str]) -> None:
-        """Report unknown and duplicate keys, or that the value is not an object."""
+    def __init__(self, location: JsonLocation, known: Mapping[str, str], ignored: str = "") -> None:
+        """Report unknown and duplicate keys, or that the value is not an object. `ignored` is a pattern of keys."""
         self.location = location
         self.is_object = isinstance(location.value, JsonMembers)
         self.members: dict[str, JsonLocation] = {}
@@ -66,7 +66,8 @@ class JsonObject:
         for written, member in location.members():
             key = known.get(fold(written))
             if key is None:
-                report_unknown(member, "key", written, known.values())
+                if not (ignored and re.match(ignored, written)):
+                    report_unknown(member, "key", written, known.values())
             elif key in self.members:
                 member.error(f"'{key}' is given twice", at_key=True)
             else:
@@ -184,17 +185,27 @@ def read_arguments(location: JsonLocation, *, is_command: bool = False) -> tuple
     return read_array(location, read_text)
 
 
-def report_large_numbers(location: JsonLocation) -> None:
+def read_kubernetes_object(location: JsonLocation, kind: str) -> object:
+    """One of Kubernetes' own objects as dicts and lists, with the types that kubectl would send."""
+    if not isinstance(location.value, JsonMembers):
+        location.expected(f"an object, a Kubernetes {kind}")
+        return None
+    location = location.typed()
+    _report_large_numbers(location)
+    return to_builtins(location.value)
+
+
+def _report_large_numbers(location: JsonLocation) -> None:
     """Report the numbers in a value that `to_builtins` cannot convert."""
     value = location.value
     if isinstance(value, JsonNumber) and (error := value.range_error):
         location.error(error)
     elif isinstance(value, JsonMembers):
         for _, member in location.members():
-            report_large_numbers(member)
+            _report_large_numbers(member)
     elif isinstance(value, list):
         for index, item in enumerate(value):
-            report_large_numbers(JsonLocation(location.document, item, location, index))
+            _report_large_numbers(JsonLocation(location.document, item, location, index))
 
 
 def checked_string(find_error: Callable[[str], str | None]) -> Reader[str]:
@@ -242,6 +253,8 @@ class IntegerReader(msgspec.Struct, frozen=True):
         value, is_body = location.value, location.document.is_body
         if type(value) is str and re.fullmatch(" *[+-]?[0-9]{1,19} *", value):
             value = JsonNumber(int(value))
+        elif type(value) is str and value.endswith(".0"):
+            value = location.typed().value
         if (
             isinstance(value, JsonNumber)
             and _SHORT_NUMBER.fullmatch(value)
@@ -288,9 +301,9 @@ def read_instant(location: JsonLocation) -> int | None:
 
 
 def read_boolean(location: JsonLocation) -> bool | None:
-    """A boolean, also in quotes."""
-    if isinstance(location.value, bool):
-        return location.value
+    """A boolean, also in quotes, or as YAML's `yes` and `no`."""
+    if isinstance(value := location.typed().value, bool):
+        return value
     if isinstance(location.value, str) and location.value.lower() in ("true", "false"):
         return location.value.lower() == "true"
     location.expected("true or false")

@@ -9,7 +9,7 @@ from __future__ import annotations
 import binascii
 import enum
 import re
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from typing import Final
 from urllib.parse import SplitResult, urlsplit
 
@@ -93,8 +93,6 @@ def read_webhooks(location: JsonLocation) -> dict[str, Webhook | None]:
         if not re.fullmatch(_NAME, name):
             member.error(_NAME_RULE, at_key=True)
         webhooks[name] = _read_webhook(member)
-    if len(webhooks) > MAX_WEBHOOKS:
-        location.error(f"at most {MAX_WEBHOOKS} webhooks are allowed")
     return webhooks
 
 
@@ -180,9 +178,8 @@ def _read_subscription(location: JsonLocation, default: list[NotifyOutcome]) -> 
     return None
 
 
-def report_unknown_webhooks(definition: JsonLocation, notify: tuple[Subscription, ...], known: Collection[str]) -> None:
-    """Report the webhooks that a definition names although the configuration does not have them."""
+def unknown_webhook_errors(notify: tuple[Subscription, ...], known: Collection[str]) -> Iterator[str]:
+    """An error for each webhook that a definition names although the configuration does not have it."""
     for name in (each.webhook for each in notify if each.webhook not in known):
-        location = next(member for key, member in definition.members() if key.casefold() == "notify")
         hint = did_you_mean(name, [each for each in known if re.fullmatch(_NAME, each)])
-        location.error(f"'{name}' is not one of the configuration's 'Webhooks'{hint}")
+        yield f"'{name}' is not one of the configuration's 'Webhooks'{hint}"

@@ -9,6 +9,7 @@ from __future__ import annotations
 import bisect
 import re
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from typing import Final
 
 import msgspec
@@ -46,17 +47,19 @@ class ConfigurationProblem(msgspec.Struct, frozen=True):
     line: int
     column: int
     text: str
+    file: str = ""
 
     def __str__(self) -> str:
-        return f"{self.path} (line {self.line}, column {self.column}): {self.text}" if self.line else self.text
+        place = f"{self.path} (line {self.line}, column {self.column})" if self.line else ""
+        return ": ".join(filter(None, (self.file, place, self.text)))
 
 
-class _Offsets(msgspec.Struct):
+class Offsets(msgspec.Struct):
     """Where a value and its key begin in the text. The children mirror the members or items of the value."""
 
     key: int = 0
     value: int = 0
-    children: Sequence[_Offsets] = ()
+    children: Sequence[Offsets] = ()
 
 
 class RelaxedDocument(tree.JsonDocument):
@@ -76,9 +79,10 @@ class RelaxedDocument(tree.JsonDocument):
             text = text.replace("\r", "\n")  # otherwise the first comment would never end
         self.problems: list[ConfigurationProblem] = []
         self.unlisted = 0
+        self.size = len(text)  # YAML adds what its aliases stand for
         self._reported: set[int] = set()
         self._newlines = [match.start() for match in re.finditer("\n", text)]
-        self._offsets = _Offsets()
+        self._offsets = Offsets()
         self._value: tree.JsonValue = _UNREADABLE
         if error:
             self.report_at((), 0, error)
@@ -87,7 +91,11 @@ class RelaxedDocument(tree.JsonDocument):
         elif (bad := _SURROGATE.search(text)) is not None:
             self.report_at((), bad.start(), "the text is not valid UTF-8 here; save it as UTF-8")
         else:
-            self._value = _Parser(text, self).parse(self._offsets)
+            with suppress(StopParsing):
+                self._value, self._offsets = self._parse(text)
+
+    def _parse(self, text: str) -> tuple[tree.JsonValue, Offsets]:
+        return _Parser(text, self).parse()
 
     @property
     def root(self) -> tree.JsonLocation:
@@ -131,7 +139,7 @@ class RelaxedDocument(tree.JsonDocument):
         start = self._newlines[line - 1] + 1 if line else 0
         return line + 1, offset - start + 1
 
-    def _offsets_of(self, location: tree.JsonLocation) -> _Offsets:
+    def _offsets_of(self, location: tree.JsonLocation) -> Offsets:
         return self._offsets if location.parent is None else self._offsets_of(location.parent).children[location.index]
 
 
@@ -155,7 +163,7 @@ def _path_segment(step: str | int) -> str:
     return "['" + step.replace("\\", "\\\\").replace("'", "\\'") + "']"
 
 
-class _Stop(Exception):
+class StopParsing(Exception):
     """Parsing cannot continue. The error is already reported."""
 
 
@@ -168,26 +176,23 @@ class _Parser:
         self.at = 0
         self.path: list[str | int] = []
 
-    def parse(self, offsets: _Offsets) -> tree.JsonValue:
-        try:
-            self.at = 1 if self.text.startswith("\ufeff") else 0  # skips a byte order mark
-            self.skip_space()
-            root = self.value(offsets)
-            self.skip_space()
-            if self.at < len(self.text):
-                self.report(self.at, f"expected the end of the text, found {self.found()}")
-        except _Stop:
-            return _UNREADABLE
-        return root
+    def parse(self) -> tuple[tree.JsonValue, Offsets]:
+        self.at = 1 if self.text.startswith("\ufeff") else 0  # skips a byte order mark
+        self.skip_space()
+        root = self.value(offsets := Offsets())
+        self.skip_space()
+        if self.at < len(self.text):
+            self.report(self.at, f"expected the end of the text, found {self.found()}")
+        return root, offsets
 
     def report(self, at: int, text: str) -> None:
         self.document.report_at(self.path, at, text + syntax_hint(self.text, at))
         if len(self.document.problems) >= MAX_PROBLEMS:
-            raise _Stop
+            raise StopParsing
 
-    def stop(self, at: int, text: str) -> _Stop:
+    def stop(self, at: int, text: str) -> StopParsing:
         self.report(at, text)
-        return _Stop()
+        return StopParsing()
 
     def peek(self) -> str:
         return self.text[self.at : self.at + 1]
@@ -208,7 +213,7 @@ class _Parser:
         if self.text.startswith("/*", self.at):
             raise self.stop(self.at, "unterminated comment: expected '*/'")
 
-    def value(self, offsets: _Offsets) -> tree.JsonValue:
+    def value(self, offsets: Offsets) -> tree.JsonValue:
         offsets.value = self.at
         match self.peek():
             case "{":
@@ -223,26 +228,26 @@ class _Parser:
             case _:
                 return self.word()
 
-    def enter(self, offsets: _Offsets) -> list[_Offsets]:
+    def enter(self, offsets: Offsets) -> list[Offsets]:
         """Skip an opening bracket. Returns the list for the offsets of the container's content."""
         if len(self.path) >= MAX_DEPTH:
             raise self.stop(self.at, f"nested deeper than {MAX_DEPTH}")
         self.at += 1
         self.skip_space()
-        children: list[_Offsets] = []
+        children: list[Offsets] = []
         offsets.children = children
         return children
 
-    def items(self, opened: int, offsets: list[_Offsets]) -> Iterator[tree.JsonValue]:
+    def items(self, opened: int, offsets: list[Offsets]) -> Iterator[tree.JsonValue]:
         while self.peek() != "]":
             self.path.append(len(offsets))
-            offsets.append(_Offsets())
+            offsets.append(Offsets())
             yield self.value(offsets[-1])
             self.path.pop()
             self.comma("]", opened)
         self.at += 1
 
-    def members(self, opened: int, offsets: list[_Offsets]) -> Iterator[tuple[str, tree.JsonValue]]:
+    def members(self, opened: int, offsets: list[Offsets]) -> Iterator[tuple[str, tree.JsonValue]]:
         seen: dict[str, int] = {}
         while self.peek() != "}":
             at = self.at
@@ -251,7 +256,7 @@ class _Parser:
                 self.path.append(key)
                 if seen.setdefault(key, at) != at:
                     self.report(at, f"the key is given twice: already in line {self.document.position(seen[key])[0]}")
-                offsets.append(_Offsets(key=at))
+                offsets.append(Offsets(key=at))
                 yield key, self.member_value(offsets[-1])
                 self.path.pop()
             self.comma("}", opened)
@@ -267,7 +272,7 @@ class _Parser:
             return None
         word = self.wrongly_quoted() or _WORD.match(self.text, at)
         if word is None:
-            raise _Stop
+            raise StopParsing
         self.at = word.end()
         return word.group().strip("'\"" + TYPOGRAPHIC_QUOTES)
 
@@ -275,7 +280,7 @@ class _Parser:
         """A string in single or typographic quotes at the current position."""
         return (_SINGLE_QUOTED if self.peek().isascii() else re.compile(_TYPOGRAPHIC)).match(self.text, self.at)
 
-    def member_value(self, offsets: _Offsets) -> tree.JsonValue:
+    def member_value(self, offsets: Offsets) -> tree.JsonValue:
         self.skip_space()
         if self.peek() == ":":
             self.at += 1

@@ -1,8 +1,7 @@
 """Parsed JSON, and locations in it at which errors are reported.
 
-Two parsers build this tree: `strict` for request bodies, and `relaxed` for the configuration, annotations and
-backups. The tree is lossless. An object keeps duplicate keys and a number keeps its text, so that the `readers` can
-reject the former and never pass a quantity through a float.
+The tree is lossless. An object keeps duplicate keys and a number keeps its text, so that the `readers` can reject the
+former and never pass a quantity through a float.
 """
 
 from __future__ import annotations
@@ -66,6 +65,10 @@ class JsonDocument(ABC):
     def report_mismatch(self, location: JsonLocation, expected: str) -> None:
         """Report that this value is not what was expected."""
 
+    def typed_value(self, location: JsonLocation) -> JsonValue:
+        """The value with the types that kubectl would give it. In YAML, numbers and booleans are strings until then."""
+        return location.value
+
 
 class JsonLocation(msgspec.Struct, frozen=True, gc=False):
     """A value and its index in its parent. Paths and positions are computed only for errors."""
@@ -88,6 +91,10 @@ class JsonLocation(msgspec.Struct, frozen=True, gc=False):
 
     def expected(self, what: str) -> None:
         self.document.report_mismatch(self, what)
+
+    def typed(self) -> JsonLocation:
+        """This location with its `typed_value`."""
+        return JsonLocation(self.document, self.document.typed_value(self), self.parent, self.index)
 
     def members(self) -> Iterator[tuple[str, JsonLocation]]:
         """The members of an object. Any other value is reported, and has none."""

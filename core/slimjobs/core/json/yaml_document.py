@@ -1,0 +1,206 @@
+"""Builds the tree from PyYAML's events. Import it only for a file that is YAML.
+
+Every scalar other than null stays the string that was typed, and the reader of its key converts it. An alias shares the
+value of its anchor, so its size and depth are known without expanding it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Any, Final, NamedTuple
+
+import yaml
+
+from slimjobs.core.json import tree
+from slimjobs.core.json.characters import visible
+from slimjobs.core.json.relaxed import MAX_CHARACTERS, MAX_DEPTH, Offsets, RelaxedDocument, StopParsing
+from slimjobs.core.json.yaml_scalars import NULLS, kubectl_value
+
+MIN_VALUE_SIZE: Final = 16
+"""The characters that a value in an alias counts for at least. Short values take memory and time too."""
+
+_LOADER: Final = yaml.CBaseLoader if yaml.__with_libyaml__ else yaml.BaseLoader
+_MERGE: Final = "<<"
+_UNQUOTED_CRON: Final = re.compile(r"(?i)\bSchedule: +(\*[\w*/,-]*(?: +[\w*?][\w*?/,#-]*){4}(?<!,)|@\w+)")
+
+
+class _UnquotedOffsets(Offsets):
+    """Marks a scalar without quotes."""
+
+
+class YamlDocument(RelaxedDocument):
+    """A parsed YAML text and its errors."""
+
+    def _parse(self, text: str) -> tuple[tree.JsonValue, Offsets]:
+        return _Builder(text, self).build()[:2]
+
+    def typed_value(self, location: tree.JsonLocation) -> tree.JsonValue:
+        return _typed(location.value, self._offsets_of(location))
+
+    def report_mismatch(self, location: tree.JsonLocation, expected: str) -> None:
+        if expected == "a string" and location.value is None:
+            expected += " (put null, ~ and text that begins with '#' in quotes)"
+        elif expected == "a string":
+            expected += " (put text in quotes if it contains ': ' or begins with a bracket)"
+        super().report_mismatch(location, expected)
+
+
+def _typed(value: tree.JsonValue, offsets: Offsets) -> tree.JsonValue:
+    if isinstance(value, tree.JsonMembers):
+        members = zip(value, offsets.children, strict=True)
+        return tree.JsonMembers((key, _typed(member, child)) for (key, member), child in members)
+    if isinstance(value, list):
+        return list(map(_typed, value, offsets.children))
+    return kubectl_value(value) if isinstance(value, str) and isinstance(offsets, _UnquotedOffsets) else value
+
+
+class _Node(NamedTuple):
+    """A value, with the size and depth that it has when its aliases are expanded."""
+
+    value: tree.JsonValue
+    offsets: Offsets
+    size: int = MIN_VALUE_SIZE
+    depth: int = 0
+
+
+class _Builder:
+    """Descends recursively. MAX_DEPTH bounds the recursion."""
+
+    def __init__(self, text: str, document: YamlDocument) -> None:
+        self.text = text
+        self.document = document
+        self.events: Iterator[Any] = yaml.parse(text, _LOADER)
+        self.anchors: dict[str, _Node] = {}
+        self.keys: dict[str, str] = {}  # equal keys share one string
+        self.path: list[str | int] = []
+
+    def build(self) -> _Node:
+        """The only document that is not empty, or null. Raises `StopParsing`."""
+        root = _Node(None, Offsets())
+        try:
+            for event in self.events:
+                if isinstance(event, yaml.NodeEvent) and (node := self.node(event)).value is not None:
+                    if root.value is not None:
+                        raise self.stop(node.offsets.value, "a second document begins here; give it a file of its own")
+                    root = node
+        except yaml.MarkedYAMLError as error:
+            raise self.stop(*self.syntax_error(error)) from None
+        except yaml.reader.ReaderError as error:
+            character = chr(error.character)
+            raise self.stop(self.text.find(character), f"YAML does not allow the character {character}") from None
+        return root
+
+    def stop(self, at: int, message: str) -> StopParsing:
+        self.document.report_at(self.path, at, message)
+        return StopParsing()
+
+    def node(self, event: Any) -> _Node:
+        at = event.start_mark.index
+        if isinstance(event, yaml.AliasEvent):
+            return self.alias(event.anchor, at)
+        if event.tag is not None:
+            raise self.stop(at, "tags and includes are not supported; put text that begins with '!' in quotes")
+        if isinstance(event, yaml.ScalarEvent):
+            value = event.value if event.style or event.value not in NULLS else None
+            offsets = Offsets(value=at) if event.style else _UnquotedOffsets(value=at)
+            node = _Node(value, offsets, max(len(event.value), MIN_VALUE_SIZE))
+        else:
+            self.check_depth(1, at)
+            node = self.sequence(at) if isinstance(event, yaml.SequenceStartEvent) else self.mapping(at)
+        if event.anchor is not None:
+            self.anchors[event.anchor] = node
+        return node
+
+    def check_depth(self, depth: int, at: int) -> None:
+        if len(self.path) + depth > MAX_DEPTH:
+            raise self.stop(at, f"nested deeper than {MAX_DEPTH}")
+
+    def alias(self, anchor: str, at: int) -> _Node:
+        if (node := self.anchors.get(anchor)) is None:
+            advice = "an alias must follow its anchor in the same file, and text that begins with '*' needs quotes"
+            raise self.stop(at, f"unknown alias: {advice}")
+        self.check_depth(node.depth, at)
+        self.document.size += node.size
+        if self.document.size > MAX_CHARACTERS:
+            raise self.stop(at, f"with its aliases expanded, the text has more than {MAX_CHARACTERS} characters")
+        return node._replace(offsets=type(node.offsets)(value=at, children=node.offsets.children))
+
+    def sequence(self, at: int) -> _Node:
+        items: list[_Node] = []
+        while not isinstance(event := next(self.events), yaml.SequenceEndEvent):
+            self.path.append(len(items))
+            items.append(self.node(event))
+            self.path.pop()
+        offsets = Offsets(value=at, children=[each.offsets for each in items])
+        return _container([each.value for each in items], offsets, items)
+
+    def mapping(self, at: int) -> _Node:
+        written: dict[str, _Node] = {}
+        members: dict[str, tuple[tree.JsonValue, Offsets]] = {}
+        while not isinstance(event := next(self.events), yaml.MappingEndEvent):
+            key = self.key(event)
+            self.path.append(key)
+            node = self.node(next(self.events))
+            node.offsets.key = event.start_mark.index
+            if key in written:
+                line, _ = self.document.position(written[key].offsets.key)
+                advice = "write '<<: [*first, *second]'" if key == _MERGE else "join the two, or rename or remove one"
+                message = f"the key is given twice: already in line {line}; {advice}"
+                self.document.report_at(self.path, node.offsets.key, message)
+            elif key == _MERGE and not event.style:
+                for name, value, child in self.merged(node):
+                    members.setdefault(name, (value, child))
+            else:
+                members[key] = node.value, node.offsets
+            written.setdefault(key, node._replace(size=node.size + len(key)))
+            self.path.pop()
+        offsets = Offsets(value=at, children=[child for _, child in members.values()])
+        pairs = tree.JsonMembers((key, value) for key, (value, _) in members.items())
+        return _container(pairs, offsets, list(written.values()))
+
+    def key(self, event: Any) -> str:
+        if not isinstance(event, yaml.ScalarEvent):
+            advice = "templates are not supported, and text that begins with '{{' needs quotes"
+            raise self.stop(event.start_mark.index, f"a key must be plain text; {advice}")
+        if event.tag or event.anchor:
+            self.node(event)
+        return self.keys.setdefault(event.value, event.value)
+
+    def merged(self, node: _Node) -> Iterator[tuple[str, tree.JsonValue, Offsets]]:
+        """The members that `<<` adds, in the order of their precedence."""
+        sources = zip(node.value, node.offsets.children, strict=True) if isinstance(node.value, list) else [node[:2]]
+        for source, offsets in sources:
+            if not isinstance(source, tree.JsonMembers):
+                raise self.stop(offsets.value, "'<<' takes objects, as in '<<: *defaults' or '<<: [*first, *second]'")
+            yield from ((key, value, child) for (key, value), child in zip(source, offsets.children, strict=True))
+
+    # A line may hold a secret, so only a cron expression is quoted.
+    def syntax_error(self, error: Any) -> tuple[int, str]:
+        """The offset of a syntax error, and a message that says what to write."""
+        at, start = error.problem_mark.index, (error.context_mark or error.problem_mark).index
+        line_start = self.text.rfind("\n", 0, at) + 1
+        line, first = self.text[line_start : line_start + 1000].partition("\n")[0], self.text[start : start + 1]
+        if "\t" in line.removesuffix(line.lstrip()) or self.text.startswith("\t", at):
+            return at, "YAML does not allow a tab here; write spaces"
+        if cron := _UNQUOTED_CRON.search(line):
+            return line_start + cron.start(1), f'this schedule needs quotes in YAML; write "{cron[1]}"'
+        if line.startswith("```"):
+            return at, "remove the fences of the Markdown code block"
+        if first in tuple("*&!@`%") and start >= line_start:
+            return start, f"put text that begins with '{first}' in quotes"
+        message = f"not valid YAML: {error.problem}"
+        if error.context:
+            message += f", {error.context} that begins in line {self.document.position(start)[0]}"
+        if stray := [each for each in line.rstrip("\r") if visible(each) != each]:
+            return at, f"{message}; this line contains {stray[0]}"
+        if "escape" in error.problem or "hex" in error.problem:
+            return at, f"{message}; write a backslash as \\\\, or use single quotes"
+        if "flow" in (error.context or ""):
+            return at, f"{message}; close the bracket, and put text that contains brackets or commas in quotes"
+        return at, f"{message}; check the indentation and the quotes, and put text that contains ': ' in quotes"
+
+
+def _container(value: tree.JsonValue, offsets: Offsets, content: list[_Node]) -> _Node:
+    size = MIN_VALUE_SIZE + sum(each.size for each in content)
+    return _Node(value, offsets, size, 1 + max((each.depth for each in content), default=0))

@@ -1,0 +1,75 @@
+"""Loads the jobs configuration at a path: a JSON file, a YAML file, or a folder of them."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from pathlib import Path
+from typing import Final
+
+from slimjobs.core.configuration.jobs import ConfigurationResult, read_texts
+from slimjobs.core.configuration.texts import ConfigurationText, is_read_in_folder, is_yaml_name
+from slimjobs.core.json.relaxed import MAX_CHARACTERS
+from slimjobs.core.text_files import TextFileError, read_regular_text_file, read_text_argument, read_text_file
+
+MAX_BYTES: Final = 4 * MAX_CHARACTERS  # a character takes up to four bytes in UTF-8
+
+
+class ConfigurationUnreadable(Exception):
+    """A file or folder cannot be read, is too large, or has no files. The message names it."""
+
+
+def load_path(path: Path) -> ConfigurationResult:
+    """The configuration in a file or folder, or all its problems."""
+    try:
+        return read_texts(texts_at(path))
+    except ConfigurationUnreadable as error:
+        return ConfigurationResult.failure(str(error))
+
+
+def texts_at(path: Path) -> list[ConfigurationText]:
+    """The content of a file, or of a folder's files in the order of their names. Raises `ConfigurationUnreadable`."""
+    if os.path.isdir(path):
+        return _folder_texts(path)
+    text = _file_text(path, read_text_file)
+    return [text if text.may_be_yaml else text._replace(name="")]
+
+
+def argument_texts(path: Path) -> list[ConfigurationText]:
+    """As `texts_at`, but `-` is stdin. A pipe has no name, so its content tells whether it is YAML."""
+    if path != Path("-") and (os.path.isfile(path) or os.path.isdir(path)):
+        return texts_at(path)
+    text = _file_text(path, read_text_argument)
+    return [ConfigurationText(text.content, may_be_yaml=text.may_be_yaml or text.looks_like_yaml)]
+
+
+def display_name(path: Path) -> str:
+    """How messages name a path."""
+    return "stdin" if path == Path("-") else str(path).encode(errors="backslashreplace").decode()
+
+
+def _file_text(file: Path, read: Callable[[Path, int], bytes]) -> ConfigurationText:
+    name = display_name(file)
+    try:
+        return ConfigurationText(read(file, MAX_BYTES), name, is_yaml_name(name))
+    except TextFileError as error:
+        raise ConfigurationUnreadable(f"the file {name} cannot be read: {error}") from None
+
+
+def _folder_texts(folder: Path) -> list[ConfigurationText]:
+    texts, size, name = [], 0, display_name(folder)
+    try:
+        with os.scandir(folder) as entries:
+            # A broken link stays in the list, and is an error. Skipping it would remove its jobs.
+            files = sorted(each.name for each in entries if is_read_in_folder(each.name) and not each.is_dir())
+    except OSError as error:
+        raise ConfigurationUnreadable(f"the folder {name} cannot be read: {error.strerror}") from None
+    for file in files:
+        texts.append(_file_text(folder / file, read_regular_text_file))
+        size += len(texts[-1].content)
+        if size > MAX_BYTES:
+            raise ConfigurationUnreadable(f"the files in {name} are larger than the limit of {MAX_BYTES} bytes")
+    if not texts:
+        rule = "hidden files and subfolders are not read"
+        raise ConfigurationUnreadable(f"the folder {name} has no .json, .yaml or .yml file; {rule}")
+    return texts

@@ -27,3 +27,14 @@ def test_client_logs_warnings(url, caplog):
 def test_command_line_prints_warnings(url, capfd):
     connect(url).trigger("greet")
     assert capfd.readouterr().err == "slimjobs: the query parameter 'a' was ignored\n"
+
+
+@pytest.mark.parametrize(("token", "count"), [("revoked", 1), ("", 0)])
+def test_client_warns_once_that_its_token_is_ignored(token, count):
+    response = ACCEPTED.replace(b"\r\n", b'\r\nwww-authenticate: Bearer error="invalid_token"\r\n', 1)
+    warnings = []
+    with relay(SimpleNamespace(port=0), refuse_with(response), refuse_with(response)) as server:
+        client = Client(server.url, token=token, on_warning=warnings.append)
+        client.trigger("greet")
+        client.trigger("greet")
+    assert sum("ignored the token" in each for each in warnings) == count

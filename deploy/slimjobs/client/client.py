@@ -53,8 +53,8 @@ class Client:
         generate_keys: Give triggers and retries without a `key` a random one, so that they can be sent again after a
             lost response.
         on_retry: Called with the error before each pause. By default it is logged to `slimjobs.client`.
-        on_warning: Called with each of the `Warnings` in the response to a trigger, and for gaps in the history.
-            By default it is logged there too.
+        on_warning: Called with each of the `Warnings` in the response to a trigger, for gaps in the history, and
+            when the service ignores the token. By default it is logged there too.
         connector: Replaces `token` and `ca_file`, for other ways to set up TLS or to identify the caller.
 
     Seconds may be given as a `timedelta`. Every method raises `ClientError`.
@@ -78,6 +78,7 @@ class Client:
         if retry_seconds < 0:
             raise InvalidArgument("retry_seconds", f"must be 0 or more, not {retry_seconds}")
         token = os.environ.get(TOKEN_VARIABLE) if token is None else token
+        self._on_warning = on_warning or _log_warning
         self.transport = transport.HttpTransport(
             (os.environ.get(URL_VARIABLE) or DEFAULT_URL) if url is None else url,
             connector or Connector(token, ca_file or os.environ.get(CA_FILE_VARIABLE)),
@@ -85,9 +86,9 @@ class Client:
             connect_timeout=_timeout("connect_timeout", connect_timeout),
             retry_seconds=retry_seconds,
             on_retry=on_retry or (lambda error: _log_warning(f"{error}; retrying")),
+            on_warning=self._on_warning,
         )
         self._generates_keys = generate_keys
-        self._on_warning = on_warning or _log_warning
 
     def __repr__(self) -> str:
         return f"Client({self.url!r})"

@@ -116,12 +116,14 @@ class HttpTransport:
         connect_timeout: float,
         retry_seconds: float,
         on_retry: Callable[[errors.ClientError], None],
+        on_warning: Callable[[str], None] = lambda _: None,
     ) -> None:
         urls = url.split(",") if isinstance(url, str) else to_list("url", url, "a string or a list of strings")
         self._nodes = tuple(_parse_url(to_text("url", each).strip()) for each in urls or [""])
         self.url = ",".join(node.url for node in self._nodes)
         self._connector, self._connect_timeout = connector, connect_timeout
         self.timeout, self.retry_seconds, self.on_retry = timeout, retry_seconds, on_retry
+        self._on_warning, self._is_token_refused = on_warning, False
 
     def request(
         self,
@@ -166,7 +168,7 @@ class HttpTransport:
                 headers[name] = value
             if on_headers is not None:
                 on_headers(headers)
-            link = headers.get("Link", "")
+            link = headers.get("Link", "")  # its first target never has a proxy's prefix
             path = link[link.index("<") + 1 : link.index(">")] if 'rel="next"' in link else ""
             yield from page.body
             del page
@@ -256,6 +258,8 @@ class HttpTransport:
             try:
                 connection.request(request.method, node.path + request.path, request.content, headers)
                 response = stack.enter_context(connection.getresponse())
+                if "Authorization" in headers and INDEX_HEADER in response.headers:
+                    self._check_token(response.headers)
                 if response.status >= 400 and response.headers.get_content_type() == "application/problem+json":
                     problem = _parse_json(node.url, response.status, response.read(), request.is_write)
                     raise errors.refusal(response.status, problem, response.headers)
@@ -267,6 +271,13 @@ class HttpTransport:
                 raise errors.UnexpectedServer(node.url, response.status, request.is_write)
             stack.pop_all()
             return _ResponseHead(node.url, connection, response)
+
+    def _check_token(self, headers: Message) -> None:
+        """Warn when the service begins to ignore the token. Requests may still succeed, with the address's role."""
+        was_refused = self._is_token_refused
+        self._is_token_refused = 'error="invalid_token"' in headers.get("WWW-Authenticate", "")
+        if self._is_token_refused and not was_refused:
+            self._on_warning("the service ignored the token; it may be mistyped or revoked")
 
 
 def _unreachable(node: _Node, error: Exception) -> errors.ServiceUnreachable:

@@ -21,6 +21,12 @@ CHUNK_BYTES: Final = 64 * 1024
 Header = tuple[bytes, bytes]
 _Class = TypeVar("_Class", bound=type)
 
+_NO_STORE: Final = (b"cache-control", b"no-store")
+"""The default of every response. It depends on the caller, whom a cache cannot tell from others."""
+
+_NO_BUFFERING: Final = (b"x-accel-buffering", b"no")
+"""Without it, nginx holds a stream back until its buffer is full."""
+
 SCHEMA_NAME: Final = "__schema_name__"
 
 
@@ -50,6 +56,8 @@ class HttpResponse(msgspec.Struct, frozen=True):
         """All headers. A response that does not depend on the log carries `newest`, the newest index sent so far."""
         index = newest if self.index is None else self.index
         headers: list[Header] = [(b"x-slimfaas-index", str(index).encode()), *self.headers]
+        if b"cache-control" not in dict(self.headers):
+            headers.append(_NO_STORE)
         if self.status in WITHOUT_CONTENT:
             return headers
         length = str(len(self.body)).encode()
@@ -66,7 +74,8 @@ class StreamingResponse(msgspec.Struct, frozen=True):
 
     def header_list(self, newest: int) -> list[Header]:
         """All headers."""
-        return [(b"content-type", self.content_type), (b"x-slimfaas-index", b"%d" % self.index), *self.headers]
+        index = (b"x-slimfaas-index", b"%d" % self.index)
+        return [(b"content-type", self.content_type), index, _NO_STORE, _NO_BUFFERING, *self.headers]
 
 
 def json_body(value: object) -> bytes:

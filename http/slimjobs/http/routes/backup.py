@@ -38,4 +38,4 @@ async def back_up(api: ApiContext, context: RequestContext, _: RouteArguments) -
         blocks = await api.backups.open(reply.index)
     except BackupUnavailable as error:
         return plain_problem(503, str(error), context.path, ((b"retry-after", b"5"),))
-    return StreamingResponse(blocks, MEDIA_TYPE.encode(), ((b"cache-control", b"no-store"),), reply.index)
+    return StreamingResponse(blocks, MEDIA_TYPE.encode(), (), reply.index)

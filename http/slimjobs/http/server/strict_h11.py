@@ -75,7 +75,7 @@ def closing_response(status: int, detail: str = "The request is not valid HTTP/1
         status,
         PROBLEM_JSON,
         len(body),
-        b"retry-after: 1\r\n" * (status == 503),
+        b"cache-control: no-store\r\n" + b"retry-after: 1\r\n" * (status == 503),
         format_date_time(time()).encode(),
         body,
     )

@@ -55,7 +55,15 @@ print(*sys.modules, file=sys.stderr)
     never = ("importlib.metadata", "rich", "structlog", "trio", "slimjobs.core.machine.machine")
     assert not {*never, *unused.split()} & {*done.stderr.split()}
     of_node = {name.split(".")[3] for name in done.stderr.split() if name.startswith("slimjobs.core.node.")}
-    assert of_node <= {"backups", "configuration_source", "event_feed", "history", "host", "notifications"}
+    assert of_node <= {
+        "backups",
+        "configuration_files",
+        "configuration_source",
+        "event_feed",
+        "history",
+        "host",
+        "notifications",
+    }
 
 
 def test_framework_can_load_a_hidden_module() -> None:

@@ -42,6 +42,7 @@ def run_in_shell(script, directory, files):
         return re.sub(r"\b500[01]\b|/tmp/", lambda found: replacements[found[0]], text)
 
     for name, text in files.items():
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
         (directory / name).write_text(localise(text))
     variables = {
         "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",

@@ -9,7 +9,7 @@ import re
 
 from tests.support.documents import blocks, read
 
-_FILE = re.compile(r"\bas\s`([\w.]+)`:\n\n```\w+\n(.*?)^```$", re.M | re.S)
+_FILE = re.compile(r"\bas\s`([\w./-]+)`:\n\n```\w+\n(.*?)^```$", re.M | re.S)
 _VARYING = {
     r"\b[a-z2-7]{16}\b": "<id>",
     r"(\d{4}-\d\d-\d\d[ T])?\d\d:\d\d:\d\d(\.\d+)?": "<time>",

@@ -7,7 +7,8 @@ from pathlib import Path
 from slimjobs.core.configuration.host import Environment
 from slimjobs.core.configuration.jobs import EMPTY
 from slimjobs.core.configuration.settings import read_settings
-from slimjobs.core.node.configuration_source import MAX_BYTES, ConfigurationSource
+from slimjobs.core.node.configuration_files import MAX_BYTES
+from slimjobs.core.node.configuration_source import ConfigurationSource
 
 ONE = '{"Configurations": {"one": {}}}'
 TWO = '{"Configurations": {"two": {}}} # comment'
@@ -110,7 +111,7 @@ def test_missing_file_keeps_previous_configuration(tmp_path: Path) -> None:
 
 
 def test_unreadable_file_at_start_is_reported(tmp_path: Path) -> None:
-    for file in (tmp_path / "missing.json", tmp_path):
+    for file in (tmp_path / "missing.json", tmp_path / "missing.yaml"):
         source = ConfigurationSource("", file)
         assert source.reload()
         assert source.configuration is None

@@ -207,7 +207,7 @@ def test_blank_variable_is_no_configuration(check):
     [
         (SERVICE, "nothing to check"),
         (CRON_JOB.replace('"true"', '"false"'), "nothing to check"),
-        ("Configurations:\n  greet: {}\n", "a configuration is JSON"),
+        ("Configurations:\n  greet:\n    kind: a\n", "1.yaml: $.Configurations.greet.kind (line 3, column 5): unknown"),
         ('{"Configurations": {"job": {\n"kind": 1}}}', "$.Configurations.job.kind (line 2, column 1): unknown key"),
     ],
 )

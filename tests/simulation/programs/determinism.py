@@ -73,7 +73,7 @@ def seeded(seed: int) -> Iterator[None]:
         stack.enter_context(patch.object(startup, "secrets", Secrets(random)))
         stack.enter_context(patch.object(startup, "DiskThread", DiskTask))
         stack.enter_context(patch.object(startup, "Machine", CheckedMachine))
-        stack.enter_context(patch.object(configuration_source, "_content", current_configuration))
+        stack.enter_context(patch.object(configuration_source, "texts_at", current_configuration))
         stack.enter_context(patch.object(outgoing, "random", random))
         stack.enter_context(patch.object(outgoing, "dial", dial))
         yield

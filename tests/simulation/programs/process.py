@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import trio
 
+from slimjobs.core.configuration.texts import ConfigurationText
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.node.configuration_source import ConfigurationSource
 from slimjobs.core.node.configuration_task import propose_forever
@@ -44,9 +45,9 @@ def current_process() -> NodeProcess:
     return _current.get()
 
 
-def current_configuration(_: Path) -> bytes:
+def current_configuration(_: Path) -> list[ConfigurationText]:
     """Replaces reading the configuration file: the content of the file on this host."""
-    return current_process().host.configuration
+    return [ConfigurationText(current_process().host.configuration)]
 
 
 def current_host_name() -> str:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from typing import Final, NamedTuple
 
-from slimjobs.core.json.characters import EncodingError, to_utf8
 from slimjobs.core.json.relaxed import RelaxedDocument
 
 _YAML_SUFFIXES: Final = (".yaml", ".yml")
@@ -28,7 +27,12 @@ class ConfigurationText(NamedTuple):
         from slimjobs.core.json.yaml_document import YamlDocument
 
         as_yaml = YamlDocument(self.content)
-        return as_json if as_yaml.problems and re.match(r'\{\s*"|/\*', self._uncommented()) else as_yaml
+        return as_json if as_yaml.problems and self.looks_like_json else as_yaml
+
+    @property
+    def looks_like_json(self) -> bool:
+        """Whether it begins with a quoted key in braces, or with a block comment."""
+        return re.match(r'\{\s*"|/\*', self._uncommented()) is not None
 
     @property
     def looks_like_yaml(self) -> bool:
@@ -36,12 +40,13 @@ class ConfigurationText(NamedTuple):
         text = self._uncommented()
         return not text.startswith("{") and re.search(_YAML_SECTION, text) is not None
 
+    def decoded(self) -> str:
+        """The content with the line ends of Linux. Bytes that are not UTF-8 become surrogates."""
+        text = self.content if isinstance(self.content, str) else self.content.decode(errors="surrogateescape")
+        return re.sub("\r\n?", "\n", text)
+
     def _uncommented(self) -> str:
-        try:
-            text = self.content if isinstance(self.content, str) else to_utf8(self.content).decode(errors="replace")
-        except EncodingError:
-            return ""
-        return re.sub(_COMMENT_LINE, "", text).lstrip()
+        return re.sub(_COMMENT_LINE, "", self.decoded()).lstrip()
 
 
 def is_yaml_name(name: str) -> bool:

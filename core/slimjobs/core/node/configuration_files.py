@@ -32,7 +32,7 @@ def texts_at(path: Path) -> list[ConfigurationText]:
     if os.path.isdir(path):
         return _folder_texts(path)
     text = _file_text(path, read_text_file)
-    return [text if text.may_be_yaml else text._replace(name="")]
+    return [text if text.may_be_yaml and not text.looks_like_json else text._replace(name="")]
 
 
 def argument_texts(path: Path) -> list[ConfigurationText]:

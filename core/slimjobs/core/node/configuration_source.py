@@ -1,28 +1,31 @@
-"""Where the jobs configuration comes from: a variable, or a file that is checked for changes.
+"""Where the jobs configuration comes from: a variable, or a file or folder that is checked for changes.
 
 If a reload fails, the last valid configuration stays in force and `problems` says why.
 """
 
 from __future__ import annotations
 
+import os
+import time
+from hashlib import blake2b
 from pathlib import Path
 from typing import Final
 
 from slimjobs.core.configuration.job_warnings import configuration_warnings
-from slimjobs.core.configuration.jobs import EMPTY, Configuration, ConfigurationResult, read_configuration
+from slimjobs.core.configuration.jobs import EMPTY, Configuration, ConfigurationResult, read_texts
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.configuration.severity import InputWarning
-from slimjobs.core.json.relaxed import MAX_CHARACTERS, ConfigurationProblem
-from slimjobs.core.text_files import TextFileError, read_text_file
+from slimjobs.core.configuration.texts import ConfigurationText, is_yaml_name
+from slimjobs.core.json.relaxed import ConfigurationProblem
+from slimjobs.core.node.configuration_files import ConfigurationUnreadable, texts_at
 
-MAX_BYTES: Final = 4 * MAX_CHARACTERS  # a character takes up to four bytes in UTF-8
+POLL_SECONDS: Final = 1.0
 
 
 class ConfigurationSource:
     """The configuration in force, and the problems of the newest text or, if that is valid, its warnings.
 
-    Call `reload` once before the start, and do not start if `configuration` is None then. A file is checked every
-    second.
+    Call `load`, and do not start if `configuration` is None then. Afterwards, call `reload` every `POLL_SECONDS`.
     """
 
     def __init__(self, text: str, file: Path | None = None, orchestrator: OrchestratorKind | None = None) -> None:
@@ -32,7 +35,7 @@ class ConfigurationSource:
         self.file = file
         self._text = text
         self._orchestrator = orchestrator
-        self._last_content: bytes | str | ConfigurationProblem | None = None
+        self._loaded_digest = self._last_digest = b""
 
     @classmethod
     def of(cls, settings: Settings) -> ConfigurationSource:
@@ -51,30 +54,46 @@ class ConfigurationSource:
             return str(self.file)
         return "" if self.is_absent else "SlimFaas__JobsConfiguration"
 
+    def load(self) -> None:
+        """Read the source for the first time. For a folder, this waits until two reads are equal."""
+        while not self.reload():
+            time.sleep(POLL_SECONDS)
+
     def reload(self) -> bool:
-        """Read the source again. True if its content differs from the last time, readable or not.
+        """Read the source again. True if new content was loaded, valid or not.
 
         Blocks on the disk: call it in a thread.
         """
-        content = self._text if self.file is None else _content(self.file)
-        if content == self._last_content:
+        texts, error = [], ""
+        try:
+            texts = [ConfigurationText(self._text)] if self.file is None else texts_at(self.file)
+        except ConfigurationUnreadable as unreadable:
+            error = str(unreadable)
+        digest = _digest(texts, error)
+        is_repeated, self._last_digest = digest == self._last_digest, digest
+        if digest == self._loaded_digest or (not is_repeated and self._needs_two_reads()):
             return False
-        self._last_content = content
-        result = (
-            ConfigurationResult(None, (content,)) if isinstance(content, ConfigurationProblem) else self._read(content)
-        )
+        self._loaded_digest = digest
+        result = ConfigurationResult.failure(error) if error else self._read(texts)
         self.problems, self.warnings = result.problems, ()
         if result.configuration is not None:
             self.configuration = result.configuration
             self.warnings = tuple(configuration_warnings(result.configuration, self._orchestrator))
         return True
 
-    def _read(self, content: bytes | str) -> ConfigurationResult:
-        return ConfigurationResult(EMPTY) if self.is_absent else read_configuration(content)
+    # Half a JSON file is invalid. Half a folder, or half a YAML file that is being saved, can be valid and lack jobs.
+    def _needs_two_reads(self) -> bool:
+        if self.file is None:
+            return False
+        return os.path.isdir(self.file) or (is_yaml_name(self.file.name) and self.configuration is not None)
+
+    def _read(self, texts: list[ConfigurationText]) -> ConfigurationResult:
+        return ConfigurationResult(EMPTY) if self.is_absent else read_texts(texts)
 
 
-def _content(file: Path) -> bytes | ConfigurationProblem:
-    try:
-        return read_text_file(file, MAX_BYTES)
-    except TextFileError as error:
-        return ConfigurationProblem("$", 0, 0, f"the file {file} cannot be read: {error}")
+def _digest(texts: list[ConfigurationText], error: str) -> bytes:
+    digest = blake2b(error.encode())
+    for content, name, _ in texts:
+        digest.update(f"{name}\0{len(content)}\0".encode())
+        digest.update(content if isinstance(content, bytes) else content.encode(errors="surrogatepass"))
+    return digest.digest()

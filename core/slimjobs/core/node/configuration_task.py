@@ -8,12 +8,10 @@ import trio
 from slimjobs.core.configuration.jobs import Configuration
 from slimjobs.core.decide.commands import Configure, Configured, DeclaredDefinition
 from slimjobs.core.decide.errors import NotPossible, Refusal
-from slimjobs.core.node.configuration_source import ConfigurationSource
+from slimjobs.core.node.configuration_source import POLL_SECONDS, ConfigurationSource
 from slimjobs.core.node.declared_services import Declaration
 from slimjobs.core.node.program import Node
 from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
-
-POLL_SECONDS = 1.0
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.configuration")
 

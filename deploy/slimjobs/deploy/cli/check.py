@@ -12,26 +12,27 @@ from typing import Final
 import click
 import msgspec
 
-from slimjobs.core.configuration.jobs import Configuration, read_configuration
+from slimjobs.core.configuration.jobs import Configuration, read_texts
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.configuration.settings import OrchestratorKind, read_settings
 from slimjobs.core.configuration.severity import InputWarning, Severity, strict_warning
+from slimjobs.core.configuration.texts import ConfigurationText
 from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.json.tree import JsonMembers
-from slimjobs.core.node.configuration_source import MAX_BYTES, ConfigurationSource
+from slimjobs.core.node.configuration_files import ConfigurationUnreadable, argument_texts, display_name
+from slimjobs.core.node.configuration_source import ConfigurationSource
 from slimjobs.core.node.host import detect_environment
-from slimjobs.core.text_files import TextFileError, read_text_argument
 from slimjobs.deploy.cli.check_warnings import warnings_about
 from slimjobs.deploy.cli.options import FileName, json_option
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 
-_YAML_MANIFEST: Final = re.compile(r"""(?m)^(?:[ \t]*|["'])(apiVersion|kind)["']?\s*:""")
+_YAML_MANIFEST: Final = re.compile(r"""(?m)^(?:([ \t]*)|["'])(?:apiVersion|kind)["']?\s*:""")
 
 _NEITHER: Final = "neither a jobs configuration nor a Kubernetes manifest"
+_COMPOSE: Final = f"this is a Compose file, which is {_NEITHER}; check the file that it gives to the service"
 _OTHER_FORMATS: Final = {
-    r"(?im)^(Configurations|Schedules):": "a configuration is JSON; YAML is read only as a manifest",
-    r"(?m)^services:": f"this is a Compose file, which is {_NEITHER}; check the JSON that it gives to the service",
+    r"(?m)^services:": _COMPOSE,
     r"(?m)^[ \t]*([0-9*][0-9*,/-]*[ \t]+([\w*?,/#-]+[ \t]+){4}|@[a-z]+[ \t]+)\S": (
         f"this is a crontab, which is {_NEITHER}; declare each command as a job in Configurations, and its times in "
         "Schedules"
@@ -39,9 +40,9 @@ _OTHER_FORMATS: Final = {
     r"(?m)^(export )?\w+=": f"this is a file of variables, which is {_NEITHER}; export them, and give no FILE",
     r"(?m)^(- )?[\w.-]+:(\s|$)": f"this YAML is {_NEITHER}, which has an 'apiVersion' and a 'kind'",
 }
-"""The problem of a file that is not JSON, by the first pattern that it matches."""
+"""The problem of a file that is no configuration, by the first pattern that it matches."""
 
-_FILE: Final = FileName(path_type=Path, dir_okay=False, allow_dash=True)
+_FILE: Final = FileName(path_type=Path, allow_dash=True)
 
 
 class _Findings(msgspec.Struct):
@@ -68,8 +69,9 @@ def check_configuration(
 ) -> None:
     """Check a jobs configuration and list its problems.
 
-    A FILE ('-' is stdin) is a configuration in JSON, or a Kubernetes manifest with ConfigMaps, CronJobs or a
-    StatefulSet. Without one, the configuration that the environment variables name is checked.
+    A FILE ('-' is stdin) is a configuration in YAML or JSON, a folder of such files, or a Kubernetes manifest with
+    ConfigMaps, CronJobs or a StatefulSet. Several configurations are checked one by one. Without a FILE, the
+    configuration that the environment variables name is checked.
 
     Exits with 2 if there is a problem, or if the manifests contain nothing to check.
     """
@@ -100,7 +102,7 @@ def _check_environment(orchestrator: OrchestratorKind | None) -> _Findings:
     source = ConfigurationSource.of(settings.settings)
     if source.is_absent:
         print_stderr("slimjobs: no FILE given and none set in the environment: checking the empty configuration")
-    source.reload()
+    source.load()
     if source.configuration is None:
         return _Findings([str(problem) for problem in source.problems], list(settings.warnings))
     warnings = [*settings.warnings, *warnings_about(source.configuration, orchestrator)]
@@ -111,19 +113,21 @@ def _check_files(files: Sequence[Path], orchestrator: OrchestratorKind | None) -
     found = _Findings()
     manifests = []
     for file in files:
-        name = "stdin" if file == Path("-") else str(file)
+        name = display_name(file)
         prefix = f"{name}: " if len(files) > 1 else ""
         try:
-            content = read_text_argument(file, MAX_BYTES)
-        except TextFileError as error:
-            found.problems.append(f"the file {name} cannot be read: {error}")
+            texts = argument_texts(file)
+        except ConfigurationUnreadable as error:
+            found.problems.append(str(error))
             continue
-        text = content.decode(errors="surrogateescape")
-        result = read_configuration(content)
+        result, text = read_texts(texts), texts[0].decoded()
+        problems = [str(each) if each.file else f"{prefix}{each}" for each in result.problems]
         if result.configuration is not None:
             found.configurations.append((prefix, result.configuration))
-        elif not _is_manifest(text := re.sub("\r\n?", "\n", text)):
-            found.problems += (f"{prefix}{problem}" for problem in _other_format(text) or result.problems)
+        elif file.is_dir():
+            found.problems += problems
+        elif not _is_manifest(texts[0]):
+            found.problems += [f"{prefix}{each}" for each in _other_format(texts[0])] or problems
         elif (bad := re.search("[\ud800-\udfff]", text)) is not None:
             line = text.count("\n", 0, bad.start()) + 1
             found.problems.append(f"{name}:{line}: the text is not valid UTF-8 here; save it as UTF-8")
@@ -137,16 +141,23 @@ def _check_files(files: Sequence[Path], orchestrator: OrchestratorKind | None) -
     return found
 
 
-def _is_manifest(text: str) -> bool:
-    root = RelaxedDocument(text).root.value
-    return "kind" in dict(root) if isinstance(root, JsonMembers) else bool(_YAML_MANIFEST.search(text))
+def _is_manifest(source: ConfigurationText) -> bool:
+    text = source.decoded()
+    if isinstance(root := RelaxedDocument(text).root.value, JsonMembers):
+        return "kind" in dict(root)
+    # In a configuration, a script or a pod template may have these keys too, but only indented.
+    return any(not (indent and source.looks_like_yaml) for indent in _YAML_MANIFEST.findall(text))
 
 
-def _other_format(text: str) -> list[str]:
-    """The problem of a text that is in another known format; nothing if it may be meant as JSON."""
-    if isinstance(RelaxedDocument(text).root.value, JsonMembers):
+def _other_format(source: ConfigurationText) -> list[str]:
+    """The problem of a text that is in another known format; nothing if it may be meant as a configuration."""
+    text = source.decoded()
+    if source.looks_like_yaml or isinstance(RelaxedDocument(text).root.value, JsonMembers):
         return []
-    return [problem for pattern, problem in _OTHER_FORMATS.items() if re.search(pattern, text)][:1]
+    problems = [problem for pattern, problem in _OTHER_FORMATS.items() if re.search(pattern, text)]
+    if source.may_be_yaml:  # the error of a misspelt section says more
+        return [each for each in problems if each == _COMPOSE]
+    return problems[:1]
 
 
 def _check_manifests(

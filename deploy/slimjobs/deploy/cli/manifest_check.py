@@ -6,16 +6,17 @@ import base64
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import PurePosixPath
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
 from slimjobs.core.configuration.earlier_variables import EARLIER_CONFIGURATION, read_earlier_variables
 from slimjobs.core.configuration.job_fields import ANNOTATION_PREFIX
-from slimjobs.core.configuration.jobs import Configuration, read_configuration
+from slimjobs.core.configuration.jobs import Configuration, read_texts
 from slimjobs.core.configuration.nearest import is_typo, nearest
 from slimjobs.core.configuration.settings import PREFIXES, read_settings, unknown_settings
 from slimjobs.core.configuration.severity import InputWarning, strict_warning
+from slimjobs.core.configuration.texts import ConfigurationText, is_read_in_folder, is_yaml_name
 from slimjobs.core.json.characters import visible
 from slimjobs.core.node.host import detect_environment
 from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, found_definition
@@ -26,12 +27,39 @@ VARIABLE: Final = "SlimFaas__JobsConfiguration"
 FILE_VARIABLE: Final = "SlimFaas__JobsConfigurationFile"
 
 _HAS_CONFIGURATIONS: Final = re.compile(r'"Configurations"\s*:\s*\{')
+_HAS_YAML_CONFIGURATIONS: Final = re.compile("(?m)^Configurations:")
 _KINDS: Final = ("ConfigMap", "CronJob")
 _REFERENCES: Final = {"configMapKeyRef": "ConfigMap", "secretKeyRef": "Secret"}
 _VOLUMES: Final = {"configMap": "ConfigMap", "secret": "Secret"}
 
 _Key = tuple[str, str, str]
 """The kind and name of a ConfigMap or Secret, and a key in it."""
+
+
+class _Text(NamedTuple):
+    """A value that holds a configuration or a part of one. `file` is its name in the pod; a variable has none."""
+
+    owner: ManifestValue
+    value: ManifestValue
+    is_base64: bool = False
+    file: str = ""
+
+
+class _Mounted(NamedTuple):
+    """A path within the volume of a ConfigMap or Secret. `items` has its keys by path, if the volume lists them."""
+
+    kind: str
+    name: str
+    path: PurePosixPath
+    items: Mapping[PurePosixPath, str]
+
+    @property
+    def is_folder(self) -> bool:
+        return not self.path.name or any(each.parent == self.path for each in self.items)
+
+    @property
+    def key(self) -> _Key:
+        return self.kind, self.name, self.items.get(self.path, str(self.path))
 
 
 class ManifestCheck:
@@ -44,7 +72,8 @@ class ManifestCheck:
         self.cron_jobs: list[tuple[str, FoundDefinition]] = []
         self._objects: list[ManifestValue] = []
         self._variable_keys: set[_Key] = set()
-        self._file_keys: set[_Key] = set()
+        self._file_names: dict[_Key, str] = {}
+        self._folder_keys: set[_Key] = set()
 
     def add(self, text: str, file: str) -> None:
         """Read the objects of one file."""
@@ -59,6 +88,10 @@ class ManifestCheck:
             pod = each if each.at("kind").text == "Pod" else each.at("spec", "template")
             for container in pod.at("spec", "containers").items():
                 self._check_container(each, pod, container)
+        is_referenced = self._file_names or self._folder_keys or self._variable_keys or self.configurations
+        # Without a workload that says how they are mounted, YAML files of jobs are taken to be a folder.
+        for each in () if is_referenced else filter(_has_yaml_jobs, self._objects):
+            self._check_folder(_place(each, each), [_Mounted(*_identity(each), PurePosixPath(), {})])
         for each in self._objects:
             kind = each.at("kind").text
             if kind == "CronJob":
@@ -87,9 +120,14 @@ class ManifestCheck:
         variable, file = variables.get(VARIABLE.casefold()), variables.get(FILE_VARIABLE.casefold())
         has_text = variable is not None and self._check_variable(workload, variable)
         if file is not None and (path := file.at("value").text.strip()):
-            keys = [] if "$(" in path else _mounted_keys(pod, container, PurePosixPath(path))
-            self._file_keys.update(keys)
-            self._require_key(f"{_place(workload, file)}: {visible(path)}", keys, is_optional=False)
+            sources = [] if "$(" in path else list(_mounted(pod, container, PurePosixPath(path)))
+            needed_by = f"{_place(workload, file)}: {visible(path)}"
+            if any(each.is_folder for each in sources):
+                self._check_folder(needed_by, [each for each in sources if each.is_folder])
+            else:
+                keys = [each.key for each in sources if each.path in each.items or not each.items]
+                self._file_names |= dict.fromkeys(keys, PurePosixPath(path).name)
+                self._require_key(needed_by, keys, is_optional=False)
             if has_text:
                 self.problems.append(f"{_place(workload, file)}: {VARIABLE} and {FILE_VARIABLE} are both set")
 
@@ -108,7 +146,7 @@ class ManifestCheck:
         """Check the variable that holds the jobs configuration. Returns True if it is known not to be empty."""
         value = variable.at("value")
         if has_text := not _is_blank(value):
-            self._check_configuration(workload, value)
+            self._check_configuration(_Text(workload, value))
         for field, kind in _REFERENCES.items():
             reference = variable.at("valueFrom", field)
             if reference.value is not None:
@@ -135,12 +173,37 @@ class ManifestCheck:
                 self.problems.append(f"{start}, which has no '{visible(key)}'")
         return found
 
+    def _check_folder(self, needed_by: str, sources: Sequence[_Mounted]) -> None:
+        """Check the files of these volumes as one configuration, unless a part of it is not in the manifests."""
+        holders = {_identity(each): each for each in self._objects}
+        texts, missing = [], []
+        for kind, name, folder, items in sources:
+            if (holder := holders.get((kind, name))) is None:
+                missing.append((kind, name, ""))
+                continue
+            entries = {key: _Text(holder, value, is_base64) for key, value, is_base64 in _entries(holder)}
+            for path, key in (items or {PurePosixPath(key): key for key in entries}).items():
+                if path.parent == folder and is_read_in_folder(path.name):
+                    self._folder_keys.add((kind, name, key))
+                    if key in entries:
+                        texts.append(entries[key]._replace(file=path.name))
+                    else:
+                        missing.append((kind, name, key))
+        if missing:
+            self._require_key(needed_by, missing, is_optional=False)
+        elif texts:
+            self._check_configuration(*texts)
+        else:
+            self.problems.append(f"{needed_by} has no .json, .yaml or .yml file")
+
     def _check_data(self, holder: ManifestValue) -> None:
         for key, value, is_base64 in _entries(holder):
-            is_file = (*_identity(holder), key) in self._file_keys
+            if (*_identity(holder), key) in self._folder_keys:
+                continue
+            file = self._file_names.get((*_identity(holder), key), "")
             is_variable = key.casefold() == VARIABLE.casefold() or (*_identity(holder), key) in self._variable_keys
-            is_used = is_file or is_variable
-            if is_variable and not is_file and _is_blank(value):
+            is_used = bool(file) or is_variable
+            if is_variable and not file and _is_blank(value):
                 continue
             is_misspelled = not is_used and key.casefold() != FILE_VARIABLE.casefold() and _resembles_variable(key)
             if is_misspelled and key == EARLIER_CONFIGURATION:
@@ -151,33 +214,40 @@ class ManifestCheck:
                     strict_warning(f"{_place(holder, value)}: unknown key '{visible(key)}'; did you mean '{VARIABLE}'?")
                 )
             if is_used or is_misspelled or _HAS_CONFIGURATIONS.search(value.text):
-                self._check_configuration(holder, value, is_base64=is_base64)
+                self._check_configuration(_Text(holder, value, is_base64, file))
 
-    def _check_configuration(self, owner: ManifestValue, value: ManifestValue, *, is_base64: bool = False) -> None:
-        place = _place(owner, value)
-        if not isinstance(value.value, str):
-            self.problems.append(
-                f"{place}: expected a string with JSON in it; write '|' after the key, and the JSON below"
-            )
+    def _check_configuration(self, *parts: _Text) -> None:
+        texts = [text for part in parts if (text := self._decode(part)) is not None]
+        if len(texts) < len(parts):
             return
-        try:
-            result = read_configuration(
-                base64.b64decode("".join(value.text.split()), validate=True) if is_base64 else value.text
-            )
-        except ValueError:
-            self.problems.append(f"{place}: expected base64")
-            return
+        result = read_texts(texts)
         if result.configuration is not None:
-            self.configurations.append((place, result.configuration))
-        has_lines = value.is_literal_block and not is_base64
-        for problem in result.problems:
-            if has_lines and problem.line:
-                self.problems.append(f"{_place(owner, value, problem.line)}: {problem.path}: {problem.text}")
-            else:
-                self.problems.append(f"{place}: in the value, {problem}")
-        spans_lines = value.node.end_mark.line > value.node.start_mark.line
-        if result.problems and spans_lines and not value.is_literal_block and re.search(r"\s(#|//)", value.text):
-            self.problems.append(f"{place}: YAML joins these lines, so a comment hides those after it; use '|'")
+            self.configurations.append((_place(parts[0].owner, parts[0].value), result.configuration))
+        for owner, value, is_base64, file in parts:
+            place = _place(owner, value)
+            problems = [each for each in result.problems if (each.file or parts[-1].file) == file]
+            for problem in problems:
+                if value.is_literal_block and not is_base64 and problem.line:
+                    self.problems.append(f"{_place(owner, value, problem.line)}: {problem.path}: {problem.text}")
+                else:
+                    self.problems.append(f"{place}: in the value, {msgspec.structs.replace(problem, file='')}")
+            spans_lines = value.node.end_mark.line > value.node.start_mark.line
+            if problems and spans_lines and not value.is_literal_block and re.search(r"\s(#|//)", value.text):
+                self.problems.append(f"{place}: YAML joins these lines, so a comment hides those after it; use '|'")
+
+    def _decode(self, part: _Text) -> ConfigurationText | None:
+        owner, value, is_base64, file = part
+        if not isinstance(value.value, str):
+            language = "YAML" if is_yaml_name(file) else "JSON"
+            advice = f"write '|' after the key, and the {language} below"
+            self.problems.append(f"{_place(owner, value)}: expected a string with {language} in it; {advice}")
+            return None
+        try:
+            content = base64.b64decode("".join(value.text.split()), validate=True) if is_base64 else value.text
+        except ValueError:
+            self.problems.append(f"{_place(owner, value)}: expected base64")
+            return None
+        return ConfigurationText(content, file, is_yaml_name(file))
 
     def _check_cron_job(self, manifest: ManifestValue) -> None:
         annotations = manifest.at("metadata", "annotations").members()
@@ -231,24 +301,26 @@ def _entries(holder: ManifestValue) -> Iterator[tuple[str, ManifestValue, bool]]
         yield from ((key, value, is_base64) for key, value in holder.at(section).members().items())
 
 
-def _mounted_keys(pod: ManifestValue, container: ManifestValue, file: PurePosixPath) -> list[_Key]:
-    """The keys that can supply this file of the container. A projected volume may have several sources."""
+def _has_yaml_jobs(holder: ManifestValue) -> bool:
+    return any(is_yaml_name(key) and _HAS_YAML_CONFIGURATIONS.search(value.text) for key, value, _ in _entries(holder))
+
+
+def _mounted(pod: ManifestValue, container: ManifestValue, file: PurePosixPath) -> Iterator[_Mounted]:
+    """What can supply this file or folder of the container. A projected volume may have several sources."""
     mounts = [each for each in container.at("volumeMounts").items() if file.is_relative_to(each.at("mountPath").text)]
     if not mounts:
-        return []
+        return
     mount = max(mounts, key=lambda each: len(each.at("mountPath").text))
     path = mount.at("subPath").text / file.relative_to(mount.at("mountPath").text)
     volumes = [each for each in pod.at("spec", "volumes").items() if each.at("name").text == mount.at("name").text]
-    keys = []
     for source in (each for volume in volumes for each in (volume, *volume.at("projected", "sources").items())):
         for field, kind in _VOLUMES.items():
             name = source.at(field, "name").text or source.at(field, "secretName").text
             renamed = {
                 PurePosixPath(each.at("path").text): each.at("key").text for each in source.at(field, "items").items()
             }
-            if name and (path in renamed or not renamed):
-                keys.append((kind, name, renamed.get(path, str(path))))
-    return keys
+            if name:
+                yield _Mounted(kind, name, path, renamed)
 
 
 def _is_blank(value: ManifestValue) -> bool:

@@ -13,11 +13,9 @@ import msgspec
 from slimjobs.core.audit.what_if.comparison import WhatIfReport, compare_period, format_instant
 from slimjobs.core.audit.what_if.digests import accept_digests
 from slimjobs.core.audit.what_if.figures import JobFigures
-from slimjobs.core.configuration.jobs import Configuration, read_configuration
 from slimjobs.core.decide.decision import Limits
-from slimjobs.core.node.configuration_source import MAX_BYTES
 from slimjobs.core.node.configuration_task import proposal
-from slimjobs.core.text_files import TextFileError, read_text_argument
+from slimjobs.deploy.cli.configuration_argument import load_argument
 from slimjobs.deploy.cli.log import LOG_ERRORS, records_after, retry_if_compacted
 from slimjobs.deploy.cli.options import MIN_TIME_MS, ArchiveLocation, LogLocation, load_settings
 from slimjobs.deploy.cli.tables import duration_text, print_line, print_table
@@ -37,7 +35,7 @@ def what_if(directory: LogLocation, file: Path, from_ms: int, to_ms: int, as_jso
     if from_ms >= to_ms:
         raise click.UsageError("--from must be before --to.")
     settings = load_settings({}, is_node=False)
-    configuration = proposal(_read_file(file), settings.job_default_time_zone)
+    configuration = proposal(load_argument(file), settings.job_default_time_zone)
     limits = Limits(queued_jobs=settings.max_queued_jobs, queued_bytes=settings.max_queued_bytes)
 
     def compare() -> WhatIfReport:
@@ -81,17 +79,6 @@ def _open_period(directory: LogLocation, from_ms: int, to_ms: int) -> tuple[Stat
 
         return archived_records_after(directory, before, to_ms)
     return records_after(directory, before)
-
-
-def _read_file(file: Path) -> Configuration:
-    try:
-        content = read_text_argument(file, MAX_BYTES)
-    except TextFileError as error:
-        raise CommandError(ExitCode.USAGE, f"the file {file} cannot be read: {error}") from None
-    result = read_configuration(content)
-    if result.configuration is None:
-        raise CommandError(ExitCode.USAGE, *(f"{file}: {problem}" for problem in result.problems))
-    return result.configuration
 
 
 def _cells(figures: JobFigures) -> list[str]:

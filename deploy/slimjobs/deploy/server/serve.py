@@ -61,10 +61,10 @@ def load_access(settings: Settings, service_account: Path) -> Access | None:
 def load_configuration(settings: Settings) -> ConfigurationSource:
     """Read the configuration that the settings name. Raises `CommandError` with all its problems."""
     source = ConfigurationSource.of(settings)
-    source.reload()
+    source.load()
     if source.configuration is None:
         lines = ["the jobs configuration is invalid:", *map(str, source.problems)]
-        if settings.jobs_configuration.strip().endswith(".json"):
+        if settings.jobs_configuration.strip().endswith((".json", ".yaml", ".yml")):
             lines.append(
                 "SlimFaas__JobsConfiguration takes the JSON itself; to name a file, use "
                 "SlimFaas__JobsConfigurationFile."

@@ -8,14 +8,18 @@ All functions block, and raise `TextFileError`.
 from __future__ import annotations
 
 import os
+import re
 import stat
 import sys
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
-from typing import BinaryIO
+from typing import BinaryIO, Final
 
 from slimjobs.core.json.characters import to_utf8
+
+_MARKED_OR_WIDE: Final = re.compile(rb"\A(?:\xef\xbb\xbf|\xff\xfe|(?:\0\0)?\xfe\xff)|\0[\n:]")
+"""A byte order mark, or a line end or colon in UTF-16. NULs alone prove nothing: they may separate a list's entries."""
 
 
 class TextFileError(Exception):
@@ -54,7 +58,7 @@ def _read(open_file: Callable[[], AbstractContextManager[BinaryIO]], limit: int)
             content = file.read(limit + 1)
         if len(content) > limit:
             raise TextFileError(f"it is larger than the limit of {limit} bytes")
-        return to_utf8(content)
+        return to_utf8(content) if _MARKED_OR_WIDE.search(content) else content
     except OSError as error:
         raise TextFileError(error.strerror or str(error)) from error
     except ValueError as error:  # a broken encoding, or a NUL in the path

@@ -28,8 +28,7 @@ def to_utf8(content: bytes) -> bytes:
     """
     encoding = json.detect_encoding(content)
     is_guess = encoding.endswith(("-le", "-be"))  # there is no mark, but NUL bytes at the start
-    is_likely = content[:4].isascii() and content.count(0, 0, 4) > 1  # one stray NUL must not garble a secret
-    if encoding.startswith("utf-8") or (is_guess and not is_likely):
+    if encoding.startswith("utf-8") or (is_guess and not content[:4].isascii()):
         return content.removeprefix(BOM_UTF8)
     try:
         return content.decode(encoding).encode()

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.orchestrators.containers import creation, programs
 from slimjobs.core.orchestrators.containers.own_container import Placement, own_container_id
+from slimjobs.core.orchestrators.expansion import expand
 from slimjobs.core.orchestrators.process.states import RunObject
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Resources
 from tests.core.orchestrators.support.contract import job_of
@@ -36,7 +37,7 @@ def variables(request):
     ],
 )
 def test_expansion_follows_the_kubelet(text, expanded):
-    assert creation.expand(text, {"A": "1", "B": "$(A)"}) == expanded
+    assert expand(text, {"A": "1", "B": "$(A)"}) == expanded
 
 
 def test_only_the_definition_expands_secrets():

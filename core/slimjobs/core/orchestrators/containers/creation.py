@@ -9,6 +9,7 @@ from typing import Final
 from slimjobs.core import job_context
 from slimjobs.core.orchestrators.containers.own_container import Placement
 from slimjobs.core.orchestrators.containers.programs import ContainerSpec, spec_of
+from slimjobs.core.orchestrators.expansion import expand
 from slimjobs.core.orchestrators.process.states import RunObject
 from slimjobs.eventlog.events.runs import run_id_text
 
@@ -71,11 +72,6 @@ def create_request(run: RunObject, runner: str, placement: Placement, secrets: M
         },
     }
     return {key: value for key, value in request.items() if value}  # an empty value would replace the image's
-
-
-def expand(text: str, variables: Mapping[str, str]) -> str:
-    """Replace `$(NAME)` and `$$` as the kubelet does. A reference to an unknown variable stays."""
-    return re.sub(r"\$\$|\$\(([^)]*)\)", lambda at: "$" if at[1] is None else variables.get(at[1], at[0]), text)
 
 
 def _environment(run: RunObject, context: Mapping[str, str], secrets: Mapping[str, str]) -> dict[str, str]:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
+from functools import partial
 
 import msgspec
 
 from slimjobs.core.configuration.quantities import parse_quantity
+from slimjobs.core.orchestrators.expansion import escape, without_references
 from slimjobs.core.orchestrators.process import programs
 from slimjobs.core.orchestrators.process.states import Program
 from slimjobs.core.ports import Job
@@ -47,25 +49,23 @@ def problems(job: Job) -> Iterator[str]:
 def program(job: Job) -> Program:
     """The program of a job without problems. A caller's text is escaped, so that it cannot expand a secret."""
     definition, limits = job.definition, job.definition.resources.limits
+    common, chosen = programs.program(job), {variable.name for variable in job.chosen.environments or ()}
+    unset = {each.name for each in definition.parameters} - {name for name, _ in (*common.environment, *job.context)}
+    defined = partial(without_references, names=unset)
     spec = ContainerSpec(
         job=job.job,
         image=definition.image,
-        command=definition.command,
-        args=definition.args if job.chosen.args is None else tuple(map(_escape, definition.args)),
+        command=tuple(map(defined, definition.command)),
+        args=tuple(map(defined if job.chosen.args is None else escape, definition.args)),
         millicores=math.ceil(parse_quantity(limits.get("cpu", "0")).amount * 1000),
         memory_bytes=math.ceil(parse_quantity(limits.get("memory", "0")).amount),
         depends_on=definition.depends_on,
         options=msgspec.json.decode(definition.container or b"{}", type=ContainerOptions),
     )
-    common, chosen = programs.program(job), {variable.name for variable in job.chosen.environments or ()}
-    variables = tuple((name, _escape(value) if name in chosen else value) for name, value in common.environment)
+    variables = tuple((name, escape(value) if name in chosen else defined(value)) for name, value in common.environment)
     container = msgspec.json.encode(spec).decode()
     return msgspec.structs.replace(common, command=(), environment=variables, container=container)
 
 
 def spec_of(program: Program) -> ContainerSpec:
     return msgspec.json.decode(program.container, type=ContainerSpec)
-
-
-def _escape(text: str) -> str:
-    return text.replace("$", "$$")

@@ -14,6 +14,7 @@ import msgspec
 
 from slimjobs.core.configuration.job_template import KUEUE_QUEUE
 from slimjobs.core.job_context import RESULT_VARIABLE
+from slimjobs.core.orchestrators.expansion import escape, without_references
 from slimjobs.core.orchestrators.kubernetes import objects
 from slimjobs.core.orchestrators.kubernetes.results import DEFAULT_RESULT_PATH
 from slimjobs.core.ports import Job
@@ -116,7 +117,7 @@ def _container(job: Job, container: JsonObject) -> JsonObject:
     if definition.working_directory:
         container["workingDir"] = definition.working_directory
     if definition.args:
-        container["args"] = definition.args if job.chosen.args is None else [*map(_escape, definition.args)]
+        container["args"] = definition.args if job.chosen.args is None else [*map(escape, definition.args)]
     if resources := _resources(definition, _child(container, "resources", where), where):
         container["resources"] = resources
     result_path = ""
@@ -126,7 +127,7 @@ def _container(job: Job, container: JsonObject) -> JsonObject:
     container["env"] = _environment(
         job, result_path, _expected(container.get("env"), list[dict[str, object]], f"{where}.env")
     )
-    return container
+    return _without_unset_parameters(definition, container, where) if definition.parameters else container
 
 
 def _resources(definition: Definition, resources: JsonObject, where: str) -> JsonObject:
@@ -146,15 +147,15 @@ def _environment(job: Job, result_path: str, template: list[JsonObject]) -> list
     """
     identity: dict[object, JsonObject] = {
         "SLIMFAAS_JOB_ID": {"name": "SLIMFAAS_JOB_ID", "value": run_id_text(job.run)},
-        "SLIMFAAS_JOB_PATH": {"name": "SLIMFAAS_JOB_PATH", "value": _escape(job.path)},
+        "SLIMFAAS_JOB_PATH": {"name": "SLIMFAAS_JOB_PATH", "value": escape(job.path)},
     }
     if result_path:
-        identity[RESULT_VARIABLE] = {"name": RESULT_VARIABLE, "value": _escape(result_path)}
+        identity[RESULT_VARIABLE] = {"name": RESULT_VARIABLE, "value": escape(result_path)}
     named = {variable.get("name"): variable for variable in template}
     overridden = {variable.name for variable in job.chosen.environments or ()}
     named.update((each.name, _variable(each, each.name in overridden)) for each in job.definition.environments)
     context: dict[object, JsonObject] = {
-        name: {"name": name, "value": _escape(value)} for name, value in job.context if name not in named
+        name: {"name": name, "value": escape(value)} for name, value in job.context if name not in named
     }
     parameters: dict[object, JsonObject] = {
         each.name: named[each.name] for each in job.definition.parameters if each.name in overridden
@@ -166,13 +167,24 @@ def _variable(variable: EnvironmentVariable, is_literal: bool) -> JsonObject:
     if variable.value_from is not None:
         return {"name": variable.name, "valueFrom": msgspec.Raw(variable.value_from)}
     value = variable.value or ""
-    return {"name": variable.name, "value": _escape(value) if is_literal else value}
+    return {"name": variable.name, "value": escape(value) if is_literal else value}
 
 
-# A definition may expand its secrets with `$(NAME)`. A caller may not.
-def _escape(text: str) -> str:
-    """Escape text against the kubelet, which expands `$(NAME)`, and turns `$$` into `$`."""
-    return text.replace("$", "$$")
+def _without_unset_parameters(definition: Definition, container: JsonObject, where: str) -> JsonObject:
+    """The container without references to parameters that have no value. One that `envFrom` may set is kept."""
+    variables = _expected(container["env"], list[dict[str, object]], f"{where}.env")
+    sources = _expected(container.get("envFrom"), list[dict[str, object]], f"{where}.envFrom")
+    prefixes, named = tuple(str(each.get("prefix") or "") for each in sources), [each.get("name") for each in variables]
+    unset = {each.name for each in definition.parameters if not (each.name in named or each.name.startswith(prefixes))}
+    for variable in variables:
+        if isinstance(value := variable.get("value"), str):
+            variable["value"] = without_references(value, unset)
+    words = {
+        key: [without_references(word, unset) for word in _expected(container[key], list[str], f"{where}.{key}")]
+        for key in ("command", "args")
+        if key in container
+    }
+    return {**container, **words, "env": variables}
 
 
 def _security_context(context: JsonObject) -> JsonObject:

@@ -47,6 +47,13 @@ def test_timedelta_is_taken_for_seconds(client):
     assert b"".join(client.stream("/ready", timeout=MINUTE))
 
 
+def test_set_is_sent_in_one_order_with_a_warning(client):
+    warnings = []
+    sent = Client(client.url, on_warning=warnings.append).dry_run("echo", set("hgfedcba")).definition["Args"]
+    assert sent == list("abcdefgh")
+    assert ["args is a set" in each for each in warnings] == [True]
+
+
 def test_values_of_the_release_stay_valid(client):
     def sent(args, **options):
         return client.dry_run("echo", args, **options).definition["Args"]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import operator
 import time
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import date, datetime, timedelta
 from typing import Final, SupportsIndex, TypedDict
 
@@ -56,12 +56,14 @@ class RunFilters(TypedDict, total=False):
     ids: RunLike | Iterable[RunLike] | None
 
 
-def trigger_body(args: Sequence[Text] | None, options: TriggerOptions) -> dict[str, object]:
+def trigger_body(
+    args: Sequence[Text] | None, options: TriggerOptions, warn: Callable[[str], None]
+) -> dict[str, object]:
     """The JSON of a trigger."""
     _reject_unknown(options, TriggerOptions.__annotations__)
     env, items = options.get("env"), options.get("items")
     fields = {
-        "Args": None if args is None else _argument_list(args),
+        "Args": None if args is None else _argument_list(args, warn),
         "Environments": None if env is None else _variables(env),
         "Parameters": values.to_json_object("parameters", options.get("parameters")) or None,
         "Items": None if items is None else _items(items),
@@ -73,12 +75,14 @@ def trigger_body(args: Sequence[Text] | None, options: TriggerOptions) -> dict[s
     return {**values.to_json_object("overrides", options.get("overrides")), **without_none(fields)}
 
 
-def _argument_list(args: object) -> object:
+def _argument_list(args: object, warn: Callable[[str], None]) -> object:
     if isinstance(args, str | bytes | bytearray):
         example = f"such as [{args!r}]" if len(args.split()) == 1 else "one for each argument"
         raise InvalidArgument("args", f"must be a list of strings, {example}")
     if isinstance(args, Mapping) and args:  # a list of it would have only its keys
         raise InvalidArgument("args", "must be a list of strings, not a mapping; give [json.dumps(args)], or use env")
+    if isinstance(args, set | frozenset) and len(args) > 1:
+        warn("args is a set, which has no order, so it is sent sorted as text; give a list")
     return values.to_json("args", values.to_list("args", args, "a list of strings"))
 
 

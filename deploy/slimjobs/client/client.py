@@ -112,7 +112,7 @@ class Client:
 
         `args` replace the job's default arguments. A repeated call with the same `key` returns the first run.
         """
-        body = arguments.trigger_body(args, options)
+        body = arguments.trigger_body(args, options, self._on_warning)
         created = self._create(f"/job/{_job_path(job, options)}", body, key).body
         for warning in created.get("Warnings", ()):
             self._on_warning(warning)
@@ -127,7 +127,7 @@ class Client:
         **options: Unpack[TriggerOptions],
     ) -> DryRunResult:
         """What `trigger` would run. Raises what it would raise, and changes nothing."""
-        body, headers = arguments.trigger_body(args, options), _key_header(key)
+        body, headers = arguments.trigger_body(args, options, self._on_warning), _key_header(key)
         with self._route("make a dry run"):
             path = f"/dry-run/{_job_path(job, options)}"
             return DryRunResult(self.transport.request("POST", path, body, headers, is_write=False).body)

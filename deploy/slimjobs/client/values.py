@@ -46,12 +46,12 @@ def to_seconds(name: str, value: object) -> float:
 
 
 def to_list(name: str, values: Any, expected: str) -> list[Any]:
-    """The items of any iterable."""
+    """The items of any iterable. A set is sorted: its order differs between processes, and a request must not."""
     try:
         items = iter(values)
     except TypeError:
         raise wrong_type(name, expected, values) from None
-    return list(items)
+    return sorted(items, key=str) if isinstance(values, set | frozenset) else list(items)
 
 
 def to_json_object(name: str, mapping: Any) -> dict[Any, object]:

@@ -9,6 +9,7 @@ import pytest
 
 from slimjobs.client import InvalidArgument, RequestInvalid, WaitTimeout
 from slimjobs.deploy.cli import main
+from slimjobs.deploy.cli.tables import local_time
 from tests.support.nodes import SLIMJOBS, TIMEOUT_SECONDS, configuration, node
 from tests.support.processes import environment
 
@@ -17,6 +18,7 @@ DEFINITIONS = {
     "resize": {"Command": ["sh", "-c", 'echo "$0 $SIZE"; [ "$0" != bad ]'], "BackoffLimit": 0, "Parameters": SIZE},
     "album": {"GroupOf": ["resize"], "Parameters": SIZE},
     "gate": {"Command": ["sh", "-c", 'until [ -e "$0" ]; do sleep 0.05; done']},
+    "close": {"Command": ["true"], "ReplaceQueued": True},
     "gates": {"GroupOf": ["gate"]},
 }
 
@@ -80,6 +82,34 @@ def test_refusal_names_the_line(command):
         )
     assert "No such file" in command("run --items absent album", code=2).err
     assert "is not NAME=VALUE" in command("run --param SIZE album", code=2).err
+
+
+def test_items_of_all_files_run(served, command):
+    Path("ids").write_text("[101, 102]")
+    Path("sizes.csv").write_text("SIZE\n7\n")
+    group = command("run --items ids --items sizes.csv --items ids --wait album").out.split()[0]
+    assert sorted(map(served.client.logs, served.client.runs(group=group))) == ["101 640\n", "102 640\n", "sh 7\n"]
+
+
+def test_wrong_column_is_reported_once(command):
+    Path("sizes.csv").write_text("size\n7\n8\n9\n")
+    _, error = command("run --items sizes.csv album", code=2).err.splitlines()
+    assert error.startswith("  sizes.csv, line 2 and later items: Parameters/size")
+    assert "SIZE" in error
+
+
+def test_dry_run_shows_the_first_items(command):
+    Path("items").write_text("\n".join("abcdefg"))
+    assert '7 items; the first 5:\n    {"Args": ["a"]}\n' in command("run --dry-run --items items album").err
+    shown = json.loads(command("run --dry-run --json --items items album").out)
+    assert (shown["ItemCount"], shown["FirstItems"]) == (7, [{"Args": [each]} for each in "abcde"])
+
+
+def test_due_time_is_the_debounced_one(served, command):
+    assert "earlier" not in command("run --concurrency-key ticket --in 1h close").err
+    out, err = command("run --concurrency-key ticket --in 2d close")
+    due = served.client.get(out.strip()).raw["NotBeforeTimestamp"]
+    assert f"is due at {local_time(due, dated=True)}, earlier than asked" in err
 
 
 def test_parameters_of_runs_and_schedules(command):

@@ -6,16 +6,29 @@ import click
 
 from slimjobs.core.configuration.settings import SETTINGS
 from slimjobs.deploy.cli.options import FileName, load_settings
+from slimjobs.deploy.streams import print_stderr
 from slimjobs.http.lean_imports import import_structlog, import_web_framework
 
 
 def _flags(*fields: str) -> list[click.Parameter]:
     """A flag for each of these settings, or for all. The command gets their values as arguments, by field."""
     return [
-        click.Option([each.flag, each.field], metavar=each.key, help=f"{each.meaning} [{each.default_text}]")
+        click.Option(
+            [each.flag, each.field],
+            metavar=each.key,
+            multiple=True,
+            callback=_last_value,
+            help=f"{each.meaning} [{each.default_text}]",
+        )
         for each in SETTINGS
         if not fields or each.field in fields
     ]
+
+
+def _last_value(context: click.Context, flag: click.Parameter, values: tuple[str, ...]) -> str | None:
+    if len(set(values)) > 1 and not context.resilient_parsing:
+        print_stderr(f"slimjobs: {flag.opts[0]} is given {len(values)} times; only the last value counts")
+    return values[-1] if values else None
 
 
 @click.command(params=_flags())

@@ -15,15 +15,17 @@ from slimjobs.client import Client, ClientError, DryRunResult, JobRun, RequestRe
 from slimjobs.deploy.cli import options as cli_options
 from slimjobs.deploy.cli.client import command_error, connect, print_warnings
 from slimjobs.deploy.cli.group_progress import ProgressBar, report_failed_items
-from slimjobs.deploy.cli.items_file import read_items
+from slimjobs.deploy.cli.items_file import Item, read_items
 from slimjobs.deploy.cli.output import write_output
 from slimjobs.deploy.cli.run_text import command_text, exit_text, outcome_text, report_status, result_lines
 from slimjobs.deploy.cli.tables import local_time, print_line, truncate
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.deploy.streams import clear_progress, discard_output, print_stderr
+from slimjobs.deploy.streams import clear_progress, discard_output, print_stderr, printable
 
 LEADING_OPTIONS: Final = ("--param", "--items", "--priority", "--concurrency-key", "--at", "--in", "--dry-run")
 """Options that count only before NAME. After it they are arguments of the job, as they were in release 0.1.0."""
+
+PREVIEWED_ITEMS: Final = 5
 
 _MASK: Final = "\0"  # no argument of a process can contain it
 
@@ -67,7 +69,9 @@ class _RunCommand(click.Command):
     "--items",
     type=click.Path(allow_dash=True),
     metavar="FILE",
-    help="The items of a group: a JSON object or one argument on each line. - is stdin.",
+    multiple=True,
+    help="The items of a group: one argument on each line, JSON, or a .csv or .tsv file whose header names parameters. "
+    "- is stdin. May be repeated.",
 )
 @click.option(
     "--key", help="Any text, such as an order number: repeating the command with the same key starts no second run."
@@ -92,7 +96,7 @@ def run_job(
     wait: bool,
     logs: bool,
     parameters: dict[str, str],
-    items: str | None,
+    items: Sequence[str],
     key: str | None,
     priority: int | None,
     concurrency_key: str | None,
@@ -114,34 +118,46 @@ def run_job(
     """
     if logs and as_json:
         raise click.UsageError("--logs and --json both write to stdout: use --wait --json, then `slimjobs logs`.")
-    if logs and items is not None:
+    if logs and items:
         raise click.UsageError("A group has no output of its own: use --wait instead of --logs.")
     if key is not None and delay is not None:
         raise click.UsageError("With --key, use --at: --in gives each repetition another time, which the key refuses.")
     due = cli_options.instant_or_delay(at, delay, "--at and --in")
     client = connect(url)
-    file = None if items is None else read_items(items)
+    given = read_items(items) if items else None
     options = TriggerOptions(
         parameters=parameters,
-        items=None if file is None else file.items,
+        items=given.items if given else None,
         priority=priority,
         not_before=due,
         concurrency_key=concurrency_key,
     )
     try:
         if dry_run:
-            _print_dry_run(client.dry_run(name, arguments or None, key=key, **options), as_json)
+            result = client.dry_run(name, arguments or None, key=key, **options)
+            _print_dry_run(result, given.items if given else [], as_json)
             return
         run = client.trigger(name, arguments or None, key=key, **options)
     except RequestRefused as refused:
-        if file is not None and any(each.pointer.startswith("/Items/") for each in refused.errors):
-            raise file.explain(refused) from None
+        if given and any(each.pointer.startswith("/Items/") for each in refused.errors):
+            raise given.explain(refused) from None
         error = command_error(refused)
         raise CommandError(error.code, str(error), *_advice(refused, parameters)) from None
-    if due is not None:
-        is_past = at is not None and at < time.time() * 1000
-        print_stderr(f"{run} is due at {local_time(due, dated=True)}{', which has passed' if is_past else ''}")
+    if at is not None and at < time.time() * 1000:
+        print_stderr(f"{run} is due at {local_time(at, dated=True)}, which has passed")
+    elif due is not None:
+        due, note = (due, "") if concurrency_key is None else _debounced_time(client, run, due)
+        print_stderr(f"{run} is due at {local_time(due, dated=True)}{note}")
     report_new_run(client, run, wait=wait, logs=logs, as_json=as_json)
+
+
+def _debounced_time(client: Client, run: RunRef, requested: int) -> tuple[int, str]:
+    """When a run with a concurrency key is due, and a note. Replacements can postpone the work only so long."""
+    try:
+        due = client.get(run).raw.get("NotBeforeTimestamp", requested)
+    except ClientError:  # the run was accepted, so the command must not fail
+        return requested, " at the latest"
+    return due, ", earlier than asked: the runs of its key cannot be postponed further" if due < requested else ""
 
 
 def _advice(refused: RequestRefused, parameters: Mapping[str, str]) -> Iterator[str]:
@@ -153,14 +169,20 @@ def _advice(refused: RequestRefused, parameters: Mapping[str, str]) -> Iterator[
         yield f"  give {'it' if len(missing) == 1 else 'them'} before the job's name: {' '.join(missing)}"
 
 
-def _print_dry_run(result: DryRunResult, as_json: bool) -> None:
+def _print_dry_run(result: DryRunResult, items: Sequence[Item], as_json: bool) -> None:
     print_warnings(result.raw)
     if as_json:
-        click.echo(json.dumps(result.raw))
+        preview = {"ItemCount": len(items), "FirstItems": items[:PREVIEWED_ITEMS]} if items else {}
+        click.echo(json.dumps({**result.raw, **preview}))
         return
     through = "" if result.queue == result.job else f" with the settings of '{result.queue}'"
     print_line(f"{result.job} would be accepted{through}, and {'start at once' if result.starts_at_once else 'wait'}")
     print_line(f"  {truncate(command_text(result.definition))}")
+    if items:
+        rest = f"; the first {PREVIEWED_ITEMS}" if len(items) > PREVIEWED_ITEMS else ""
+        print_stderr(f"  {len(items):,} {'item' if len(items) == 1 else 'items'}{rest}:")
+        for item in items[:PREVIEWED_ITEMS]:
+            print_stderr(printable(f"    {json.dumps(item, ensure_ascii=False)}"))
     print_stderr("slimjobs: nothing was triggered")
 
 

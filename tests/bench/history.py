@@ -12,12 +12,14 @@ from pathlib import Path
 
 import trio
 
+from slimjobs.core.node.history.conditions import ALL_ROWS
 from slimjobs.core.node.history.limits import BoundedWriter, NodeState
 from slimjobs.core.node.history.reader import HistoryReader
 from slimjobs.core.node.history.schema import STORE_NAME, open_for_reading, store_bytes
 from slimjobs.core.node.history.writer import LogSource
 from slimjobs.deploy.server.assembly import SWITCH_INTERVAL_SECONDS
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import Storage
@@ -49,7 +51,7 @@ def median_ms(directory, queries):
     for query in queries:
         began = time.perf_counter()
         with closing(open_for_reading(directory / STORE_NAME)) as connection:
-            assert query(HistoryReader(connection)).value
+            assert query(HistoryReader(connection, ALL_ROWS)).value
         taken.append(1000 * (time.perf_counter() - began))
     return f"{statistics.median(taken):.1f} ms"
 
@@ -87,7 +89,7 @@ async def trigger_rate(with_history):
             began = time.perf_counter()
             await callers.concurrent(node, 64, 400)
             if with_history:
-                await node.history.read(lambda history: history.last_ended(), internal=True)
+                await node.history.read(lambda history: history.last_ended(), viewer=ADMINISTRATOR)
             return 64 * 400 / (time.perf_counter() - began)
 
 

@@ -9,6 +9,7 @@ import trio.testing
 from slimjobs.core.decide.errors import NoLeader
 from slimjobs.core.node.memory_budget import MemoryBudget
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Visibility
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.http.reads import sharing, turns
 from slimjobs.http.reads.sharing import Read, SharedReads
 from slimjobs.http.responses import HttpResponse
@@ -65,7 +66,7 @@ async def reads():
 @pytest.fixture
 async def node(tmp_path):
     async with node_with_history(tmp_path / "data", DEFINITIONS, FakeOrchestrator()) as started:
-        await started.history.read(lambda history: history.last_ended(), internal=True)
+        await started.history.read(lambda history: history.last_ended(), viewer=ADMINISTRATOR)
         yield started
 
 

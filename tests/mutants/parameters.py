@@ -20,7 +20,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "parameters-are-shown-to-all",
         "projections/runs/parameters.py",
-        "value if internal else None",
+        "value if viewer.is_admin else None",
         "value",
         (f"{TESTS}::test_only_administrators_see_and_search_values",),
     ),

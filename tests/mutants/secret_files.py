@@ -28,7 +28,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "override-takes-a-variable-from-a-file",
         "core/decide/overrides/checks.py",
         "if variable.file:",
-        "if variable.file and not internal:",
+        "if variable.file and not viewer.is_admin:",
         ("core/configuration/test_secret_files.py::test_not_even_an_administrator_adds_or_renames_one",),
     ),
     Mutant(

@@ -14,6 +14,7 @@ from slimjobs.core.decide.decision import Limits
 from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import CHAIN_START, decode_record, extend_chain
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import DEFAULT_KEY_LIFETIME_MS, KeyUsed
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.fold import apply, begin_record
@@ -56,7 +57,8 @@ def test_restored_snapshot_continues_like_the_fold(steps: list[tuple[int, int, i
     assert image(fold(restored, builder.log[cut:])) == image(builder.state)
     for job in JOBS:
         shown, expected = (
-            page_of_runs(state, job, None, 1000, first_page(state)) for state in (restored, builder.state)
+            page_of_runs(state, job, None, 1000, first_page(state), viewer=ADMINISTRATOR)
+            for state in (restored, builder.state)
         )
         assert shown == expected
 

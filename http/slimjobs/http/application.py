@@ -159,7 +159,7 @@ class Application:
         if refusal is not None:
             await responder.send_response(refusal)
             return
-        budget = self._internal_bodies if context.caller.has_role else self._external_bodies
+        budget = self._internal_bodies if context.rights.has_role else self._external_bodies
         body = BufferedBody(receive, budget if scope["method"] in WITH_BODY else None)
         self._in_progress += 1
         try:
@@ -196,7 +196,7 @@ class Application:
 
     def _check_rate(self, context: RequestContext) -> HttpResponse | None:
         """The 429 for an external caller above its rate; None if the request may go on."""
-        if self._rate is None or context.caller.has_role or context.path in PROBES:
+        if self._rate is None or context.rights.has_role or context.path in PROBES:
             return None
         rate = self._file_rate if context.path.startswith(FILES_PREFIX) else self._rate
         if rate.try_acquire(host_of(context.caller.address)):

@@ -23,7 +23,7 @@ from slimjobs.core.node.backups.api import BackupService, NoBackups
 from slimjobs.core.node.history.api import HistoryQueries
 from slimjobs.core.node.service import NodeService, Reply
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
-from slimjobs.eventlog.events.roles import Right, Role
+from slimjobs.eventlog.events.roles import Right, Rights, Role
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, ids_of_batch
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.metrics.process import ProcessMetrics
@@ -115,8 +115,12 @@ class RequestContext(msgspec.Struct, frozen=True):
     caller: Caller
     path: str
     trace: Trace
-    has_left: Callable[[], bool] = bool
+    has_left: Callable[[], bool] = lambda: False
     right: Right = Right.ADMIN
+
+    @property
+    def rights(self) -> Rights:
+        return self.caller.rights
 
 
 @asynccontextmanager
@@ -187,7 +191,7 @@ class ApiContext:
     # queue behind reads that wait for a leader.
     async def view(self, query: View, stale: bool) -> Reply:
         """Run a query with a potentially large result, once fewer than `MAX_CONCURRENT_VIEWS` others run."""
-        async with acquire_slot(self._views[access.is_external(query), stale], QUEUE_TIMEOUT_SECONDS) as acquired:
+        async with acquire_slot(self._views[query.rights.has_role, stale], QUEUE_TIMEOUT_SECONDS) as acquired:
             if not acquired:
                 return Reply(Index(self.newest_index), NoLeader("too many large responses are being sent"))
             return self.observe(await self.service.query(query, stale))
@@ -196,10 +200,7 @@ class ApiContext:
         self, context: RequestContext, query: Callable[[HistoryQueries], _T], *, stale: bool = False, wait: bool = True
     ) -> _T:
         """Run a query on the part of the history that the caller may see. Raises `HistoryError`."""
-        caller = context.caller
-        return await self.service.history.read(
-            query, internal=caller.internal, grant=caller.grant, stale=stale, wait=wait
-        )
+        return await self.service.history.read(query, viewer=context.rights, stale=stale, wait=wait)
 
     async def wait_for_change(self, query: ShowRun, stale: bool) -> Reply:
         """The state of a run after waiting for a change of its status.
@@ -250,9 +251,9 @@ class ApiContext:
 
         Call it before rejecting a request locally: an external caller must learn nothing else about a private job.
         """
-        if (grant := context.caller.grant) is not None and not grant.covers(job):
+        if (grant := context.rights.grant) is not None and not grant.covers(job):
             return refusal_response(access.missing_right(grant, context.right, job), context.path)
-        if context.caller.has_role:
+        if context.rights.has_role:
             return None
         reply = self.observe(await self.service.query(ListRuns(job, internal=False, limit=1), stale))
         return self.refusal(reply, context) if isinstance(reply.value, Refusal) else None

@@ -20,6 +20,7 @@ from slimjobs.core.node.history.rendering import wait_detail
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.levels import addition_of
 from slimjobs.eventlog.events.record import TYPE_NAMES
+from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import FollowUpDropped, FollowUpEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.http.responses import schema_name
@@ -188,55 +189,55 @@ def cluster_json(view: ClusterView) -> ClusterJson:
     return ClusterJson(**msgspec.structs.asdict(view))
 
 
-def row_json(row: views.RunRow, internal: bool) -> views.RunRow:
+def row_json(row: views.RunRow, viewer: Rights) -> views.RunRow:
     """A run in a list, as this caller may see it."""
-    if internal or row.concurrency_key is msgspec.UNSET:
+    if viewer.is_admin or row.concurrency_key is msgspec.UNSET:
         return row
     return msgspec.structs.replace(row, concurrency_key=msgspec.UNSET)
 
 
-def run_json(detail: views.RunDetail, internal: bool) -> RunJson:
+def run_json(detail: views.RunDetail, viewer: Rights) -> RunJson:
     """One run, as this caller may see it."""
     return RunJson(
-        **msgspec.structs.asdict(row_json(detail.row, internal)),
+        **msgspec.structs.asdict(row_json(detail.row, viewer)),
         job=detail.job,
         path=detail.path,
-        parameters=visible_values(detail.parameters, internal),
-        definition=definition_json(detail.definition, internal),
+        parameters=visible_values(detail.parameters, viewer),
+        definition=definition_json(detail.definition, viewer),
         events=[
-            msgspec.structs.replace(event, detail=redacted(event.detail, internal))
+            msgspec.structs.replace(event, detail=redacted(event.detail, viewer))
             for event in detail.events
-            if internal or event.type not in _FOLLOW_UP_TYPES
+            if viewer.is_admin or event.type not in _FOLLOW_UP_TYPES
         ],
-        why=[msgspec.structs.replace(why, detail=wait_detail(why.kind, why.detail, internal)) for why in detail.why],
-        parent=detail.parent if internal else "",
-        follow_ups=detail.follow_ups if internal else (),
+        why=[msgspec.structs.replace(why, detail=wait_detail(why.kind, why.detail, viewer)) for why in detail.why],
+        parent=detail.parent if viewer.is_admin else "",
+        follow_ups=detail.follow_ups if viewer.is_admin else (),
     )
 
 
-def status_json(status: views.Status, internal: bool, *, has_role: bool = False) -> StatusJson:
+def status_json(status: views.Status, viewer: Rights) -> StatusJson:
     """All definitions, as this caller may see them. Problems may name any job, so only administrators get them."""
     return StatusJson(
-        [_definition_status(each, internal, internal or has_role) for each in status.definitions],
-        status.problems if internal else (),
-        [pool_json(each, internal or has_role) for each in status.pools],
+        [_definition_status(each, viewer) for each in status.definitions],
+        status.problems if viewer.is_admin else (),
+        [pool_json(each, viewer) for each in status.pools],
     )
 
 
-def pool_json(pool: views.PoolStatus, with_notes: bool) -> PoolJson:
+def pool_json(pool: views.PoolStatus, viewer: Rights) -> PoolJson:
     """A pool, as this caller may see it."""
-    return PoolJson(**{**msgspec.structs.asdict(pool), "pause": pause_json(pool.pause, with_notes)})
+    return PoolJson(**{**msgspec.structs.asdict(pool), "pause": pause_json(pool.pause, viewer)})
 
 
-def definition_json(definition: Definition, internal: bool) -> DefinitionJson:
+def definition_json(definition: Definition, viewer: Rights) -> DefinitionJson:
     """A definition, as this caller may see it."""
-    return DefinitionJson(*render_definition(definition, internal).values())
+    return DefinitionJson(*render_definition(definition, viewer).values())
 
 
-def schedule_json(row: views.ScheduleRow, internal: bool) -> ScheduleJson:
+def schedule_json(row: views.ScheduleRow, viewer: Rights) -> ScheduleJson:
     """A schedule, as this caller may see it."""
     plan = row.plan
-    overrides = {_ATTRIBUTES[key]: value for key, value in render_overrides(plan.overrides, internal).items()}
+    overrides = {_ATTRIBUTES[key]: value for key, value in render_overrides(plan.overrides, viewer).items()}
     return ScheduleJson(
         id=row.id,
         name=row.job,
@@ -253,21 +254,21 @@ def schedule_json(row: views.ScheduleRow, internal: bool) -> ScheduleJson:
     )
 
 
-def pause_json(pause: views.Restriction | None, internal: bool) -> QueuePauseJson | None:
+def pause_json(pause: views.Restriction | None, viewer: Rights) -> QueuePauseJson | None:
     """The pause of a queue, as this caller may see it."""
-    return None if pause is None else QueuePauseJson(*_restriction_fields(pause, internal))
+    return None if pause is None else QueuePauseJson(*_restriction_fields(pause, viewer))
 
 
-def limit_json(limit: views.Restriction | None, internal: bool) -> QueueLimitJson | None:
+def limit_json(limit: views.Restriction | None, viewer: Rights) -> QueueLimitJson | None:
     """The limit of a queue, as this caller may see it."""
-    return None if limit is None else QueueLimitJson(*_restriction_fields(limit, internal), limit.slots)
+    return None if limit is None else QueueLimitJson(*_restriction_fields(limit, viewer), limit.slots)
 
 
-def _restriction_fields(each: views.Restriction, internal: bool) -> tuple[int, int, str]:
-    return each.since, -1 if each.until is None else each.until, each.note if internal else ""
+def _restriction_fields(each: views.Restriction, viewer: Rights) -> tuple[int, int, str]:
+    return each.since, -1 if each.until is None else each.until, each.note if viewer.has_role else ""
 
 
-def _definition_status(status: views.DefinitionStatus, internal: bool, with_notes: bool) -> DefinitionStatusJson:
+def _definition_status(status: views.DefinitionStatus, viewer: Rights) -> DefinitionStatusJson:
     return DefinitionStatusJson(
         name=status.name,
         source=status.source,
@@ -275,15 +276,15 @@ def _definition_status(status: views.DefinitionStatus, internal: bool, with_note
         number_parallel_job=status.definition.number_parallel_job,
         queued=status.queued,
         occupied=status.occupied,
-        queue=[row_json(row, internal) for row in status.queue],
-        active=[row_json(row, internal) for row in status.active],
-        schedules=[schedule_json(row, internal) for row in status.schedules],
-        definition=definition_json(status.definition, internal),
+        queue=[row_json(row, viewer) for row in status.queue],
+        active=[row_json(row, viewer) for row in status.active],
+        schedules=[schedule_json(row, viewer) for row in status.schedules],
+        definition=definition_json(status.definition, viewer),
         removed=status.is_removed,
-        last_ended=None if status.last_ended is None else row_json(status.last_ended, internal),
+        last_ended=None if status.last_ended is None else row_json(status.last_ended, viewer),
         oldest_queued_timestamp=status.first_queued_at,
         last_success_timestamp=status.last_success,
         overdue_since_timestamp=status.overdue_since,
-        pause=pause_json(status.pause, with_notes),
-        limit=limit_json(status.limit, with_notes),
+        pause=pause_json(status.pause, viewer),
+        limit=limit_json(status.limit, viewer),
     )

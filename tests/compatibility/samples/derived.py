@@ -11,6 +11,7 @@ from slimjobs.core.decide.schedules.management import decide_declared, run_id_fo
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
 from slimjobs.eventlog.events.runs import ids_of_batch, pack_ids
 from slimjobs.http.context import ApiContext, ApiSettings, RequestContext
 from slimjobs.http.metrics.process import ProcessMetrics
@@ -42,11 +43,11 @@ class RecordingService:
         return Reply(0, NoLeader())
 
 
-def key_digests(name, body=b"", *, internal=False, id=""):
+def key_digests(name, body=b"", *, rights=EXTERNAL, id=""):
     """The digests of the key and of the body, as this route puts them into its command."""
     service = RecordingService()
     surface = ApiContext(service, ApiSettings(), trio.Event(), ProcessMetrics())
-    request = RequestContext(Caller("127.0.0.1", internal), "/", trace_of({}))
+    request = RequestContext(Caller("127.0.0.1", rights), "/", trace_of({}))
     [route] = [each for each in ROUTES if each.name == name]
     trio.run(
         route.respond,
@@ -64,7 +65,7 @@ def declared_ids(source, *plans):
 
 DERIVED = {
     "key/trigger": lambda: key_digests("triggerRunWithPath"),
-    "key/trigger/internal": lambda: key_digests("triggerRunWithPath", internal=True),
+    "key/trigger/internal": lambda: key_digests("triggerRunWithPath", rights=ADMINISTRATOR),
     "key/trigger/overrides": lambda: key_digests("triggerRunWithPath", id="a/path", body=b"{%b}" % OVERRIDES_JSON),
     "key/batch": lambda: key_digests("triggerRuns", body=b'[{"Name": "fib"}, {"Name": "other", %b}]' % OVERRIDES_JSON),
     "key/schedule": lambda: key_digests("addSchedule", body=b'{"Schedule": "@daily"}'),

@@ -15,6 +15,7 @@ from slimjobs.core.json.tree import JsonLocation
 from slimjobs.core.node.backups.document import document, head_of, read, read_head
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, addition_of
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId
 from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
@@ -118,7 +119,7 @@ def test_keys_match_the_names_in_events_and_responses():
 
 def test_definition_round_trips():
     definition = full_definition()
-    assert as_json(render_definition(definition, internal=True)) == samples(job_fields.DEFINITION_FIELDS)
+    assert as_json(render_definition(definition, viewer=ADMINISTRATOR)) == samples(job_fields.DEFINITION_FIELDS)
     assert all(getattr(definition, name) != getattr(Definition(), name) for name in Definition.__struct_fields__)
 
 
@@ -126,7 +127,7 @@ def test_definition_is_redacted_for_external_callers():
     hidden = {"Args": [], "PodTemplate": None, "Environments": [{"name": "A"}, {"name": "B"}]}
     hidden |= {"OnSuccess": [], "OnFailure": [], "JobMetadata": None, "PodFailurePolicy": None}
     hidden |= {"WorkingDirectory": None, "Container": None, "GroupOf": ["(hidden)"]}
-    rendered = as_json(render_definition(full_definition(), internal=False))
+    rendered = as_json(render_definition(full_definition(), viewer=EXTERNAL))
     assert rendered == samples(job_fields.DEFINITION_FIELDS) | hidden
     assert "confidential" not in json.dumps(rendered)
 
@@ -136,7 +137,7 @@ def test_override_is_read_merged_and_backed_up(field):
     text = json.dumps(samples([field]))
     overrides = from_body(text)
     assert overrides == from_configuration(text)
-    assert as_json(render_overrides(overrides, internal=True)) == samples([field])
+    assert as_json(render_overrides(overrides, viewer=ADMINISTRATOR)) == samples([field])
 
     changes = {field.name: getattr(overrides, field.name)} if field in job_fields.DEFINITION_FIELDS else {}
     assert effective(Definition(), overrides) == Definition(**changes)

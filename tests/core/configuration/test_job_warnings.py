@@ -9,6 +9,7 @@ from slimjobs.core.configuration.job_fields import DEFINITION_FIELDS
 from slimjobs.core.configuration.job_warnings import LIMITATIONS, configuration_warnings, job_warnings, step_warnings
 from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.configuration.settings import OrchestratorKind
+from slimjobs.eventlog.events.roles import EXTERNAL
 
 PROCESS, KUBERNETES = OrchestratorKind.PROCESS, OrchestratorKind.KUBERNETES
 REFERENCE = {"name": "A", "valueFrom": {"secretKeyRef": {"name": "db", "key": "url"}}}
@@ -97,7 +98,7 @@ def test_overrides_of_schedules_are_named_once():
 
 def test_external_caller_learns_nothing_of_hidden_keys():
     definition = configured({"report": {"Command": ["true"], **FOR_PODS}}).definitions["report"]
-    shown = keys(each.text for each in job_warnings("report", definition, PROCESS, internal=False))
+    shown = keys(each.text for each in job_warnings("report", definition, PROCESS, viewer=EXTERNAL))
     assert FOR_PODS.keys() - shown == {"Environments", "PodTemplate", "JobMetadata", "PodFailurePolicy"}
 
 

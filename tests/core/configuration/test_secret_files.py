@@ -12,6 +12,7 @@ from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.deploy.cli.check import check_configuration
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides
 from slimjobs.eventlog.events.levels import blocking
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 
 JOB = Definition(command=("a",), environments=(EnvironmentVariable("DB", file="/db"),), allow_reference_overrides=True)
 
@@ -36,13 +37,13 @@ def test_invalid_reference(keys, message):
 
 @pytest.mark.parametrize(("name", "path"), [("COPY", "/db"), ("DB", "/other")])
 def test_not_even_an_administrator_adds_or_renames_one(name, path):
-    [error] = check(JOB, Overrides(environments=(EnvironmentVariable(name, file=path),))).invalid
+    [error] = check(JOB, Overrides(environments=(EnvironmentVariable(name, file=path),)), is_trusted=True).invalid
     assert error.pointer == "/Environments/0/valueFrom/file"
 
 
 def test_only_an_administrator_replaces_one_by_a_value():
     overrides = Overrides(environments=(EnvironmentVariable("DB", "mine"),))
-    assert [len(check(JOB, overrides, internal=internal).forbidden) for internal in (True, False)] == [0, 1]
+    assert [len(check(JOB, overrides, is_trusted=internal).forbidden) for internal in (True, False)] == [0, 1]
 
 
 def test_older_nodes_never_get_one():
@@ -51,7 +52,7 @@ def test_older_nodes_never_get_one():
 
 @pytest.mark.parametrize("kind", OrchestratorKind)
 def test_only_kubernetes_cannot_read_one(kind):
-    assert any("Environments" in each.text for each in job_warnings("a", JOB, kind)) == (
+    assert any("Environments" in each.text for each in job_warnings("a", JOB, kind, viewer=ADMINISTRATOR)) == (
         kind is OrchestratorKind.KUBERNETES
     )
 

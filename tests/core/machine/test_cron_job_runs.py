@@ -15,6 +15,7 @@ from slimjobs.core.node.event_feed.redaction import WITHHELD, redacted
 from slimjobs.core.orchestrators.kubernetes.cron_jobs import found_definition
 from slimjobs.core.ports import DefinitionsFound, FoundDefinition
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
+from slimjobs.eventlog.events.roles import EXTERNAL
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from tests.core.decide.support.log_builder import run_of
@@ -84,7 +85,7 @@ def test_refused_cron_job_does_not_run_default():
     world.turn(DiscoveryObserved(world.watch_number, DefinitionsFound(found)))
     world.settle()
     assert trigger(world, "broken") == NotPossible("The CronJob 'broken' declares no job yet: why")
-    assert redacted(trigger(world, "broken").detail, internal=False) == WITHHELD  # as a skipped instant records it
+    assert redacted(trigger(world, "broken").detail, viewer=EXTERNAL) == WITHHELD  # as a skipped instant records it
     hidden = trigger(world, "broken", internal=False)
     assert isinstance(hidden, Forbidden)
     assert hidden.detail == trigger(world, "fib", internal=False).detail.replace("fib", "broken")

@@ -18,6 +18,7 @@ from slimjobs.eventlog.events.notifications import (
     NotificationGivenUp,
     WebhookFailing,
 )
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan, ScheduleId, ScheduleSkipped
 from slimjobs.eventlog.storage.requests import FreeSpace
@@ -186,8 +187,8 @@ def test_overflow_hits_only_the_longest_queue():
     state = world.machine.state
     since = state.notifications.queues["dead"].oldest_since
     rows = WebhookGauges("dead", 5, since, 0, 25), WebhookGauges("ops", 0, -1, 30, 0)
-    assert webhook_gauges(state, internal=True) == rows
-    assert webhook_gauges(state, internal=False) == (WebhookGauges("(hidden)", 5, since, 30, 25),)
+    assert webhook_gauges(state, viewer=ADMINISTRATOR) == rows
+    assert webhook_gauges(state, viewer=EXTERNAL) == (WebhookGauges("(hidden)", 5, since, 30, 25),)
 
 
 def test_hanging_receivers_leave_a_request_for_each_other():
@@ -276,7 +277,7 @@ def test_external_callers_see_no_event_of_a_private_job():
     of_forgotten_run = msgspec.structs.replace(delivered, run=RunId(b"forgotten!"))
     events = (failing, delivered, of_forgotten_run, msgspec.structs.replace(delivered, run=None))
     resolver = StateResolver(world.machine.state)
-    internal, external = (EventFilter(resolver, EventQuery(None, each)) for each in (True, False))
+    internal, external = (EventFilter(resolver, EventQuery(None, each)) for each in (ADMINISTRATOR, EXTERNAL))
     assert [internal.select(event).job for event in events] == [None, "job", "job", "job"]
     assert not any(map(external.select, events))
 

@@ -7,6 +7,7 @@ from slimjobs.core.decide.commands import ResetClock
 from slimjobs.core.machine.inputs import Now
 from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
 from slimjobs.eventlog.events.notifications import JobOverdue, JobRecovered
+from slimjobs.eventlog.events.roles import EXTERNAL
 from slimjobs.eventlog.storage.requests import FreeSpace
 from slimjobs.projections.metrics.gauges import gauges_of
 from slimjobs.projections.snapshot import restore, snapshot_frames
@@ -165,7 +166,7 @@ def test_external_metrics_only_count_private_jobs():
     world = started()
     end_runs(world, succeeds=True)
     wait(world, 100)
-    rows = gauges_of(world.machine.state, internal=False, problems=0).definitions
+    rows = gauges_of(world.machine.state, viewer=EXTERNAL, problems=0).definitions
     assert {row.definition: (row.overdue, row.last_success) for row in rows} == {
         "(hidden)": (1, -1),
         "default": (0, -1),

@@ -7,6 +7,7 @@ from slimjobs.core.machine.inputs import JobObserved
 from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import SIDECARS_TO_STOP, Changed, Listed, ObservedAttempt, Phase, Unavailable, Unobserved
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
 from slimjobs.http.rendering import run_json
 from slimjobs.projections.views import RunStatus
 from tests.core.decide.support.log_builder import run_of
@@ -68,8 +69,8 @@ def test_stuck_pod_fails_at_deadline_across_a_restart():
     assert is_stopping(world)
     assert status_of(world, 2) is RunStatus.QUEUED, "the slot is held until the object is gone"
     shown = world.request(ShowRun("fib", run_of(1), True))
-    assert b"secret" in msgspec.json.encode(run_json(shown, True))
-    assert b"secret" not in msgspec.json.encode(run_json(shown, False))
+    assert b"secret" in msgspec.json.encode(run_json(shown, ADMINISTRATOR))
+    assert b"secret" not in msgspec.json.encode(run_json(shown, EXTERNAL))
     assert failure(world) == 'it did not start within 30 s: CreateContainerConfigError: secret "db" not found'
     assert status_of(world, 2) is RunStatus.SUCCEEDED, "time in the queue does not count"
     world.check()

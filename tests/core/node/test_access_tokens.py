@@ -7,7 +7,7 @@ import trio
 import trio.testing
 
 from slimjobs.core.node.access_tokens import MAX_FILE_BYTES, MAX_PROBLEMS, POLL_SECONDS, AccessTokens
-from slimjobs.eventlog.events.roles import Grant, Role
+from slimjobs.eventlog.events.roles import Grant, Rights, Role
 
 FIRST, SECOND = "3f9a1c7e5b2d8046a1b2c3d4e5f60718", "Zm9v+YmFy/cXV4_c2Vj.cmV0~MTIz-NDU2Nzg="
 
@@ -76,7 +76,7 @@ def test_wrong_line_is_named_but_not_quoted(file, line, error):
 )
 def test_line_may_end_in_a_role_and_patterns(file, rights, grant):
     file.write_text(f"ci:{FIRST}{rights}\r\n")
-    assert AccessTokens(file).find(FIRST.encode()).grant == grant
+    assert AccessTokens(file).find(FIRST.encode()).rights == Rights(grant is None, grant)
 
 
 def test_unsuitable_file_has_few_problems(file):

@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.node.history.api import HistoryError
+from slimjobs.core.node.history.conditions import ALL_ROWS
 from slimjobs.core.node.history.reader import HistoryReader
 from slimjobs.core.node.history.schema import STORE_NAME, open_for_reading, remove_store
 from slimjobs.eventlog.events.runs import parse_run_id
@@ -28,7 +29,7 @@ JOBS = {
 def history_of(machine):
     """The start, runs, outputs and changes in a node's store; None while it cannot be read."""
     with suppress(sqlite3.Error, HistoryError), closing(open_for_reading(machine.directory / STORE_NAME)) as connection:
-        reader, runs, before = HistoryReader(connection), {}, None
+        reader, runs, before = HistoryReader(connection, ALL_ROWS), {}, None
         while True:
             page = reader.runs(RunFilter(), 100, before)
             for row in page.value:

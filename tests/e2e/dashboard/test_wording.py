@@ -10,6 +10,7 @@ from slimjobs.core.node.event_feed.cursor import OLDEST
 from slimjobs.core.node.event_feed.rendering import render_event
 from slimjobs.core.node.event_feed.text import format_event
 from slimjobs.eventlog.events.record import Record
+from slimjobs.eventlog.events.roles import Rights
 from tests.e2e.dashboard.support.browser import card, row, visit
 from tests.eventlog.events.support.samples import AT, EVENTS
 from tests.support.nodes import node
@@ -67,7 +68,11 @@ def test_cron_is_put_in_words(apply):
 
 def test_every_event_reads_as_a_sentence(apply):
     events = [
-        json.loads(format_event(render_event(OLDEST, Record(AT, "", (each,)), each, "a", internal=flag), as_json=True))
+        json.loads(
+            format_event(
+                render_event(OLDEST, Record(AT, "", (each,)), each, "a", viewer=Rights(flag, None)), as_json=True
+            )
+        )
         for each in EVENTS
         for flag in (True, False)
     ]

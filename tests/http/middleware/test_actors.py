@@ -10,6 +10,7 @@ import trio
 import trio.testing
 
 from slimjobs.core.ports import UNKNOWN_IDENTITY, CallerIdentity, NullAuthenticator
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
 from slimjobs.http.context import ApiSettings, RequestContext
 from slimjobs.http.middleware.request_log import ADDRESS_LINES_BURST, LINES_BURST, RequestLog
 from slimjobs.http.middleware.tracing import Trace
@@ -105,12 +106,10 @@ async def test_refusal_is_logged_with_caller_and_reason(node):
 async def test_flood_of_refusals_is_limited(mock_clock):
     log = RequestLog()
 
-    def refuse(addresses, internal=False):
+    def refuse(addresses, rights=EXTERNAL):
         with structlog.testing.capture_logs() as logged:
             for address in addresses:
-                log.write(
-                    "GET", "/", RequestContext(Caller(address, internal), "/" * 9000, Trace("r")), 403, 0, 0.0, b""
-                )
+                log.write("GET", "/", RequestContext(Caller(address, rights), "/" * 9000, Trace("r")), 403, 0, 0.0, b"")
         return [line for line in logged if line["log_level"] != "debug"]
 
     mock_clock.jump(1000)
@@ -119,12 +118,12 @@ async def test_flood_of_refusals_is_limited(mock_clock):
     assert len(others) == pytest.approx(LINES_BURST - ADDRESS_LINES_BURST, abs=1)
     assert others[0]["suppressed"] >= 1000 - ADDRESS_LINES_BURST
     assert len(others[0]["path"]) == 256
-    assert len(refuse(["10.0.0.7"], internal=True)) == 1
+    assert len(refuse(["10.0.0.7"], ADMINISTRATOR)) == 1
 
 
 @pytest.mark.parametrize(("proxies", "user"), [("127.0.0.6/32", "ada"), ("10.1.0.0/16", "")])
 async def test_proxy_user_is_recorded_behind_a_sidecar(proxies, user):
     policy = TrustPolicy((), [ip_network(proxies)], Pods(), local_token="secret", user_header="X-User")
     assert await policy.classify("127.0.0.6", {b"x-user": b"ada"}, "10.0.0.9") == Caller(
-        "127.0.0.6", False, user=user, reason=SIDECAR
+        "127.0.0.6", EXTERNAL, user=user, reason=SIDECAR
     )

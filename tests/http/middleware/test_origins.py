@@ -104,6 +104,6 @@ async def test_dns_rebinding_counts_as_another_origin(tmp_path, peer, host, refu
         [ip_network("10.0.0.0/8")], [], NullAuthenticator(), ["jobs.example.com"], access_tokens=tokens
     )
     caller = await policy.classify(peer, headers)
-    assert (caller.internal, caller.cross_origin, caller.reason == UNKNOWN_HOST) == (False, refused, refused)
+    assert (caller.rights.is_admin, caller.cross_origin, caller.reason == UNKNOWN_HOST) == (False, refused, refused)
     signed_in = await policy.classify(peer, headers | named(authorization=f"Bearer {TOKEN}"))
-    assert (signed_in.internal, signed_in.cross_origin) == (True, False)
+    assert (signed_in.rights.is_admin, signed_in.cross_origin) == (True, False)

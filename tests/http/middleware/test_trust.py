@@ -44,7 +44,7 @@ async def internal(peer: str, **headers: str) -> bool:
 async def classify(authenticator: FakeAuthenticator, peer: str, **headers: str) -> bool:
     """Whether a request with these headers is internal, according to this authenticator."""
     named = {name.replace("_", "-").encode(): value.encode("latin-1") for name, value in headers.items()}
-    return (await policy_of(authenticator).classify(peer, named)).internal
+    return (await policy_of(authenticator).classify(peer, named)).rights.is_admin
 
 
 @pytest.mark.parametrize("peer", [INTERNAL_ADDRESS, "::ffff:10.1.1.1", "fd00::1", "fd00::1%eth0", PROXY])
@@ -171,8 +171,8 @@ async def test_dns_rebinding_is_external(peer: str, host: str, caller: bool) -> 
     policy = TrustPolicy(networks, [], FakeAuthenticator(), frozenset(service_names(settings)))
     for text in ({}, {b"origin": f"http://{host}".encode()}):
         headers = {b"host": host.encode(), **text}
-        assert (await policy.classify(peer, headers)).internal is caller
-        assert (await policy.classify(peer, headers | {b"authorization": f"Bearer {TOKEN}".encode()})).internal
+        assert (await policy.classify(peer, headers)).rights.is_admin is caller
+        assert (await policy.classify(peer, headers | {b"authorization": f"Bearer {TOKEN}".encode()})).rights.is_admin
 
 
 async def test_known_pod_may_use_any_host() -> None:
@@ -187,7 +187,7 @@ async def test_trusted_proxy_does_not_bypass_host_check() -> None:
 @given(st.text(), st.dictionaries(st.sampled_from([b"forwarded", b"x-forwarded-for", b"origin"]), st.binary()))
 async def test_fuzzed_headers_are_classified(peer: str, headers: dict[bytes, bytes]) -> None:
     for each in (peer, PROXY):
-        assert (await policy_of(FakeAuthenticator()).classify(each, headers)).internal in (True, False)
+        assert (await policy_of(FakeAuthenticator()).classify(each, headers)).rights.is_admin in (True, False)
 
 
 @pytest.mark.parametrize("peer", [POD, f"::ffff:{POD}", POD_6, "2001:DB8:0::5"])
@@ -251,10 +251,10 @@ async def test_only_a_token_counts_behind_a_sidecar(peer, local, headers):
     everybody = [ip_network("0.0.0.0/0"), ip_network("::/0")]
     policy = TrustPolicy(everybody, everybody, FakeAuthenticator(), local_token="secret")
     token = {**headers, b"authorization": f"Bearer {TOKEN}".encode()}
-    assert not (await policy.classify(peer, headers, local)).internal
-    assert (await policy.classify(peer, token, local)).internal
-    assert not (await policy.classify(peer, {**token, b"origin": b"https://evil.example"}, local)).internal
-    assert (await policy.classify(peer, {**headers, b"x-slimfaas-local-token": b"secret"}, local)).internal
+    assert not (await policy.classify(peer, headers, local)).rights.is_admin
+    assert (await policy.classify(peer, token, local)).rights.is_admin
+    assert not (await policy.classify(peer, {**token, b"origin": b"https://evil.example"}, local)).rights.is_admin
+    assert (await policy.classify(peer, {**headers, b"x-slimfaas-local-token": b"secret"}, local)).rights.is_admin
 
 
 @pytest.mark.parametrize(("address", "local_token"), [(INTERNAL_ADDRESS, None), ("127.0.0.1", "secret")])
@@ -262,10 +262,10 @@ async def test_own_address_is_trusted_without_sidecar(address, local_token):
     policy = TrustPolicy(
         [ip_network("10.0.0.0/8"), ip_network("127.0.0.0/8")], [], FakeAuthenticator(), local_token=local_token
     )
-    assert (await policy.classify(address, {}, address)).internal
+    assert (await policy.classify(address, {}, address)).rights.is_admin
 
 
 @pytest.mark.parametrize("local_token", [None, ""])
 async def test_missing_local_token_matches_no_header(local_token):
     policy = TrustPolicy([], [], FakeAuthenticator(), local_token=local_token)
-    assert not (await policy.classify(EXTERNAL_ADDRESS, {b"x-slimfaas-local-token": b""}, POD)).internal
+    assert not (await policy.classify(EXTERNAL_ADDRESS, {b"x-slimfaas-local-token": b""}, POD)).rights.is_admin

@@ -16,6 +16,7 @@ from slimjobs.core.node.history.api import TOO_SLOW, HistoryRefused, HistoryTime
 from slimjobs.core.node.history.reader import HistoryReader
 from slimjobs.core.ports import OutputUnavailable
 from slimjobs.eventlog.events.definitions import Definition, Visibility
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.routes import history_lists
 from slimjobs.projections.history.views import HistoryGap, HistoryStart
@@ -38,7 +39,7 @@ async def node(tmp_path, orchestrator, monkeypatch):
     monkeypatch.setattr(tables, "MIN_LISTED_SECONDS", 0)  # a TTL of 0 then takes effect at once
     async with node_with_history(tmp_path / "data", DEFINITIONS, orchestrator) as started:
         # The routes of live runs do without the history until the store has been built.
-        await started.history.read(lambda history: history.last_ended(), internal=True)
+        await started.history.read(lambda history: history.last_ended(), viewer=ADMINISTRATOR)
         yield started
 
 

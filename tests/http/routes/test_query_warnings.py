@@ -5,6 +5,7 @@ import json
 import pytest
 
 from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from tests.http.support.client import TRUSTING, running
 from tests.http.support.live_node import FakeOrchestrator, node_with_history
 
@@ -18,7 +19,7 @@ async def client(tmp_path):
         node_with_history(tmp_path / "data", definitions, FakeOrchestrator()) as node,
         running(node, TRUSTING) as started,
     ):
-        await node.history.read(lambda history: history.last_ended(), internal=True)
+        await node.history.read(lambda history: history.last_ended(), viewer=ADMINISTRATOR)
         yield started
 
 

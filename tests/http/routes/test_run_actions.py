@@ -15,6 +15,7 @@ from slimjobs.core.node import selection
 from slimjobs.core.node.history.api import NoHistory
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.routes import run_actions
@@ -467,8 +468,8 @@ async def test_state_selects_the_same_runs_as_history(node, client, orchestrator
         ),
     ]
     expected = await node.history.read(
-        lambda history: [history.listed_ids(where, 100).value for where in filters], internal=True
+        lambda history: [history.listed_ids(where, 100).value for where in filters], viewer=ADMINISTRATOR
     )
     for where, ids in zip(filters, expected, strict=True):
-        selected = (await node.select_runs(where, 100)).ids
+        selected = (await node.select_runs(where, 100, ADMINISTRATOR)).ids
         assert sorted(run_actions._unpacked(selected)) == sorted(run_actions._unpacked(ids)), where

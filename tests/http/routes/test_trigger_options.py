@@ -7,6 +7,7 @@ import trio
 from slimjobs.core.decide.errors import NoLeader
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Visibility
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.routes import trigger_wait
 from slimjobs.http.server import ConnectionLimits
@@ -23,7 +24,7 @@ KEY = {"idempotency-key": "one"}
 @pytest.fixture
 async def node(tmp_path, orchestrator):
     async with node_with_history(tmp_path / "data", [("default", OPEN), ("open", OPEN)], orchestrator) as started:
-        await started.history.read(lambda history: history.last_ended(), internal=True)
+        await started.history.read(lambda history: history.last_ended(), viewer=ADMINISTRATOR)
         yield started
 
 

@@ -14,6 +14,7 @@ from slimjobs.core.decide.decision import Limits
 from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Rights
 from slimjobs.eventlog.events.runs import RunFailed
 from slimjobs.projections.metrics.counters import HIDDEN, MAX_NAMED, OTHERS
 from slimjobs.projections.metrics.gauges import DefinitionGauges, gauges_of
@@ -34,8 +35,8 @@ CONFIGURATIONS: tuple[Mapping[str, Definition], ...] = (
 STEPS = st.lists(st.tuples(st.integers(0, 15), st.integers(0, 20), st.integers(0, 20)), min_size=20, max_size=150)
 
 
-def rows(state: State, *, internal: bool = True) -> dict[str, DefinitionGauges]:
-    return {row.definition: row for row in gauges_of(state, internal=internal, problems=0).definitions}
+def rows(state: State, *, viewer: Rights = ADMINISTRATOR) -> dict[str, DefinitionGauges]:
+    return {row.definition: row for row in gauges_of(state, viewer=viewer, problems=0).definitions}
 
 
 def counters(row: DefinitionGauges) -> Iterator[tuple[str, int]]:
@@ -100,11 +101,11 @@ def test_removed_definition_stays_in_the_sum() -> None:
     builder = LogBuilder()
     builder.configure({"secret": PRIVATE})
     builder.reject(builder.enqueue("secret"))
-    before = dict(counters(rows(builder.state, internal=False)[HIDDEN]))
+    before = dict(counters(rows(builder.state, viewer=EXTERNAL)[HIDDEN]))
     builder.configure({})
     builder.wait(90_000)
     assert "secret" not in builder.state.queues
-    assert dict(counters(rows(builder.state, internal=False)[HIDDEN])) == before
+    assert dict(counters(rows(builder.state, viewer=EXTERNAL)[HIDDEN])) == before
 
 
 @settings(max_examples=100, deadline=None)
@@ -118,9 +119,9 @@ def test_counters_never_decrease(steps: list[tuple[int, int, int]]) -> None:
         else:
             builder.run_steps([(kind, a, b)])
         now = {
-            (internal, name): Counter(dict(counters(row)))
-            for internal in (True, False)
-            for name, row in rows(builder.state, internal=internal).items()
+            (viewer, name): Counter(dict(counters(row)))
+            for viewer in (ADMINISTRATOR, EXTERNAL)
+            for name, row in rows(builder.state, viewer=viewer).items()
         }
         for reader, counted in now.items():
             fallen = before.get(reader, Counter()) - counted
@@ -135,8 +136,8 @@ def test_counters_are_complete_without_removals(steps: list[tuple[int, int, int]
     builder.configure({"fib": FIB, "web-job": PRIVATE, "elsewhere": FIB})
     builder.run_steps([step for step in steps if step[0] != 9])  # step 9 would configure something else
     builder.drain()
-    for internal in (True, False):
-        table = [row.counters for row in rows(builder.state, internal=internal).values()]
+    for viewer in (ADMINISTRATOR, EXTERNAL):
+        table = [row.counters for row in rows(builder.state, viewer=viewer).values()]
         assert sum(totals.accepted for totals in table) == len(builder.log_checker.enqueued)
         assert sum(sum(totals.outcomes.values()) for totals in table) == len(builder.log_checker.outcomes)
 
@@ -161,9 +162,9 @@ def test_external_callers_see_private_jobs_as_one_row(definition: Definition | N
     builder = LogBuilder()
     builder.configure({"fib": FIB, "secret": FIB})
     builder.enqueue("secret")
-    assert rows(builder.state, internal=False)["secret"].counters.accepted == 1
+    assert rows(builder.state, viewer=EXTERNAL)["secret"].counters.accepted == 1
     builder.configure({"fib": FIB} if definition is None else {"fib": FIB, "secret": definition})
-    gauges = rows(builder.state, internal=False)
+    gauges = rows(builder.state, viewer=EXTERNAL)
     assert set(gauges) == {"default", "fib", HIDDEN}
     assert gauges[HIDDEN].slots == 2
     assert gauges[HIDDEN].counters.accepted == 0  # what external callers have seen by name is not counted twice

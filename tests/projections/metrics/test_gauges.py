@@ -6,12 +6,13 @@ import msgspec
 
 from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.projections.metrics.gauges import Gauges, gauges_of
 from tests.core.decide.support.log_builder import FIB, LogBuilder
 
 
 def gauges(builder: LogBuilder) -> Gauges:
-    return gauges_of(builder.state, internal=True, problems=3)
+    return gauges_of(builder.state, viewer=ADMINISTRATOR, problems=3)
 
 
 def test_gauges_show_queue_and_slot_holders() -> None:

@@ -8,6 +8,7 @@ from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.projections.runs.estimates import estimated_start
 from slimjobs.projections.runs.listing import detail_of_run, first_page, page_of_runs
 from tests.core.decide.support.log_builder import FIB, LogBuilder
@@ -109,7 +110,9 @@ def test_no_estimate_with_little_history_or_endless_pause():
     assert b"Estimated" not in msgspec.json.encode(detail_of_run(builder.state, last, (), builder.now).row)
     builder.wait(10)
     builder.observe(running, Phase.SUCCEEDED)
-    rows = page_of_runs(builder.state, "fib", None, 2, first_page(builder.state), builder.now).rows
+    rows = page_of_runs(
+        builder.state, "fib", None, 2, first_page(builder.state), builder.now, viewer=ADMINISTRATOR
+    ).rows
     assert [row.estimated_start_timestamp for row in rows] == [builder.now + 10_000, msgspec.UNSET]
     builder.append((QueuePaused("fib"),))
     assert estimate(builder, last) is None

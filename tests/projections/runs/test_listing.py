@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.definitions import Overrides, Source
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded, ScheduleId
 from slimjobs.projections.runs import listing
@@ -27,7 +28,7 @@ def builder() -> LogBuilder:
 
 
 def rows(state: State, job: str, status: RunStatus | None = None) -> tuple[RunRow, ...]:
-    return listing.page_of_runs(state, job, status, 1000, listing.first_page(state)).rows
+    return listing.page_of_runs(state, job, status, 1000, listing.first_page(state), viewer=ADMINISTRATOR).rows
 
 
 def ids(shown: tuple[RunRow, ...]) -> list[str]:
@@ -45,7 +46,12 @@ def test_list_has_queued_then_latest_admitted(builder: LogBuilder) -> None:
 
 
 def test_unused_name_has_empty_list(builder: LogBuilder) -> None:
-    assert listing.page_of_runs(builder.state, "unheard-of", None, 1000, listing.first_page(builder.state)).rows == ()
+    assert (
+        listing.page_of_runs(
+            builder.state, "unheard-of", None, 1000, listing.first_page(builder.state), viewer=ADMINISTRATOR
+        ).rows
+        == ()
+    )
 
 
 def test_names_in_default_queue_are_listed_apart(builder: LogBuilder) -> None:
@@ -78,7 +84,7 @@ def test_pages_concatenate_to_full_list(steps: list[tuple[int, int, int]], limit
             shown: list[RunRow] = []
             cursor: listing.ListCursor | None = listing.first_page(builder.state)
             while cursor is not None:
-                page = listing.page_of_runs(builder.state, job, status, limit, cursor)
+                page = listing.page_of_runs(builder.state, job, status, limit, cursor, viewer=ADMINISTRATOR)
                 shown += page.rows
                 cursor = None if page.next_cursor is None else listing.parse_cursor(page.next_cursor)
             assert tuple(shown) == rows(builder.state, job, status)
@@ -91,7 +97,7 @@ def test_paging_under_change_shows_each_run_once(seed: int) -> None:
     builder.run_steps((0, rng.randrange(2), rng.randrange(20)) for _ in range(30))
     there = set(ids(rows(builder.state, "fib")))
     shown: list[str] = []
-    page = listing.page_of_runs(builder.state, "fib", None, 3, listing.first_page(builder.state))
+    page = listing.page_of_runs(builder.state, "fib", None, 3, listing.first_page(builder.state), viewer=ADMINISTRATOR)
     while True:
         shown += ids(page.rows)
         if page.next_cursor is None:
@@ -99,7 +105,9 @@ def test_paging_under_change_shows_each_run_once(seed: int) -> None:
         builder.run_steps((rng.randrange(14), rng.randrange(21), rng.randrange(21)) for _ in range(4))
         if seed % 2:
             builder.state = restore(snapshot_frames(builder.state))
-        page = listing.page_of_runs(builder.state, "fib", None, 3, listing.parse_cursor(page.next_cursor))
+        page = listing.page_of_runs(
+            builder.state, "fib", None, 3, listing.parse_cursor(page.next_cursor), viewer=ADMINISTRATOR
+        )
     assert len(shown) == len(set(shown))
     assert there & set(ids(rows(builder.state, "fib"))) <= set(shown)
 
@@ -151,7 +159,7 @@ def all_visible(_: str) -> bool:
 
 def test_status_counts_all_and_lists_100(builder: LogBuilder) -> None:
     builder.trigger(*("fib",) * 300)
-    [_, status] = listing.status_of_definitions(builder.state, all_visible)
+    [_, status] = listing.status_of_definitions(builder.state, all_visible, viewer=ADMINISTRATOR)
     assert (status.name, status.queued, status.occupied) == ("fib", 298, 2)
     assert (len(status.queue), len(status.active)) == (100, 2)
     assert [row.position_in_queue for row in status.queue] == list(range(1, 101))
@@ -160,7 +168,7 @@ def test_status_counts_all_and_lists_100(builder: LogBuilder) -> None:
 def test_status_hides_invisible_names_in_shared_queue(builder: LogBuilder) -> None:
     builder.trigger("open", "hidden", "open", "hidden")
     builder.append((ScheduleAdded(ScheduleId(bytes(10)), "hidden", Source.API, Plan("@hourly", "UTC"), 0),))
-    [default, _] = listing.status_of_definitions(builder.state, lambda name: name != "hidden")
+    [default, _] = listing.status_of_definitions(builder.state, lambda name: name != "hidden", viewer=ADMINISTRATOR)
     assert (default.queued, default.occupied, default.schedules) == (3, 1, ())
     assert [row.name.partition("-")[0] for row in (*default.active, *default.queue)] == ["open", "open"]
 
@@ -169,7 +177,7 @@ def test_status_shows_last_ended_run(builder: LogBuilder) -> None:
     first, second = builder.enqueue("fib"), builder.enqueue("fib")
 
     def last_ended() -> RunRow | None:
-        [_, fib] = listing.status_of_definitions(builder.state, all_visible)
+        [_, fib] = listing.status_of_definitions(builder.state, all_visible, viewer=ADMINISTRATOR)
         return fib.last_ended
 
     assert last_ended() is None
@@ -183,14 +191,16 @@ def test_status_shows_last_ended_run(builder: LogBuilder) -> None:
 def test_status_shows_removed_definition_until_drained(builder: LogBuilder) -> None:
     runs = [builder.enqueue("fib") for _ in range(3)]
     builder.configure({})
-    [_, fib] = listing.status_of_definitions(builder.state, all_visible)
+    [_, fib] = listing.status_of_definitions(builder.state, all_visible, viewer=ADMINISTRATOR)
     assert (fib.name, fib.is_removed, fib.queued, fib.occupied) == ("fib", True, 1, 2)
     for run in runs:
         if run in builder.state.active:
             builder.observe(run, Phase.RUNNING, ObservedAttempt(1, 10))
         builder.delete("fib", run)
     assert builder.state.queues["fib"].holders, "what is deleted holds its slot until its object is gone"
-    assert [each.name for each in listing.status_of_definitions(builder.state, all_visible)] == ["default"]
+    assert [each.name for each in listing.status_of_definitions(builder.state, all_visible, viewer=ADMINISTRATOR)] == [
+        "default"
+    ]
 
 
 def test_status_lists_schedule_under_its_queue(builder: LogBuilder) -> None:
@@ -199,7 +209,7 @@ def test_status_lists_schedule_under_its_queue(builder: LogBuilder) -> None:
         builder.append((ScheduleAdded(schedule, job, Source.API, Plan("@hourly", "UTC"), 0),))
     shown = {
         each.name: [row.job for row in each.schedules]
-        for each in listing.status_of_definitions(builder.state, all_visible)
+        for each in listing.status_of_definitions(builder.state, all_visible, viewer=ADMINISTRATOR)
     }
     assert shown == {"default": ["undefined"], "fib": ["fib"]}
 
@@ -208,6 +218,6 @@ def test_status_lists_schedule_under_its_queue(builder: LogBuilder) -> None:
 def test_status_counts_each_run_once(steps: list[tuple[int, int, int]]) -> None:
     builder = LogBuilder()
     builder.run_steps(steps)
-    shown = listing.status_of_definitions(builder.state, all_visible)
+    shown = listing.status_of_definitions(builder.state, all_visible, viewer=ADMINISTRATOR)
     assert sum(each.queued for each in shown) == len(builder.state.queued)
     assert sum(len(each.active) for each in shown) == len(builder.state.active)

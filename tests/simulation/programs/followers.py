@@ -19,6 +19,7 @@ from slimjobs.core.node.event_feed.rendering import render_event
 from slimjobs.core.node.event_feed.text import format_event
 from slimjobs.core.node.program import Node
 from slimjobs.eventlog.events.record import decode_record
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.raft import EntryKind, Index
 from tests.simulation.checkers.invariants import Invariant
 from tests.simulation.programs.cluster import NAMES, ProgramCluster
@@ -107,5 +108,7 @@ class EventFollower:
                 assert record is not None
                 self._resolver.observe(event)
                 if (visible := self._filter.select(event)) is not None:
-                    words = render_event(Cursor(entry.index, position), record, visible.event, visible.job)
+                    words = render_event(
+                        Cursor(entry.index, position), record, visible.event, visible.job, viewer=ADMINISTRATOR
+                    )
                     self.due.append(((entry.index, position), format_event(words, as_json=True)))

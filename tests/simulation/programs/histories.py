@@ -8,6 +8,7 @@ from tempfile import TemporaryDirectory
 
 import trio
 
+from slimjobs.core.node.history.conditions import ALL_ROWS
 from slimjobs.core.node.history.limits import NoSpace, StoreDisplaced
 from slimjobs.core.node.history.live import LiveHistory
 from slimjobs.core.node.history.reader import HistoryReader
@@ -65,7 +66,7 @@ class CheckedHistory(LiveHistory):
 
     @property
     def reader(self):
-        return HistoryReader(self._writer.tables.connection)
+        return HistoryReader(self._writer.tables.connection, ALL_ROWS)
 
     def _open(self, node):
         writer = super()._open(node)

@@ -19,6 +19,7 @@ import trio
 
 from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.node.event_feed.cursor import EventQuery
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.raft import Index
 from slimjobs.eventlog.storage.store import Storage
 from slimjobs.projections.views import RunDetail
@@ -34,7 +35,7 @@ from tests.simulation.scenario import Scenario, ScenarioResult
 
 FAULT_SECONDS = 10
 TIMEOUT_SECONDS = 120
-EVENT_QUERIES = (EventQuery(None, internal=True), EventQuery("web", internal=True))
+EVENT_QUERIES = (EventQuery(None, viewer=ADMINISTRATOR), EventQuery("web", viewer=ADMINISTRATOR))
 
 
 def play(scenario: Scenario) -> ScenarioResult:

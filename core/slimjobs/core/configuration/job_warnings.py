@@ -22,6 +22,7 @@ from slimjobs.core.configuration.severity import InputWarning, Severity, strict_
 from slimjobs.core.json.characters import visible
 from slimjobs.core.json.relaxed import shortened
 from slimjobs.eventlog.events.definitions import Definition, RestartPolicy
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, Rights
 from slimjobs.projections.runs.effective import effective
 
 
@@ -125,7 +126,7 @@ def configuration_warnings(
     for name, definition in configuration.definitions.items():
         # A Default without a program is usual: it makes triggers of unknown names fail.
         if name != DEFAULT or definition.image or definition.images_whitelist or definition.command:
-            found |= dict.fromkeys(job_warnings(name, definition, orchestrator))
+            found |= dict.fromkeys(job_warnings(name, definition, orchestrator, viewer=ADMINISTRATOR))
         if (definition.number_parallel_per_key or 0) >= (cap := definition.number_parallel_job):
             text = f"{name}: NumberParallelPerKey has no effect, since NumberParallelJob is only {cap}"
             found[strict_warning(text)] = None
@@ -133,7 +134,9 @@ def configuration_warnings(
         for schedule in schedules:
             found |= dict.fromkeys(step_warnings(job, schedule.expression))
             if (defined := configuration.definitions.get(job)) is not None:
-                found |= dict.fromkeys(job_warnings(job, effective(defined, schedule.overrides), orchestrator))
+                found |= dict.fromkeys(
+                    job_warnings(job, effective(defined, schedule.overrides), orchestrator, viewer=ADMINISTRATOR)
+                )
     yield from found
     if orchestrator is OrchestratorKind.KUBERNETES:
         for name in configuration.services:
@@ -148,7 +151,7 @@ def configuration_warnings(
 
 
 def job_warnings(
-    name: str, definition: Definition, orchestrator: OrchestratorKind | None, *, internal: bool = True
+    name: str, definition: Definition, orchestrator: OrchestratorKind | None, *, viewer: Rights
 ) -> Iterator[InputWarning]:
     """The warnings about the definition `name`, which may include a run's overrides.
 
@@ -159,9 +162,13 @@ def job_warnings(
     if name == DEFAULT and definition.resources == BUILT_IN_DEFAULT.resources:  # the user did not set them
         definition = msgspec.structs.replace(definition, resources=_UNSET.resources)
     for key, applies, effect, severity in () if orchestrator is None else LIMITATIONS[orchestrator]:
-        if applies(definition) and (internal or key not in _CONFIDENTIAL_KEYS):
+        if applies(definition) and (viewer.is_admin or key not in _CONFIDENTIAL_KEYS):
             yield InputWarning(f"{name}: {key} {effect}", severity)
-    for image in (definition.image, *definition.images_whitelist, *(_template_images(definition) if internal else ())):
+    for image in (
+        definition.image,
+        *definition.images_whitelist,
+        *(_template_images(definition) if viewer.is_admin else ()),
+    ):
         if not image.isascii():
             shown = visible(shortened(image, 200))
             yield strict_warning(

@@ -9,6 +9,7 @@ import msgspec
 
 from slimjobs.core.configuration import job_fields
 from slimjobs.eventlog.events import definitions
+from slimjobs.eventlog.events.roles import Rights
 from slimjobs.projections.runs.parameters import typed_value
 
 _Job = TypeVar("_Job", bound=definitions.Definition | definitions.Overrides)
@@ -110,15 +111,15 @@ SCHEDULE_OVERRIDE_FIELDS: Final = tuple(field for field in _ORDERED_OVERRIDES if
 """The overrides in the order in which schedules and backups show them. A backup's checksum depends on it."""
 
 
-def render_definition(definition: definitions.Definition, internal: bool) -> dict[str, Any]:
+def render_definition(definition: definitions.Definition, viewer: Rights) -> dict[str, Any]:
     """All fields of a definition by key, as this caller may see them."""
-    visible = definition if internal else redact(definition)
+    visible = definition if viewer.is_admin else redact(definition)
     return {field.key: _render(field, getattr(visible, field.name)) for field in job_fields.DEFINITION_FIELDS}
 
 
-def render_overrides(overrides: definitions.Overrides, internal: bool) -> dict[str, Any]:
+def render_overrides(overrides: definitions.Overrides, viewer: Rights) -> dict[str, Any]:
     """The overridden fields by key, as this caller may see them."""
-    visible = overrides if internal else redact(overrides)
+    visible = overrides if viewer.is_admin else redact(overrides)
     values = ((field, getattr(visible, field.name)) for field in _ORDERED_OVERRIDES)
     return {field.key: _render(field, value) for field, value in values if value is not None}
 

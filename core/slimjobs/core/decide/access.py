@@ -7,38 +7,18 @@ decision. A role does not depend on a job's visibility.
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Protocol
 
 import msgspec
 
 from slimjobs.core.decide.commands import Trigger
 from slimjobs.core.decide.errors import Forbidden
 from slimjobs.eventlog.events.definitions import Visibility
-from slimjobs.eventlog.events.roles import EXTERNAL_OWNER, Grant, Right
+from slimjobs.eventlog.events.roles import EXTERNAL_OWNER, Grant, Right, Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.runs.listing import tombstone_of
 from slimjobs.projections.runs.visibility import covers_items, is_private_run, owner_of
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
-
-
-class Rights(Protocol):
-    """A command or query, as far as it describes its caller."""
-
-    @property
-    def internal(self) -> bool: ...
-
-    @property
-    def grant(self) -> Grant | None: ...
-
-
-def is_external(caller: Rights) -> bool:
-    return not caller.internal and caller.grant is None
-
-
-def sees_all_jobs(caller: Rights) -> bool:
-    """Whether no job is hidden from this caller, so that it may get totals over all jobs."""
-    return caller.internal or (caller.grant is not None and not caller.grant.jobs)
 
 
 # A name whose definition was removed falls back to Default. Runs and schedules accepted as private stay private.
@@ -57,12 +37,12 @@ def is_public(state: State, job: str) -> bool:
 def may_use_job(state: State, caller: Rights, right: Right, job: str) -> bool:
     if caller.grant is not None:
         return caller.grant.allows(right, job)
-    return caller.internal or is_public(state, job)
+    return caller.is_admin or is_public(state, job)
 
 
 def may_use_run(state: State, caller: Rights, right: Right, run: RunId) -> bool:
     """Whether the caller has this right to a run. If not, it must get the same response as for an unknown one."""
-    if caller.internal:
+    if caller.is_admin:
         return True
     job = state.job_of(run)
     if job is None and (left := tombstone_of(state, run) or state.deleted.get(run)) is not None:
@@ -71,7 +51,7 @@ def may_use_run(state: State, caller: Rights, right: Right, run: RunId) -> bool:
         return False
     if caller.grant is None:
         return not is_private_run(state, run)
-    return caller.grant.only_owner is None or caller.grant.only_owner == owner_of(state, run)
+    return caller.only_owner is None or caller.only_owner == owner_of(state, run)
 
 
 def forbid_job(state: State, caller: Rights, right: Right, job: str) -> Forbidden | None:
@@ -117,7 +97,7 @@ def known_names(state: State, caller: Rights) -> Collection[str]:
     """The definitions that an error may suggest to this caller. Patterns are not expanded: every trigger asks."""
     if caller.grant is not None and caller.grant.jobs:
         return [name for name in caller.grant.jobs if name in state.current]
-    return () if is_external(caller) else state.current
+    return state.current if caller.has_role else ()
 
 
 def with_owners(command: Trigger, author: Author | None = None) -> Trigger:
@@ -125,9 +105,9 @@ def with_owners(command: Trigger, author: Author | None = None) -> Trigger:
 
     The runs of an administrator or an internal author keep the owner of the run or schedule that they come from.
     """
-    if command.internal if author is None else author is Author.INTERNAL:
+    if command.rights.is_admin if author is None else author is Author.INTERNAL:
         return command
-    grant = command.grant if author is None else None
+    grant = command.rights.grant if author is None else None
     owner = EXTERNAL_OWNER if grant is None else grant.owner
     runs = [
         msgspec.structs.replace(each, owner=owner) if grant or each.overrides.concurrency_key else each

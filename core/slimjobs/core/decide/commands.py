@@ -12,7 +12,7 @@ from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed, RestrictionEvent
-from slimjobs.eventlog.events.roles import Grant
+from slimjobs.eventlog.events.roles import EXTERNAL, CarriesRights, Grant, Privileged, Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import BackupExpected, Plan, ScheduleId
 from slimjobs.projections.schedules.backups import Backup
@@ -28,6 +28,11 @@ class Command(msgspec.Struct, frozen=True, array_like=True, gc=False):
     A field `repeated` is set when the node has forwarded the command before and got no response. The first copy may
     have been applied, so the decision must not apply it twice, or report that it failed.
     """
+
+    @property
+    def rights(self) -> Rights:
+        """The rights with which it is decided. A subclass gets them from `CarriesRights` or `Privileged`."""
+        return EXTERNAL
 
     def job_names(self) -> Iterable[str]:
         """The job names that the cluster's event level must allow."""
@@ -96,7 +101,7 @@ class IdempotencyKey(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 @added(3, "selected_at", optional=True)
 @added(3, "grant", name="roles")
-class Trigger(Command, frozen=True, tag="Trigger"):
+class Trigger(CarriesRights, Command, frozen=True, tag="Trigger"):
     """Enqueue these runs, all or none. A single trigger over HTTP is a batch of one.
 
     `problems` are the errors in the request's body. If there are any, the leader adds its own and refuses the trigger.
@@ -123,7 +128,7 @@ class Trigger(Command, frozen=True, tag="Trigger"):
 
 
 @added(3, "grant", name="roles")
-class DeleteRun(Command, frozen=True, tag="DeleteRun"):
+class DeleteRun(CarriesRights, Command, frozen=True, tag="DeleteRun"):
     """Delete a run, whatever its state: nothing of it may start any more."""
 
     job: str
@@ -135,7 +140,7 @@ class DeleteRun(Command, frozen=True, tag="DeleteRun"):
 
 @added(2, name="cancelling a run")
 @added(3, "grant", name="roles")
-class CancelRun(Command, frozen=True, tag="CancelRun"):
+class CancelRun(CarriesRights, Command, frozen=True, tag="CancelRun"):
     """End a run as failed, and keep it in the lists: nothing of it may start any more."""
 
     run: RunId
@@ -145,7 +150,7 @@ class CancelRun(Command, frozen=True, tag="CancelRun"):
 
 
 @added(3, name="starting a delayed run")
-class StartRun(Command, frozen=True, tag="StartRun"):
+class StartRun(CarriesRights, Command, frozen=True, tag="StartRun"):
     """Make a delayed run due now."""
 
     run: RunId
@@ -158,8 +163,8 @@ MAX_RUNS_TO_END: Final = 250
 
 
 @added(2, name="cancelling or deleting many runs")
-class EndRuns(Command, frozen=True, tag="EndRuns"):
-    """Cancel these runs, or `delete` them, for an internal caller. Those to which that does not apply are skipped.
+class EndRuns(Privileged, Command, frozen=True, tag="EndRuns"):
+    """Cancel these runs, or `delete` them. Those to which that does not apply are skipped.
 
     With `keep_slots`, runs that hold a slot are left alone, so no other is admitted.
     """
@@ -181,7 +186,7 @@ class DeclaredDefinition(msgspec.Struct, frozen=True, array_like=True, gc=False)
 
 
 @added(3, "pools")
-class Configure(Command, frozen=True, tag="Configure"):
+class Configure(Privileged, Command, frozen=True, tag="Configure"):
     """Put exactly these definitions (by name), schedules (by job) and pools in force, and remove all others.
 
     `only_first`: the node was started without a configuration, so this one takes effect only if there is none yet.
@@ -197,7 +202,7 @@ class Configure(Command, frozen=True, tag="Configure"):
 
 
 @added(3, "grant", name="roles")
-class AddSchedule(Command, frozen=True, tag="AddSchedule"):
+class AddSchedule(CarriesRights, Command, frozen=True, tag="AddSchedule"):
     """Add a schedule to a job. `problems`: see `Trigger`."""
 
     schedule: ScheduleId
@@ -212,7 +217,7 @@ class AddSchedule(Command, frozen=True, tag="AddSchedule"):
 
 
 @added(3, "grant", name="roles")
-class RemoveSchedule(Command, frozen=True, tag="RemoveSchedule"):
+class RemoveSchedule(CarriesRights, Command, frozen=True, tag="RemoveSchedule"):
     """Remove a schedule."""
 
     job: str
@@ -223,7 +228,7 @@ class RemoveSchedule(Command, frozen=True, tag="RemoveSchedule"):
 
 
 @added(3, "grant", name="roles")
-class PauseSchedule(Command, frozen=True, tag="PauseSchedule"):
+class PauseSchedule(CarriesRights, Command, frozen=True, tag="PauseSchedule"):
     """Make a schedule skip its instants, or fire again."""
 
     job: str
@@ -236,7 +241,7 @@ class PauseSchedule(Command, frozen=True, tag="PauseSchedule"):
 
 @added(2, "instant", name="making up for an instant")
 @added(3, "grant", name="roles")
-class RunSchedule(Command, frozen=True, tag="RunSchedule"):
+class RunSchedule(CarriesRights, Command, frozen=True, tag="RunSchedule"):
     """Trigger the run of a schedule now, in addition to its instants, or to make up for the past `instant`."""
 
     job: str
@@ -253,7 +258,7 @@ class RunSchedule(Command, frozen=True, tag="RunSchedule"):
 
 
 @added(2, "has_more", "restored_before", name="a restore in parts")
-class RestoreBackup(Command, frozen=True, tag="RestoreBackup"):
+class RestoreBackup(Privileged, Command, frozen=True, tag="RestoreBackup"):
     """Add those schedules of a backup that are not in force. `expected`: only if the log waits for exactly this backup.
 
     An expected backup may come in parts. The log waits until one without `has_more`, and records the number of its
@@ -269,25 +274,25 @@ class RestoreBackup(Command, frozen=True, tag="RestoreBackup"):
         return (each.job for each in self.backup.schedules)
 
 
-class TransferLeadership(Command, frozen=True, tag="TransferLeadership"):
+class TransferLeadership(Privileged, Command, frozen=True, tag="TransferLeadership"):
     """Hand leadership to the named voter, or with an empty name to the one whose log is furthest."""
 
     to: str = ""
 
 
-class RemoveMember(Command, frozen=True, tag="RemoveMember"):
+class RemoveMember(Privileged, Command, frozen=True, tag="RemoveMember"):
     """Remove the node of this name from the cluster. Only a new incarnation can use the name again."""
 
     name: str
 
 
 @added(2, name="resetting the clock")
-class ResetClock(Command, frozen=True, tag="ResetClock"):
+class ResetClock(Privileged, Command, frozen=True, tag="ResetClock"):
     """Set the log's time back to the leader's clock, if it is ahead."""
 
 
 @added(2, name="pausing or limiting a queue")
-class RestrictQueue(Command, frozen=True, tag="RestrictQueue"):
+class RestrictQueue(Privileged, Command, frozen=True, tag="RestrictQueue"):
     """Set or end the pause or the limit of a queue, as this event does."""
 
     change: RestrictionEvent
@@ -295,7 +300,7 @@ class RestrictQueue(Command, frozen=True, tag="RestrictQueue"):
 
 
 @added(3, name="pausing a pool")
-class PausePool(Command, frozen=True, tag="PausePool"):
+class PausePool(Privileged, Command, frozen=True, tag="PausePool"):
     """Set or end the pause of a pool, as this event does."""
 
     change: PoolPaused | PoolResumed
@@ -303,7 +308,7 @@ class PausePool(Command, frozen=True, tag="PausePool"):
 
 
 @added(2, name="reporting the progress of an archive")
-class UpdateArchive(Command, frozen=True, tag="UpdateArchive"):
+class UpdateArchive(Privileged, Command, frozen=True, tag="UpdateArchive"):
     """Record the progress of an archive, or forget it, as this event does. Repeating it is harmless."""
 
     change: ArchiveAdvanced | ArchiveForgotten

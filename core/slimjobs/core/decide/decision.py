@@ -40,12 +40,12 @@ class Limits(msgspec.Struct, frozen=True):
             return min(self.idempotency_keys, self.idempotency_keys_at_level_1)
         return self.idempotency_keys
 
-    def of(self, internal: bool) -> Limits:
+    def of(self, *, may_use_reserve: bool) -> Limits:
         """The limits for a caller. The last tenth is reserved for internal callers and declared schedules.
 
         Otherwise an external caller could lock out all others; with idempotency keys, for a whole day.
         """
-        return self if internal else _without_last_tenth(self)
+        return self if may_use_reserve else _without_last_tenth(self)
 
 
 @cache  # thousands of triggers per second are checked against the same limits

@@ -66,7 +66,7 @@ def _decide_schedule_run(command: commands.RunSchedule, ctx: DecisionContext) ->
     def decide_run(run: commands.Trigger) -> Decision | Refusal:
         # The run belongs to the schedule's author, whose runs another caller must not replace. And each past instant
         # is work of its own.
-        replaces = command.internal and command.instant is None
+        replaces = command.rights.is_admin and command.instant is None
         author = ctx.state.schedules.by_id[command.schedule].overrides_author
         return trigger.decide_trigger(
             ctx.state, run, ctx.limits, ctx.leader.image_required, ctx.wall_ms, author=author, replaces=replaces

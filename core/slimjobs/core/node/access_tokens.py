@@ -19,7 +19,7 @@ import trio
 from slimjobs.core.json.characters import visible
 from slimjobs.core.text_files import TextFileError, read_text_file
 from slimjobs.eventlog.events.names import MAX_JOB_NAME
-from slimjobs.eventlog.events.roles import Grant, Role
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, Grant, Rights, Role
 
 SETTING: Final = "SlimFaas__AccessTokenFile"
 POLL_SECONDS: Final = 1.0
@@ -39,11 +39,11 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.con
 
 
 class NamedToken(NamedTuple):
-    """A token that is in force. One name may have several. Without a `grant`, it is an administrator's."""
+    """A token that is in force. One name may have several."""
 
     name: str
     digest: bytes
-    grant: Grant | None = None
+    rights: Rights
 
 
 class AccessTokens:
@@ -122,8 +122,8 @@ class AccessTokens:
                 problems.append(f"{SETTING}: line {number} of {self._file} is not accepted: {error}")
             else:
                 jobs = () if b"*" in patterns else tuple(each.decode() for each in patterns)
-                grant = None if role == b"admin" else Grant(_ROLES[role], name.decode(), jobs)
-                self._by_digest[digest] = NamedToken(name.decode(), digest, grant)
+                given = ADMINISTRATOR if role == b"admin" else Rights(False, Grant(_ROLES[role], name.decode(), jobs))
+                self._by_digest[digest] = NamedToken(name.decode(), digest, given)
         if len(problems) > MAX_PROBLEMS:
             problems[MAX_PROBLEMS:] = [f"{SETTING}: {len(problems) - MAX_PROBLEMS} further lines are not accepted"]
         self.problems = tuple(problems)

@@ -39,7 +39,7 @@ from slimjobs.core.ports import Discovery, Orchestrator
 from slimjobs.core.supervisor.output_reads import ReadOutput
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import Actor
-from slimjobs.eventlog.events.roles import Grant
+from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.errors import StorageError
@@ -148,8 +148,7 @@ class Node:
 
     async def command(self, command: Command, actor: Actor | None = None) -> Reply:
         """See `NodeService`."""
-        has_role = getattr(command, "internal", True) or getattr(command, "grant", None) is not None
-        cause = causes.INTERNAL if has_role else causes.EXTERNAL
+        cause = causes.INTERNAL if command.rights.has_role else causes.EXTERNAL
         return await self._request(lambda token: machine_inputs.CommandRequest(token, command, cause, actor))
 
     async def query(self, query: Query, stale: bool = False) -> Reply:
@@ -172,9 +171,9 @@ class Node:
         assert self._feed is not None, "the node is not running yet"
         return await self._feed.records(first, committed, accept_gap=accept_gap)
 
-    async def select_runs(self, where: RunFilter, limit: int, grant: Grant | None = None) -> SelectedRuns | Refusal:
+    async def select_runs(self, where: RunFilter, limit: int, caller: Rights) -> SelectedRuns | Refusal:
         """See `NodeService`."""
-        return await select_runs(self._machine, self.read_index, where, limit, grant)
+        return await select_runs(self._machine, self.read_index, where, limit, caller)
 
     def queue_position(self, run: RunId) -> int:
         """See `NodeService`."""

@@ -10,7 +10,7 @@ import trio
 from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, Refusal
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.node.service import SelectedRuns
-from slimjobs.eventlog.events.roles import Grant
+from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 from slimjobs.projections.history.views import RunFilter
 from slimjobs.projections.runs.selection import candidates, matches
@@ -24,7 +24,7 @@ async def select_runs(
     read_index: Callable[[], Awaitable[int | Refusal]],
     where: RunFilter,
     limit: int,
-    grant: Grant | None = None,
+    caller: Rights,
 ) -> SelectedRuns | Refusal:
     """See `NodeService.select_runs`."""
     if isinstance(refusal := await read_index(), Refusal):
@@ -33,7 +33,7 @@ async def select_runs(
     ids = candidates(state, where)
     for number, start in enumerate(range(0, len(ids), RUN_ID_BYTES), 1):
         run = RunId(bytes(ids[start : start + RUN_ID_BYTES]))
-        if matches(state, run, where, grant):
+        if matches(state, run, where, caller):
             selected += run
         if len(selected) > limit * RUN_ID_BYTES:
             return Invalid((FieldError("", f"More than {limit} runs match; nothing was done. Narrow the filter."),))

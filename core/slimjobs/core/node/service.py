@@ -15,7 +15,7 @@ from slimjobs.core.node.event_feed.cursor import Cursor, EventPage, EventQuery
 from slimjobs.core.node.event_feed.records import RecordPage
 from slimjobs.core.node.history.api import HistoryService
 from slimjobs.eventlog.events.actors import Actor
-from slimjobs.eventlog.events.roles import Grant
+from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.history.views import RunFilter
@@ -65,7 +65,7 @@ class NodeService(Protocol):
         limit. Dropped entries are skipped if the gap is accepted, or if no other node has them.
         """
 
-    async def select_runs(self, where: RunFilter, limit: int, grant: Grant | None = None) -> SelectedRuns | Refusal:
+    async def select_runs(self, where: RunFilter, limit: int, caller: Rights) -> SelectedRuns | Refusal:
         """The matching runs that have not expired, from this node's state. It is refused if there are more than
         `limit`. The filter must have neither `caller` nor `schedule`, which only the history knows.
         """

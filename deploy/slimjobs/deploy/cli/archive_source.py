@@ -18,6 +18,7 @@ from slimjobs.core.audit.archive.parts import ArchiveGap
 from slimjobs.core.audit.archive.reader import read_records
 from slimjobs.core.audit.archive.stores import open_store
 from slimjobs.core.node.history.api import HistoryError
+from slimjobs.core.node.history.conditions import ALL_ROWS
 from slimjobs.core.node.history.reader import HistoryReader
 from slimjobs.core.node.history.schema import STORE_NAME
 from slimjobs.deploy.cli.archive import archive_errors
@@ -46,7 +47,7 @@ def open_archived_history(archive: ArchiveLocation) -> Iterator[OfflineHistory]:
         for gap in gaps:
             print_stderr(f"slimjobs: {_describe(archive, gap)}; runs around it may be missing or incomplete")
         try:
-            yield OfflineHistory(HistoryReader(stack.enter_context(closing(connection))), archive.location)
+            yield OfflineHistory(HistoryReader(stack.enter_context(closing(connection)), ALL_ROWS), archive.location)
         except HistoryError as error:
             raise CommandError(ExitCode.FAILED, str(error)) from None
 

@@ -63,7 +63,7 @@ def _rejected_schedules(configuration: Configuration) -> Iterator[InputWarning]:
             for each in version.definition.group_of:
                 item = inherit(RunRequest(RunId(b""), each), definitions[each], request, version.definition)
                 runs.append((item, Version(0, each, version.source, definitions[each])))
-            rejection = validate_runs(runs, (), image_required=False, names=definitions, internal=True)
+            rejection = validate_runs(runs, (), image_required=False, names=definitions, is_trusted=True)
             if rejection is not None:
                 yield strict_warning(
                     f"the schedule {schedule.expression.text!r} of {job} would never start a run: {rejection.detail}"

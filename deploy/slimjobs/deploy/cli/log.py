@@ -21,6 +21,7 @@ from slimjobs.deploy.cli.tables import print_line, utc_time
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import progress
 from slimjobs.eventlog.events.record import Record, UnreadableRecord, decode_record, type_name
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.raft import Entry, EntryKind, Index
 from slimjobs.eventlog.storage.errors import Damage, StorageError
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
@@ -76,7 +77,7 @@ def cat(directory: Path, first: str | None, job: str | None, as_json: bool) -> N
     if start is None:
         raise CommandError(ExitCode.USAGE, f"--from must be an index such as 17 or 17.2, not '{first}'")
     resolver = LogResolver()
-    event_filter = EventFilter(resolver, EventQuery(job, internal=True))
+    event_filter = EventFilter(resolver, EventQuery(job, viewer=ADMINISTRATOR))
     try:
         reader = _open_reader(directory)
         first_index, replayable = reader.start()
@@ -85,7 +86,7 @@ def cat(directory: Path, first: str | None, job: str | None, as_json: bool) -> N
                 resolver.observe(event)
                 cursor = Cursor(entry.index, position)
                 if cursor.key >= start.key and (match := event_filter.select(event)) is not None:
-                    fields = render_event(cursor, record, match.event, match.job)
+                    fields = render_event(cursor, record, match.event, match.job, viewer=ADMINISTRATOR)
                     if entry.index < replayable:
                         fields["Partial"] = True
                     print_line(format_event(fields, as_json=as_json))

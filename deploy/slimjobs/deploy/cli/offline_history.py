@@ -1,4 +1,4 @@
-"""The history of a data directory, rendered as the REST routes would render it for an internal caller."""
+"""The history of a data directory, rendered as the REST routes would render it for an administrator."""
 
 from __future__ import annotations
 
@@ -26,6 +26,7 @@ from slimjobs.deploy.cli.log import LOG_ERRORS
 from slimjobs.deploy.cli.offline import parse_job_name, plain_json
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import progress
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.storage.errors import NewerFormat, NotALog
@@ -75,7 +76,7 @@ class OfflineHistory(HistorySource):
             raise OutputNotFound(f"The history no longer has the run {run_id}.")
         kept = self._value(self._queries.output(row.id, attempt))
         if kept is None or kept.error:
-            raise OutputNotFound(why_no_output(row, attempt, kept, internal=True, offline=True))
+            raise OutputNotFound(why_no_output(row, attempt, kept, viewer=ADMINISTRATOR, offline=True))
         self.truncated, self.kept_attempt = kept.truncated, kept.attempt
         yield last_lines(kept.output, tail)
 

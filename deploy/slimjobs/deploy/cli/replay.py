@@ -19,6 +19,7 @@ from slimjobs.deploy.cli.runs import print_run, print_runs, print_status
 from slimjobs.deploy.cli.tables import utc_time
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.http.rendering import run_json, status_json
 from slimjobs.projections.runs import listing
@@ -94,8 +95,10 @@ def replay(
     print_stderr(f"slimjobs: state {when}")
     match selection:
         case None:
-            definitions = listing.status_of_definitions(state, lambda _: True)
-            print_status(JsonReader([msgspec.json.encode(status_json(Status(definitions, ()), True))]), as_json)
+            definitions = listing.status_of_definitions(state, lambda _: True, viewer=ADMINISTRATOR)
+            print_status(
+                JsonReader([msgspec.json.encode(status_json(Status(definitions, ()), ADMINISTRATOR))]), as_json
+            )
         case (name, None):
             if as_json:
                 print_array(_runs(state, name))
@@ -106,10 +109,12 @@ def replay(
 
 
 def _runs(state: State, job: str) -> Iterator[Any]:
-    page = listing.page_of_runs(state, job, None, PAGE_ROWS, listing.first_page(state))
+    page = listing.page_of_runs(state, job, None, PAGE_ROWS, listing.first_page(state), viewer=ADMINISTRATOR)
     yield from plain_json(page.rows)
     while page.next_cursor is not None:
-        page = listing.page_of_runs(state, job, None, PAGE_ROWS, listing.parse_cursor(page.next_cursor))
+        page = listing.page_of_runs(
+            state, job, None, PAGE_ROWS, listing.parse_cursor(page.next_cursor), viewer=ADMINISTRATOR
+        )
         yield from plain_json(page.rows)
 
 
@@ -117,7 +122,7 @@ def _run_detail(state: State, job: str, run: RunId) -> Any:
     detail = listing.detail_of_run(state, run, state.dependencies)
     if detail is None or detail.job != job:
         raise CommandError(ExitCode.FAILED, unknown_run(state, job, run).detail)
-    return plain_json(run_json(detail, internal=True))
+    return plain_json(run_json(detail, viewer=ADMINISTRATOR))
 
 
 def _parse_run(selection: str) -> tuple[str, RunId]:

@@ -1,13 +1,6 @@
 """Roles, the rights that they give, and the owners of runs.
 
-A request carries its caller's rights in two fields:
-
-    internal    grant
-    True        None      an administrator
-    False       a Grant   a caller with another role
-    False       None      an external caller
-
-Code that looks only at `internal`, like that of an older node, therefore never takes a role for an administrator.
+Everything that a caller may do or see follows from one value, its `Rights`. No parameter has a default for it.
 
 The *owner* of a run or schedule is the caller that chose its input: the name of a token, or one of the names in
 parentheses below, which no token can have. It is empty for administrators and for the service itself.
@@ -17,7 +10,7 @@ from __future__ import annotations
 
 import enum
 from fnmatch import fnmatchcase
-from typing import Final
+from typing import Final, Protocol, TypedDict
 
 import msgspec
 
@@ -71,7 +64,79 @@ class Grant(msgspec.Struct, frozen=True, array_like=True, gc=False):
     def allows(self, right: Right, job: str) -> bool:
         return self.has(right) and self.covers(job)
 
+
+class RightsFields(TypedDict):
+    """The wire form of `Rights`. A node that knows no roles reads only `internal`, and takes a role for external."""
+
+    internal: bool
+    grant: Grant | None
+
+
+class Rights(msgspec.Struct, frozen=True, gc=False):
+    """What a caller is: `ADMINISTRATOR`, `EXTERNAL`, or the holder of another role."""
+
+    is_admin: bool
+    grant: Grant | None
+    """None for an administrator and for an external caller."""
+
+    @property
+    def has_role(self) -> bool:
+        """Whether it has any role, `admin` included. The manual calls such a caller internal."""
+        return self.is_admin or self.grant is not None
+
+    @property
+    def role(self) -> Role | None:
+        """None for an external caller."""
+        if self.grant is not None:
+            return self.grant.role
+        return Role.ADMIN if self.is_admin else None
+
+    @property
+    def sees_all_jobs(self) -> bool:
+        """Whether no job is hidden from it, so that it may get totals over all jobs."""
+        return self.is_admin or (self.grant is not None and not self.grant.jobs)
+
     @property
     def only_owner(self) -> str | None:
-        """The owner to whose runs the caller is confined; None if it may see all runs of its jobs."""
-        return None if self.has(Right.READ) else self.owner
+        """The owner to whose runs its role confines it; None if there is no such limit."""
+        return None if self.grant is None or self.grant.has(Right.READ) else self.grant.owner
+
+    def covers(self, job: str) -> bool:
+        """Whether it has a role for this job."""
+        return self.is_admin or (self.grant is not None and self.grant.covers(job))
+
+    def as_fields(self) -> RightsFields:
+        """Keyword arguments for a command or query that `CarriesRights`."""
+        return {"internal": self.is_admin, "grant": self.grant}
+
+
+ADMINISTRATOR: Final = Rights(is_admin=True, grant=None)
+EXTERNAL: Final = Rights(is_admin=False, grant=None)
+
+
+class _HasRightsFields(Protocol):
+    @property
+    def internal(self) -> bool: ...
+
+    @property
+    def grant(self) -> Grant | None: ...
+
+
+class CarriesRights:
+    """A command or query that has its caller's `RightsFields`. Read them only through `rights`."""
+
+    __slots__ = ()
+
+    @property
+    def rights(self: _HasRightsFields) -> Rights:
+        return Rights(self.internal, self.grant)
+
+
+class Privileged:
+    """A command or query that the node serves without checking its caller. A route must do that before it sends one."""
+
+    __slots__ = ()
+
+    @property
+    def rights(self) -> Rights:
+        return ADMINISTRATOR

@@ -28,15 +28,15 @@ TEXT: Final = b"text/plain; version=0.0.4; charset=utf-8"
 # A page takes 10 ms, and 100 KiB while it is written. So requests that wait for it together get the same page.
 async def show_metrics(api: ApiContext, context: RequestContext) -> HttpResponse:
     """`GET /metrics`: works on every node, leader or not. Query parameters are ignored: a scraper may add its own."""
-    requested_at, internal = trio.current_time(), context.caller.internal
+    requested_at, is_admin = trio.current_time(), context.rights.is_admin
     async with api.metrics_lock:
-        if context.caller.grant is not None:
+        if context.rights.grant is not None:
             return HttpResponse(200, await _page(api, context), TEXT)
-        started_at, page = api.metrics_pages.get(internal, (-math.inf, b""))
+        started_at, page = api.metrics_pages.get(is_admin, (-math.inf, b""))
         if started_at <= requested_at:
             started_at = trio.current_time()
             page = await _page(api, context)
-            api.metrics_pages[internal] = started_at, page
+            api.metrics_pages[is_admin] = started_at, page
     return HttpResponse(200, page, TEXT)
 
 
@@ -50,7 +50,7 @@ async def _page(api: ApiContext, context: RequestContext) -> bytes:
         *history_samples(api.service.history.health),
         *limit_samples(gauges, usage, api.metrics, api.settings),
     ]
-    if context.caller.grant is not None and context.caller.grant.jobs:  # the other metrics are about all jobs
+    if context.rights.grant is not None and context.rights.grant.jobs:  # the other metrics are about all jobs
         by_definition = {each.name for each in METRICS if "definition" in each.labels}
         samples = [each for each in samples if each.metric in by_definition]
     return await trio.to_thread.run_sync(format_samples, samples)
@@ -61,7 +61,7 @@ async def _page(api: ApiContext, context: RequestContext) -> bytes:
 async def _log_gauges(api: ApiContext, context: RequestContext, ready: bool) -> Gauges | None:
     if not (ready or api.counted_until):
         return None
-    reply = api.observe(await api.service.query(ShowGauges(context.caller.internal, context.caller.grant), stale=True))
+    reply = api.observe(await api.service.query(ShowGauges(**context.rights.as_fields()), stale=True))
     if not isinstance(reply.value, Gauges) or reply.index < api.counted_until:
         return None
     api.counted_until = reply.index

@@ -17,7 +17,7 @@ def apply_cors(
     # Only responses to external callers are shared, and `Vary` keeps a browser's cache from mixing them up with others.
     added: list[Header] = [(b"vary", b"Origin")]
     origin = headers.get(b"origin")
-    if origin is None or caller.has_role or not ("*" in origins or origin.decode("latin-1").lower() in origins):
+    if origin is None or caller.rights.has_role or not ("*" in origins or origin.decode("latin-1").lower() in origins):
         return caller, added
     added.append((b"access-control-allow-origin", b"*" if "*" in origins else origin))
     if method == "OPTIONS" and b"access-control-request-method" in headers:

@@ -41,7 +41,7 @@ class RequestLog:
     """Logs requests. The next line after suppressed ones says how many they were."""
 
     def __init__(self) -> None:
-        self._rates = {internal: RateLimiter(LINES_PER_SECOND, LINES_BURST) for internal in (True, False)}
+        self._rates = {has_role: RateLimiter(LINES_PER_SECOND, LINES_BURST) for has_role in (True, False)}
         self._address_rates: dict[tuple[bool, int], RateLimiter] = {}
         self._suppressed = Counter[bool]()
 
@@ -60,10 +60,10 @@ class RequestLog:
             fields |= {name: text for name, text in known.items() if text}
             if self._is_within_rate(caller):
                 write = _log.warning if status >= 500 else _log.info
-                if suppressed := self._suppressed.pop(caller.has_role, 0):
+                if suppressed := self._suppressed.pop(caller.rights.has_role, 0):
                     fields["suppressed"] = suppressed
             else:
-                self._suppressed[caller.has_role] += 1
+                self._suppressed[caller.rights.has_role] += 1
         write(
             "request",
             request=context.trace.request,
@@ -73,16 +73,16 @@ class RequestLog:
             status=status,
             index=index,
             milliseconds=round(seconds * 1000, 3),
-            caller="internal" if caller.has_role else "external",
+            caller="internal" if caller.rights.has_role else "external",
             address=caller.address,
             **fields,
         )
 
     def _is_within_rate(self, caller: Caller) -> bool:
-        bucket = caller.has_role, hash(host_of(caller.address)) % ADDRESS_BUCKETS
+        bucket = caller.rights.has_role, hash(host_of(caller.address)) % ADDRESS_BUCKETS
         if bucket not in self._address_rates:
             self._address_rates[bucket] = RateLimiter(ADDRESS_LINES_PER_SECOND, ADDRESS_LINES_BURST)
-        return self._address_rates[bucket].try_acquire() and self._rates[caller.has_role].try_acquire()
+        return self._address_rates[bucket].try_acquire() and self._rates[caller.rights.has_role].try_acquire()
 
 
 def _reason(problem: bytes) -> str:

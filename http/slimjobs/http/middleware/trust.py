@@ -37,7 +37,7 @@ import structlog
 from slimjobs.core.addresses import IpAddress, parse_address
 from slimjobs.core.ports import UNKNOWN_IDENTITY, Authenticator, CallerIdentity
 from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
-from slimjobs.eventlog.events.roles import ACCOUNT_OWNER, NETWORK_OWNER, Grant, Role
+from slimjobs.eventlog.events.roles import ACCOUNT_OWNER, ADMINISTRATOR, EXTERNAL, NETWORK_OWNER, Grant, Rights, Role
 from slimjobs.http.middleware.origins import is_cross_origin
 from slimjobs.http.middleware.sidecars import LOCAL_TOKEN_HEADER, may_be_sidecar
 
@@ -87,7 +87,6 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.htt
 class Caller(msgspec.Struct, frozen=True):
     """The sender of a request: its address, its rights, and what else is known of it.
 
-    - `internal`, `grant`: it is an administrator, or has another role (see `roles`)
     - `reason`: why it is external, as a sentence
     - `cross_origin`: a web page of another origin sent the request, or may have done so by DNS rebinding
     - `token`: its named token
@@ -95,29 +94,18 @@ class Caller(msgspec.Struct, frozen=True):
     """
 
     address: str
-    internal: bool
+    rights: Rights
     identity: CallerIdentity = UNKNOWN_IDENTITY
     user: str = ""
     reason: str = ""
     cross_origin: bool = False
     token: NamedToken | None = None
     token_refused: bool = False
-    grant: Grant | None = None
-
-    @property
-    def role(self) -> Role | None:
-        """None for an external caller."""
-        return Role.ADMIN if self.internal else None if self.grant is None else self.grant.role
-
-    @property
-    def has_role(self) -> bool:
-        """Whether it is not external. All such callers share the resources that are reserved for internal ones."""
-        return self.internal or self.grant is not None
 
     def actor(self, request_id: str) -> Actor:
         """The caller as the log records it."""
-        kind = ActorKind.INTERNAL if self.has_role else ActorKind.EXTERNAL
-        role = self.role if self.grant or self.token else None
+        kind = ActorKind.INTERNAL if self.rights.has_role else ActorKind.EXTERNAL
+        role = self.rights.role if self.rights.grant or self.token else None
         actor = Actor(kind, actor_text(self.address), request_id, user=self.user, role=role)
         if self.identity is UNKNOWN_IDENTITY:
             return actor
@@ -171,7 +159,7 @@ class TrustPolicy:
             named = self._access_tokens.find(bearer[1])
         token = None if bearer is None or named is not None else bearer[1].decode()
         if self._local_token and hmac.compare_digest(headers.get(_LOCAL_TOKEN, b""), self._local_token):
-            caller = Caller(self._by_network(peer).address, True)
+            caller = Caller(self._by_network(peer).address, ADMINISTRATOR)
         else:
             if self._in_pod and self._may_be_sidecar(peer, local):
                 caller = await self._behind_sidecar(self._by_network(peer).address, token, cross_origin)
@@ -180,17 +168,15 @@ class TrustPolicy:
                 pod = self._authenticator.workload_at(caller.address)
                 if pod is not UNKNOWN_IDENTITY and caller.identity is UNKNOWN_IDENTITY:
                     caller = msgspec.structs.replace(caller, identity=pod)
-            if caller.internal and self._internal_role is not Role.ADMIN:
+            if caller.rights.is_admin and self._internal_role is not Role.ADMIN:
                 caller = self._with_internal_role(caller)
             if self._user_header is not None and self._user_header in headers and self._is_proxy(peer):
                 user = actor_text(headers[self._user_header].decode(errors="replace"))
                 caller = msgspec.structs.replace(caller, user=user)
         if named is not None:
-            return Caller(
-                caller.address, named.grant is None, caller.identity, named.name, token=named, grant=named.grant
-            )
+            return Caller(caller.address, named.rights, caller.identity, named.name, token=named)
         # An internal pod's token is not reviewed, so it is not known to be wrong.
-        if authorization[:7].lower() == b"bearer " and not (caller.has_role and caller.identity.service_account):
+        if authorization[:7].lower() == b"bearer " and not (caller.rights.has_role and caller.identity.service_account):
             reason = _WITH_REFUSED_TOKEN.get(caller.reason, caller.reason)
             return msgspec.structs.replace(caller, reason=reason, token_refused=True)
         return caller
@@ -199,28 +185,32 @@ class TrustPolicy:
         """A caller that is trusted by its address or service account, limited to `SlimFaas__InternalRole`."""
         account = caller.identity.service_account
         grant = Grant(self._internal_role, ACCOUNT_OWNER.format(account) if account else NETWORK_OWNER)
-        return msgspec.structs.replace(caller, internal=False, grant=grant)
+        return msgspec.structs.replace(caller, rights=Rights(False, grant))
 
     async def _by_address(self, peer: str, headers: Headers, token: str | None, cross_origin: bool) -> Caller:
         is_forwarded = any(name in headers for name in FORWARDING_HEADERS)
         client = self._forwarded_client(peer, headers) if is_forwarded else peer
         caller = self._by_network(client or peer)
         if cross_origin:
-            return Caller(caller.address, False, reason=OTHER_ORIGIN, cross_origin=True)
+            return Caller(caller.address, EXTERNAL, reason=OTHER_ORIGIN, cross_origin=True)
         if client is None:
-            return Caller(caller.address, False, reason=UNKNOWN_PROXY)
-        if self._authenticator.has_address(caller.address) or (caller.internal and self._is_safe_host(_host(headers))):
-            return Caller(caller.address, True)
+            return Caller(caller.address, EXTERNAL, reason=UNKNOWN_PROXY)
+        if self._authenticator.has_address(caller.address) or (
+            caller.rights.is_admin and self._is_safe_host(_host(headers))
+        ):
+            return Caller(caller.address, ADMINISTRATOR)
         # A browser whose requests arrive from loopback or a trusted network can reach what the page's author cannot.
         # It sends `Sec-Fetch-Site` over HTTPS, where the certificate rules out DNS rebinding.
         may_be_rebinding = (
             b"origin" in headers
             and b"sec-fetch-site" not in headers
-            and (caller.internal or caller.address.startswith("127.") or caller.address == "::1")
+            and (caller.rights.is_admin or caller.address.startswith("127.") or caller.address == "::1")
             and not self._is_safe_host(_host(headers))
         )
-        reason = UNKNOWN_HOST if caller.internal or may_be_rebinding else UNKNOWN_ADDRESS
-        return await self._by_token(Caller(caller.address, False, reason=reason, cross_origin=may_be_rebinding), token)
+        reason = UNKNOWN_HOST if caller.rights.is_admin or may_be_rebinding else UNKNOWN_ADDRESS
+        return await self._by_token(
+            Caller(caller.address, EXTERNAL, reason=reason, cross_origin=may_be_rebinding), token
+        )
 
     async def _behind_sidecar(self, address: str, token: str | None, cross_origin: bool) -> Caller:
         if not self._has_seen_sidecar:
@@ -231,14 +221,14 @@ class TrustPolicy:
                 address=address,
             )
         if cross_origin:
-            return Caller(address, False, reason=OTHER_ORIGIN, cross_origin=True)
-        return await self._by_token(Caller(address, False, reason=SIDECAR), token)
+            return Caller(address, EXTERNAL, reason=OTHER_ORIGIN, cross_origin=True)
+        return await self._by_token(Caller(address, EXTERNAL, reason=SIDECAR), token)
 
     async def _by_token(self, external: Caller, token: str | None) -> Caller:
         """A caller that is external unless this is the token of a service account."""
         if token is None or not await self._authenticator.has_token(token, external.address):
             return external
-        return Caller(external.address, True, self._authenticator.workload_of(token))
+        return Caller(external.address, ADMINISTRATOR, self._authenticator.workload_of(token))
 
     def _is_proxy(self, peer: str) -> bool:
         address = parse_address(peer)
@@ -250,7 +240,9 @@ class TrustPolicy:
 
     def _classify_by_network(self, text: str) -> Caller:
         address = parse_address(text)
-        return Caller(text, False) if address is None else Caller(str(address), _within(address, self._networks))
+        if address is None:
+            return Caller(text, EXTERNAL)
+        return Caller(str(address), ADMINISTRATOR if _within(address, self._networks) else EXTERNAL)
 
     def _forwarded_client(self, peer: str, headers: Headers) -> str | None:
         """The client's address as seen by the outermost trusted proxy; None if the peer is no trusted proxy."""

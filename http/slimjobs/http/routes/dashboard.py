@@ -59,6 +59,6 @@ async def show_dashboard(api: ApiContext, context: RequestContext, arguments: Ro
 )
 async def show_file(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     # Joining the modules takes milliseconds. With the lock, other tasks run between two such requests.
-    async with api.dashboard_files[context.caller.has_role]:
+    async with api.dashboard_files[context.rights.has_role]:
         response = files.file_response(context.path.removeprefix(FILES_PREFIX), arguments[IF_NONE_MATCH])
     return response or plain_problem(404, DETAILS[404], context.path)

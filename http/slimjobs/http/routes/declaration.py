@@ -11,7 +11,7 @@ from slimjobs.core.decide import errors
 from slimjobs.core.decide.access import missing_right
 from slimjobs.core.node.history.api import HistoryError
 from slimjobs.eventlog.events.names import job_name
-from slimjobs.eventlog.events.roles import Grant, Right
+from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Right
 from slimjobs.http.context import ApiContext, ApiSettings, BadRequest, RequestContext
 from slimjobs.http.etags import unless_current, with_etag
 from slimjobs.http.middleware.negotiation import not_acceptable
@@ -115,10 +115,14 @@ class Route(msgspec.Struct, frozen=True):
     ) -> HttpResponse | StreamingResponse:
         """Check a request against this declaration, and call the handler."""
         caller = context.caller
-        if caller.grant is not None:
-            return await self._respond_to_role(api, context, request, caller.grant)
+        if caller.rights.grant is not None:
+            return await self._respond_to_role(api, context, request, caller.rights.grant)
         response = await self._respond(api, context, request)
-        return with_token_error(response, caller.reason) if caller.token_refused and not caller.internal else response
+        return (
+            with_token_error(response, caller.reason)
+            if caller.token_refused and not caller.rights.is_admin
+            else response
+        )
 
     async def _respond_to_role(
         self, api: ApiContext, context: RequestContext, request: RawRequest, grant: Grant
@@ -130,7 +134,7 @@ class Route(msgspec.Struct, frozen=True):
         if context.caller.token is not None or self.external_error:
             return refusal_response(refusal, context.path)
         # A caller can leave out its token, but not its address. So it keeps what any external caller may do.
-        external = msgspec.structs.replace(context, caller=msgspec.structs.replace(context.caller, grant=None))
+        external = msgspec.structs.replace(context, caller=msgspec.structs.replace(context.caller, rights=EXTERNAL))
         return with_reason(await self._respond(api, external, request), refusal.detail)
 
     async def _respond(
@@ -138,7 +142,7 @@ class Route(msgspec.Struct, frozen=True):
     ) -> HttpResponse | StreamingResponse:
         if (rejection := not_acceptable(request.headers.get(b"accept"), self.media, context.path)) is not None:
             return rejection
-        if self.external_error and not context.caller.has_role:
+        if self.external_error and not context.rights.has_role:
             return refusal_response(errors.Forbidden(self.external_error), context.path)
         if (
             context.caller.cross_origin
@@ -162,7 +166,7 @@ class Route(msgspec.Struct, frozen=True):
     ) -> HttpResponse | StreamingResponse:
         caller, request = context.caller, arguments.request
         # The handler learns only the caller's rights, so nothing else of one caller can reach another.
-        anonymous = msgspec.structs.replace(context, caller=Caller("", caller.internal, grant=caller.grant))
+        anonymous = msgspec.structs.replace(context, caller=Caller("", caller.rights))
 
         async def build() -> HttpResponse | StreamingResponse:
             response = await self._handle(api, anonymous, arguments)
@@ -171,7 +175,9 @@ class Route(msgspec.Struct, frozen=True):
             return response
 
         text = msgspec.json.encode((request.query, request.headers.get(b"accept")))
-        read = Read(self.name, caller.has_role, arguments[STALE], context.path, text, (anonymous.caller, context.right))
+        read = Read(
+            self.name, caller.rights.has_role, arguments[STALE], context.path, text, (anonymous.caller, context.right)
+        )
         response = await api.reads.respond(read, build, context.has_left)
         return unless_current(response, arguments[IF_NONE_MATCH]) if isinstance(response, HttpResponse) else response
 

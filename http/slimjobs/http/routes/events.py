@@ -125,12 +125,12 @@ class EventStreamer:
 
     async def chunks(self) -> AsyncGenerator[bytes, None]:
         """All events, in chunks. If `MAX_STREAMS` was reached since the handler checked, only a refusal."""
-        streams, internal = self._api.streams, self._context.caller.has_role
-        if streams[internal] >= MAX_STREAMS:
+        streams, has_role = self._api.streams, self._context.rights.has_role
+        if streams[has_role] >= MAX_STREAMS:
             problem = _too_many(self._context).body
             yield b"event: refused\ndata: %b\n" % problem if self._live else problem
             return
-        streams[internal] += 1
+        streams[has_role] += 1
         try:
             if self._live and self._remaining:
                 yield b"retry: %d\nid: %b\n\n" % (
@@ -140,7 +140,7 @@ class EventStreamer:
             while chunk := await (self._next_frames() if self._live else self._next_lines()):
                 yield chunk
         finally:
-            streams[internal] -= 1
+            streams[has_role] -= 1
 
     async def _next_lines(self) -> bytes:
         """The next lines of NDJSON; empty at the end."""
@@ -220,16 +220,16 @@ async def read_events(
     if live and until is not None:
         raise parameters.bad_request("the parameter 'until' cannot be used with a live stream, which has no end")
     query = event_feed_cursor.EventQuery(
-        job, context.caller.internal, arguments[TYPE_FILTER], arguments[RUN_FILTER], since, until, context.caller.grant
+        job, context.rights, arguments[TYPE_FILTER], arguments[RUN_FILTER], since, until
     )
-    if job is not None and query.grant is not None and (refusal := await api.forbidden(job, context)) is not None:
+    if job is not None and context.rights.grant and (refusal := await api.forbidden(job, context)) is not None:
         return refusal
     reply = await _read_index(api, query, stale or live)
     if not isinstance(reply.value, RunPage):
         return api.refusal(reply, context)
     # Committed entries may not be on this node's disk yet, and a stale read must not wait for them.
     end = min(reply.index, api.service.settled) if stale or live else reply.index
-    if api.streams[context.caller.has_role] >= MAX_STREAMS:
+    if api.streams[context.rights.has_role] >= MAX_STREAMS:
         return _too_many(context)
     if begin is None:
         begin = event_feed_cursor.Cursor(Index(reply.index + 1)) if live and since is None else event_feed_cursor.OLDEST
@@ -258,7 +258,7 @@ def _too_many(context: RequestContext) -> HttpResponse:
 # A live stream needs no leader and may begin on a node that is behind: it starts with what this node has.
 async def _read_index(api: ApiContext, events: event_feed_cursor.EventQuery, stale: bool) -> Reply:
     """The log's present index, or a refusal if the caller may not see the job. Uses the cheapest query there is."""
-    job = None if events.internal or events.grant else events.job
+    job = None if events.viewer.has_role else events.job
     query = ListRuns(job or DEFAULT_DEFINITION, internal=job is None, limit=1)
     return api.observe(await api.service.query(query, stale))
 

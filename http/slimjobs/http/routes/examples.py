@@ -12,6 +12,7 @@ from slimjobs.core.node.history import rendering
 from slimjobs.eventlog.events.actors import ActorKind
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Resources, Source, Visibility
 from slimjobs.eventlog.events.record import TYPE_NAMES
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.http import rendering as http_rendering
@@ -31,7 +32,7 @@ DEFINITION: Final = http_rendering.definition_json(
         visibility=Visibility.PUBLIC,
         number_parallel_job=2,
     ),
-    internal=True,
+    viewer=ADMINISTRATOR,
 )
 OBJECT: Final = f"fibonacci-slimfaas-job-{ID}"
 ROW: Final = RunRow(ID, OBJECT, RunStatus.QUEUED, 1, AT)

@@ -241,7 +241,6 @@ async def show_run(api: ApiContext, context: RequestContext, arguments: paramete
 async def show_output(
     api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments
 ) -> HttpResponse | StreamingResponse:
-    internal = context.caller.internal
     found = await _find_run(api, context, arguments, lambda history, run: history.row(run))
     if isinstance(found, HttpResponse):
         return found
@@ -280,7 +279,7 @@ async def show_output(
     if missing is not None:
         response = runs.output_problem(missing, context)
     else:
-        response = plain_problem(404, rendering.why_no_output(run, attempt, kept, internal), context.path)
+        response = plain_problem(404, rendering.why_no_output(run, attempt, kept, context.rights), context.path)
     return msgspec.structs.replace(response, headers=(*response.headers, *headers), index=result.index)
 
 
@@ -385,8 +384,8 @@ async def check_filters(
 ) -> HttpResponse | None:
     """The 403 for a filter that this caller may not use, else None. Raises BadRequest for a reversed period."""
     check_period(arguments)
-    job, grant = arguments[JOB_FILTER], context.caller.grant
-    if not context.caller.internal:
+    job, grant = arguments[JOB_FILTER], context.rights.grant
+    if not context.rights.is_admin:
         if caller is not None:
             return _forbid_filter(CALLER.name, Right.ADMIN, context)
         # The filter would confirm a guessed key. So it is for the roles that work with keys.
@@ -396,7 +395,7 @@ async def check_filters(
 
 
 def _forbid_filter(name: str, right: Right, context: RequestContext) -> HttpResponse:
-    if (grant := context.caller.grant) is None:
+    if (grant := context.rights.grant) is None:
         return refusal_response(Forbidden(f"Only internal callers may filter by {name}."), context.path)
     reason = missing_right(grant, right).detail
     return refusal_response(Forbidden(f"This caller may not filter by {name}. {reason}"), context.path)

@@ -96,7 +96,7 @@ class HistoryList(msgspec.Struct, Generic[_Item], frozen=True):
         # The first page decides the status and the headers.
         limit = 1 if arguments.request.method == "HEAD" else limit or MAX_EXPORTED
         first = await self._page(api, context, min(limit, EXPORT_PAGE_ROWS), before, stale)
-        if api.exports[context.caller.has_role] >= MAX_CONCURRENT_EXPORTS:
+        if api.exports[context.rights.has_role] >= MAX_CONCURRENT_EXPORTS:
             raise HistoryUnavailable(
                 f"{MAX_CONCURRENT_EXPORTS} exports are already running, which is the limit. Try again."
             )
@@ -122,7 +122,7 @@ class HistoryList(msgspec.Struct, Generic[_Item], frozen=True):
     ) -> AsyncGenerator[bytes, None]:
         """This page and all further ones, with at most `remaining` rows together."""
         encoder, is_first, first_start = msgspec.json.Encoder(), True, page.start
-        api.exports[context.caller.has_role] += 1  # counted here: a generator that never starts has no `finally`
+        api.exports[context.rights.has_role] += 1  # counted here: a generator that never starts has no `finally`
         try:
             while True:
                 items = list(map(self.add_state, page.value))
@@ -140,4 +140,4 @@ class HistoryList(msgspec.Struct, Generic[_Item], frozen=True):
             yield csv_rows([[f"ERROR: {detail}"]]) if as_csv else plain_problem(503, detail, context.path).body
             raise OutputUnavailable(detail) from None
         finally:
-            api.exports[context.caller.has_role] -= 1
+            api.exports[context.rights.has_role] -= 1

@@ -34,7 +34,9 @@ def idempotency_key(key: bytes | None, path: str, context: RequestContext, reque
     if key is None:
         return None
     caller = context.caller
-    scope = _NORMALISED.encode(("POST", path, caller.internal if caller.grant is None else caller.grant.owner, key))
+    scope = _NORMALISED.encode(
+        ("POST", path, caller.rights.is_admin if caller.rights.grant is None else caller.rights.grant.owner, key)
+    )
     body = _NORMALISED.encode(canonical(request))
     return IdempotencyKey(_digest(scope), _digest(body), key.startswith(SHORT_LIVED_PREFIX))
 

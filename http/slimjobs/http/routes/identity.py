@@ -51,16 +51,16 @@ async def show_caller(api: ApiContext, context: RequestContext, arguments: Route
         kinds.append("Named")
     if api.settings.service_account_tokens:
         kinds.append("ServiceAccount")
-    name = caller.user or (caller.identity.service_account if caller.has_role else "")
+    name = caller.user or (caller.identity.service_account if caller.rights.has_role else "")
     shown = WhoAmIJson(
-        internal=caller.has_role,
+        internal=caller.rights.has_role,
         name=name,
         address=caller.address,
         sign_in=bool(kinds),
         token_kinds=kinds,
         token_refused=caller.token_refused,
         reason=caller.reason,
-        role=caller.role,
-        jobs=() if caller.grant is None else caller.grant.jobs,
+        role=caller.rights.role,
+        jobs=() if caller.rights.grant is None else caller.rights.grant.jobs,
     )
     return json_response(200, shown, api.newest_index, ((b"cache-control", b"no-store"),))

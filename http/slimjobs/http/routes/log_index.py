@@ -56,13 +56,13 @@ class LogIndexJson(msgspec.Struct, frozen=True, rename="pascal"):
 async def show_log_index(
     api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments
 ) -> HttpResponse:
-    internal = context.caller.has_role
-    if api.index_waits[internal] < MAX_WAITING:
-        api.index_waits[internal] += 1
+    has_role = context.rights.has_role
+    if api.index_waits[has_role] < MAX_WAITING:
+        api.index_waits[has_role] += 1
         try:
             await _wait_for_change(api, arguments[AFTER], arguments[WAIT])
         finally:
-            api.index_waits[internal] -= 1
+            api.index_waits[has_role] -= 1
     has_leader = not api.service.not_ready or await _reaches_leader(api)
     index = api.service.settled
     return json_response(200, LogIndexJson(index, has_leader), index, ((b"cache-control", b"no-store"),))

@@ -52,10 +52,10 @@ group: Final = RouteGroup("queues", external_error="Only internal callers may se
 )
 async def list_pools(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     caller = context.caller
-    reply = await api.view(ShowStatus(caller.internal, grant=caller.grant, limit=0), arguments[STALE])
+    reply = await api.view(ShowStatus(limit=0, **caller.rights.as_fields()), arguments[STALE])
     if not isinstance(reply.value, Status):
         return api.refusal(reply, context)
-    return json_response(200, [pool_json(each, caller.has_role) for each in reply.value.pools], reply.index)
+    return json_response(200, [pool_json(each, caller.rights) for each in reply.value.pools], reply.index)
 
 
 @group.add(
@@ -90,5 +90,5 @@ async def resume_pool(api: ApiContext, context: RequestContext, arguments: Route
 async def _change(api: ApiContext, context: RequestContext, change: PoolPaused | PoolResumed) -> HttpResponse:
     reply = await api.command(PausePool(change), context)
     if isinstance(result := reply.value, QueueRestricted):
-        return json_response(200, QueueJson(change.pool, pause_json(result.pause, internal=True), None), reply.index)
+        return json_response(200, QueueJson(change.pool, pause_json(result.pause, context.rights), None), reply.index)
     return api.failure(reply, context, "The pool may or may not have been changed. Repeat the request, or see /pools.")

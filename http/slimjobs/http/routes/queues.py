@@ -136,9 +136,11 @@ async def remove_limit(api: ApiContext, context: RequestContext, arguments: Rout
 async def _restrict(api: ApiContext, context: RequestContext, change: queues.RestrictionEvent) -> HttpResponse:
     reply = await api.command(RestrictQueue(change), context)
     if isinstance(result := reply.value, QueueRestricted):
-        queue = QueueJson(change.job, pause_json(result.pause, internal=True), limit_json(result.limit, internal=True))
+        queue = QueueJson(
+            change.job, pause_json(result.pause, context.rights), limit_json(result.limit, context.rights)
+        )
         return json_response(200, queue, reply.index)
-    if isinstance(result, UnknownQueue) and not context.caller.internal:  # its hint may name any job
+    if isinstance(result, UnknownQueue) and not context.rights.is_admin:  # its hint may name any job
         reply = Reply(reply.index, UnknownQueue(result.job))
     if_unknown = "The queue may or may not have been changed. Repeat the request, or look at /jobs/status."
     return api.failure(reply, context, if_unknown)

@@ -121,7 +121,7 @@ async def retry_run(api: ApiContext, context: RequestContext, arguments: RouteAr
     if source.status not in ENDED:
         rule = "only a run that has ended can be retried"
         return refusal_response(errors.WrongState(run, source.status, source.reason, rule), context.path)
-    if not (caller.has_role or source.external):
+    if not (caller.rights.has_role or source.external):
         refusal = errors.Forbidden("External callers may retry only runs that were triggered externally.")
         return refusal_response(refusal, context.path)
     if source.failed_items == 0:
@@ -139,7 +139,7 @@ async def _retry(
     requests = await retry_requests(api, context, [source], in_bulk=False)
     if isinstance(requests, errors.NotPossible):
         return refusal_response(requests, context.path)
-    reply = await api.command(Trigger(requests, context.caller.internal, key, grant=context.caller.grant), context)
+    reply = await api.command(Trigger(requests, key=key, **context.rights.as_fields()), context)
     if isinstance(reply.value, RunsAccepted):
         return created(202, f"/job/{source.job}", reply.value.runs[0], reply.value.replayed, reply.index)
     return not_created(api, context, _explained(reply, context), f"/job/{source.job}", requests[0].run)
@@ -165,7 +165,7 @@ async def cancel_run(api: ApiContext, context: RequestContext, arguments: RouteA
     if (run := parse_run_id(arguments[RUN])) is None:
         return invalid_id(arguments[RUN], context)
     _check_request(arguments)
-    reply = await api.command(CancelRun(run, context.caller.internal, grant=context.caller.grant), context)
+    reply = await api.command(CancelRun(run, **context.rights.as_fields()), context)
     if isinstance(reply.value, Deleted):
         return json_response(200 if reply.value.promised else 202, CreatedJson(arguments[RUN]), reply.index)
     unknown = "The run may or may not have been cancelled. Cancel it again."
@@ -187,7 +187,7 @@ async def start_run(api: ApiContext, context: RequestContext, arguments: RouteAr
     if (run := parse_run_id(arguments[RUN])) is None:
         return invalid_id(arguments[RUN], context)
     _check_request(arguments)
-    reply = await api.command(StartRun(run, context.caller.internal, grant=context.caller.grant), context)
+    reply = await api.command(StartRun(run, **context.rights.as_fields()), context)
     if isinstance(reply.value, DelayEnded):
         return json_response(200, CreatedJson(arguments[RUN]), reply.index)
     return await _not_done(api, context, reply, run, START_RULE, "The run may or may not be due. Start it again.")
@@ -266,7 +266,7 @@ async def _select_and_retry(
     key: IdempotencyKey | None,
 ) -> tuple[Reply, views.RetryCounts, views.HistoryStart]:
     """Retry the runs that match now. Also returns which periods the history lacks. Raises `HistoryError`."""
-    trigger_of = partial(Trigger, internal=context.caller.internal, grant=context.caller.grant, key=key)
+    trigger_of = partial(Trigger, key=key, **context.rights.as_fields())
     try:
         found = await _select_to_retry(api, context, requested, skips)
         requests = await retry_requests(api, context, found.value.sources, in_bulk=True)
@@ -374,18 +374,18 @@ async def _select_to_end(
 ) -> SelectedRuns | errors.Refusal:
     """The matching runs that have not expired. Raises `HistoryError`."""
     if not needs_history(where):
-        return await api.service.select_runs(where, MAX_SELECTED, context.caller.grant)
+        return await api.service.select_runs(where, MAX_SELECTED, context.rights)
     try:
         found = await api.read_history(context, lambda history: history.listed_ids(where, MAX_SELECTED))
     except HistoryUnavailable as error:
         advice = "Only the filters 'caller' and 'schedule' need the history: the request works without them."
         raise HistoryUnavailable(f"{str(error).removesuffix('.')}. {advice}") from error
-    if (grant := context.caller.grant) is None or not grant.jobs:
+    if context.rights.sees_all_jobs:
         return SelectedRuns(found.value, found.index)
     # The state decides which of these the role may end: a group may have items of other jobs.
     ids, allowed = _unpacked(found.value), bytearray()
     while batch := tuple(islice(ids, MAX_RUNS_TO_END)):
-        selected = await api.service.select_runs(views.RunFilter(ids=batch), MAX_SELECTED, grant)
+        selected = await api.service.select_runs(views.RunFilter(ids=batch), MAX_SELECTED, context.rights)
         if not isinstance(selected, SelectedRuns):
             return selected
         allowed += selected.ids
@@ -443,8 +443,8 @@ async def _find(api: ApiContext, context: RequestContext, run: RunId) -> views.R
 
 
 def _explained(reply: Reply, context: RequestContext) -> Reply:
-    """The reply, with the reason why an internal caller's retry is subject to the rules for external ones."""
-    if not (context.caller.internal and isinstance(reply.value, errors.Forbidden)):
+    """The reply, with the reason why an administrator's retry is subject to the rules for external ones."""
+    if not (context.rights.is_admin and isinstance(reply.value, errors.Forbidden)):
         return reply
     reason = "An external caller or a restricted role may have written the overrides, so they are checked as its own"
     return Reply(reply.index, errors.Forbidden(f"{reason}: {reply.value.detail}", reply.value.problems))

@@ -20,7 +20,7 @@ def run_warnings(api: ApiContext, context: RequestContext, runs: Iterable[tuple[
     """The warnings about runs of these jobs with these overrides, each once, by the definitions on this node."""
     found: dict[str, None] = {}
     checked: dict[str, Overrides] = {}
-    orchestrator, internal = api.settings.orchestrator, context.caller.internal
+    orchestrator, viewer = api.settings.orchestrator, context.rights
     for job, overrides in runs:
         # Most runs of a large batch differ only in their arguments, which cause no warnings.
         rest = msgspec.structs.replace(overrides, args=None, parameters=None)
@@ -28,7 +28,7 @@ def run_warnings(api: ApiContext, context: RequestContext, runs: Iterable[tuple[
             checked[job] = rest
             definition = effective(version.definition, rest)
             found |= dict.fromkeys(
-                each.text for each in job_warnings(version.name, definition, orchestrator, internal=internal)
+                each.text for each in job_warnings(version.name, definition, orchestrator, viewer=viewer)
             )
         if len(found) >= MAX_WARNINGS:
             break

@@ -23,7 +23,7 @@ from slimjobs.core.node.service import Reply
 from slimjobs.core.ports import OutputMissing, OutputUnavailable
 from slimjobs.eventlog.events.names import job_name
 from slimjobs.eventlog.events.record import TYPE_NAMES
-from slimjobs.eventlog.events.roles import Right
+from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import CANCELLED, RunFailed, job_object_name, parse_run_id, run_id_text
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import PROBLEM_TYPES, plain_problem, problem, unknown_outcome
@@ -100,16 +100,15 @@ async def list_runs(api: ApiContext, context: RequestContext, arguments: paramet
     job = arguments[parameters.JOB]
     query = ListRuns(
         job,
-        context.caller.internal,
-        arguments[STATUS],
-        arguments[LIMIT],
-        arguments[parameters.CONTINUE] or None,
-        grant=context.caller.grant,
+        status=arguments[STATUS],
+        limit=arguments[LIMIT],
+        cursor=arguments[parameters.CONTINUE] or None,
+        **context.rights.as_fields(),
     )
     reply = await api.view(query, arguments[parameters.STALE])
     if not isinstance(reply.value, RunPage):
         return api.refusal(reply, context)
-    rows = [row_json(row, context.caller.internal) for row in reply.value.rows]
+    rows = [row_json(row, context.rights) for row in reply.value.rows]
     return json_response(200, rows, reply.index, next_link(f"/job/{job}", arguments, reply.value.next_cursor))
 
 
@@ -127,11 +126,11 @@ async def show_run(api: ApiContext, context: RequestContext, arguments: paramete
     job, run, stale = arguments[parameters.JOB], parse_run_id(arguments[parameters.RUN]), arguments[parameters.STALE]
     if run is None:
         return await _invalid_id(api, context, job, arguments[parameters.RUN], stale)
-    query = ShowRun(job, run, context.caller.internal, arguments[WAIT], grant=context.caller.grant)
+    query = ShowRun(job, run, wait_seconds=arguments[WAIT], **context.rights.as_fields())
     reply = api.observe(await api.wait_for_change(query, stale))
     if not isinstance(reply.value, RunDetail):
         return await _refusal(api, reply, context)
-    shown = run_json(reply.value, context.caller.internal)
+    shown = run_json(reply.value, context.rights)
     may_have_result = reply.value.definition.keep_result and shown.finish_timestamp >= 0
     if may_have_result and (result := await read_result(api, context, run, stale=stale)):
         shown = msgspec.structs.replace(shown, **result)
@@ -152,7 +151,7 @@ async def delete_run(api: ApiContext, context: RequestContext, arguments: parame
     job, run = arguments[parameters.JOB], parse_run_id(arguments[parameters.RUN])
     if run is None:
         return await _invalid_id(api, context, job, arguments[parameters.RUN])
-    reply = await api.command(DeleteRun(job, run, context.caller.internal, grant=context.caller.grant), context)
+    reply = await api.command(DeleteRun(job, run, **context.rights.as_fields()), context)
     if isinstance(reply.value, Deleted):
         return json_response(200 if reply.value.promised else 202, {"Id": run_id_text(run)}, reply.index)
     if isinstance(reply.value, OutcomeUnknown):
@@ -179,13 +178,13 @@ async def run_output(
     job, run, stale = arguments[parameters.JOB], parse_run_id(arguments[parameters.RUN]), arguments[parameters.STALE]
     if run is None:
         return await _invalid_id(api, context, job, arguments[parameters.RUN], stale)
-    reply = await api.view(ShowRun(job, run, context.caller.internal, grant=context.caller.grant), stale)
+    reply = await api.view(ShowRun(job, run, **context.rights.as_fields()), stale)
     if not isinstance(reply.value, RunDetail):
         return await _refusal(api, reply, context)
     if reply.value.row.progress:
         return no_output_of_group(reply.value.row.id, context)
     if not reply.value.uid:
-        detail = _no_output_reason(reply.value, context.caller.internal)
+        detail = _no_output_reason(reply.value, context.rights)
         return msgspec.structs.replace(plain_problem(404, detail, context.path), index=reply.index)
     try:
         chunks = await live_output(api, arguments, reply.value.row.name, reply.value.uid)
@@ -222,7 +221,7 @@ def no_output_of_group(run: str, context: RequestContext) -> HttpResponse:
 
 def output_problem(missing: OutputMissing, context: RequestContext, advice: str = "") -> HttpResponse:
     """The 404 for an output that does not exist, or the 503 for one that cannot be reached."""
-    cause = redacted(str(missing), context.caller.internal)
+    cause = redacted(str(missing), context.rights)
     if isinstance(missing, OutputUnavailable):
         return plain_problem(
             503, f"The output cannot be read now: {cause}.{advice}", context.path, ((b"retry-after", b"1"),)
@@ -241,11 +240,11 @@ async def _chain(first: bytes, rest: AsyncIterator[bytes]) -> AsyncGenerator[byt
             await rest.aclose()
 
 
-def _no_output_reason(detail: RunDetail, internal: bool) -> str:
+def _no_output_reason(detail: RunDetail, viewer: Rights) -> str:
     if detail.row.finish_timestamp < 0:
         return f"The run is {detail.row.status} and has not written anything yet."
     cause = next((each.detail for each in reversed(detail.events) if each.type == TYPE_NAMES[RunFailed]), "")
-    return f"The run never started, so it has written nothing: {redacted(cause, internal)}"
+    return f"The run never started, so it has written nothing: {redacted(cause, viewer)}"
 
 
 @group.add(
@@ -270,7 +269,9 @@ async def show_status(api: ApiContext, context: RequestContext, arguments: param
     if after and job_name(after) != after:
         raise parameters.bad_request("'continue' must be taken unchanged from the Link header of the previous page.")
     # One more definition shows whether a page follows.
-    query = ShowStatus(caller.internal, arguments[ROWS], caller.grant, job=job, after=after, limit=limit and limit + 1)
+    query = ShowStatus(
+        rows=arguments[ROWS], job=job, after=after, limit=limit and limit + 1, **caller.rights.as_fields()
+    )
     reply = await api.view(query, arguments[parameters.STALE])
     if not isinstance(reply.value, Status):
         return api.refusal(reply, context)
@@ -281,7 +282,7 @@ async def show_status(api: ApiContext, context: RequestContext, arguments: param
     definitions = tuple(_with_last_ended(each, last_ended.get(each.name)) for each in page)
     status = msgspec.structs.replace(reply.value, definitions=definitions)
     link = next_link("/jobs/status", arguments, names[-1] if len(page) < len(reply.value.definitions) else None)
-    return json_response(200, status_json(status, caller.internal, has_role=caller.has_role), reply.index, link)
+    return json_response(200, status_json(status, caller.rights), reply.index, link)
 
 
 def _with_last_ended(status: DefinitionStatus, run: StoredRun | None) -> DefinitionStatus:

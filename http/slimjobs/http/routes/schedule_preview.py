@@ -71,7 +71,7 @@ async def preview(api: ApiContext, context: RequestContext, arguments: RouteArgu
     instants: list[int] = []
     at: int | None = time.time_ns() // 1_000_000 if after is None else min(after, LAST_SECOND * 1000)
     # One preview at a time, and one instant per turn of the event loop, so that many callers cannot stall the node.
-    async with api.previews[context.caller.has_role]:
+    async with api.previews[context.rights.has_role]:
         while at is not None and len(instants) < arguments[COUNT]:
             await trio.lowlevel.checkpoint()
             if (at := timetable.next_after(at)) is not None:

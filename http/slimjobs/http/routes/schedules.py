@@ -95,16 +95,14 @@ async def add(api: ApiContext, context: RequestContext, arguments: RouteArgument
         return await api.forbidden(job, context) or refusal_response(Invalid(tuple(problems)), context.path)
     [new_id] = new_run_ids(1)
     digests = None if problems else idempotency_key(key, f"/job-schedules/{job}", context, parsed)
-    internal = context.caller.internal
     command = commands.AddSchedule(
         ScheduleId(new_id),
         job,
         parsed.plan,
-        internal,
-        digests,
-        tuple(problems),
-        parsed.paused,
-        grant=context.caller.grant,
+        key=digests,
+        problems=tuple(problems),
+        paused=parsed.paused,
+        **context.rights.as_fields(),
     )
     reply = await api.command(command, context)
     if isinstance(reply.value, commands.ScheduleCreated):
@@ -130,12 +128,10 @@ async def add(api: ApiContext, context: RequestContext, arguments: RouteArgument
 async def list_schedules(
     api: ApiContext, context: RequestContext, arguments: RouteArguments
 ) -> HttpResponse | StreamingResponse:
-    reply = await api.view(
-        ListSchedules(arguments[JOB], context.caller.internal, grant=context.caller.grant), arguments[STALE]
-    )
+    reply = await api.view(ListSchedules(arguments[JOB], **context.rights.as_fields()), arguments[STALE])
     if not isinstance(reply.value, ScheduleList):
         return api.refusal(reply, context)
-    return json_array_response((schedule_json(row, context.caller.internal) for row in reply.value.rows), reply.index)
+    return json_array_response((schedule_json(row, context.rights) for row in reply.value.rows), reply.index)
 
 
 @group.add(
@@ -151,13 +147,13 @@ async def show(api: ApiContext, context: RequestContext, arguments: RouteArgumen
     job, text = arguments[JOB], arguments[SCHEDULE]
     if (schedule := _schedule_id(text)) is None:
         return await _invalid_id(api, context, job, text)
-    reply = await api.view(ListSchedules(job, context.caller.internal, grant=context.caller.grant), arguments[STALE])
+    reply = await api.view(ListSchedules(job, **context.rights.as_fields()), arguments[STALE])
     if not isinstance(reply.value, ScheduleList):
         return api.refusal(reply, context)
     row = next((row for row in reply.value.rows if row.id == text), None)
     if row is None:
         return api.refusal(Reply(reply.index, UnknownSchedule(job, schedule)), context)
-    return json_response(200, schedule_json(row, context.caller.internal), reply.index)
+    return json_response(200, schedule_json(row, context.rights), reply.index)
 
 
 @group.add(
@@ -176,11 +172,10 @@ async def list_fires(api: ApiContext, context: RequestContext, arguments: RouteA
     query = ListFires(
         job,
         schedule,
-        context.caller.internal,
-        arguments[FROM],
-        arguments[TO],
-        arguments[LIMIT],
-        grant=context.caller.grant,
+        from_ms=arguments[FROM],
+        to_ms=arguments[TO],
+        limit=arguments[LIMIT],
+        **context.rights.as_fields(),
     )
     reply = await api.view(query, arguments[STALE])
     if not isinstance(reply.value, FireList):
@@ -201,9 +196,7 @@ async def remove(api: ApiContext, context: RequestContext, arguments: RouteArgum
     job, text = arguments[JOB], arguments[SCHEDULE]
     if (schedule := _schedule_id(text)) is None:
         return await _invalid_id(api, context, job, text)
-    reply = await api.command(
-        commands.RemoveSchedule(job, schedule, context.caller.internal, grant=context.caller.grant), context
-    )
+    reply = await api.command(commands.RemoveSchedule(job, schedule, **context.rights.as_fields()), context)
     if not isinstance(reply.value, commands.ScheduleUpdated):
         return api.refusal(reply, context)
     return HttpResponse(204, b"", index=reply.index)
@@ -244,9 +237,7 @@ async def _set_paused(
         return await _invalid_id(api, context, job, text)
     if problems:
         return await api.forbidden(job, context) or refusal_response(Invalid(problems), context.path)
-    reply = await api.command(
-        commands.PauseSchedule(job, schedule, paused, context.caller.internal, grant=context.caller.grant), context
-    )
+    reply = await api.command(commands.PauseSchedule(job, schedule, paused, **context.rights.as_fields()), context)
     if not isinstance(reply.value, commands.ScheduleUpdated):
         return api.refusal(reply, context)
     return json_response(200, PausedJson(text, paused), reply.index)
@@ -271,9 +262,7 @@ async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArgu
     missed = arguments[FOR]
     digests = idempotency_key(key, f"/job-schedules/{job}/{text}/run", context, () if missed is None else (missed,))
     reply = await api.command(
-        commands.RunSchedule(
-            job, schedule, run, context.caller.internal, digests, instant=missed, grant=context.caller.grant
-        ),
+        commands.RunSchedule(job, schedule, run, key=digests, instant=missed, **context.rights.as_fields()),
         context,
     )
     if isinstance(reply.value, commands.RunsAccepted):

@@ -11,7 +11,7 @@ from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.configuration.rendering import ResourcesJson, redact
 from slimjobs.core.machine.requests.queries import ShowStatus
 from slimjobs.eventlog.events.definitions import Resources, Visibility
-from slimjobs.eventlog.events.roles import Right
+from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, ResponseSpec, RouteGroup
@@ -85,15 +85,14 @@ _EXAMPLE: Final = SlimFaasJobJson(
     shared=True,
 )
 async def show_status(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    internal = context.caller.internal
-    reply = await api.view(ShowStatus(internal, grant=context.caller.grant), arguments[STALE])
+    reply = await api.view(ShowStatus(**context.rights.as_fields()), arguments[STALE])
     if not isinstance(reply.value, Status):
         return api.refusal(reply, context)
-    return json_response(200, [_job(each, internal) for each in reply.value.definitions], reply.index)
+    return json_response(200, [_job(each, context.rights) for each in reply.value.definitions], reply.index)
 
 
-def _job(status: DefinitionStatus, internal: bool) -> SlimFaasJobJson:
-    definition = status.definition if internal else redact(status.definition)
+def _job(status: DefinitionStatus, viewer: Rights) -> SlimFaasJobJson:
+    definition = status.definition if viewer.is_admin else redact(status.definition)
     return SlimFaasJobJson(
         name="Default" if status.name == DEFAULT else status.name,
         visibility=definition.visibility,
@@ -102,7 +101,7 @@ def _job(status: DefinitionStatus, internal: bool) -> SlimFaasJobJson:
         number_parallel_job=definition.number_parallel_job,
         resources=_resources(definition.resources),
         depends_on=definition.depends_on,
-        schedules=[_schedule(row, internal) for row in status.schedules],
+        schedules=[_schedule(row, viewer) for row in status.schedules],
         running_jobs=[
             SlimFaasRunJson(row.name, row.status, row.id, row.in_queue_timestamp, row.start_timestamp)
             for row in status.active
@@ -111,8 +110,8 @@ def _job(status: DefinitionStatus, internal: bool) -> SlimFaasJobJson:
     )
 
 
-def _schedule(row: ScheduleRow, internal: bool) -> SlimFaasScheduleJson:
-    overrides = row.plan.overrides if internal else redact(row.plan.overrides)
+def _schedule(row: ScheduleRow, viewer: Rights) -> SlimFaasScheduleJson:
+    overrides = row.plan.overrides if viewer.is_admin else redact(row.plan.overrides)
     return SlimFaasScheduleJson(
         id=row.id,
         schedule=row.plan.expression,

@@ -54,8 +54,9 @@ async def wait_for_end(
     """The run's id with its last known status, once it has ended, the time is up, or waiting is not possible."""
     known, caller = CreatedJson(run_id_text(run)), context.caller
     charged_bytes = body_bytes if body_bytes > SHORT_BYTES else 0
-    may_wait = api.waiting_triggers[caller.has_role] < api.settings.connections.total // WAITING_SHARE and (
-        not charged_bytes or api.waiting_bytes[caller.has_role] + charged_bytes <= BODY_BUDGET_BYTES // WAITING_SHARE
+    may_wait = api.waiting_triggers[caller.rights.has_role] < api.settings.connections.total // WAITING_SHARE and (
+        not charged_bytes
+        or api.waiting_bytes[caller.rights.has_role] + charged_bytes <= BODY_BUDGET_BYTES // WAITING_SHARE
     )
     deadline = trio.current_time() + (seconds if may_wait else 0.0)
     keeps_result = needs_result = False
@@ -64,7 +65,7 @@ async def wait_for_end(
         """Read the status of the latest try, at once or after its next change. Returns whether to go on."""
         nonlocal known, keeps_result, needs_result, run
         while True:
-            query = ShowRun(job, run, caller.internal, wait_seconds, caller.grant)
+            query = ShowRun(job, run, wait_seconds=wait_seconds, **caller.rights.as_fields())
             value = api.observe(await (api.service.query(query) if wait_seconds else api.view(query, False))).value
             if isinstance(value, RunDetail):
                 keeps_result |= value.definition.keep_result  # a long poll returns no definition
@@ -94,16 +95,16 @@ async def wait_for_end(
             if timeout.cancelled_caught:
                 await update()
 
-    api.waiting_triggers[caller.has_role] += 1
-    api.waiting_bytes[caller.has_role] += charged_bytes
+    api.waiting_triggers[caller.rights.has_role] += 1
+    api.waiting_bytes[caller.rights.has_role] += charged_bytes
     try:
         with trio.move_on_at(deadline + GRACE_SECONDS):
             await api.unless_stopped(follow)
         if needs_result:
             known = await _with_result(api, context, run, known)
     finally:
-        api.waiting_triggers[caller.has_role] -= 1
-        api.waiting_bytes[caller.has_role] -= charged_bytes
+        api.waiting_triggers[caller.rights.has_role] -= 1
+        api.waiting_bytes[caller.rights.has_role] -= charged_bytes
     return known
 
 

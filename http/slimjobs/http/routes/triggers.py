@@ -206,7 +206,7 @@ async def dry_run(api: ApiContext, context: RequestContext, arguments: RouteArgu
     job, (reply, _, warnings) = arguments[JOB], sent
     if not isinstance(result := reply.value, DryRun):
         return api.refusal(reply, context)
-    definition = definition_json(result.definition, context.caller.internal)
+    definition = definition_json(result.definition, context.rights)
     warnings = query_warnings(arguments.request.query, OVERRIDE_KEYS) + warnings
     checked = DryRunJson(
         job, result.queue, arguments[REST_OF_PATH], result.starts_at_once, definition, warnings or None
@@ -219,7 +219,7 @@ def takes_items(api: ApiContext, context: RequestContext, job: str) -> bool:
     version, caller = api.service.definition_for(job.lower()), context.caller
     if version is None or not version.definition.group_of:
         return False
-    return caller.internal or (not version.is_private if caller.grant is None else caller.grant.covers(version.name))
+    return caller.rights.covers(version.name) if caller.rights.has_role else not version.is_private
 
 
 async def _send_single(
@@ -266,7 +266,7 @@ def _read_single(context: RequestContext, arguments: RouteArguments) -> Trigger 
     if items and (variables := within_size_limit(context.trace.variables, len(items))):
         items = tuple(ItemRequest(each.job, with_trace(each.overrides, variables)) for each in items)
     requested = RunRequest(run, job, with_trace(overrides, context.trace.variables), path, items=items)
-    return Trigger((requested,), context.caller.internal, digests, tuple(problems), grant=context.caller.grant)
+    return Trigger((requested,), key=digests, problems=tuple(problems), **context.rights.as_fields())
 
 
 # A batch of ten thousand runs costs each node some 100 ms, and the one that reads it twice that. A dozen of them at
@@ -313,7 +313,7 @@ async def one_at_a_time(
     """Handle a large batch or group after the earlier ones."""
     # Without a leader each batch waits for its full timeout, so batches must not also queue behind each other.
     if _can_decide(api):
-        async with acquire_slot(api.long_batches[context.caller.has_role], QUEUE_TIMEOUT_SECONDS) as acquired:
+        async with acquire_slot(api.long_batches[context.rights.has_role], QUEUE_TIMEOUT_SECONDS) as acquired:
             if not acquired:
                 reply = Reply(Index(api.newest_index), NoLeader("other large batches are ahead of it"))
                 return api.refusal(reply, context)
@@ -376,7 +376,7 @@ async def _submit(
     key: IdempotencyKey | None,
     problems: Sequence[FieldError],
 ) -> Reply:
-    command = Trigger(requested, context.caller.internal, key, tuple(problems), grant=context.caller.grant)
+    command = Trigger(requested, key=key, problems=tuple(problems), **context.rights.as_fields())
     return await api.command(command, context)
 
 

@@ -12,6 +12,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added
+from slimjobs.eventlog.events.roles import Rights
 from slimjobs.projections.metrics.counters import HIDDEN, OTHERS, DefinitionCounters, new_counters
 from slimjobs.projections.metrics.webhooks import WebhookGauges, webhook_gauges
 from slimjobs.projections.queues.restrictions import is_halted
@@ -83,14 +84,15 @@ class Gauges(msgspec.Struct, frozen=True, tag="Measures"):
     pools: tuple[PoolStatus, ...] = ()
 
 
-def gauges_of(state: State, *, internal: bool, problems: int) -> Gauges:
+def gauges_of(state: State, *, viewer: Rights, problems: int) -> Gauges:
     """Returns the gauges that an internal or external caller may see."""
     by_name = state.counters.by_name
     row_names = {
-        name: name if internal or (name != OTHERS and state.queues[name].is_public) else HIDDEN for name in by_name
+        name: name if viewer.has_role or (name != OTHERS and state.queues[name].is_public) else HIDDEN
+        for name in by_name
     }
     rows = {row_name: DefinitionGauges(row_name, new_counters()) for row_name in row_names.values()}
-    if not internal:
+    if not viewer.has_role:
         rows[HIDDEN].counters.add(state.counters.balance)
     for name, counters in by_name.items():
         rows[row_names[name]].counters.add(counters)
@@ -115,7 +117,7 @@ def gauges_of(state: State, *, internal: bool, problems: int) -> Gauges:
         most_schedules=max(schedules.values(), default=0),
         problems=problems,
         most_keys=None if state.level == FIRST_LEVEL else max(state.keys.counts(state.at).values(), default=0),
-        webhooks=webhook_gauges(state, internal=internal),
+        webhooks=webhook_gauges(state, viewer=viewer),
     )
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from slimjobs.eventlog.events.roles import Rights
 from slimjobs.projections.metrics.counters import HIDDEN, OTHERS
 from slimjobs.projections.notifications.folds import webhooks_in_use
 from slimjobs.projections.notifications.tables import KEPT_WEBHOOKS
@@ -20,12 +21,12 @@ class WebhookGauges(msgspec.Struct, array_like=True):
     given_up: int = 0
 
 
-def webhook_gauges(state: State, *, internal: bool) -> tuple[WebhookGauges, ...]:
+def webhook_gauges(state: State, *, viewer: Rights) -> tuple[WebhookGauges, ...]:
     """A row for each webhook that a definition names or that has had notifications."""
     queues = state.notifications.queues
     rows: dict[str, WebhookGauges] = {}
     for name in dict.fromkeys([*queues, *webhooks_in_use(state)]):
-        label = HIDDEN if not internal else name if len(rows) < KEPT_WEBHOOKS else OTHERS
+        label = HIDDEN if not viewer.has_role else name if len(rows) < KEPT_WEBHOOKS else OTHERS
         row = rows.setdefault(label, WebhookGauges(label))
         if (queue := queues.get(name)) is not None:
             row.delivered += queue.delivered

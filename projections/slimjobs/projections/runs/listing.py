@@ -2,7 +2,7 @@
 
 A list has the queued runs in queue order, then the others, most recently admitted first. A cursor names the last row
 shown, so the next page continues there even if runs have moved or left meanwhile. No run is shown twice.
-Unless a list is for an `internal` caller, it has no private runs (see `visibility`).
+A list for an external `viewer` has no private runs (see `visibility`).
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ import msgspec
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.notifications import NotificationDelivered, NotificationGivenUp
 from slimjobs.eventlog.events.record import Event, type_name
+from slimjobs.eventlog.events.roles import Rights
 from slimjobs.projections.queues.order import DEFAULT_BAND, ORDINAL_BITS, place_of
 from slimjobs.projections.runs import tables
 from slimjobs.projections.runs.effective import effective
@@ -99,15 +100,15 @@ def page_of_runs(
     after: ListCursor,
     now_ms: int = 0,
     *,
-    internal: bool = True,
-    owner: str | None = None,
+    viewer: Rights,
 ) -> RunPage:
     """At most `limit` rows of the runs under this name, only those with `status` and `owner` if given."""
     index = state.jobs.get(job)
     if index is None:
         return RunPage(())
     rows, last = list[RunRow](), after
-    for searched, (cursor, row) in enumerate(_rows(state, index, status, after, now_ms, internal)):
+    owner = viewer.only_owner
+    for searched, (cursor, row) in enumerate(_rows(state, index, status, after, now_ms, viewer)):
         if len(rows) == limit or (owner is not None and searched == MAX_SEARCHED_ROWS):
             return RunPage(tuple(rows), _cursor_text(last))
         last = cursor
@@ -123,24 +124,24 @@ def _cursor_text(last: ListCursor) -> str:
 
 
 def _rows(
-    state: State, index: JobIndex, status: RunStatus | None, after: ListCursor, now_ms: int, internal: bool
+    state: State, index: JobIndex, status: RunStatus | None, after: ListCursor, now_ms: int, viewer: Rights
 ) -> Iterator[tuple[ListCursor, RunRow]]:
     if status is None and after.admission is None:
-        yield from _newly_admitted_rows(state, index, after, internal)
+        yield from _newly_admitted_rows(state, index, after, viewer)
     if status in (None, RunStatus.QUEUED) and after.admission is None:
-        yield from _queued_rows(state, index, after, now_ms, internal)
+        yield from _queued_rows(state, index, after, now_ms, viewer)
     if status is not RunStatus.QUEUED:
-        yield from _admitted_rows(state, index, status, after, internal)
+        yield from _admitted_rows(state, index, status, after, viewer)
 
 
 def _newly_admitted_rows(
-    state: State, index: JobIndex, after: ListCursor, internal: bool
+    state: State, index: JobIndex, after: ListCursor, viewer: Rights
 ) -> Iterator[tuple[ListCursor, RunRow]]:
     """Runs admitted since the previous page whose queue position no page had reached."""
     since = takewhile(lambda admission: admission >= after.new_admissions, reversed(index.admitted))
     for admission in reversed(list(since)):
         run = state.active_or_finished(index.admitted[admission])
-        if run is None or not _is_shown(state, run, internal):
+        if run is None or not _is_shown(state, run, viewer):
             continue
         if (state.versions[run.definition].name, place_of(run.ordinal, run.overrides)) <= (after.queue, after.place):
             continue
@@ -148,13 +149,13 @@ def _newly_admitted_rows(
 
 
 def _queued_rows(
-    state: State, index: JobIndex, after: ListCursor, now_ms: int, internal: bool
+    state: State, index: JobIndex, after: ListCursor, now_ms: int, viewer: Rights
 ) -> Iterator[tuple[ListCursor, RunRow]]:
     for name in sorted(index.queued):
         if name < after.queue:
             continue
         order, estimates = state.queues[name].order, StartEstimates(state, state.queues[name], now_ms)
-        hidden = () if internal else private_places(state, state.queues[name])
+        hidden = () if viewer.has_role else private_places(state, state.queues[name])
         for place in places_outside(index.queued[name], after.place if name == after.queue else -1, hidden):
             yield (
                 ListCursor(after.first_admission, state.next_admission, name, place),
@@ -163,17 +164,17 @@ def _queued_rows(
 
 
 def _admitted_rows(
-    state: State, index: JobIndex, status: RunStatus | None, after: ListCursor, internal: bool
+    state: State, index: JobIndex, status: RunStatus | None, after: ListCursor, viewer: Rights
 ) -> Iterator[tuple[ListCursor, RunRow]]:
     above = after.first_admission if after.admission is None else after.admission
     for admission in dropwhile(lambda each: each >= above, reversed(index.admitted)):
         run = state.active_or_finished(index.admitted[admission])
-        if run is not None and status in (None, run.status) and _is_shown(state, run, internal):
+        if run is not None and status in (None, run.status) and _is_shown(state, run, viewer):
             yield msgspec.structs.replace(after, admission=admission), admitted_row(state, run)
 
 
-def _is_shown(state: State, run: Run, internal: bool) -> bool:
-    return internal or not state.versions[run.definition].is_private
+def _is_shown(state: State, run: Run, viewer: Rights) -> bool:
+    return viewer.has_role or not state.versions[run.definition].is_private
 
 
 def queued_row(state: State, run: runs.RunId, estimates: StartEstimates | None = None) -> RunRow:
@@ -348,7 +349,7 @@ def status_of_definitions(
     now_ms: int = 0,
     rows: int = MAX_STATUS_ROWS,
     *,
-    internal: bool = True,
+    viewer: Rights,
     select: Callable[[list[str]], list[str]] = list,
 ) -> tuple[DefinitionStatus, ...]:
     """All definitions with their queues, active runs and schedules, without what the reader may not see.
@@ -359,7 +360,7 @@ def status_of_definitions(
     latest = {version.name: version for version in state.versions.values()}  # sorted by version number
     existing = (name for name in sorted(latest) if name in state.current or _is_draining(state, name))
     shown = select(list(filter(is_visible, existing)))
-    return tuple(_status_of_definition(state, latest[name], is_visible, now_ms, rows, internal) for name in shown)
+    return tuple(_status_of_definition(state, latest[name], is_visible, now_ms, rows, viewer) for name in shown)
 
 
 def _is_draining(state: State, name: str) -> bool:
@@ -368,17 +369,17 @@ def _is_draining(state: State, name: str) -> bool:
 
 
 def _status_of_definition(
-    state: State, version: Version, is_visible: Callable[[str], bool], now_ms: int, rows: int, internal: bool
+    state: State, version: Version, is_visible: Callable[[str], bool], now_ms: int, rows: int, viewer: Rights
 ) -> DefinitionStatus:
     queue = state.queues[version.name]
     estimates = StartEstimates(state, queue, now_ms)
-    hidden = () if internal else private_places(state, queue)
-    holders = [run for run in queue.holders if internal or not is_private_run(state, run)]
+    hidden = () if viewer.has_role else private_places(state, queue)
+    holders = [run for run in queue.holders if viewer.has_role or not is_private_run(state, run)]
     waiting = (queue.order.run_at(place) for place in islice(places_outside(queue.order, -1, hidden), rows))
     active = (state.active[run] for run in holders if run in state.active)
     schedules = (schedule for schedule in _schedules_under(state, version.name) if is_visible(schedule.job))
     finished = (unpack_finished(state.finished[run]) for run in reversed(queue.finished))
-    ended = next((run for run in finished if _is_shown(state, run, internal)), None)
+    ended = next((run for run in finished if _is_shown(state, run, viewer)), None)
     return DefinitionStatus(
         name=version.name,
         source=version.source,

@@ -12,6 +12,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, ParameterType
+from slimjobs.eventlog.events.roles import Rights
 
 MAX_PARAMETER_INTEGER: Final = 2**63 - 1
 
@@ -48,6 +49,6 @@ def parameter_variables(definition: Definition, overrides: Overrides) -> tuple[E
     return tuple(EnvironmentVariable(*each) for each in parameter_values(definition, overrides).items())
 
 
-def visible_values(values: Iterable[tuple[str, str]], internal: bool) -> dict[str, str | None] | msgspec.UnsetType:
+def visible_values(values: Iterable[tuple[str, str]], viewer: Rights) -> dict[str, str | None] | msgspec.UnsetType:
     """The `Parameters` of a run in a response. Only administrators see the values."""
-    return {name: value if internal else None for name, value in values} or msgspec.UNSET
+    return {name: value if viewer.is_admin else None for name, value in values} or msgspec.UNSET

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import chain
 
-from slimjobs.eventlog.events.roles import Grant
+from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history.views import HistoryStatus, RunFilter
 from slimjobs.projections.runs.visibility import covers_items
@@ -25,15 +25,15 @@ def candidates(state: State, where: RunFilter) -> bytearray:
     return ids
 
 
-def matches(state: State, run_id: RunId, where: RunFilter, grant: Grant | None = None) -> bool:
+def matches(state: State, run_id: RunId, where: RunFilter, caller: Rights) -> bool:
     """Whether a run is in the lists and matches a filter that does not need the history.
 
-    Without a `grant`, the caller is an administrator. With one, only the runs that it may end match.
+    Only runs that the caller's role covers match, and groups only if it covers their items too.
     """
     run = _as_run(state, run_id)
     return (
         run is not None
-        and (grant is None or grant.covers(run.job))
+        and caller.covers(run.job)
         and where.job in (None, run.job)
         and (not where.statuses or HistoryStatus(run.status) in where.statuses)
         and (not where.reason or where.reason == run.reason)
@@ -41,8 +41,8 @@ def matches(state: State, run_id: RunId, where: RunFilter, grant: Grant | None =
         and where.started in (None, run.admitted_at >= 0)
         and (where.group is None or (where.group == run.group and run.requeued_as is None))
         and _matches_times(run, where)
-        and (not where.text or _has_text(state, run, where.text.casefold(), with_hidden=grant is None))
-        and (grant is None or covers_items(state, grant, run_id))
+        and (not where.text or _has_text(state, run, where.text.casefold(), with_hidden=caller.is_admin))
+        and (caller.grant is None or covers_items(state, caller.grant, run_id))
     )
 
 

@@ -36,7 +36,7 @@ FIBONACCI = Definition(
 
 def invalid_overrides(definition: Definition, overrides: Overrides) -> tuple[FieldError, ...]:
     """The violations of these overrides. None of them may be of the forbidden kind."""
-    found = check(definition, overrides)
+    found = check(definition, overrides, is_trusted=True)
     assert found.forbidden == ()
     return found.invalid
 
@@ -66,11 +66,11 @@ def test_empty_whitelist_allows_only_own_image() -> None:
 
 @pytest.mark.parametrize("image", [None, ""])
 def test_missing_image_is_refused(image: str | None) -> None:
-    (violation,) = check(Definition(), Overrides(image=image), image_required=True).invalid
+    (violation,) = check(Definition(), Overrides(image=image), image_required=True, is_trusted=True).invalid
     assert violation == no_image("/Image", ())
     assert "give it an Image or an ImagesWhitelist" in violation.detail
 
-    (violation,) = check(Definition(), Overrides(image=image), image_required=False).invalid
+    (violation,) = check(Definition(), Overrides(image=image), image_required=False, is_trusted=True).invalid
     assert violation.detail.endswith("has no Command; add one")
 
 
@@ -78,7 +78,7 @@ def test_whitelist_without_image_needs_override() -> None:
     definition = Definition(images_whitelist=("a:*",))
 
     assert invalid_overrides(definition, Overrides(image="a:1")) == ()
-    (violation,) = check(definition, Overrides(args=("1",)), image_required=True).invalid
+    (violation,) = check(definition, Overrides(args=("1",)), image_required=True, is_trusted=True).invalid
     assert violation == no_image("/Image", ("a:*",))
     assert violation.detail.endswith("allowed: 'a:*'")
 
@@ -86,8 +86,8 @@ def test_whitelist_without_image_needs_override() -> None:
 def test_command_needs_image_only_if_required() -> None:
     definition = Definition(command=("fibonacci",))
 
-    assert check(definition, Overrides(), image_required=False) == NO_VIOLATIONS
-    assert check(definition, Overrides(), image_required=True).invalid == (no_image("/Image", ()),)
+    assert check(definition, Overrides(), image_required=False, is_trusted=True) == NO_VIOLATIONS
+    assert check(definition, Overrides(), image_required=True, is_trusted=True).invalid == (no_image("/Image", ()),)
 
 
 def test_command_does_not_allow_other_images() -> None:
@@ -189,14 +189,14 @@ WITH_SECRET = Definition(image=IMAGE, environments=(EnvironmentVariable("PASSWOR
     ],
 )
 def test_literals_and_known_references_are_allowed(variable: EnvironmentVariable) -> None:
-    assert check(WITH_SECRET, Overrides(environments=(variable,))) == NO_VIOLATIONS
+    assert check(WITH_SECRET, Overrides(environments=(variable,)), is_trusted=True) == NO_VIOLATIONS
 
 
 @pytest.mark.parametrize("reference", [OTHER_KEY, CONFIG_MAP])
 def test_new_reference_is_forbidden(reference: bytes) -> None:
     overrides = Overrides(environments=(EnvironmentVariable("A", "1"), EnvironmentVariable("B", value_from=reference)))
 
-    found = check(WITH_SECRET, overrides)
+    found = check(WITH_SECRET, overrides, is_trusted=True)
 
     assert found.forbidden == (reference_not_allowed("/Environments/1/valueFrom", "B"),)
     assert found.invalid == ()
@@ -206,7 +206,9 @@ def test_new_reference_is_forbidden(reference: bytes) -> None:
 def test_unknown_reference_kind_is_forbidden() -> None:
     reference = b'{"fileKeyRef":{"key":"password","path":"/etc/x"}}'
 
-    found = check(WITH_SECRET, Overrides(environments=(EnvironmentVariable("A", value_from=reference),)))
+    found = check(
+        WITH_SECRET, Overrides(environments=(EnvironmentVariable("A", value_from=reference),)), is_trusted=True
+    )
 
     assert found.forbidden == (reference_not_allowed("/Environments/0/valueFrom", "A"),)
 
@@ -214,7 +216,10 @@ def test_unknown_reference_kind_is_forbidden() -> None:
 def test_definition_can_allow_new_references() -> None:
     definition = Definition(image=IMAGE, allow_reference_overrides=True)
 
-    assert check(definition, Overrides(environments=(EnvironmentVariable("A", value_from=SECRET),))) == NO_VIOLATIONS
+    assert (
+        check(definition, Overrides(environments=(EnvironmentVariable("A", value_from=SECRET),)), is_trusted=True)
+        == NO_VIOLATIONS
+    )
 
 
 # Other fields -------------------------------------------------------------------------------------------------------
@@ -236,7 +241,7 @@ def test_numbers_out_of_range_are_refused(number: int) -> None:
 def test_args_depends_on_and_restart_policy_are_free() -> None:
     overrides = Overrides(args=("42", "43"), depends_on=(), restart_policy=RestartPolicy.ON_FAILURE)
 
-    assert check(FIBONACCI, overrides) is NO_VIOLATIONS
+    assert check(FIBONACCI, overrides, is_trusted=True) is NO_VIOLATIONS
 
 
 def test_all_violations_have_batch_pointers() -> None:
@@ -247,7 +252,7 @@ def test_all_violations_have_batch_pointers() -> None:
         backoff_limit=-1,
     )
 
-    assert check(FIBONACCI, overrides, "/3") == Violations(
+    assert check(FIBONACCI, overrides, "/3", is_trusted=True) == Violations(
         invalid=(
             image_not_allowed("/3/Image", "evil:1", (IMAGE, *WHITELIST)),
             unknown_resource("/3/Resources/Requests/gpu", "gpu", ("cpu", "memory")),
@@ -296,13 +301,16 @@ def assert_within_definition(defined: Resources, requested: Resources, merged: R
 def test_accepted_overrides_stay_within_definition(defined: Resources, requested: Resources) -> None:
     definition, overrides = Definition(image=IMAGE, resources=defined), Overrides(resources=requested)
 
-    passes = check(definition, overrides) is NO_VIOLATIONS
+    passes = check(definition, overrides, is_trusted=True) is NO_VIOLATIONS
 
     assert not passes or assert_within_definition(defined, requested, effective(definition, overrides).resources)
 
 
 @given(RESOURCES)
 def test_definitions_own_resources_are_accepted(defined: Resources) -> None:
-    passes = check(Definition(image=IMAGE, resources=defined), Overrides(resources=defined)) is NO_VIOLATIONS
+    passes = (
+        check(Definition(image=IMAGE, resources=defined), Overrides(resources=defined), is_trusted=True)
+        is NO_VIOLATIONS
+    )
 
     assert passes or not within(defined.requests, defined.limits)

@@ -42,7 +42,7 @@ def read(**keys):
 
 def violations(body, internal=False, **keys):
     definition = read(**keys).configuration.definitions["job"]
-    return check(definition, read_trigger(json.dumps(body).encode())[0], internal=internal, wall_ms=NOW)
+    return check(definition, read_trigger(json.dumps(body).encode())[0], is_trusted=internal, wall_ms=NOW)
 
 
 def rule(name, reference=None, **keys):

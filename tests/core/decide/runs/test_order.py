@@ -14,6 +14,7 @@ from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.cluster import ClockReset, LevelRaised
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Record, encode_record
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import RunAdmitted, RunDue, run_id_text
 from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.fold import apply
@@ -45,7 +46,9 @@ def delayed(builder, milliseconds, **overrides):
 
 
 def queue(builder):
-    rows = page_of_runs(builder.state, "fib", RunStatus.QUEUED, 1000, first_page(builder.state)).rows
+    rows = page_of_runs(
+        builder.state, "fib", RunStatus.QUEUED, 1000, first_page(builder.state), viewer=ADMINISTRATOR
+    ).rows
     assert [row.position_in_queue for row in rows] == list(range(1, len(rows) + 1))
     return [row.id for row in rows]
 
@@ -56,7 +59,7 @@ def admitted(builder):
 
 def gauges(builder):
     return next(
-        row for row in gauges_of(builder.state, internal=True, problems=0).definitions if row.definition == "fib"
+        row for row in gauges_of(builder.state, viewer=ADMINISTRATOR, problems=0).definitions if row.definition == "fib"
     )
 
 
@@ -229,8 +232,13 @@ def test_clock_reset_delays_early_runs_again(builder):
 
 def test_cursor_of_priority_0_has_the_released_form(builder):
     runs = [builder.enqueue("fib") for _ in range(4)]
-    assert page_of_runs(builder.state, "fib", None, 2, first_page(builder.state)).next_cursor == "2-2-0-3-fib"
-    assert page_of_runs(builder.state, "fib", None, 1, parse_cursor("2-2-0-3-fib")).rows[0].id == run_id_text(runs[3])
+    assert (
+        page_of_runs(builder.state, "fib", None, 2, first_page(builder.state), viewer=ADMINISTRATOR).next_cursor
+        == "2-2-0-3-fib"
+    )
+    assert page_of_runs(builder.state, "fib", None, 1, parse_cursor("2-2-0-3-fib"), viewer=ADMINISTRATOR).rows[
+        0
+    ].id == run_id_text(runs[3])
 
 
 def random_step(builder, rng):
@@ -270,11 +278,16 @@ def test_paging_with_priorities_shows_each_run_once(seed):
         random_step(builder, rng)
 
     def listed():
-        return {row.id for row in page_of_runs(builder.state, "fib", None, 1000, first_page(builder.state)).rows}
+        return {
+            row.id
+            for row in page_of_runs(
+                builder.state, "fib", None, 1000, first_page(builder.state), viewer=ADMINISTRATOR
+            ).rows
+        }
 
     there, shown, cursor = listed(), [], first_page(builder.state)
     while cursor is not None:
-        page = page_of_runs(builder.state, "fib", None, 3, cursor)
+        page = page_of_runs(builder.state, "fib", None, 3, cursor, viewer=ADMINISTRATOR)
         shown += [row.id for row in page.rows]
         cursor = page.next_cursor and parse_cursor(page.next_cursor)
         for _ in range(3):

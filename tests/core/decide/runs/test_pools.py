@@ -14,6 +14,7 @@ from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged, HeldSlots
 from slimjobs.eventlog.events.queues import PoolChanged, PoolPaused, PoolResumed
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.projections.metrics.gauges import gauges_of
 from slimjobs.projections.queues import sorted_pairs
@@ -232,7 +233,7 @@ def test_admission_equals_the_naive_model(seed, monkeypatch):
             blocked = [run for run in due if not model.pools.key_allows(run)]
             assert [run for run in due if "Key" in reasons(builder, run)] == blocked
             assert all(reasons(builder, run).keys() - {"Ahead"} for run in due)
-            gauges = gauges_of(builder.state, internal=True, problems=0)
+            gauges = gauges_of(builder.state, viewer=ADMINISTRATOR, problems=0)
             assert sum(each.waiting_for_key for each in gauges.definitions) == len(blocked)
     model.assert_matches(builder.state)
     check_indexes(builder.state)

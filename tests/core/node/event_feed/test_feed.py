@@ -11,13 +11,14 @@ from slimjobs.core.decide.errors import EventsGone
 from slimjobs.core.node.event_feed.cursor import OLDEST, Cursor, EventPage, EventQuery
 from slimjobs.core.node.event_feed.feed import WAKE_INTERVAL_SECONDS, EventFeed
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
 from slimjobs.eventlog.raft import Index
 from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, Page
 from tests.core.decide.support.log_builder import run_of
 from tests.http.support.live_node import live_node
 from tests.simulation.engine.world import World
 
-EVERYTHING = EventQuery(None, internal=True)
+EVERYTHING = EventQuery(None, viewer=ADMINISTRATOR)
 READERS = 20
 
 
@@ -74,7 +75,7 @@ async def test_visibility_uses_committed_state() -> None:
     feed, pages = EventFeed(world.machine, read, next_turn), list[EventPage | EventsGone]()
 
     async def request_page() -> None:
-        pages.append(await feed.events(OLDEST, EventQuery("web", internal=False)))
+        pages.append(await feed.events(OLDEST, EventQuery("web", viewer=EXTERNAL)))
 
     world.call(with_visibility(Visibility.PUBLIC))
     async with trio.open_nursery() as nursery:

@@ -9,6 +9,7 @@ from slimjobs.core.node.event_feed.filter import EventFilter, JobResolver, LogRe
 from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
 from slimjobs.eventlog.events.runs import OutputKept, RunEnqueued, RunId, RunsExpired
 from slimjobs.projections.runs import tables
 from tests.core.decide.support.log_builder import DEFAULT, FIB, LogBuilder
@@ -45,11 +46,11 @@ def test_run_events_resolve_to_job_in_any_state(builder: LogBuilder) -> None:
     succeeded_run(builder, "fib")
     builder.enqueue("fib")
     succeeded_run(builder, "secret")
-    events = selected(builder, EventQuery("fib", internal=True), first)
+    events = selected(builder, EventQuery("fib", viewer=ADMINISTRATOR), first)
     assert {job for _, job in events} == {"fib"}
     kinds = [kind for kind, _ in events]
     assert (kinds.count("RunEnqueued"), kinds.count("RunSucceeded"), kinds.count("RunDeleted")) == (3, 2, 1)
-    everything = selected(builder, EventQuery(None, internal=True), first)
+    everything = selected(builder, EventQuery(None, viewer=ADMINISTRATOR), first)
     assert [each for each in everything if each[1] == "fib"] == events
     assert len(everything) == sum(len(written.record.events) for written in builder.log[first:])
 
@@ -58,17 +59,17 @@ def test_expiry_event_is_filtered_by_run(builder: LogBuilder) -> None:
     mine, other = succeeded_run(builder, "fib"), succeeded_run(builder, "secret")
     event = RunsExpired((mine, other))
     by_state = StateResolver(builder.state)
-    assert EventFilter(by_state, EventQuery(None, internal=True)).select(event) == (event, None)
-    for query in (EventQuery("fib", internal=True), EventQuery(None, internal=False)):
+    assert EventFilter(by_state, EventQuery(None, viewer=ADMINISTRATOR)).select(event) == (event, None)
+    for query in (EventQuery("fib", viewer=ADMINISTRATOR), EventQuery(None, viewer=EXTERNAL)):
         assert EventFilter(by_state, query).select(event) == (RunsExpired((mine,)), query.job)
-    assert EventFilter(by_state, EventQuery("web", internal=True)).select(event) is None
+    assert EventFilter(by_state, EventQuery("web", viewer=ADMINISTRATOR)).select(event) is None
 
 
 def test_external_callers_see_only_public_jobs(builder: LogBuilder) -> None:
     for job in ("fib", "secret"):
         builder.delete(job, succeeded_run(builder, job))
         builder.enqueue(job)
-    assert {job for _, job in selected(builder, EventQuery(None, internal=False))} == {"fib", "default"}
+    assert {job for _, job in selected(builder, EventQuery(None, viewer=EXTERNAL))} == {"fib", "default"}
 
 
 def test_removed_private_job_stays_hidden(builder: LogBuilder) -> None:
@@ -77,13 +78,13 @@ def test_removed_private_job_stays_hidden(builder: LogBuilder) -> None:
     public = builder.enqueue("unheard-of")
     builder.configure({"fib": FIB})
     builder.delete("unheard-of", public)
-    assert {job for _, job in selected(builder, EventQuery(None, internal=False))} == {"fib", "default", "unheard-of"}
-    assert "secret" in {job for _, job in selected(builder, EventQuery(None, internal=True))}
+    assert {job for _, job in selected(builder, EventQuery(None, viewer=EXTERNAL))} == {"fib", "default", "unheard-of"}
+    assert "secret" in {job for _, job in selected(builder, EventQuery(None, viewer=ADMINISTRATOR))}
 
 
 def test_earlier_private_definition_stays_hidden(builder: LogBuilder) -> None:
     builder.configure({"fib": FIB, "secret": Definition(command=("open",), visibility=Visibility.PUBLIC)})
-    event_filter = EventFilter(StateResolver(builder.state), EventQuery("secret", internal=False))
+    event_filter = EventFilter(StateResolver(builder.state), EventQuery("secret", viewer=EXTERNAL))
     seen = [
         event for written in builder.log for event in written.record.events if event_filter.select(event) is not None
     ]
@@ -115,13 +116,13 @@ def test_log_resolver_matches_state_resolver(builder: LogBuilder) -> None:
     builder.append((RunsExpired(tuple(runs)),))
     builder.enqueue("fib")
     by_log, found = LogResolver(), list[tuple[Event, str | None]]()
-    event_filter = EventFilter(by_log, EventQuery(None, internal=True))
+    event_filter = EventFilter(by_log, EventQuery(None, viewer=ADMINISTRATOR))
     for written in builder.log:
         for event in written.record.events:
             by_log.observe(event)
             found += filter(None, [event_filter.select(event)])
     assert len(found) == sum(len(written.record.events) for written in builder.log)
-    by_state = EventFilter(StateResolver(builder.state), EventQuery(None, internal=True))
+    by_state = EventFilter(StateResolver(builder.state), EventQuery(None, viewer=ADMINISTRATOR))
     assert found == [by_state.select(event) for event, _ in found]
     assert [by_log.job_of(run) for run in runs] == [None, None]
 
@@ -134,8 +135,8 @@ def test_unknown_run_has_no_owner() -> None:
 def test_kept_output_is_hidden_like_its_run(builder: LogBuilder) -> None:
     kept = [OutputKept(succeeded_run(builder, job), job, 1, b"why") for job in ("fib", "secret")]
     by_state = StateResolver(builder.state)
-    outside = EventFilter(by_state, EventQuery(None, internal=False))
+    outside = EventFilter(by_state, EventQuery(None, viewer=EXTERNAL))
     assert [outside.select(event) for event in kept] == [(kept[0], "fib"), None]
     forgotten = OutputKept(RunId(b"forgotten!"), "fib", 1, b"why")
     assert outside.select(forgotten) is None
-    assert EventFilter(by_state, EventQuery("fib", internal=True)).select(forgotten) == (forgotten, "fib")
+    assert EventFilter(by_state, EventQuery("fib", viewer=ADMINISTRATOR)).select(forgotten) == (forgotten, "fib")

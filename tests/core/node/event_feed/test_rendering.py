@@ -13,6 +13,7 @@ from slimjobs.eventlog.events.actors import Actor, ActorKind, sole_actor
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.record import Event, Record
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Rights
 from slimjobs.eventlog.events.runs import RunAdmitted, RunDeleted
 from slimjobs.eventlog.raft.types import Index
 from tests.eventlog.events.support.samples import AT, EVENTS, RUN
@@ -20,9 +21,9 @@ from tests.eventlog.events.support.samples import AT, EVENTS, RUN
 HERE = Cursor(Index(7), 1)
 
 
-def json_of(event: Event, cause: str = "internal", *, internal: bool = True) -> str:
+def json_of(event: Event, cause: str = "internal", *, viewer: Rights = ADMINISTRATOR) -> str:
     """An event of the job `fib` as JSON."""
-    return format_event(render_event(HERE, Record(AT, cause, (event,)), event, "fib", internal=internal), as_json=True)
+    return format_event(render_event(HERE, Record(AT, cause, (event,)), event, "fib", viewer=viewer), as_json=True)
 
 
 @pytest.mark.parametrize("event", EVENTS, ids=lambda event: type(event).__name__)
@@ -41,24 +42,27 @@ def test_event_has_common_fields(event: Event) -> None:
 
 @pytest.mark.parametrize("event", EVENTS, ids=lambda event: type(event).__name__)
 def test_external_form_hides_values_and_causes(event: Event) -> None:
-    internal, external = json_of(event), json_of(event, internal=False)
+    internal, external = json_of(event), json_of(event, viewer=EXTERNAL)
     for text in ('"value":', "PodTemplate", "Cause"):
         assert text not in external
     assert ('"name":"A"' in external) == ('"name":"A"' in internal)
-    assert json.loads(json_of(event, "external", internal=False))["Cause"] == "external"
+    assert json.loads(json_of(event, "external", viewer=EXTERNAL))["Cause"] == "external"
 
 
 def test_external_form_hides_template_args() -> None:
     found = Definition(args=("--password=secret",), pod_template=b"{}")
     declared = DefinitionDeclared(7, "fib", Source.ANNOTATION, found)
     assert "secret" in json_of(declared)
-    assert "secret" not in json_of(declared, internal=False)
+    assert "secret" not in json_of(declared, viewer=EXTERNAL)
 
 
 def test_text_line_names_run_as_name_and_id() -> None:
     events = {type(event).__name__: event for event in EVENTS}
     lines = [
-        format_event(render_event(HERE, Record(AT, "time", (events[name],)), events[name], job), as_json=False)
+        format_event(
+            render_event(HERE, Record(AT, "time", (events[name],)), events[name], job, viewer=ADMINISTRATOR),
+            as_json=False,
+        )
         for name, job in (("AttemptEnded", "fib"), ("RunAdmitted", None), ("LevelRaised", None), ("RunsExpired", None))
     ]
     assert lines == [
@@ -86,5 +90,8 @@ def test_cursor_round_trip() -> None:
 def test_admission_has_no_actor() -> None:
     events = RunDeleted(RUN), RunAdmitted(RUN)
     record = Record(AT, "internal", events, sole_actor(Actor(ActorKind.INTERNAL)))
-    rendered = [render_event(Cursor(Index(7), at), record, event, "fib") for at, event in enumerate(events)]
+    rendered = [
+        render_event(Cursor(Index(7), at), record, event, "fib", viewer=ADMINISTRATOR)
+        for at, event in enumerate(events)
+    ]
     assert ["Actor" in each for each in rendered] == [True, False]

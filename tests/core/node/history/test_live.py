@@ -15,6 +15,7 @@ from slimjobs.core.node.history import live
 from slimjobs.core.node.history.api import HistoryTimeout, HistoryUnavailable
 from slimjobs.core.node.history.schema import STORE_NAME
 from slimjobs.core.node.history.writer import HistoryWriter
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume
 from slimjobs.projections.history.views import RunFilter
 from tests.bench.callers import running_node, trigger
@@ -30,7 +31,7 @@ async def serving(directory):
 
 
 async def count_runs(node):
-    return len((await node.history.read(lambda history: history.runs(RunFilter(), 1000), internal=True)).value)
+    return len((await node.history.read(lambda history: history.runs(RunFilter(), 1000), viewer=ADMINISTRATOR)).value)
 
 
 async def until(node, holds):
@@ -108,7 +109,9 @@ async def test_slow_queries_are_cancelled(tmp_path, monkeypatch):
 
     async def ask(node):
         with pytest.raises(HistoryTimeout, match="took too long"):
-            await node.history.read(lambda each: each.transact(lambda: each.tables.value(endless)), internal=True)
+            await node.history.read(
+                lambda each: each.transact(lambda: each.tables.value(endless)), viewer=ADMINISTRATOR
+            )
 
     async with serving(tmp_path) as node:
         await count_runs(node)

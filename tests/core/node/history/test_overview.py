@@ -9,6 +9,7 @@ import pytest
 
 from slimjobs.core.node.history import overview
 from slimjobs.core.node.history.api import HistoryTooLarge
+from slimjobs.core.node.history.conditions import ALL_ROWS
 from slimjobs.core.node.history.live import public_jobs
 from slimjobs.core.node.history.reader import HistoryReader
 from slimjobs.core.ports import ObservedAttempt, Phase
@@ -91,8 +92,8 @@ def test_recent_reads_few_rows_of_a_long_history(log, builder):
     )
     with log.store.reading() as reader:
         connection, steps = reader.tables.connection, []
-        for public in (None, public_jobs(builder.state)):
-            history = HistoryReader(connection, public)
+        for scope in (ALL_ROWS, public_jobs(builder.state)):
+            history = HistoryReader(connection, scope)
             connection.set_progress_handler(lambda: steps.append(100), 100)
             assert len(recent(history, 5)["fib"]) == 5
         assert sum(steps) < 5000

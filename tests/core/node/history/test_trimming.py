@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from slimjobs.core.node.history import limits
+from slimjobs.core.node.history.conditions import ALL_ROWS
 from slimjobs.core.node.history.limits import BoundedWriter, NodeState, NoSpace, StoreDisplaced, ballast_of, size_limit
 from slimjobs.core.node.history.reader import HistoryReader
 from slimjobs.core.node.history.schema import STORE_NAME, open_for_reading, store_bytes
@@ -77,7 +78,7 @@ def settle(writer, log, directory, now_ms=None, demanded_bytes=0):
 def checked(directory, records):
     """The start of the history and its number of runs, after comparing it with the log."""
     with closing(open_for_reading(directory / STORE_NAME)) as connection:
-        reader = HistoryReader(connection)
+        reader = HistoryReader(connection, ALL_ROWS)
         return assert_equals_fold(reader, records), reader.tables.number("SELECT count(*) FROM runs")
 
 
@@ -151,7 +152,7 @@ def test_old_runs_are_dropped_once_the_log_has_dropped_them(tmp_path, monkeypatc
         monkeypatch.setattr(log.pages, "read", later.read)
         settle(writer, log, tmp_path, now + 60_000)
         with closing(open_for_reading(tmp_path / STORE_NAME)) as connection:
-            reader = HistoryReader(connection)
+            reader = HistoryReader(connection, ALL_ROWS)
             assert now - 10.2 * DAY_MS < assert_equals_fold(reader, records).at <= now - 10 * DAY_MS + 60_000
             assert len(all_pages(reader.runs, RunFilter())) == 99
 

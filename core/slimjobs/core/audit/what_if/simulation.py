@@ -47,6 +47,7 @@ from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed, QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.record import Event, Record
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Rights
 from slimjobs.eventlog.events.schedules import (
     Author,
     Plan,
@@ -317,8 +318,9 @@ class WhatIfSimulation:
             self._apply(events + decide_follow_ups(self.state, events, self._decide_follow_up))
         return bool(events)
 
-    def _decide_follow_up(self, trigger: commands.Trigger, internal: bool) -> Decision | Refusal:
-        return decide_trigger(self.state, trigger, self._limits.of(internal), False, self.state.at)
+    def _decide_follow_up(self, trigger: commands.Trigger, may_use_reserve: bool) -> Decision | Refusal:
+        limits = self._limits.of(may_use_reserve=may_use_reserve)
+        return decide_trigger(self.state, trigger, limits, False, self.state.at)
 
     # Inputs ---------------------------------------------------------------------------------------------------------
 
@@ -337,7 +339,9 @@ class WhatIfSimulation:
         for event in events:
             match event:
                 case runs.RunEnqueued(run, group=None):
-                    self._trigger(event, items.get(run, ()), due, internal=record.cause != causes.EXTERNAL)
+                    self._trigger(
+                        event, items.get(run, ()), due, EXTERNAL if record.cause == causes.EXTERNAL else ADMINISTRATOR
+                    )
                 case runs.RunDue(run):
                     if isinstance(started := decide_start(state, commands.StartRun(run, internal=True)), Decision):
                         self._apply(started.events, admits=False)
@@ -376,7 +380,7 @@ class WhatIfSimulation:
             self._declare_cron_job_schedules(events)
 
     def _trigger(
-        self, event: runs.RunEnqueued, items: Sequence[runs.RunEnqueued], due: set[runs.RunId], *, internal: bool
+        self, event: runs.RunEnqueued, items: Sequence[runs.RunEnqueued], due: set[runs.RunId], caller: Rights
     ) -> None:
         wall_ms = self.state.at
         for each in (event, *items):  # the leader's clock may have been behind the log's time
@@ -391,7 +395,7 @@ class WhatIfSimulation:
             items=tuple(commands.ItemRequest(each.job, each.overrides) for each in items),
             owner=event.owner if event.overrides.concurrency_key else "",
         )
-        trigger = commands.Trigger((request,), internal)
+        trigger = commands.Trigger((request,), **caller.as_fields())
         replaces = event.retry_of is None and event.scheduled_at is None
         decision = decide_trigger(
             self.state, trigger, self._limits, False, wall_ms, author=Author.INTERNAL, replaces=replaces

@@ -65,14 +65,14 @@ def check(
     overrides: Overrides,
     pointer: str = "",
     *,
+    is_trusted: bool,
     image_required: bool = False,
-    internal: bool = True,
     has_owner: bool = False,
     wall_ms: int = 0,
 ) -> Violations:
     """Every rule that these overrides break, each with a JSON pointer (RFC 6901) that begins with `pointer`.
 
-    With `image_required` (Kubernetes), a run needs an image even if the definition has a command. `internal`: the
+    With `image_required` (Kubernetes), a run needs an image even if the definition has a command. `is_trusted`: the
     overrides were written by an administrator. `wall_ms`: the time from which a delay counts.
     `has_owner`: by a caller that can reach private jobs. Those allow it only what they list.
     """
@@ -80,14 +80,14 @@ def check(
         return Violations(unused)
     delay_seconds = 0 if overrides.not_before is None else -((wall_ms - overrides.not_before) // 1000)
     invalid = _invalid_values(definition, overrides, pointer, image_required, delay_seconds)
-    forbidden = () if internal else _forbidden_keys(definition, overrides, pointer, has_owner)
+    forbidden = () if is_trusted else _forbidden_keys(definition, overrides, pointer, has_owner)
     if forbidden:
         # No value would make a forbidden key acceptable, so errors in its value are not reported.
         keys = tuple(f"{each.pointer}/" for each in forbidden)
         invalid = [each for each in invalid if not f"{each.pointer}/".startswith(keys)]
     if overrides.environments and not forbidden and not definition.allow_reference_overrides:
         forbidden = tuple(_check_references(definition, overrides.environments, f"{pointer}/Environments"))
-    if not internal and not forbidden:
+    if not is_trusted and not forbidden:
         if (priority := overrides.priority or 0) > definition.max_priority:
             forbidden += (violations.priority_not_allowed(f"{pointer}/Priority", priority, definition.max_priority),)
         if delay_seconds > definition.max_delay_seconds:

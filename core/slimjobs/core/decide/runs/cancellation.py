@@ -34,14 +34,14 @@ MAX_BYTES_TO_END: Final = 256 * 1024
 def decide_cancellation(state: State, command: CancelRun, limits: Limits) -> Decision | Refusal:
     """Cancel a run. `promised` is false while the orchestrator has yet to stop its object."""
     run, job = command.run, state.job_of(command.run)
-    if job is None or not access.may_use_run(state, command, Right.TRIGGER, run):
+    if job is None or not access.may_use_run(state, command.rights, Right.TRIGGER, run):
         return UnknownRun("", run)
     known = state.active_or_finished(run)
     if known is not None and run not in state.active:
         if command.repeated and known.reason == CANCELLED:
             return Decision(Deleted(promised=True))
         return has_ended(known, CANCEL_RULE)
-    if (forbidden := access.forbid_ending_items(state, command, run)) is not None:
+    if (forbidden := access.forbid_ending_items(state, command.rights, run)) is not None:
         return forbidden
     return Decision(Deleted(promised=not may_have_objects(state, run)), _cancel(state, [run], limits))
 

@@ -46,7 +46,7 @@ def end_delays(state: State, wall_ms: int) -> tuple[Event, ...]:
 def decide_start(state: State, command: StartRun) -> Decision | Refusal:
     """Make a delayed run due. For one that is due or active nothing changes, so the request can be repeated."""
     run = command.run
-    if access.is_external(command) or not access.may_use_run(state, command, Right.OPERATE, run):
+    if not command.rights.has_role or not access.may_use_run(state, command.rights, Right.OPERATE, run):
         return UnknownRun("", run)
     if (packed := state.queued.get(run)) is not None:
         return Decision(DelayEnded(), (RunDue(run),) if unpack_queued(packed).is_delayed else ())

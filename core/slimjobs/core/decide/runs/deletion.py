@@ -16,9 +16,9 @@ from slimjobs.projections.state import State
 
 def decide_deletion(state: State, command: DeleteRun) -> Decision | Refusal:
     """Delete a run. `promised` is false while its bound object has yet to be deleted by the orchestrator."""
-    if (forbidden := access.forbid_job(state, command, Right.OPERATE, command.job)) is not None:
+    if (forbidden := access.forbid_job(state, command.rights, Right.OPERATE, command.job)) is not None:
         return forbidden
-    if not access.may_use_run(state, command, Right.OPERATE, command.run):
+    if not access.may_use_run(state, command.rights, Right.OPERATE, command.run):
         return UnknownRun(command.job, command.run)
     if state.job_of(command.run) != command.job:
         # An earlier delivery of this command may have deleted the run, and its response was lost.
@@ -26,7 +26,7 @@ def decide_deletion(state: State, command: DeleteRun) -> Decision | Refusal:
         if tombstone is not None and tombstone.job == command.job and tombstone.deleted:
             return Decision(Deleted(promised=command.run not in state.deleted))
         return unknown_run(state, command.job, command.run)
-    if (forbidden := access.forbid_ending_items(state, command, command.run)) is not None:
+    if (forbidden := access.forbid_ending_items(state, command.rights, command.run)) is not None:
         return forbidden
     return Decision(Deleted(promised=not may_have_objects(state, command.run)), (RunDeleted(command.run),))
 

@@ -73,7 +73,7 @@ def decide_follow_ups(state: State, events: Sequence[Event], decide: TriggerDeci
         enqueued = _enqueued(state, due, request)
         decided += (enqueued, runs.FollowUpEnqueued(due.parent, due.target, request.run))
         resolved = msgspec.structs.replace(request, owner=enqueued.owner), state.versions[enqueued.definition]
-        decided += enqueue_items(GroupItems(state, [resolved], (), internal=True), state.at)
+        decided += enqueue_items(GroupItems(state, [resolved], (), is_trusted=True), state.at)
     return tuple(decided)
 
 

@@ -14,7 +14,7 @@ from slimjobs.core.decide.commands import ItemRequest, RunRequest
 from slimjobs.core.decide.errors import FieldError, Forbidden
 from slimjobs.core.decide.runs.inheritance import inherit
 from slimjobs.eventlog.events.definitions import Overrides
-from slimjobs.eventlog.events.roles import EXTERNAL_OWNER, Grant, Right
+from slimjobs.eventlog.events.roles import EXTERNAL_OWNER, Right, Rights
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 from slimjobs.projections.state import State, Version, caller_bytes
 
@@ -33,9 +33,9 @@ def item_id(cluster: str, group: RunId, job: str, number: int) -> RunId:
     return RunId(hashlib.blake2b(content, digest_size=RUN_ID_BYTES, person=b"item").digest())
 
 
-def forbid_items(grant: Grant | None, resolved: Iterable[tuple[RunRequest, Version]]) -> Forbidden | None:
+def forbid_items(caller: Rights, resolved: Iterable[tuple[RunRequest, Version]]) -> Forbidden | None:
     """Refuse a role whose patterns do not cover the job of an item. A job is named only if the caller named it."""
-    if grant is None:
+    if (grant := caller.grant) is None:
         return None
     for group, version in resolved:
         for item in group.items or (ItemRequest(),):
@@ -49,15 +49,15 @@ def forbid_items(grant: Grant | None, resolved: Iterable[tuple[RunRequest, Versi
 class GroupItems:
     """The items of the groups among some requested runs. They are complete only if there are no `problems`.
 
-    `names`: the jobs that a message to this caller may mention. `internal`: an administrator wrote the overrides.
+    `names`: the jobs that a message to this caller may mention. `is_trusted`: an administrator wrote the overrides.
     """
 
     def __init__(
-        self, state: State, resolved: Iterable[tuple[RunRequest, Version]], names: Collection[str], *, internal: bool
+        self, state: State, resolved: Iterable[tuple[RunRequest, Version]], names: Collection[str], *, is_trusted: bool
     ) -> None:
         self.by_group: dict[RunId, list[tuple[RunRequest, Version]]] = {}
         self.problems: list[FieldError] = []
-        self._state, self._names, self._internal = state, names, internal
+        self._state, self._names, self._is_trusted = state, names, is_trusted
         self._inherited_bytes = count = 0
         for group, version in resolved:
             if not version.definition.group_of:
@@ -81,7 +81,7 @@ class GroupItems:
         state, jobs, counts = self._state, version.definition.group_of, Counter[str]()
         if group.path:
             self._report(group.pointer, "a group runs no program, so it takes no path after its name")
-        may_be_external = not version.is_private and (group.untrusted or not self._internal)
+        may_be_external = not version.is_private and (group.untrusted or not self._is_trusted)
         context = Overrides(environments=group.overrides.environments)  # its trace, or the id of its parent
         if not group.items:
             self._inherited_bytes += len(jobs) * caller_bytes(context, "")

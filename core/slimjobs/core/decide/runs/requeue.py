@@ -108,7 +108,8 @@ def _refusal(state: State, next_try: runs.RunEnqueued, limiter: Limiter, wall_ms
     trigger, accepted = Trigger((request,), internal=False), Decision(RunsAccepted((request.run,)))
     decision = limiter(
         lambda limits: (
-            over_limits(state, trigger, [(request, version)], limits.of(version.is_private), wall_ms) or accepted
+            over_limits(state, trigger, [(request, version)], limits.of(may_use_reserve=version.is_private), wall_ms)
+            or accepted
         )
     )
     # The sentences after the first advise a caller.

@@ -23,7 +23,7 @@ from slimjobs.core.decide.runs.replacement import with_replacements
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.names import BASIC_NAME_RULE, is_basic_name
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.roles import EXTERNAL_OWNER, Right
+from slimjobs.eventlog.events.roles import EXTERNAL, EXTERNAL_OWNER, Right, Rights
 from slimjobs.eventlog.events.runs import GroupEnqueued, RunDue, RunEnqueued, RunId, pack_ids, unpack_ids
 from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.queues.order import band_of
@@ -69,12 +69,12 @@ def decide_trigger(
     if len(resolved) < len(command.runs):
         return errors.NoLeader("no configuration is active yet")
     at = max(state.at, wall_ms)  # the time that the record would get
-    reader = msgspec.structs.replace(command, internal=False, grant=None) if records_refusal else command
-    names = access.known_names(state, reader)
-    is_trusted = command.internal if author is None else author is Author.INTERNAL
+    reader = msgspec.structs.replace(command, **EXTERNAL.as_fields()) if records_refusal else command
+    names = access.known_names(state, reader.rights)
+    is_trusted = command.rights.is_admin if author is None else author is Author.INTERNAL
     refused = (
         _forbid_jobs(state, command)
-        or forbid_items(command.grant, resolved)
+        or forbid_items(command.rights, resolved)
         or previous_outcome(state, command, at)
         or (refuse_undeclared(state, [each.job for each in command.runs]) if state.refused else None)
     )
@@ -82,12 +82,12 @@ def decide_trigger(
         return refused
     items, problems, all_runs = None, command.problems, resolved
     if any(requested.items or version.definition.group_of for requested, version in resolved):
-        items = GroupItems(state, resolved, names, internal=is_trusted)
+        items = GroupItems(state, resolved, names, is_trusted=is_trusted)
         # An invalid Name, or that of an item which is no object, is not also a missing one.
         unreadable = {each.pointer + name for each in problems for name in ("", "/Name")}
         problems += tuple(each for each in items.problems if each.pointer not in unreadable)
         all_runs = [*resolved, *items]
-    refused = validate_runs(all_runs, problems, image_required, names, internal=is_trusted, wall_ms=wall_ms)
+    refused = validate_runs(all_runs, problems, image_required, names, is_trusted=is_trusted, wall_ms=wall_ms)
     if refused is not None:
         return refused
     events = _enqueue(state, resolved, wall_ms)
@@ -95,7 +95,8 @@ def decide_trigger(
     if isinstance(replaced, errors.Invalid):
         return replaced
     events, leaving = replaced
-    if full := over_limits(state, reader, all_runs, limits.of(not access.is_external(command)), wall_ms, leaving):
+    own_limits = limits.of(may_use_reserve=command.rights.has_role)
+    if full := over_limits(state, reader, all_runs, own_limits, wall_ms, leaving):
         return full
     if items is not None:
         events += enqueue_items(items, wall_ms)
@@ -114,9 +115,11 @@ def refuse_undeclared(state: State, jobs: Iterable[str]) -> errors.NotPossible |
 
 
 def _forbid_jobs(state: State, command: Trigger) -> errors.Forbidden | None:
-    if command.internal:
+    if command.rights.is_admin:
         return None
-    refusals = {job: access.forbid_new_runs(state, command, Right.TRIGGER, job) for job in set(command.job_names())}
+    refusals = {
+        job: access.forbid_new_runs(state, command.rights, Right.TRIGGER, job) for job in set(command.job_names())
+    }
     problems = [
         errors.FieldError(each.pointer, refusal.detail) for each in command.runs if (refusal := refusals[each.job])
     ]
@@ -148,12 +151,12 @@ def validate_runs(
     image_required: bool,
     names: Collection[str],
     *,
-    internal: bool,
+    is_trusted: bool,
     wall_ms: int = 0,
 ) -> errors.Refusal | None:
     """Why the runs are not allowed, including the `problems` already found; None if they are.
 
-    `names`: the jobs that a message to this caller may mention. `internal`, `wall_ms`: see `check`.
+    `names`: the jobs that a message to this caller may mention. `is_trusted`, `wall_ms`: see `check`.
     """
     invalid: list[errors.FieldError] = [*problems]
     forbidden: list[errors.FieldError] = []
@@ -166,7 +169,7 @@ def validate_runs(
             _chosen_overrides(requested),
             requested.pointer,
             image_required=image_required,
-            internal=_is_trusted(requested, internal),
+            is_trusted=_is_trusted(requested, is_trusted),
             has_owner=bool(requested.owner),
             wall_ms=wall_ms,
         )
@@ -186,11 +189,11 @@ def validate_runs(
     return errors.Forbidden(forbidden[0].detail + rule, tuple(forbidden))
 
 
-def _is_trusted(requested: RunRequest, internal: bool) -> bool:
+def _is_trusted(requested: RunRequest, is_trusted: bool) -> bool:
     """Whether an administrator chose the overrides. A role that repeats a declared schedule's run chooses nothing."""
     if requested.owner:
         return requested.declared and requested.owner != EXTERNAL_OWNER
-    return internal and not requested.untrusted
+    return is_trusted and not requested.untrusted
 
 
 def _definition_to_check(requested: RunRequest, definition: Definition) -> Definition:
@@ -253,7 +256,7 @@ def over_limits(
     ):
         return too_many
     if len(state.queued) - len(leaving) + len(resolved) > limits.queued_jobs:
-        usage = f"{shown_total(command, len(state.queued))} runs are queued{_batch_note(len(resolved))}"
+        usage = f"{shown_total(command.rights, len(state.queued))} runs are queued{_batch_note(len(resolved))}"
         return errors.QueueFull(_limit_message(usage, limits.queued_jobs, "SlimFaas__MaxQueuedJobs"))
     size = groups = 0
     counts: dict[str, int] = {}
@@ -266,14 +269,14 @@ def over_limits(
         if waits_for is not None and waits_for not in state.queues[version.name].lanes:
             new_lanes.setdefault(version.name, set()).add(waits_for)
     if groups and len(state.groups) + groups > limits.groups:
-        total = shown_total(command, len(state.groups))
+        total = shown_total(command.rights, len(state.groups))
         usage = f"{total} groups are unfinished{_batch_note(groups)}; the limit is {limits.groups}"
         return errors.QueueFull(f"{usage}. Nothing was enqueued; try again once some have ended.")
     for each in leaving:
         counts[state.versions[each.definition].name] -= 1
         size -= caller_bytes(each.overrides, each.path)
     if state.queued_bytes + size > limits.queued_bytes:
-        total = shown_total(command, state.queued_bytes, "too many")
+        total = shown_total(command.rights, state.queued_bytes, "too many")
         usage = f"The overrides and paths of the queued runs take {total} bytes"
         return errors.QueueFull(
             _limit_message(usage, limits.queued_bytes, "SlimFaas__MaxQueuedBytes"), limit=errors.QueueLimit.BYTES
@@ -301,15 +304,15 @@ def over_limits(
     return None
 
 
-def shown_total(caller: access.Rights, total: int, otherwise: str = "Too many") -> str:
+def shown_total(caller: Rights, total: int, otherwise: str = "Too many") -> str:
     """A total over all jobs for an error, or the words that take its place."""
-    return str(total) if access.sees_all_jobs(caller) else otherwise
+    return str(total) if caller.sees_all_jobs else otherwise
 
 
 def _is_hidden_item(state: State, command: Trigger, queue: str) -> bool:
     """Whether only items need this queue, and the caller may not learn their job. A role covers its items' jobs."""
     requested = (state.definition_for(each.job) for each in command.runs)
-    return access.is_external(command) and not any(each and each.name == queue for each in requested)
+    return not command.rights.has_role and not any(each and each.name == queue for each in requested)
 
 
 def _item_queue_full(cause: str) -> errors.QueueFull:

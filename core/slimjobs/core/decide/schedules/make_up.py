@@ -15,7 +15,6 @@ import hashlib
 from collections.abc import Callable
 
 from slimjobs.core.configuration.cron import Timetable
-from slimjobs.core.decide import access
 from slimjobs.core.decide.commands import DIGEST_BYTES, IdempotencyKey, RunsAccepted, RunSchedule, Trigger
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import FieldError, Forbidden, Invalid, NotPossible, Refusal
@@ -41,7 +40,7 @@ def decide_make_up(
     """Enqueue the run of the command's instant. `decide_run` decides its trigger, as for any run of the schedule."""
     instant, at = command.instant, max(state.at, wall_ms)
     assert instant is not None
-    if access.is_external(command):
+    if not command.rights.has_role:
         return Forbidden("Only internal callers may make up for an instant of a schedule.")
     trigger = trigger_of(state, command, wall_ms)
     if not isinstance(trigger, Trigger):

@@ -18,7 +18,7 @@ from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.roles import Right
+from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 from slimjobs.eventlog.events.schedules import (
     Author,
@@ -46,7 +46,7 @@ def decide_add_schedule(
     state: State, command: commands.AddSchedule, limits: Limits, calendar: Calendar, image_required: bool, wall_ms: int
 ) -> Decision | errors.Refusal:
     """Add a schedule, if a trigger with its overrides would be allowed. A repeated request gets the first result."""
-    if (forbidden := access.forbid_new_runs(state, command, Right.OPERATE, command.job)) is not None:
+    if (forbidden := access.forbid_new_runs(state, command.rights, Right.OPERATE, command.job)) is not None:
         return forbidden
     at = max(state.at, wall_ms)
     previous = previous_result(state, command.key, at)
@@ -63,17 +63,21 @@ def decide_add_schedule(
     version = state.definition_for(command.job)
     if version is None:
         return errors.NoLeader("no configuration is active yet")
-    is_external, owner = access.is_external(command), "" if command.grant is None else command.grant.owner
+    is_external, owner = not command.rights.has_role, "" if command.rights.grant is None else command.rights.grant.owner
     request = commands.RunRequest(RunId(command.schedule), command.job, command.plan.overrides, owner=owner)
-    names = access.known_names(state, command)
+    names = access.known_names(state, command.rights)
     resolved = [(request, version)]
-    items = GroupItems(state, resolved, names, internal=command.internal)
-    refused = forbid_items(command.grant, resolved) or run_trigger.validate_runs(
-        [*resolved, *items], (*command.problems, *items.problems), image_required, names, internal=command.internal
+    items = GroupItems(state, resolved, names, is_trusted=command.rights.is_admin)
+    refused = forbid_items(command.rights, resolved) or run_trigger.validate_runs(
+        [*resolved, *items],
+        (*command.problems, *items.problems),
+        image_required,
+        names,
+        is_trusted=command.rights.is_admin,
     )
     if refused is not None:
         return refused
-    limits = limits.of(not is_external)
+    limits = limits.of(may_use_reserve=not is_external)
     key_refusal = None if command.key is None else too_many_keys(state, version.name, limits, wall_ms)
     full = key_refusal or _over_limits(state, version.name, command, limits)
     if full is not None:
@@ -92,7 +96,7 @@ def _over_limits(
 ) -> errors.QueueFull | None:
     total, size = len(state.schedules.by_id), override_bytes(command.plan)
     if total >= limits.schedules:
-        usage = f"{run_trigger.shown_total(command, total)} schedules exist"
+        usage = f"{run_trigger.shown_total(command.rights, total)} schedules exist"
         return _full(errors.QueueLimit.SCHEDULES, usage, limits.schedules, "SlimFaas__MaxSchedules")
     of_definition = _schedules_of(state, definition)
     if of_definition >= limits.schedules_per_job:
@@ -101,7 +105,7 @@ def _over_limits(
             errors.QueueLimit.SCHEDULES_OF_DEFINITION, usage, limits.schedules_per_job, "SlimFaas__MaxSchedulesPerJob"
         )
     if state.schedules.override_bytes + size > limits.queued_bytes:
-        taken = run_trigger.shown_total(command, state.schedules.override_bytes, "too many")
+        taken = run_trigger.shown_total(command.rights, state.schedules.override_bytes, "too many")
         usage = f"The overrides of all schedules take {taken} bytes"
         return _full(errors.QueueLimit.SCHEDULE_BYTES, usage, limits.queued_bytes, "SlimFaas__MaxQueuedBytes")
     return None
@@ -184,7 +188,7 @@ def trigger_of(
     state: State, command: commands.RunSchedule, wall_ms: int
 ) -> commands.Trigger | Decision | errors.Refusal:
     """The trigger that runs a schedule now; or the earlier result of this command, if the schedule is gone since."""
-    found = _find_schedule(state, command.job, command.schedule, command)
+    found = _find_schedule(state, command.job, command.schedule, command.rights)
     if not isinstance(found, Schedule | errors.UnknownSchedule):
         return found
     overrides = found.plan.overrides if isinstance(found, Schedule) else Overrides()
@@ -193,9 +197,7 @@ def trigger_of(
     request = commands.RunRequest(
         command.run, command.job, overrides, scheduled_at=command.instant, declared=declared, owner=owner
     )
-    trigger = commands.Trigger(
-        (request,), command.internal, command.key, repeated=command.repeated, grant=command.grant
-    )
+    trigger = commands.Trigger((request,), key=command.key, repeated=command.repeated, **command.rights.as_fields())
     if isinstance(found, Schedule):
         return trigger
     return run_trigger.previous_outcome(state, trigger, max(state.at, wall_ms)) or found
@@ -205,8 +207,8 @@ def _find_to_change(
     state: State, command: commands.RemoveSchedule | commands.PauseSchedule
 ) -> Schedule | errors.Refusal:
     """The command's schedule, if its caller may pause, resume and remove it."""
-    found = _find_schedule(state, command.job, command.schedule, command)
-    if not access.is_external(command) or not isinstance(found, Schedule):
+    found = _find_schedule(state, command.job, command.schedule, command.rights)
+    if command.rights.has_role or not isinstance(found, Schedule):
         return found
     if found.source is not Source.API:
         return errors.Forbidden("This schedule is declared by the operator: only internal callers may change it.")
@@ -219,7 +221,7 @@ def _find_to_change(
     return found
 
 
-def _find_schedule(state: State, job: str, schedule: ScheduleId, caller: access.Rights) -> Schedule | errors.Refusal:
+def _find_schedule(state: State, job: str, schedule: ScheduleId, caller: Rights) -> Schedule | errors.Refusal:
     if (forbidden := access.forbid_job(state, caller, Right.OPERATE, job)) is not None:
         return forbidden
     found = state.schedules.by_id.get(schedule)

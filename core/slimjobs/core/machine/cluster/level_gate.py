@@ -77,8 +77,8 @@ class LevelGate:
         missing = names or blocking(request, level) or blocking(events, level)
         if not missing:
             return None
-        is_internal = getattr(request, "internal", True)  # node names are for operators only
-        advice = self._advice(max(each.level for each in missing)) if is_internal else "Try again after its upgrade."
+        is_admin = request.rights.is_admin  # the advice names nodes
+        advice = self._advice(max(each.level for each in missing)) if is_admin else "Try again after its upgrade."
         detail = f"{needs_level(missing, level)}; nothing was changed. {advice}"
         if names and not isinstance(request, Configure | RestoreBackup):  # a node of release 0.1.0 responds alike
             return Invalid((FieldError("", detail),))

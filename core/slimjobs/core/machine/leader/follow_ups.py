@@ -40,9 +40,11 @@ class FollowUpRecorder:
         if len(decided) == len(events) and not due_follow_ups(state, events):
             return journal.record(decided, cause, now.wall_ms)
 
-        def decide(trigger: Trigger, internal: bool) -> Decision | Refusal:
+        def decide(trigger: Trigger, may_use_reserve: bool) -> Decision | Refusal:
             return self._memory.decide_new_work(
-                lambda limits: decide_trigger(state, trigger, limits.of(internal), self._image_required, now.wall_ms)
+                lambda limits: decide_trigger(
+                    state, trigger, limits.of(may_use_reserve=may_use_reserve), self._image_required, now.wall_ms
+                )
             )
 
         decided += decide_follow_ups(state, decided, decide)

@@ -135,7 +135,7 @@ class Scheduler:
             if (forbidden := firing.forbid_fallback(state, schedule)) is not None:
                 return forbidden
             # No schedule from the API gets the reserved tenth. `decide_trigger` deducts it for an external trigger.
-            limits = limits.of(schedule.source is not Source.API) if trigger.internal else limits
+            limits = limits.of(may_use_reserve=schedule.source is not Source.API) if trigger.rights.is_admin else limits
             return decide_trigger(state, trigger, limits, settings.image_required, now.wall_ms, records_refusal=True)
 
         return lambda requested: self._memory.decide_new_work(lambda limits: decide(requested, limits))

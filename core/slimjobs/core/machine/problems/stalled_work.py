@@ -8,13 +8,13 @@ from itertools import islice
 from typing import Final
 
 from slimjobs.core.decide import access
-from slimjobs.core.decide.commands import RunRequest, Trigger
+from slimjobs.core.decide.commands import RunRequest
 from slimjobs.core.decide.runs.group_items import GroupItems
 from slimjobs.core.decide.runs.trigger import validate_runs
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.machine.state_cache import StateCache
 from slimjobs.eventlog.events.definitions import Source
-from slimjobs.eventlog.events.roles import Right
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Right
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
 from slimjobs.projections.queues.restrictions import is_halted, needed_now
@@ -62,7 +62,7 @@ class StalledWork:
 
     def _queue_problems(self, state: State) -> Iterator[str]:
         limits = self._settings.limits
-        if state.queued and len(state.queued) >= limits.of(internal=False).queued_jobs:
+        if state.queued and len(state.queued) >= limits.of(may_use_reserve=False).queued_jobs:
             yield (
                 f"{len(state.queued)} runs are queued: external triggers and schedules from the API are refused, and "
                 f"all triggers at {limits.queued_jobs} (SlimFaas__MaxQueuedJobs)"
@@ -117,10 +117,14 @@ class StalledWork:
         if version is None:
             return ""
         requested = RunRequest(RunId(schedule.schedule), schedule.job, schedule.plan.overrides, owner=schedule.owner)
-        internal = schedule.author is not Author.EXTERNAL
-        items = GroupItems(state, [(requested, version)], (), internal=internal)
-        refusal = access.forbid_job(state, Trigger((), internal), Right.TRIGGER, schedule.job) or validate_runs(
-            [(requested, version), *items], items.problems, self._settings.image_required, (), internal=internal
+        author = EXTERNAL if schedule.author is Author.EXTERNAL else ADMINISTRATOR
+        items = GroupItems(state, [(requested, version)], (), is_trusted=author.is_admin)
+        refusal = access.forbid_job(state, author, Right.TRIGGER, schedule.job) or validate_runs(
+            [(requested, version), *items],
+            items.problems,
+            self._settings.image_required,
+            (),
+            is_trusted=author.is_admin,
         )
         return "" if refusal is None else refusal.detail
 

@@ -8,7 +8,7 @@ import msgspec
 
 from slimjobs.core.decide.commands import Trigger
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added
-from slimjobs.eventlog.events.roles import Grant
+from slimjobs.eventlog.events.roles import CarriesRights, Grant, Privileged, Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.history.views import HistoryCondition
@@ -18,7 +18,7 @@ from slimjobs.projections.views import DryRun, FireList, RunDetail, RunPage, Run
 
 
 @added(3, "grant", name="roles")
-class ListRuns(msgspec.Struct, frozen=True, array_like=True, tag="ListRuns"):
+class ListRuns(CarriesRights, msgspec.Struct, frozen=True, array_like=True, tag="ListRuns"):
     """The runs under a name: queued ones in the order of the queue, then the others, newest first."""
 
     job: str
@@ -30,7 +30,7 @@ class ListRuns(msgspec.Struct, frozen=True, array_like=True, tag="ListRuns"):
 
 
 @added(3, "grant", name="roles")
-class ShowRun(msgspec.Struct, frozen=True, array_like=True, tag="ShowRun"):
+class ShowRun(CarriesRights, msgspec.Struct, frozen=True, array_like=True, tag="ShowRun"):
     """One run. With `wait_seconds`: after its next change of status, or after this time, whichever comes first.
 
     The response to a long poll omits the definition: it may be long, and many callers may wait for the same change.
@@ -51,16 +51,12 @@ class CheckTrigger(msgspec.Struct, frozen=True, array_like=True, tag="CheckTrigg
     trigger: Trigger
 
     @property
-    def internal(self) -> bool:
-        return self.trigger.internal
-
-    @property
-    def grant(self) -> Grant | None:
-        return self.trigger.grant
+    def rights(self) -> Rights:
+        return self.trigger.rights
 
 
 @added(3, "grant", name="roles")
-class ListSchedules(msgspec.Struct, frozen=True, array_like=True, tag="ListSchedules"):
+class ListSchedules(CarriesRights, msgspec.Struct, frozen=True, array_like=True, tag="ListSchedules"):
     """The schedules of a job."""
 
     job: str
@@ -69,7 +65,7 @@ class ListSchedules(msgspec.Struct, frozen=True, array_like=True, tag="ListSched
 
 
 @added(3, "grant", name="roles")
-class ListFires(msgspec.Struct, frozen=True, array_like=True, tag="ListFires"):
+class ListFires(CarriesRights, msgspec.Struct, frozen=True, array_like=True, tag="ListFires"):
     """What happened to a schedule's instants between two times (Unix ms, both included)."""
 
     job: str
@@ -84,7 +80,7 @@ class ListFires(msgspec.Struct, frozen=True, array_like=True, tag="ListFires"):
 @added(2, "rows", optional=True)
 @added(3, "grant", name="roles")
 @added(3, "job", "after", "limit", name="pages of the status")
-class ShowStatus(msgspec.Struct, frozen=True, array_like=True, tag="ShowStatus"):
+class ShowStatus(CarriesRights, msgspec.Struct, frozen=True, array_like=True, tag="ShowStatus"):
     """The definitions that the caller may see, by name, with at most `rows` queued runs and as many active ones.
 
     It has only the one that `job` uses, if that is set, and at most `limit` whose names come `after` this one.
@@ -98,19 +94,19 @@ class ShowStatus(msgspec.Struct, frozen=True, array_like=True, tag="ShowStatus")
     limit: int | None = None
 
 
-class ShowBackup(msgspec.Struct, frozen=True, array_like=True, tag="ShowBackup"):
+class ShowBackup(Privileged, msgspec.Struct, frozen=True, array_like=True, tag="ShowBackup"):
     """The schedules that callers added, in the form of a backup. Only for this node itself, not for callers."""
 
 
 @added(3, "grant", name="roles")
-class ShowGauges(msgspec.Struct, frozen=True, array_like=True, tag="ShowMeasures"):
+class ShowGauges(CarriesRights, msgspec.Struct, frozen=True, array_like=True, tag="ShowMeasures"):
     """The gauges that are derived from the log, for monitoring."""
 
     internal: bool
     grant: Grant | None = None
 
 
-class ShowCluster(msgspec.Struct, frozen=True, array_like=True, tag="ShowCluster"):
+class ShowCluster(Privileged, msgspec.Struct, frozen=True, array_like=True, tag="ShowCluster"):
     """The members as the leader sees them; without a leader, as this node does."""
 
 

@@ -15,7 +15,7 @@ from slimjobs.core.decide.runs.trigger import undefined_name
 from slimjobs.core.machine.requests import queries
 from slimjobs.core.ports import NOTE_SUFFIX
 from slimjobs.eventlog.events.names import is_basic_name
-from slimjobs.eventlog.events.roles import Right
+from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.projections.metrics.counters import OTHERS
 from slimjobs.projections.metrics.gauges import Gauges, gauges_of
@@ -53,20 +53,20 @@ def read(
     if isinstance(query, queries.ShowGauges):
         return _gauges(state, query, problems)
     right = Right.SEE if isinstance(query, queries.ListRuns | queries.ShowRun) else Right.READ
-    if (refusal := access.forbid_job(state, query, right, query.job)) is not None:
+    if (refusal := access.forbid_job(state, query.rights, right, query.job)) is not None:
         return refusal
     if isinstance(query, queries.ListRuns | queries.ListSchedules) and _is_undefined(state, query.job):
-        return Invalid((undefined_name(query.job, names=access.known_names(state, query)),))
+        return Invalid((undefined_name(query.job, names=access.known_names(state, query.rights)),))
     match query:
         case queries.ListRuns():
             return _page_of_runs(state, query, now_ms)
-        case queries.ShowRun() if not access.may_use_run(state, query, right, query.run):
+        case queries.ShowRun() if not access.may_use_run(state, query.rights, right, query.run):
             return UnknownRun(query.job, query.run)
         case queries.ShowRun():
             detail = listing.detail_of_run(state, query.run, observed, now_ms)
             if detail is None or detail.job != query.job:
                 return unknown_run(state, query.job, query.run)
-            return detail if query.internal else _detail_without_hidden_ids(state, query, detail)
+            return detail if query.rights.is_admin else _detail_without_hidden_ids(state, query.rights, detail)
         case queries.ListSchedules(job):
             return schedules_of(state, job)
         case queries.ListFires():
@@ -74,7 +74,7 @@ def read(
             if schedule is None or schedule.job != query.job:
                 return UnknownSchedule(query.job, query.schedule)
             fires = fires_of(schedule, query.from_ms, query.to_ms, query.limit)
-            return _fires_without_private_ids(state, fires) if access.is_external(query) else fires
+            return fires if query.rights.has_role else _fires_without_private_ids(state, fires)
 
 
 def _page_of_runs(state: State, query: queries.ListRuns, now_ms: int) -> RunPage | Invalid:
@@ -90,22 +90,23 @@ def _page_of_runs(state: State, query: queries.ListRuns, now_ms: int) -> RunPage
         query.limit,
         after,
         now_ms,
-        internal=not access.is_external(query),
-        owner=None if query.grant is None else query.grant.only_owner,
+        viewer=query.rights,
     )
-    if query.internal:
+    if query.rights.is_admin:
         return page
-    return msgspec.structs.replace(page, rows=tuple(_without_hidden_group(state, query, row) for row in page.rows))
+    return msgspec.structs.replace(
+        page, rows=tuple(_without_hidden_group(state, query.rights, row) for row in page.rows)
+    )
 
 
 def _status(state: State, query: queries.ShowStatus, problems: Problems, now_ms: int) -> Status:
-    is_visible = partial(access.may_use_job, state, query, Right.SEE)
-    internal, select = not access.is_external(query), partial(_page_of_names, query)
-    shown = listing.status_of_definitions(state, is_visible, now_ms, query.rows, internal=internal, select=select)
-    if not query.internal:
-        shown = tuple(_status_without_hidden_runs(state, query, each) for each in shown)
-    pools = _pools(state, query, with_holders=True)
-    return Status(shown, tuple(problems(state)) if query.internal else (), pools=pools)
+    is_visible = partial(access.may_use_job, state, query.rights, Right.SEE)
+    select = partial(_page_of_names, query)
+    shown = listing.status_of_definitions(state, is_visible, now_ms, query.rows, viewer=query.rights, select=select)
+    if not query.rights.is_admin:
+        shown = tuple(_status_without_hidden_runs(state, query.rights, each) for each in shown)
+    pools = _pools(state, query.rights, with_holders=True)
+    return Status(shown, tuple(problems(state)) if query.rights.is_admin else (), pools=pools)
 
 
 def _page_of_names(query: queries.ShowStatus, names: list[str]) -> list[str]:
@@ -114,9 +115,9 @@ def _page_of_names(query: queries.ShowStatus, names: list[str]) -> list[str]:
     return [name for name in names if name > query.after][: query.limit]
 
 
-def _status_without_hidden_runs(state: State, caller: access.Rights, status: DefinitionStatus) -> DefinitionStatus:
+def _status_without_hidden_runs(state: State, caller: Rights, status: DefinitionStatus) -> DefinitionStatus:
     """The role `trigger` gets only its own runs, and no schedules."""
-    only_own = caller.grant is not None and caller.grant.only_owner is not None
+    only_own = caller.only_owner is not None
 
     def shown(rows: Iterable[RunRow]) -> tuple[RunRow, ...]:
         visible = (row for row in rows if not only_own or _may_see(state, caller, row.id))
@@ -132,15 +133,15 @@ def _status_without_hidden_runs(state: State, caller: access.Rights, status: Def
     )
 
 
-def _pools(state: State, caller: access.Rights, *, with_holders: bool) -> tuple[PoolStatus, ...]:
+def _pools(state: State, caller: Rights, *, with_holders: bool) -> tuple[PoolStatus, ...]:
     """A role sees the pools of the jobs that it may read, and an external caller none."""
-    if access.is_external(caller):
+    if not caller.has_role:
         return ()
     may_read = partial(access.may_use_run, state, caller, Right.READ)
     shows_job = partial(access.may_use_job, state, caller, Right.READ)
     pools = status_of_pools(state, shows_job, may_read if with_holders else None)
-    shown = tuple(each for each in pools if each.jobs or caller.internal)
-    if access.sees_all_jobs(caller):
+    shown = tuple(each for each in pools if each.jobs or caller.is_admin)
+    if caller.sees_all_jobs:
         return shown
     return tuple(
         msgspec.structs.replace(each, occupied=sum(map(may_read, pool_holders(state, each.name)))) for each in shown
@@ -149,25 +150,25 @@ def _pools(state: State, caller: access.Rights, *, with_holders: bool) -> tuple[
 
 def _gauges(state: State, query: queries.ShowGauges, problems: Problems) -> Gauges:
     count = sum(not problem.endswith(NOTE_SUFFIX) for problem in problems(state))
-    gauges = gauges_of(state, internal=not access.is_external(query), problems=count)
-    gauges = msgspec.structs.replace(gauges, pools=_pools(state, query, with_holders=False))
-    if (grant := query.grant) is None or not grant.jobs:
+    gauges = gauges_of(state, viewer=query.rights, problems=count)
+    gauges = msgspec.structs.replace(gauges, pools=_pools(state, query.rights, with_holders=False))
+    if (grant := query.rights.grant) is None or not grant.jobs:
         return gauges
     rows = (each for each in gauges.definitions if each.definition != OTHERS and grant.covers(each.definition))
     return msgspec.structs.replace(gauges, definitions=tuple(rows))
 
 
-def _may_see(state: State, caller: access.Rights, text: str) -> bool:
+def _may_see(state: State, caller: Rights, text: str) -> bool:
     return (run := parse_run_id(text)) is not None and access.may_use_run(state, caller, Right.SEE, run)
 
 
-def _without_hidden_group(state: State, caller: access.Rights, row: RunRow) -> RunRow:
-    if row.group is msgspec.UNSET or access.sees_all_jobs(caller) or _may_see(state, caller, row.group):
+def _without_hidden_group(state: State, caller: Rights, row: RunRow) -> RunRow:
+    if row.group is msgspec.UNSET or caller.sees_all_jobs or _may_see(state, caller, row.group):
         return row
     return msgspec.structs.replace(row, group=msgspec.UNSET)
 
 
-def _detail_without_hidden_ids(state: State, caller: access.Rights, detail: RunDetail) -> RunDetail:
+def _detail_without_hidden_ids(state: State, caller: Rights, detail: RunDetail) -> RunDetail:
     reasons = (
         msgspec.structs.replace(why, ids=tuple(each for each in why.ids if _may_see(state, caller, each)))
         for why in detail.why

@@ -24,6 +24,7 @@ from slimjobs.core.json.tree import JsonLocation
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, blocking
 from slimjobs.eventlog.events.names import is_basic_name
 from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS, PoolPaused, QueueLimitChanged, QueuePaused
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
 from slimjobs.projections.schedules.backups import RESTRICTIONS_LEVEL, Backup, BackupSchedule, QueueRestriction
@@ -274,7 +275,7 @@ def _render_schedule(saved: BackupSchedule) -> dict[str, object]:
         "ConcurrencyPolicy": plan.concurrency,
         "StartingDeadlineSeconds": plan.starting_deadline_seconds,
         **{key: time for key, time in zip(_TIME_KEYS, times, strict=True) if time != NEVER},
-        **render_overrides(plan.overrides, internal=True),
+        **render_overrides(plan.overrides, viewer=ADMINISTRATOR),
         **({} if saved.author is None else {"Author": saved.author}),
         **({"Owner": saved.owner} if saved.owner else {}),
     }

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from slimjobs.eventlog.events.roles import Grant
+from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.pages import BatchPosition
@@ -71,12 +71,11 @@ class EventQuery(NamedTuple):
     """
 
     job: str | None
-    internal: bool
+    viewer: Rights
     types: frozenset[str] | None = None
     run: RunId | None = None
     since: int | None = None
     until: int | None = None
-    grant: Grant | None = None
 
     def covers(self, at: int) -> bool:
         """Whether the events of a record with this time are wanted."""
@@ -85,7 +84,7 @@ class EventQuery(NamedTuple):
     @property
     def all_jobs(self) -> bool:
         """Whether no event is left out because of its job, which therefore need not be known."""
-        return self.internal and self.job is None
+        return self.viewer.is_admin and self.job is None
 
 
 class RenderedEvent(NamedTuple):

@@ -86,7 +86,7 @@ class EventFeed:
                 page = self._cached_page(cursor, query) or await self._build_page(cursor, query)
                 state = self._machine.state
                 state_index = state.index
-            if page is not None and (query.internal or await self._is_committed(state, state_index)):
+            if page is not None and (query.viewer.is_admin or await self._is_committed(state, state_index)):
                 return page
 
     async def records(self, first: Index, committed: Index, *, accept_gap: bool) -> RecordPage | NoLeader:
@@ -221,7 +221,7 @@ def _page(cursor: Cursor, found: _Records, event_filter: EventFilter, query: Eve
             if (index, position) < cursor.key or (visible := event_filter.select(event)) is None:
                 continue
             at = Cursor(index, position, cursor.near)
-            fields = render_event(at, record, visible.event, visible.job, internal=query.internal)
+            fields = render_event(at, record, visible.event, visible.job, viewer=query.viewer)
             events.append(RenderedEvent(at, msgspec.json.encode(fields)))
             size += len(events[-1].json)
             if len(events) == PAGE_EVENTS or size >= PAGE_BYTES:

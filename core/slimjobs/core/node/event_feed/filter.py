@@ -11,7 +11,7 @@ from typing import NamedTuple, Protocol
 
 import msgspec
 
-from slimjobs.core.decide.access import is_external, is_public, sees_all_jobs
+from slimjobs.core.decide.access import is_public
 from slimjobs.core.node.event_feed.cursor import EventQuery
 from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
@@ -63,7 +63,7 @@ class EventFilter:
         query = self._query
         if query.types is not None and type_name(event) not in query.types:
             return None
-        if not query.internal and isinstance(event, run_events.FollowUpEvent):  # the target may be private
+        if not query.viewer.is_admin and isinstance(event, run_events.FollowUpEvent):  # the target may be private
             return None
         if query.run is not None:
             if isinstance(event, run_events.RunsExpired) and query.run in event.runs:
@@ -81,7 +81,7 @@ class EventFilter:
             job = EventJob(event.job, private=True)
         if not query.all_jobs and not self._matches(job):
             return None
-        if is_external(query) and run is None and not self._resolver.is_visible(event):
+        if not query.viewer.has_role and run is None and not self._resolver.is_visible(event):
             return None
         if isinstance(event, run_events.RunEnqueued) and event.group is not None and self._is_hidden(event.group):
             event = msgspec.structs.replace(event, group=None)
@@ -91,14 +91,14 @@ class EventFilter:
         return job is not None and self._query.job in (None, job.name) and self._may_see(job)
 
     def _is_hidden(self, run: run_events.RunId) -> bool:
-        if sees_all_jobs(self._query):
+        if self._query.viewer.sees_all_jobs:
             return False
         return (job := self._resolver.job_of(run)) is None or not self._may_see(job)
 
     def _may_see(self, job: EventJob) -> bool:
-        if self._query.grant is not None:
-            return self._query.grant.covers(job.name)
-        return self._query.internal or (self._resolver.is_public(job.name) and not job.private)
+        if self._query.viewer.has_role:
+            return self._query.viewer.covers(job.name)
+        return self._resolver.is_public(job.name) and not job.private
 
 
 def _job_of_event(event: Event) -> EventJob | None:
@@ -161,7 +161,7 @@ class StateResolver:
 
 
 class LogResolver:
-    """Learns from the log while it is read from the start, without a state. For internal readers only."""
+    """Learns from the log while it is read from the start, without a state. For administrators only."""
 
     def __init__(self) -> None:
         self._jobs = PackedTable()

@@ -10,11 +10,13 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from slimjobs.eventlog.events.roles import Rights
+
 WITHHELD: Final = "the cause is shown to administrators only"
 
 _INTERNAL_ONLY: Final = re.compile(r"secret|config ?map|admission ?(webhook|policy)|The CronJob '", re.IGNORECASE)
 
 
-def redacted(message: str, internal: bool) -> str:
+def redacted(message: str, viewer: Rights) -> str:
     """The message as this caller may see it."""
-    return message if internal or _INTERNAL_ONLY.search(message) is None else WITHHELD
+    return message if viewer.is_admin or _INTERNAL_ONLY.search(message) is None else WITHHELD

@@ -22,46 +22,47 @@ from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.cluster import CheckpointAgreed, DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides
 from slimjobs.eventlog.events.record import Event, Record, type_name
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, Rights
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, KeyUsed, RunAdmitted, RunId, run_id_text, unpack_ids
 from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored
 
 _EMPTY: Final[tuple[object, ...]] = (None, "", {})
 
 EventJson = dict[str, Any]  # JSON, for which Python has no exact type
-_Renderer = Callable[[Any, bool], Any]
+_Renderer = Callable[[Any, Rights], Any]
 
 
-def render_event(cursor: Cursor, record: Record, event: Event, job: str | None, *, internal: bool = True) -> EventJson:
+def render_event(cursor: Cursor, record: Record, event: Event, job: str | None, *, viewer: Rights) -> EventJson:
     """An event of a record, and of this job if it has one.
 
-    External callers see only the names of variables, no pod templates, no names of Secrets, no actors, and no cause
-    but their own.
+    Only administrators see the values of variables, pod templates, names of Secrets, actors, and causes other than
+    `external`. Any role sees an operator's note.
     """
     fields: EventJson = {"Index": str(cursor), "At": record.at}
-    if internal or record.cause == causes.EXTERNAL:
+    if viewer.is_admin or record.cause == causes.EXTERNAL:
         fields["Cause"] = record.cause
     fields["Type"] = type_name(event)
     if job is not None:
         fields["Job"] = job
-    _add_fields(fields, event, internal)
+    _add_fields(fields, event, viewer)
     # An admission shares the record of the request that made it possible, but nobody requested it.
-    if internal and type(event) is not RunAdmitted and (actor := record.actor_at(cursor.position)) is not None:
+    if viewer.is_admin and type(event) is not RunAdmitted and (actor := record.actor_at(cursor.position)) is not None:
         fields["Actor"] = actor_fields(actor)
     return fields
 
 
 def actor_fields(actor: Actor) -> EventJson:
-    """An actor as a JSON object, without its empty fields. For internal callers only."""
+    """An actor as a JSON object, without its empty fields. For administrators only."""
     fields: EventJson = {}
-    _add_fields(fields, actor, internal=True)
+    _add_fields(fields, actor, ADMINISTRATOR)
     return fields
 
 
-def _add_fields(fields: EventJson, struct: msgspec.Struct, internal: bool) -> None:
+def _add_fields(fields: EventJson, struct: msgspec.Struct, viewer: Rights) -> None:
     for field, name, render in _fields_of(type(struct)):
         value = getattr(struct, field)
         if render is not None:
-            value = render(value, internal)
+            value = render(value, viewer)
         if value not in _EMPTY:
             fields[name] = value
 
@@ -83,7 +84,7 @@ def _pascal(name: str) -> str:
     return "".join(word.capitalize() for word in name.removesuffix("_ms").split("_"))
 
 
-def _render(value: Any, internal: bool) -> Any:
+def _render(value: Any, viewer: Rights) -> Any:
     match value:
         case EnvironmentVariable(name, text):
             # The spelling of Kubernetes and of the other routes.
@@ -91,36 +92,36 @@ def _render(value: Any, internal: bool) -> Any:
             return {key: each for key, each in rendered.items() if each is not None}
         case msgspec.Struct():
             fields: EventJson = {}
-            visible = redact(value) if isinstance(value, Definition | Overrides) and not internal else value
-            _add_fields(fields, visible, internal)
-            if isinstance(value, Definition) and value.pod_template is not None and not internal:
+            visible = redact(value) if isinstance(value, Definition | Overrides) and not viewer.is_admin else value
+            _add_fields(fields, visible, viewer)
+            if isinstance(value, Definition) and value.pod_template is not None and not viewer.is_admin:
                 del fields["Args"]  # redacted, not empty
             return fields
         case tuple():
-            return [_render(each, internal) for each in value]
+            return [_render(each, viewer) for each in value]
         case bytes():
-            return _id(value, internal) if len(value) == RUN_ID_BYTES else value.hex()
+            return _id(value, viewer) if len(value) == RUN_ID_BYTES else value.hex()
         case _:
             return value
 
 
-def _id(value: bytes | None, _: bool) -> str | None:
+def _id(value: bytes | None, _: Rights) -> str | None:
     return None if value is None else run_id_text(RunId(value))
 
 
-def _if_true(value: bool, _: bool) -> bool | None:
+def _if_true(value: bool, _: Rights) -> bool | None:
     return value or None
 
 
-def _output(value: bytes, _: bool) -> str:
+def _output(value: bytes, _: Rights) -> str:
     return value.decode(errors="replace")
 
 
-def _ids(value: tuple[RunId, ...] | bytes, _: bool) -> list[str]:
+def _ids(value: tuple[RunId, ...] | bytes, _: Rights) -> list[str]:
     return list(map(run_id_text, unpack_ids(value) if isinstance(value, bytes) else value))
 
 
-def _document(value: bytes | None, _: bool) -> msgspec.Raw | None:
+def _document(value: bytes | None, _: Rights) -> msgspec.Raw | None:
     return None if value is None else msgspec.Raw(value)
 
 
@@ -153,11 +154,11 @@ _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "pod_failure_policy": _document,
     "detail": redacted,
     "error": redacted,
-    "note": lambda note, internal: note if internal else None,
+    "note": lambda note, viewer: note if viewer.has_role else None,
     "output": _output,
     "result": _output,
     "keep_result": _if_true,
     "keep_succeeded_output_bytes": _if_true,
-    "owner": lambda owner, internal: owner if internal else None,
-    "author": lambda author, internal: author if internal else None,  # the kind of an actor
+    "owner": lambda owner, viewer: owner if viewer.is_admin else None,
+    "author": lambda author, viewer: author if viewer.is_admin else None,  # the kind of an actor
 }

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple, Protocol, TypeVar
 from slimjobs.core.decide.commands import ItemRequest
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.node.history.rendering import ChangeJson, HistoryRunDetailJson, HistoryRunJson, RecentJson, StatsJson
-from slimjobs.eventlog.events.roles import Grant
+from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history import views
 from slimjobs.projections.history.rows import StoredRun
@@ -127,8 +127,7 @@ class HistoryService(Protocol):
         self,
         query: Callable[[HistoryQueries], _T],
         *,
-        internal: bool,
-        grant: Grant | None = None,
+        viewer: Rights,
         stale: bool = False,
         wait: bool = True,
     ) -> _T:
@@ -152,8 +151,7 @@ class NoHistory:
         self,
         query: Callable[[HistoryQueries], _T],
         *,
-        internal: bool,
-        grant: Grant | None = None,
+        viewer: Rights,
         stale: bool = False,
         wait: bool = True,
     ) -> _T:

@@ -1,7 +1,4 @@
-"""Turns filters and a caller's rights into SQL conditions. Users' values are always bound parameters.
-
-`scope` is None for an administrator, who sees all rows.
-"""
+"""Turns filters and a caller's rights into SQL conditions. Users' values are always bound parameters."""
 
 from __future__ import annotations
 
@@ -9,7 +6,7 @@ from typing import Final, NamedTuple
 
 from slimjobs.core.node.history.schema import NOT_SUCCEEDED, PERIOD_MS, STATUS_CODES
 from slimjobs.core.node.history.tables import EACH, LAST_SEQ, OWNER_PREFIX, Tables, Value, json_array
-from slimjobs.eventlog.events.roles import Grant
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, Rights
 from slimjobs.projections.history.rows import StoredRun
 from slimjobs.projections.history.views import HistoryStatus, RunFilter
 
@@ -20,21 +17,24 @@ MAX_INDEXED_CALLERS: Final = 32
 
 
 class Scope(NamedTuple):
-    """The rows that a caller may see: those that its `grant` covers.
+    """The rows that a caller may see: those that its role covers.
 
     An external caller has none. It sees the public rows of these `names`, or with `inverted` of all other jobs.
     """
 
+    viewer: Rights
     names: frozenset[str] = frozenset()
     inverted: bool = False
-    grant: Grant | None = None
 
     def includes(self, job: str) -> bool:
-        return (job in self.names) != self.inverted if self.grant is None else self.grant.covers(job)
+        return self.viewer.covers(job) if self.viewer.has_role else (job in self.names) != self.inverted
 
     def includes_run(self, row: StoredRun) -> bool:
-        is_shown = not row.private if self.grant is None else self.grant.only_owner in (None, row.owner)
+        is_shown = self.viewer.only_owner in (None, row.owner) if self.viewer.has_role else not row.private
         return is_shown and self.includes(row.job)
+
+
+ALL_ROWS: Final = Scope(ADMINISTRATOR)
 
 
 class Conditions:
@@ -49,29 +49,29 @@ class Conditions:
         self.parameters += map(bindable, parameters)
 
 
-def visible(scope: Scope | None) -> Conditions:
+def visible(scope: Scope) -> Conditions:
     """Selects the rows that a caller may see. A row of a private job stays hidden when the job becomes public."""
     where = Conditions()
-    if scope is not None and (grant := scope.grant) is not None:
+    if (grant := scope.viewer.grant) is not None:
         patterns = grant.jobs or ("?*",)  # changes of the cluster have no job
         where.add(f"({' OR '.join(['+job GLOB ?'] * len(patterns))})", *patterns)
-        if grant.only_owner is not None:
-            where.add("+caller IN (SELECT caller FROM callers WHERE name = ?)", OWNER_PREFIX + grant.only_owner)
-    elif scope is not None:
+        if (owner := scope.viewer.only_owner) is not None:
+            where.add("+caller IN (SELECT caller FROM callers WHERE name = ?)", OWNER_PREFIX + owner)
+    elif not scope.viewer.has_role:
         among = "NOT IN" if scope.inverted else "IN"
         where.add(f"NOT private AND +job {among} {EACH}", json_array(scope.names))
     return where
 
 
-def add_caller(where: Conditions, scope: Scope | None, name: str) -> None:
+def add_caller(where: Conditions, scope: Scope, name: str) -> None:
     """Select the rows that this name requested. For any caller but an administrator, that matches none."""
-    if scope is None:
+    if scope.viewer.is_admin:
         where.add("caller IN (SELECT caller FROM callers WHERE name = ?)", name.casefold())
     else:
         where.add("caller IS NOT NULL AND caller IS NULL")
 
 
-def index_for(tables: Tables, scope: Scope | None, where: RunFilter) -> str:
+def index_for(tables: Tables, scope: Scope, where: RunFilter) -> str:
     """The index that probably leaves the fewest rows. The file has no statistics for SQLite's planner."""
     if where.ids:
         return "INDEXED BY runs_by_id"
@@ -81,14 +81,14 @@ def index_for(tables: Tables, scope: Scope | None, where: RunFilter) -> str:
         return "INDEXED BY runs_by_reason"
     if where.statuses and HistoryStatus.SUCCEEDED not in where.statuses:
         return "INDEXED BY runs_by_status"
-    if where.caller is not None and scope is None:
+    if where.caller is not None and scope.viewer.is_admin:
         count = "SELECT count(*) FROM callers WHERE name = ?"
         if tables.number(count, (bindable(where.caller.casefold()),)) <= MAX_INDEXED_CALLERS:
             return "INDEXED BY runs_by_caller"
     return "NOT INDEXED" if where.job is None else "INDEXED BY runs_by_job"
 
 
-def of_runs(tables: Tables, scope: Scope | None, selected: RunFilter, before: int | None = None) -> Conditions:
+def of_runs(tables: Tables, scope: Scope, selected: RunFilter, before: int | None = None) -> Conditions:
     """Selects the visible runs that match a filter and have a `seq` below `before`."""
     where = visible(scope)
     for column, value in (
@@ -113,10 +113,10 @@ def of_runs(tables: Tables, scope: Scope | None, selected: RunFilter, before: in
         decoded = "CASE WHEN instr(body, CAST(? AS BLOB)) THEN concurrency_key(body) END"
         where.add(f"(SELECT {decoded} FROM triggers WHERE triggers.seq = runs.seq) = ?", key, key)
     if selected.text:
-        shown = "1" if scope is None else "NOT has_template"
+        shown = "1" if scope.viewer.is_admin else "NOT has_template"
         # `tables` explains the letters. Only administrators may learn anything about the values of parameters.
         arguments = "substr(args, 1, instr(args || 'P', 'P'))"
-        given = "args" if scope is None else arguments
+        given = "args" if scope.viewer.is_admin else arguments
         where.add(
             f"""coalesce(
                 (SELECT CASE WHEN instr({given}, ?) THEN 1 WHEN substr(args, 1, 1) != 'D' THEN 0 END

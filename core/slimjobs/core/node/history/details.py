@@ -15,6 +15,7 @@ from slimjobs.core.node.history.tables import LAST_SEQ, Tables
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import FollowUpEvent, RunEnqueued, RunId, run_id_text
 from slimjobs.projections.history import waiting
 from slimjobs.projections.history.rows import (
@@ -41,17 +42,17 @@ MAX_RETRIES_SHOWN: Final = 100
 
 def run_detail(
     tables: Tables,
-    scope: Scope | None,
+    scope: Scope,
     row: StoredRun,
     defined: Definition | None,
     summary: rendering.HistoryRunJson,
 ) -> rendering.HistoryRunDetailJson:
     """Extend the `summary` that lists show of a run. `defined` is its definition without overrides, if known."""
-    internal, trigger = scope is None, next(iter(tables.at(StoredTrigger, "triggers", [row.seq])), NO_TRIGGER)
+    viewer, trigger = scope.viewer, next(iter(tables.at(StoredTrigger, "triggers", [row.seq])), NO_TRIGGER)
     definition = None if defined is None else effective(defined, trigger.overrides)
     resets = _clock_resets(tables, row)
     shows_group = bool(summary.group)
-    events = _events(row if shows_group else replace(row, group=None), trigger, resets, internal)
+    events = _events(row if shows_group else replace(row, group=None), trigger, resets, viewer)
     delay, due = waiting.split_at_delay(row, trigger.overrides.not_before)
     if row.group is not None and due is not None and (found := tables.runs([row.group])):
         held, due = waiting.split_at_group(due, found[0])
@@ -66,14 +67,14 @@ def run_detail(
         **asdict(summary),
         **result_fields(tables, row),
         path=trigger.path,
-        definition=None if definition is None else render_definition(definition, internal),
-        events=[rendering.event_json(each, internal) for each in events],
-        attempt_list=rendering.attempts_json(row, {attempt for (attempt,) in kept}, internal),
+        definition=None if definition is None else render_definition(definition, viewer),
+        events=[rendering.event_json(each, viewer) for each in events],
+        attempt_list=rendering.attempts_json(row, {attempt for (attempt,) in kept}, viewer),
         wait_milliseconds=-1 if left_queue_at < 0 else max(0, left_queue_at - row.enqueued_at),
-        waits=[replace(each, detail=rendering.wait_detail(each.kind, each.detail, internal)) for each in waits],
-        parent=run_id_text(row.parent) if internal and row.parent is not None else "",
+        waits=[replace(each, detail=rendering.wait_detail(each.kind, each.detail, viewer)) for each in waits],
+        parent=run_id_text(row.parent) if viewer.is_admin and row.parent is not None else "",
         follow_ups=follow_ups_of(each.event for each in events),
-        log_events=[rendering.log_event_json(each, row.job, internal) for each in events],
+        log_events=[rendering.log_event_json(each, row.job, viewer) for each in events],
         retries=_retries(tables, scope, row.id),
     )
 
@@ -87,7 +88,7 @@ def result_fields(tables: Tables, row: StoredRun) -> dict[str, Any]:
 
 
 def _events(
-    row: StoredRun, trigger: StoredTrigger, resets: list[HistoryRunEvent], internal: bool
+    row: StoredRun, trigger: StoredTrigger, resets: list[HistoryRunEvent], viewer: Rights
 ) -> list[HistoryRunEvent]:
     """The events of a run that this caller may see, in the order of the log."""
     enqueued = RunEnqueued(
@@ -104,7 +105,7 @@ def _events(
     )
     position = 0 if row.is_from_snapshot else row.seq % (1 << POSITION_BITS)
     events = HistoryRunEvent(row.index, position, row.recorded_at, row.cause, enqueued, row.actor), *row.later_events()
-    if internal:
+    if viewer.is_admin:
         return sorted((*events, *resets), key=lambda each: each.index)
     return [
         replace(each, cause=causes.EXTERNAL if each.cause == causes.EXTERNAL else "", actor=None)
@@ -113,7 +114,7 @@ def _events(
     ]
 
 
-def _retries(tables: Tables, scope: Scope | None, run: RunId) -> list[str]:
+def _retries(tables: Tables, scope: Scope, run: RunId) -> list[str]:
     where = visible(scope)
     where.add("retry_of = ?", run)
     select = f"SELECT * FROM runs INDEXED BY runs_by_original WHERE {where.sql} ORDER BY seq DESC LIMIT ?"
@@ -133,7 +134,7 @@ def _clock_resets(tables: Tables, row: StoredRun) -> list[HistoryRunEvent]:
     ]
 
 
-def _waits(tables: Tables, scope: Scope | None, row: StoredRun, definition: Definition) -> list[HistoryWait]:
+def _waits(tables: Tables, scope: Scope, row: StoredRun, definition: Definition) -> list[HistoryWait]:
     left = waiting.queue_exit(row)
     first, end = row.index + 1 << POSITION_BITS, LAST_SEQ if left is None else left[0] + 1 << POSITION_BITS
     select = """SELECT body FROM dependencies WHERE name = ?1 AND seq < ?3
@@ -151,7 +152,7 @@ def _waits(tables: Tables, scope: Scope | None, row: StoredRun, definition: Defi
     return with_restrictions(row, definition, waits, changes, holders)
 
 
-def _holders(tables: Tables, scope: Scope | None, row: StoredRun, since: int, until: int) -> tuple[str, ...]:
+def _holders(tables: Tables, scope: Scope, row: StoredRun, since: int, until: int) -> tuple[str, ...]:
     holders: list[StoredRun] = []
     ended = ("ended_at BETWEEN ? AND ?", since, LAST_MS if until < 0 else until)
     for sql, *parameters in (ended,) if until >= 0 else (ended, ("ended_at IS NULL",)):

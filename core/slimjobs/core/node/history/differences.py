@@ -10,6 +10,7 @@ import msgspec
 from slimjobs.core.node.event_feed.cursor import OLDEST
 from slimjobs.core.node.event_feed.rendering import render_event
 from slimjobs.eventlog.events.record import Event, Record
+from slimjobs.eventlog.events.roles import Rights
 from slimjobs.projections.history.rows import StoredChange
 
 _NOT_SETTINGS: Final = frozenset(
@@ -19,9 +20,9 @@ _NOT_SETTINGS: Final = frozenset(
 _UNWRAPPED: Final = ("Definition.", "Plan.Overrides.", "Plan.")
 
 
-def changed_fields(change: StoredChange, *, internal: bool) -> Iterator[tuple[str, object, object]]:
-    """Each field that differs, with its old and new value. External callers get only what they see of the events."""
-    before, after = _fields(change.before, internal), _fields(change.after, internal)
+def changed_fields(change: StoredChange, *, viewer: Rights) -> Iterator[tuple[str, object, object]]:
+    """Each field that differs, with its old and new value. The viewer gets only what it sees of the events."""
+    before, after = _fields(change.before, viewer), _fields(change.after, viewer)
     if change.action in ("Paused", "Resumed"):  # a paused queue may be paused again, with another end or reason
         paused = change.action == "Paused"
         before, after = {"Paused": not paused or change.before is not None} | before, {"Paused": paused} | after
@@ -40,10 +41,10 @@ def changed_fields(change: StoredChange, *, internal: bool) -> Iterator[tuple[st
     )
 
 
-def _fields(event: Event | None, internal: bool) -> dict[str, object]:
+def _fields(event: Event | None, viewer: Rights) -> dict[str, object]:
     if event is None:
         return {}
-    shown = render_event(OLDEST, Record(0, "", ()), event, None, internal=internal)
+    shown = render_event(OLDEST, Record(0, "", ()), event, None, viewer=viewer)
     document = msgspec.json.decode(msgspec.json.encode({key: shown[key] for key in shown if key not in _NOT_SETTINGS}))
     fields: dict[str, object] = {}
     for path, value in _leaves("", document):

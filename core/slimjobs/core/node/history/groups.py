@@ -45,9 +45,9 @@ def progress_of(tables: Tables, group: StoredRun, in_state: Progress | None) -> 
     return Progress(total, queued, total - ended - queued, succeeded, ended - succeeded)
 
 
-def without_hidden_groups(tables: Tables, scope: Scope | None, rows: list[StoredRun]) -> list[StoredRun]:
+def without_hidden_groups(tables: Tables, scope: Scope, rows: list[StoredRun]) -> list[StoredRun]:
     """The rows without the ids of groups that the caller may not see, or that the history no longer has."""
-    if scope is None or not (groups := {row.group for row in rows if row.group is not None}):
+    if scope.viewer.is_admin or not (groups := {row.group for row in rows if row.group is not None}):
         return rows
     hidden = groups - {each.id for each in tables.runs(groups) if scope.includes_run(each)}
     return [replace(row, group=None) if row.group in hidden else row for row in rows]

@@ -22,13 +22,13 @@ from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.machine.inputs import HistoryReport
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.node.history import api, schema, transfer
-from slimjobs.core.node.history.conditions import Scope
+from slimjobs.core.node.history.conditions import ALL_ROWS, Scope
 from slimjobs.core.node.history.connections import ReadConnections
 from slimjobs.core.node.history.limits import BoundedWriter, NodeState, NoSpace, StoreDisplaced, ballast_of
 from slimjobs.core.node.history.problems import NO_SPACE, Losses, StoreFacts
 from slimjobs.core.node.history.reader import HistoryReader
 from slimjobs.core.node.history.writer import LogSource, StoreUnusable
-from slimjobs.eventlog.events.roles import Grant
+from slimjobs.eventlog.events.roles import EXTERNAL, Rights
 from slimjobs.eventlog.raft import NodeId
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.projections.history.statistics import DAY_MS
@@ -104,29 +104,24 @@ class LiveHistory:
         self,
         query: Callable[[api.HistoryQueries], _T],
         *,
-        internal: bool,
-        grant: Grant | None = None,
+        viewer: Rights,
         stale: bool = False,
         wait: bool = True,
     ) -> _T:
         """See `HistoryService`."""
         with suppress(api.HistoryDamaged):  # a small store is rebuilt within the wait of the second try
-            return await self._read(query, internal, grant, stale, wait)
-        return await self._read(query, internal, grant, stale, wait)
+            return await self._read(query, viewer, stale, wait)
+        return await self._read(query, viewer, stale, wait)
 
-    async def _read(
-        self, query: Callable[[HistoryReader], _T], internal: bool, grant: Grant | None, stale: bool, wait: bool
-    ) -> _T:
+    async def _read(self, query: Callable[[HistoryReader], _T], viewer: Rights, stale: bool, wait: bool) -> _T:
         if not wait and self._is_rebuilding:
             raise api.HistoryUnavailable(self._why_behind(self._machine.settled))
         index = max(self._machine.settled, 1) if stale else await self._node.read_index()
         if isinstance(index, Refusal):
             raise api.HistoryRefused(index)
-        scope = None if grant is None else Scope(grant=grant)
         with trio.move_on_after(CATCH_UP_SECONDS if wait else BATCH_SECONDS) as waiting:
             await self._reach(index)
-            if not internal and grant is None:
-                scope = await self._committed_public_jobs()
+            scope = Scope(viewer) if viewer.has_role else await self._committed_public_jobs()
         if waiting.cancelled_caught:
             raise api.HistoryUnavailable(self._why_behind(index))
         return await self._query(query, scope, index)
@@ -138,7 +133,7 @@ class LiveHistory:
             self._query_waiting.set()
             await self._advanced.park()
 
-    async def _query(self, query: Callable[[HistoryReader], _T], scope: Scope | None, index: int) -> _T:
+    async def _query(self, query: Callable[[HistoryReader], _T], scope: Scope, index: int) -> _T:
         generation, is_copying, is_cancelled = self._generation, self._awaits_rows, [False]
         groups = {run: group.progress for run, group in self._machine.state.groups.items()}
 
@@ -148,7 +143,7 @@ class LiveHistory:
 
         try:
             with trio.move_on_after(QUERY_SECONDS):
-                async with nullcontext() if scope is None or scope.grant else self._external_reading:
+                async with nullcontext() if scope.viewer.has_role else self._external_reading:
                     return await trio.to_thread.run_sync(in_thread, abandon_on_cancel=True, limiter=self._reading)
             raise api.HistoryTimeout(api.TOO_SLOW)
         except api.HistoryDamaged as damage:
@@ -201,7 +196,7 @@ class LiveHistory:
 
         if self._index < 0:
             raise api.HistoryUnavailable(self._why_behind(self._machine.settled))
-        return await self._query(export, None, 0)
+        return await self._query(export, ALL_ROWS, 0)
 
     def is_exhausted(self, peer: NodeId) -> bool:
         """See `BackfillStore`."""
@@ -446,4 +441,5 @@ def public_jobs(state: State) -> Scope:
     """The jobs that are public now. Names that the state does not know are as public as the default definition."""
     known = {version.name for version in state.versions.values()} | state.schedules.by_job.keys()
     others_are_public = is_public(state, "")
-    return Scope(frozenset(job for job in known if is_public(state, job) != others_are_public), others_are_public)
+    exceptions = frozenset(job for job in known if is_public(state, job) != others_are_public)
+    return Scope(EXTERNAL, exceptions, others_are_public)

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from slimjobs.core.node.history.api import HistoryDamaged, HistoryError, HistoryQueries, HistoryUnavailable
+from slimjobs.core.node.history.conditions import ALL_ROWS
 from slimjobs.core.node.history.reader import HistoryReader
 from slimjobs.core.node.history.rendering import ChangeJson, HistoryRunDetailJson, HistoryRunJson
 from slimjobs.core.node.history.schema import STORE_NAME, is_damage, open_for_reading, remove_store, wal_of
@@ -98,7 +99,7 @@ class _RebuildingReader(HistoryReader):
     def __init__(
         self, connection: sqlite3.Connection, rebuild: Callable[[], sqlite3.Connection], log_first_index: int
     ) -> None:
-        super().__init__(connection)
+        super().__init__(connection, ALL_ROWS)
         self._rebuild, self._log_first_index = rebuild, log_first_index
 
     def transact(self, query: Callable[[], _T]) -> _T:

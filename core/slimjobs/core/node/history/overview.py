@@ -34,11 +34,10 @@ _OUTCOMES: Final = f"""SELECT * FROM runs INDEXED BY runs_by_outcome WHERE {IS_O
 ) ORDER BY ended_at DESC LIMIT ?3"""
 
 
-def recent_outcomes(tables: Tables, scope: Scope | None, limit: int) -> list[RecentJson]:
+def recent_outcomes(tables: Tables, scope: Scope, limit: int) -> list[RecentJson]:
     """See `HistoryQueries.recent`."""
-    is_visible = (scope or Scope(frozenset(), inverted=True)).includes
     names = [name for (name,) in tables.tuples(tuple[str], "name", "SELECT DISTINCT name FROM definitions")]
-    names = sorted(filter(is_visible, names))
+    names = sorted(filter(scope.includes, names))
     limit = max(1, min(limit, MAX_OUTCOMES // max(1, len(names))))
     recent = []
     for name in names:
@@ -46,18 +45,18 @@ def recent_outcomes(tables: Tables, scope: Scope | None, limit: int) -> list[Rec
             tuple[int, int, str, str, int, str, int],
             "ended_at, seq, hex(id), job, status, coalesce(reason, ''), coalesce(admitted_at, -1)",
             _OUTCOMES,
-            (name, scope is None or scope.grant is not None, limit),
+            (name, scope.viewer.has_role, limit),
         )
         if outcomes := [
             OutcomeJson(run_id_text(RunId(bytes.fromhex(run))), job, _STATUSES[status], reason, admitted_at, ended_at)
             for ended_at, _, run, job, status, reason, admitted_at in sorted(rows, reverse=True)
-            if is_visible(job)
+            if scope.includes(job)
         ]:
             recent.append(RecentJson(name, outcomes))
     return recent
 
 
-def loads_at(tables: Tables, scope: Scope | None, at: int, only_job: str | None) -> list[JobLoad]:
+def loads_at(tables: Tables, scope: Scope, at: int, only_job: str | None) -> list[JobLoad]:
     """See `HistoryQueries.loads`."""
     queued, occupied, before = Counter[str](), Counter[str](), None
     while True:
@@ -80,7 +79,7 @@ def loads_at(tables: Tables, scope: Scope | None, at: int, only_job: str | None)
         before = min(rows)[0]
 
 
-def stats(tables: Tables, scope: Scope | None, where: StatsFilter, is_cancelled: Callable[[], bool]) -> list[StatsJson]:
+def stats(tables: Tables, scope: Scope, where: StatsFilter, is_cancelled: Callable[[], bool]) -> list[StatsJson]:
     """See `HistoryQueries.stats`."""
     step = where.step_ms
     start = min(LAST_MS, max(0, where.from_ms) // step * step)

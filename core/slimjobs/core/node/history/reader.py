@@ -48,7 +48,7 @@ def _query(method: Callable[Concatenate[HistoryReader, _P], _T]) -> Callable[Con
 
 
 class HistoryReader:
-    """The queries of one caller, who is an administrator unless `scope` is given.
+    """The queries of one caller, limited to its `scope`.
 
     A query is interrupted once `is_cancelled` says so, and refused while the store is before `min_index`. While
     the store `is_copying`, a selection of runs for an action is refused if the copy may still change it.
@@ -58,8 +58,8 @@ class HistoryReader:
     def __init__(
         self,
         connection: sqlite3.Connection,
-        scope: history_conditions.Scope | None = None,
-        is_cancelled: Callable[[], bool] = bool,
+        scope: history_conditions.Scope,
+        is_cancelled: Callable[[], bool] = lambda: False,
         min_index: int = 0,
         is_copying: bool = False,
         groups: Mapping[RunId, Progress] | None = None,
@@ -149,7 +149,7 @@ class HistoryReader:
                 self._definition(row.definition),
                 retried=(row.seq,) in retried,
                 progress=progress_of(self.tables, row, self._groups.get(row.id)) if row.is_group else None,
-                internal=self._scope is None,
+                viewer=self._scope.viewer,
             )
             for row in without_hidden_groups(self.tables, self._scope, rows)
         ]
@@ -305,8 +305,7 @@ class HistoryReader:
         """See `HistoryQueries`."""
         ids = self.progress.last_ended
         rows = self.tables.runs(ids.values() if names is None else [ids[name] for name in names if name in ids])
-        if (scope := self._scope) is not None:
-            rows = [row for row in rows if scope.includes_run(row)]
+        rows = [row for row in rows if self._scope.includes_run(row)]
         return self._result({row.queue or row.job: row for row in rows})
 
     @_query
@@ -331,7 +330,7 @@ class HistoryReader:
         self, where: views.ChangeFilter, limit: int, before: int | None = None
     ) -> views.HistoryResult[list[rendering.ChangeJson]]:
         """See `HistoryQueries`."""
-        conditions, internal = history_conditions.visible(self._scope), self._scope is None
+        conditions, viewer = history_conditions.visible(self._scope), self._scope.viewer
         for sql, value in (
             ("job = ?", where.job),
             ("kind = ?", where.kind and where.kind.value),
@@ -346,7 +345,7 @@ class HistoryReader:
         # As fields, a change takes several times the memory of its row.
         seqs, has_more = self._page("SELECT seq, 4 * length(body) AS size FROM changes", conditions, limit)
         rows = sorted(self.tables.at(history_rows.StoredChange, "changes", seqs), key=lambda row: -row.seq)
-        changes = [rendering.change_json(row, internal) for row in rows]
+        changes = [rendering.change_json(row, viewer) for row in rows]
         return self._result(changes, seqs[-1] if has_more else None)
 
 

@@ -1,6 +1,6 @@
 """History rows as users get them, from REST and from offline commands alike. Timestamps are Unix ms, -1 for none.
 
-The queries leave out the rows that an external caller may not see. Within a row, `internal=False` hides the caller,
+The queries leave out the rows that the `viewer` may not see. Within a row, only administrators see the caller,
 arguments that may come from a pod template, and texts of the orchestrator that may name a Secret.
 """
 
@@ -22,7 +22,7 @@ from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.record import Record, type_name
-from slimjobs.eventlog.events.roles import Role
+from slimjobs.eventlog.events.roles import Rights, Role
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.history import views
@@ -217,13 +217,13 @@ def run_json(
     definition: Definition | None,
     *,
     retried: bool,
-    internal: bool,
+    viewer: Rights,
     progress: Progress | None = None,
 ) -> HistoryRunJson:
     """A run in a list. Its position in the queue is -1, since only a node's state knows that."""
     definition, args = definition or _NO_DEFINITION, overrides.args
     if args is None:
-        args = definition.args if internal or definition.pod_template is None else ()
+        args = definition.args if viewer.is_admin or definition.pod_template is None else ()
     failure = row.failure if row.status is views.HistoryStatus.FAILED else None
     due_at = (row.recorded_at + each.at for each in row.events if type(each.event) is run_events.RunDue)
     return HistoryRunJson(
@@ -238,11 +238,11 @@ def run_json(
         attempts=row.attempts,
         job=row.job,
         args=args,
-        parameters=visible_values(parameter_values(definition, overrides).items(), internal),
+        parameters=visible_values(parameter_values(definition, overrides).items(), viewer),
         image=overrides.image or definition.image,
         exit_code=row.exit_code,
         schedule="" if row.schedule is None else schedule_id_text(row.schedule),
-        caller=_caller_json(row.actor, row.cause) if internal else None,
+        caller=_caller_json(row.actor, row.cause) if viewer.is_admin else None,
         partial=row.lacks_details,
         retry_of="" if row.retry_of is None else run_events.run_id_text(row.retry_of),
         retried=retried,
@@ -253,23 +253,23 @@ def run_json(
         requeues=row.requeues or msgspec.UNSET,
         requeued_as=id_or_unset(failure.requeued_as if failure else None),
         replaced_by=id_or_unset(failure.replaced_by if failure else None),
-        concurrency_key=overrides.concurrency_key if internal and overrides.concurrency_key else msgspec.UNSET,
+        concurrency_key=overrides.concurrency_key if viewer.is_admin and overrides.concurrency_key else msgspec.UNSET,
         scheduled_timestamp=row.instant if row.instant >= 0 else msgspec.UNSET,
     )
 
 
-def event_json(each: views.HistoryRunEvent, internal: bool) -> HistoryEventJson:
+def event_json(each: views.HistoryRunEvent, viewer: Rights) -> HistoryEventJson:
     """An event of a run, summarised in one line of text."""
     return HistoryEventJson(
         index=each.index,
         at=each.at,
         type=type_name(each.event),
-        detail=redacted(event_detail(each.event), internal),
+        detail=redacted(event_detail(each.event), viewer),
         caller=_caller_json(each.actor, each.cause) if isinstance(each.event, _REQUESTED) else None,
     )
 
 
-def attempts_json(row: StoredRun, with_output: Collection[int], internal: bool) -> list[AttemptJson]:
+def attempts_json(row: StoredRun, with_output: Collection[int], viewer: Rights) -> list[AttemptJson]:
     """The attempts that the events of a run mention. `with_output`: the numbers of those whose output is kept."""
     events = [
         each.event for each in row.events if isinstance(each.event, run_events.AttemptStarted | run_events.AttemptEnded)
@@ -282,33 +282,33 @@ def attempts_json(row: StoredRun, with_output: Collection[int], internal: bool) 
             start_timestamp=starts.get(number, -1),
             finish_timestamp=ends[number].ended_at_ms if number in ends else -1,
             exit_code=ends[number].exit_code if number in ends else None,
-            reason=redacted(ends[number].reason, internal) if number in ends else "",
+            reason=redacted(ends[number].reason, viewer) if number in ends else "",
             output_kept=number in with_output,
         )
         for number in dict.fromkeys(each.attempt for each in events)
     ]
 
 
-def wait_detail(kind: WhyKind, detail: str, internal: bool) -> str:
+def wait_detail(kind: WhyKind, detail: str, viewer: Rights) -> str:
     """A reason to wait, as this caller may see it. A retry quotes the orchestrator, and a restriction an operator."""
-    if internal:
+    if viewer.is_admin:
         return detail
     match kind:
         case WhyKind.PAUSED | WhyKind.LIMIT:
-            return without_note(detail)
+            return detail if viewer.has_role else without_note(detail)
         case WhyKind.POOL:
             return without_pool_counts(detail)
         case WhyKind.RETRY:
-            return redacted(detail, internal=False)
+            return redacted(detail, viewer)
         case _:
             return detail
 
 
-def log_event_json(each: views.HistoryRunEvent, job: str, internal: bool) -> Mapping[str, JsonValue]:
+def log_event_json(each: views.HistoryRunEvent, job: str, viewer: Rights) -> Mapping[str, JsonValue]:
     """An event of a run with all its fields, as in `/events`."""
     record = Record(each.at, each.cause, (), () if each.actor is None else ((0, each.actor),))
     of_job = None if isinstance(each.event, ClockReset) else job
-    return render_event(Cursor(Index(each.index), each.position), record, each.event, of_job, internal=internal)
+    return render_event(Cursor(Index(each.index), each.position), record, each.event, of_job, viewer=viewer)
 
 
 def stats_json(sums: Sums) -> StatsJson:
@@ -330,7 +330,7 @@ def _percentiles_json(counts: Mapping[int, int]) -> PercentilesJson | None:
     return PercentilesJson(*percentiles(counts, (50, 90, 99, 100))) if counts else None
 
 
-def change_json(row: StoredChange, internal: bool) -> ChangeJson:
+def change_json(row: StoredChange, viewer: Rights) -> ChangeJson:
     """One change, with the fields that differ."""
     return ChangeJson(
         index=row.seq >> POSITION_BITS,
@@ -339,8 +339,8 @@ def change_json(row: StoredChange, internal: bool) -> ChangeJson:
         name=row.name,
         job=row.job,
         action=row.action,
-        caller=_caller_json(row.actor, row.cause) if internal else None,
-        fields=[FieldChangeJson(*each) for each in changed_fields(row, internal=internal)],
+        caller=_caller_json(row.actor, row.cause) if viewer.is_admin else None,
+        fields=[FieldChangeJson(*each) for each in changed_fields(row, viewer=viewer)],
         partial=row.partial,
     )
 
@@ -371,14 +371,14 @@ def why_no_run(run: run_events.RunId, start: views.HistoryStart) -> str:
 
 
 def why_no_output(
-    run: StoredRun, attempt: int | None, kept: views.HistoryOutput | None, internal: bool, *, offline: bool = False
+    run: StoredRun, attempt: int | None, kept: views.HistoryOutput | None, viewer: Rights, *, offline: bool = False
 ) -> str:
     """The error for a run that has no live output, and no kept one or only the reason why it could not be read.
 
     `offline`: nobody looked for live output, so it may still exist.
     """
     if kept is not None:
-        return f"The output of attempt {kept.attempt} could not be kept: {redacted(kept.error, internal)}"
+        return f"The output of attempt {kept.attempt} could not be kept: {redacted(kept.error, viewer)}"
     if not run.uid and run.ended_at < 0:
         return f"The run is {run.status} and has not written anything yet."
     if not run.uid and not run.lacks_details:

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from functools import cache
 from typing import Final
 
-from slimjobs.core.node.history.conditions import Scope, of_runs
+from slimjobs.core.node.history.conditions import ALL_ROWS, Scope, of_runs
 from slimjobs.core.node.history.tables import LAST_SEQ, Tables
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
@@ -28,7 +28,7 @@ MAX_HOLDERS: Final = 1000
 
 def with_shared_waits(
     tables: Tables,
-    scope: Scope | None,
+    scope: Scope,
     row: StoredRun,
     definition: Definition,
     waits: list[HistoryWait],
@@ -49,7 +49,7 @@ def with_shared_waits(
         return (POOL_OF_ALL,) if declared is None else pools_of(declared.definition)
 
     def wait_for(kind: WhyKind, detail: str, holders: list[StoredRun]) -> HistoryWait:
-        ids = [run_id_text(each.id) for each in holders if scope is None or scope.includes_run(each)]
+        ids = [run_id_text(each.id) for each in holders if scope.includes_run(each)]
         return HistoryWait(kind, f"{detail}.", tuple(ids[:MAX_IDS]), max([row.enqueued_at, *ready]), left_at, row.index)
 
     found: dict[str | None, HistoryWait] = {}
@@ -77,7 +77,7 @@ def _active_runs(tables: Tables, index: int, at: int) -> Iterator[StoredRun]:
     if at < 0:
         source, parameters = "INDEXED BY runs_by_end WHERE ended_at IS NULL AND admitted_at IS NOT NULL", []
     else:
-        where = of_runs(tables, None, RunFilter(from_ms=at, to_ms=at + 1))
+        where = of_runs(tables, ALL_ROWS, RunFilter(from_ms=at, to_ms=at + 1))
         where.add("admitted_at <= ?", at)
         source, parameters = f"NOT INDEXED WHERE {where.sql}", where.parameters
     for row in tables.bodies(StoredRun, f"SELECT body FROM runs {source} LIMIT {MAX_HOLDERS}", parameters):

@@ -19,6 +19,7 @@ from slimjobs.core.node.notifications.connection import CONNECTION_ERRORS, Recei
 from slimjobs.core.node.notifications.endpoints import Endpoint, WebhookError, load_endpoint
 from slimjobs.core.node.notifications.messages import message_body, message_headers
 from slimjobs.core.node.notifications.retry_after import retry_after_seconds
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.projections.notifications.tables import Notification, RunEnding
 
 TIMEOUT_SECONDS: Final = 15.0
@@ -96,7 +97,7 @@ class WebhookSender:
         with trio.move_on_after(OUTPUT_SECONDS), suppress(HistoryError):
             async with self._reading:
                 found = await self._history.read(
-                    lambda queries: queries.output(ending.run, ending.attempts), internal=True
+                    lambda queries: queries.output(ending.run, ending.attempts), viewer=ADMINISTRATOR
                 )
             return None if found.value is None or found.value.error else found.value.output
         return None

@@ -5,6 +5,7 @@ from contextlib import closing, contextmanager
 
 import msgspec
 
+from slimjobs.core.node.history.conditions import ALL_ROWS
 from slimjobs.core.node.history.reader import HistoryReader
 from slimjobs.core.node.history.schema import STORE_NAME, open_for_reading, remove_store
 from slimjobs.core.node.history.transfer import PeerCopy, export_chunk
@@ -66,7 +67,7 @@ class Follower:
     @contextmanager
     def reading(self, **options):
         with closing(open_for_reading(self.path)) as connection:
-            yield HistoryReader(connection, **options)
+            yield HistoryReader(connection, **{"scope": ALL_ROWS, **options})
 
 
 class LoggedDirectory:

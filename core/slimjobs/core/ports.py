@@ -24,6 +24,7 @@ from slimjobs.eventlog.events.runs import RunId
 
 
 @added(2, "context", optional=True)
+@added(4, "store_output_days", optional=True)
 class Job(msgspec.Struct, frozen=True):
     """What to create for one run. `definition` has the run's overrides merged in. `chosen` are those that a caller
     wrote: their text is taken literally, without expansion. `context` are variables that it gets unless it defines them
@@ -38,6 +39,8 @@ class Job(msgspec.Struct, frozen=True):
     definition: Definition
     chosen: Overrides = Overrides()
     context: tuple[tuple[str, str], ...] = ()
+    store_output_days: int = 0
+    """For how long after the run's end a runner keeps its output. Those up to 0.3.0 ignore it."""
 
 
 # Effects ------------------------------------------------------------------------------------------------------------
@@ -66,6 +69,7 @@ class Expire(msgspec.Struct, frozen=True, tag="Expire"):
     ttl_seconds: int
 
 
+@added(4, "has_expired", optional=True)
 class Delete(msgspec.Struct, frozen=True, tag="Delete"):
     """Delete the object, after everything that still runs of it has ended (Kubernetes' foreground deletion).
 
@@ -75,6 +79,8 @@ class Delete(msgspec.Struct, frozen=True, tag="Delete"):
     run: RunId
     name: str
     uid: str
+    has_expired: bool = False
+    """Nobody deleted the run, so a runner may store its output."""
 
 
 class GiveUp(msgspec.Struct, frozen=True, tag="GiveUp"):

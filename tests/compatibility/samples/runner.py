@@ -24,6 +24,7 @@ from slimjobs.core.orchestrators.shared.protocol import (
     OutputEnd,
     RunnerHello,
 )
+from slimjobs.core.output_port import OutputGap, OutputPart, OutputPosition, OutputSelection, OutputSummary
 from slimjobs.core.ports import (
     Accepted,
     AlreadyExists,
@@ -102,6 +103,8 @@ EFFECTS = {
     "Release": Release(**TARGET),
     "Expire": Expire(**TARGET, ttl_seconds=60),
     "Delete": Delete(**TARGET),
+    "Delete/expired": Delete(**TARGET, has_expired=True),
+    "Create/stored": Create(Job("fib-1", "c1", RUN, "fib", "", Definition(), store_output_days=7)),
     "GiveUp": GiveUp(**TARGET),
     "Stop": Stop(**TARGET),
     "StopSidecars": StopSidecars(**TARGET),
@@ -125,6 +128,9 @@ REQUESTS = {
     "Hello/ForObservations": RunnerHello(protocol=2, purpose=ForObservations()),
     "Hello/ForOutput": RunnerHello(
         protocol=2, purpose=ForOutput(name="fib-1", uid="uid", attempt=1, tail_lines=100, follow=True)
+    ),
+    "Hello/ForOutput/selection": RunnerHello(
+        2, ForOutput("", "uid", 1, None, False, OutputSelection(OutputPosition(5, 7), True, True), delete=True)
     ),
     "Hello/ForServices": RunnerHello(protocol=2, purpose=ForServices()),
     **{f"Ask/{label}": EffectRequest(number=7, effect=effect) for label, effect in EFFECTS.items()},
@@ -202,6 +208,8 @@ REPLIES = {
     "Changed/result": Changed(replace(FAILED, result=ObservedResult(b"42", truncated=True))),
     "Vanished": Vanished(FAILED),
     "Unobserved": Unobserved("restarting"),
+    "Summary": OutputSummary(OutputGap(9, "disk"), has_times=False),
+    "Part": OutputPart(b"output\n", OutputPosition(5, 7), OutputGap(9, "disk")),
     "Piece": OutputChunk(b"output\n"),
     "End": OutputEnd(),
     "NoOutput": NoOutput(reason="collected", unknown=True),
@@ -261,6 +269,7 @@ OBJECTS = {
     "Pending": new_object(Stage.PENDING),
     "Running": new_object(Stage.RUNNING),
     "Running/stopping": RunObject(**IDENTITY, path="", program=Program(("a",)), stage=Stage.RUNNING, stopping=True),
+    "Suspended/stored": RunObject(**IDENTITY, path="", program=Program(("a",), store_output_days=7)),
     "Suspended/context": RunObject(**IDENTITY, path="", program=Program(("a",), context=(("A", "1"),))),
     "Succeeded/result": replace(
         new_object(Stage.SUCCEEDED),

@@ -336,7 +336,7 @@ def test_expiring_object_is_deleted_after_grace() -> None:
     harness.supervisor.observe("c1", ports.Vanished(observed(expires, phase=ports.Phase.SUCCEEDED)))
     harness.now += supervisor.EXPIRY_GRACE_SECONDS * SECOND
     assert harness.supervisor.next_due_ns() == harness.now
-    assert harness.only_effect()[1] == ports.Delete(stays, "name", "uid")
+    assert harness.only_effect()[1] == ports.Delete(stays, "name", "uid", has_expired=True)
 
 
 def test_new_leader_does_not_repeat_expiries() -> None:

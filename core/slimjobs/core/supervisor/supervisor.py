@@ -463,5 +463,5 @@ def _effect(
             ttl = lookup.ttl_seconds(run)
             return None if ttl is None else ports.Expire(run, name, uid, ttl)
         case Step.DELETE:
-            return ports.Delete(run, name, uid)
+            return ports.Delete(run, name, uid, has_expired=desired is None)
     return None

@@ -19,7 +19,7 @@ IN_COMPOSE = Placement("app", ("app_default",), "0123abcd", "app-slimfaas-1")
 
 def request_for(job, placement=ON_HOST, **secrets):
     run = RunObject(job.name, "uid", job.cluster, job.run, job.path, programs.program(job))
-    return creation.create_request(run, "runner", placement, secrets)
+    return creation.create_request(run, "runner", placement, secrets, 2**25)
 
 
 def variables(request):

@@ -1,6 +1,22 @@
 """Overlapping responses of the engine become one output."""
 
-from slimjobs.core.orchestrators.containers.output import OutputDecoder
+import pytest
+
+from slimjobs.core.orchestrators.containers import log_frames
+
+NOTICE = log_frames.loss(log_frames.ROTATED).content
+
+
+class OutputDecoder:
+    """The decoder, with its results as bytes."""
+
+    def __init__(self, secrets):
+        self._decoder = log_frames.OutputDecoder(secrets)
+        self.restart = self._decoder.restart
+
+    def __getattr__(self, name):
+        method = getattr(self._decoder, name)
+        return lambda *args, **options: b"".join(text.content for text in method(*args, **options))
 
 
 def frames(*lines):
@@ -53,3 +69,28 @@ def test_secret_is_masked_across_frames_of_the_other_stream():
     decoder = OutputDecoder([b"secret"])
     output = decoder.feed(frames((1, b"01", b"sec"), (2, b"01", b"warning\n"), (1, b"01", b"ret sec")))
     assert output + decoder.finish() == b"warning\n*** sec"
+
+
+@pytest.mark.parametrize("second", [b"01", b"02"])
+def test_emptied_log_is_reported_and_its_new_lines_are_not_skipped(second):
+    decoder = OutputDecoder([])
+    decoder.feed(frames((1, b"01", b"1\n"), (1, b"01", b"2\n")))
+    for expected in (NOTICE + b"7\n8\n9\n", b""):
+        decoder.restart()
+        assert decoder.feed(frames(*((1, second, b"%d\n" % number) for number in (7, 8, 9)))) == expected
+    assert decoder.finish() == b""
+
+
+def test_emptied_log_of_equal_lines_is_noticed_by_their_count():
+    decoder = OutputDecoder([])
+    decoder.feed(frames(*[(1, b"01", b"y\n")] * 3))
+    decoder.restart()
+    assert decoder.feed(frames((1, b"01", b"y\n"))) + decoder.finish() == NOTICE
+
+
+def test_error_of_the_engine_is_reported_once():
+    error, decoder = b"Error grabbing logs: invalid character\n", OutputDecoder([])
+    response = frames(LINES[0]) + b"\3\0\0\0" + len(error).to_bytes(4) + error
+    assert decoder.feed(response) == b"a\nslimjobs: output may be missing here: " + error
+    decoder.restart()
+    assert decoder.feed(response) == b""

@@ -265,7 +265,7 @@ async def test_output_is_the_pod_log(api: ApiServer, jobs: KubernetesJobs) -> No
     api.responses["GET", PODS] = listing(pod_json("Failed", container(ended(1))))
     api.responses["GET", f"{PODS}/pod-1/log"] = CannedResponse(200, b"as it is\xff\n")
     assert await output(jobs) == b"as it is\xff\n"
-    assert api.requests[-1].query == {"container": "main"}
+    assert api.requests[-1].query == {"container": "main", "timestamps": "true"}
 
 
 @pytest.mark.parametrize(

@@ -103,4 +103,4 @@ def test_missing_output_has_a_reason(pods: tuple[PodObject, ...], lost: int, att
 def test_log_path_has_the_requested_options(previous: bool, tail_lines: int | None, follow: bool, query: str) -> None:
     wanted = OutputRequest(NAME, UID, None, tail_lines, follow)
     path = log_path("demo", ContainerRef("pod-1", "main", previous), wanted)
-    assert path == f"/api/v1/namespaces/demo/pods/pod-1/log?{query}"
+    assert path == f"/api/v1/namespaces/demo/pods/pod-1/log?{query}&timestamps=true"

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import errno
+import os
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -9,28 +12,30 @@ import trio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from slimjobs.core.orchestrators.process import RunnerSettings, outputs
+from slimjobs.core.orchestrators.process import RunnerSettings
 from slimjobs.core.orchestrators.process.attempts import Attempt
-from slimjobs.core.orchestrators.process.guard import OutputRing
-from slimjobs.core.orchestrators.process.outputs import OutputFile
+from slimjobs.core.orchestrators.process.guard import TimedOutput
+from slimjobs.core.orchestrators.process.outputs.directory import OutputFiles, times_path
+from slimjobs.core.orchestrators.process.outputs.reading import OutputReader, OutputStream, rfc3339
+from slimjobs.core.output_port import OutputBytes, OutputGap, OutputPosition, OutputQuery, OutputSelection
 from slimjobs.core.ports import OutputMissing, Phase
 from tests.core.orchestrators.process.support.world import make_job, script_job, until
 
 
-def read(file: OutputFile, position: int = 0) -> bytes:
-    text = b""
-    while True:
-        chunk, position = file.read_chunk(position)
-        if not chunk:
-            return text
-        text += chunk
+def reader(file, tail=None, follow=False, **selection):
+    return OutputReader(file, OutputQuery("", "", None, tail, follow, OutputSelection(**selection)))
 
 
-def written(path: Path, limit: int, *chunks: bytes) -> OutputFile:
-    output = OutputRing(bytes(path), limit)
-    for chunk in chunks:
-        output.write(chunk)
-    return OutputFile(path)
+def read(file, tail=None, **selection) -> bytes:
+    return b"".join(part.content for part in iter(reader(file, tail, **selection).next, None))
+
+
+def written(path: Path, limit: int, *chunks: bytes) -> OutputFiles:
+    """Append chunks, of which the nth is printed n seconds after 1970."""
+    with closing(TimedOutput(bytes(path), bytes(times_path(path)), limit)) as output:
+        for second, chunk in enumerate(chunks):
+            output.write(chunk, second * 1000)
+    return OutputFiles(path, times_path(path), limit)
 
 
 def test_short_output_is_kept_whole(tmp_path: Path) -> None:
@@ -64,17 +69,54 @@ def test_tail_starts_at_the_last_lines(
     text = b"\n".join(lines) + (b"\n" if ended and lines else b"")
     file = written(tmp_path_factory.mktemp("output") / "output", 1000, *([text] if text else []))
     expected = text.splitlines(keepends=True)[-wanted:] if wanted else []
-    assert read(file, file.tail(wanted)) == b"".join(expected)
+    assert read(file, wanted) == b"".join(expected)
 
 
 def test_overrun_reader_skips_ahead(tmp_path: Path) -> None:
-    output = OutputRing(bytes(tmp_path / "output"), 10)
-    output.write(b"01234567")
-    file = OutputFile(tmp_path / "output")
-    assert file.read_chunk(0) == (b"01234", 5)
-    output.write(b"89abcdef")
-    assert file.read_chunk(5) == (b"\n[... 6 bytes left out ...]\n", 11)
-    assert read(file, 11) == b"bcdef"
+    follower = reader(written(tmp_path / "output", 10, b"01234567"), follow=True)
+    assert follower.next().content == b"01234"
+    written(tmp_path / "output", 10, b"89abcdef")
+    gap = follower.next()
+    assert (gap.content, gap.position.offset) == (b"\n[... 6 bytes left out ...]\n", 11)
+    assert gap.gap == OutputGap(6, "SlimFaas__MaxOutputBytes")
+    assert b"".join(part.content for part in iter(follower.next, None)) == b"bcdef"
+
+
+@given(chunks=st.lists(st.text("a\n", min_size=1, max_size=5).map(str.encode), max_size=6), start=st.integers(0, 9))
+def test_line_has_the_time_of_its_first_byte_wherever_the_reader_resumes(tmp_path_factory, chunks, start):
+    file = written(tmp_path_factory.mktemp("output") / "output", 40, *chunks)
+    expected = []
+    for second, chunk in enumerate(chunks):
+        for byte in chunk:
+            begins_line = not expected or expected[-1].endswith("\n")
+            expected.append(f"1970-01-01T00:00:0{second}.000Z " * begins_line + chr(byte))
+    assert read(file, timestamps=True, position=OutputPosition(start)).decode() == "".join(expected[start:])
+
+
+def test_times_take_bounded_space_and_the_last_lines_keep_theirs(tmp_path):
+    file = written(tmp_path / "output", 4, *[b"a\n"] * 5000)
+    assert times_path(tmp_path / "output").stat().st_size < 66_000
+    assert read(file, timestamps=True).decode().endswith(f"left out ...]\n{rfc3339(4_999_000)} a\n")
+
+
+def test_file_of_an_earlier_release_has_no_times(tmp_path):
+    (path := tmp_path / "output").write_bytes(b"".join(each.to_bytes(8) for each in (5, 5, 4, 4)) + b"old\n")
+    file = OutputFiles(path, times_path(path), 10)
+    assert (read(file, timestamps=True), reader(file).summary.has_times) == (b"old\n", False)
+
+
+@pytest.mark.parametrize("space", [0, 64, 4064])
+def test_full_disk_keeps_the_end_and_counts_the_rest(tmp_path, monkeypatch, space):
+    def pwrite(fd, content, offset, real=os.pwrite):
+        if offset >= 32 + space:
+            raise OSError(errno.ENOSPC, "full")
+        return real(fd, content[: 32 + space - offset], offset)
+
+    monkeypatch.setattr(os, "pwrite", pwrite)
+    lines = [b"%9d\n" % number for number in range(1000)]
+    file, whole, gap = written(tmp_path / "output", 2**20, *lines), b"".join(lines), OutputGap(10_000 - space, "disk")
+    assert reader(file).summary.gap == gap
+    assert read(file) == whole[: space // 2] + gap.marker + whole[10_000 - space // 2 :]
 
 
 async def test_stdout_and_stderr_keep_their_order(open_world, tmp_path: Path) -> None:
@@ -107,19 +149,17 @@ async def test_follow_streams_until_the_end(open_world, tmp_path: Path) -> None:
         assert lines == [b"line 1\n", b"line 2\n", b"line 3\n"]
 
 
-async def test_follow_finds_output_of_attempt_that_ends_during_the_open(tmp_path, monkeypatch):
+async def test_follow_finds_output_of_attempt_that_ends_during_the_open(tmp_path):
     path, attempt = tmp_path / "output", Attempt(1)
 
-    def open_too_early(path):
-        monkeypatch.undo()
-        ring = OutputRing(bytes(path), 4096)
-        ring.write(b"quick\n")
-        ring.close()
+    def open_too_early():
+        if attempt.ended:
+            return written(path, 4096, b"quick\n")
         attempt.ended = True
-        raise FileNotFoundError
+        raise OutputMissing
 
-    monkeypatch.setattr(outputs, "OutputFile", open_too_early)
-    assert [chunk async for chunk in outputs.OutputStream(path, None, attempt, follow=True)] == [b"quick\n"]
+    stream = OutputStream(open_too_early, OutputQuery("", "", follow=True), attempt)
+    assert [chunk async for chunk in OutputBytes(stream)] == [b"quick\n"]
 
 
 async def test_followers_are_independent(open_world, tmp_path: Path) -> None:

@@ -80,9 +80,8 @@ class ContainerAttempt:
 
     async def wait_for_output(self) -> None:
         """See `LiveAttempt`."""
-        with trio.move_on_after(1):  # output may have arrived between the caller's read and this call
-            if not self.ended:
-                await self._new_output.wait()
+        if not self.ended:
+            await self._new_output.wait()
 
     def end(self) -> None:
         """Tell the readers that the output is complete."""
@@ -150,7 +149,7 @@ class ContainerAttempt:
                 await engine.until_answered(partial(copy.read_rest, self._engine, found.id))
                 await copy.finish()
             except engine.EngineRefusal as refusal:
-                await copy.finish(f"slimjobs: cannot read the rest of the output: {refusal}\n".encode())
+                await copy.finish(f"cannot read the rest of the output: {refusal}")
         if exit is CONTAINER_LOST or not run.program.keep_result:
             return exit
         result = await engine.until_answered(partial(results.read_result, self._engine, found.id, secrets))

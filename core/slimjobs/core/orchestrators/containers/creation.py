@@ -24,8 +24,9 @@ RESULT_FILE: Final = "/slimfaas-result"
 _CPU_PERIOD_MICROSECONDS: Final = 100_000
 _MIN_MILLICORES: Final = 10  # the kernel's smallest quota is 1 ms
 
-# The engine's default driver may be one that cannot be read back, or that sends unmasked output elsewhere.
-_LOG_CONFIG: Final = {"Type": "json-file", "Config": {"max-size": "16m", "max-file": "2"}}
+_MIN_LOG_MEGABYTES: Final = 16
+_LOG_FACTOR: Final = 4
+"""The engine's log file holds this multiple of the output that the runner keeps, since it adds a time to each line."""
 
 
 def container_name(run: RunObject) -> str:
@@ -37,7 +38,9 @@ def networks_of(spec: ContainerSpec, placement: Placement) -> tuple[str, ...]:
     return (spec.options.network,) if spec.options.network else placement.networks or ("bridge",)
 
 
-def create_request(run: RunObject, runner: str, placement: Placement, secrets: Mapping[str, str]) -> dict[str, object]:
+def create_request(
+    run: RunObject, runner: str, placement: Placement, secrets: Mapping[str, str], max_output_bytes: int
+) -> dict[str, object]:
     spec = spec_of(run.program)
     network = networks_of(spec, placement)[0]
     variables = _environment(run, _context(run, placement, network), secrets)
@@ -46,7 +49,7 @@ def create_request(run: RunObject, runner: str, placement: Placement, secrets: M
         "SecurityOpt": ["no-new-privileges"],
         "NetworkMode": network,
         "Binds": spec.options.mounts,
-        "LogConfig": _LOG_CONFIG,
+        "LogConfig": _log_config(max_output_bytes),
     }
     if spec.memory_bytes:
         host |= {"Memory": spec.memory_bytes, "MemorySwap": spec.memory_bytes}  # the sum of both, so no swap
@@ -72,6 +75,13 @@ def create_request(run: RunObject, runner: str, placement: Placement, secrets: M
         },
     }
     return {key: value for key, value in request.items() if value}  # an empty value would replace the image's
+
+
+# The engine's default driver may be one that cannot be read back, or that sends unmasked output elsewhere.
+def _log_config(max_output_bytes: int) -> dict[str, object]:
+    """Podman ignores `max-file`, and empties its one file when that is full."""
+    megabytes = max(_MIN_LOG_MEGABYTES, _LOG_FACTOR * max_output_bytes // 1_000_000)
+    return {"Type": "json-file", "Config": {"max-size": f"{megabytes}m", "max-file": "2"}}
 
 
 def _environment(run: RunObject, context: Mapping[str, str], secrets: Mapping[str, str]) -> dict[str, str]:

@@ -18,7 +18,7 @@ from slimjobs.core.orchestrators.containers.own_container import OwnContainer
 from slimjobs.core.orchestrators.process import attempt_files, states
 from slimjobs.core.orchestrators.process.attempts import write_output
 from slimjobs.core.orchestrators.process.executor import Report
-from slimjobs.core.orchestrators.process.outputs import Outputs
+from slimjobs.core.orchestrators.process.outputs.directory import Outputs
 from slimjobs.core.orchestrators.process.store import ObjectStore
 
 _log = structlog.get_logger("slimjobs.runner")
@@ -191,7 +191,7 @@ class ContainerExecutor:
         async with self._creating:
             placement, secrets = await self._own.placement(), await _read_secrets(run.program)
             attempt.secrets = [value.encode() for value in secrets.values()]
-            request = creation.create_request(run, self._runner, placement, secrets)
+            request = creation.create_request(run, self._runner, placement, secrets, self._outputs.max_bytes)
             container = await self._create_named(creation.container_name(run), request)
             for network in creation.networks_of(programs.spec_of(run.program), placement)[1:]:
                 await self._engine.call("POST", f"/networks/{network}/connect", {"Container": container})

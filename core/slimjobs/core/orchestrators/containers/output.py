@@ -8,20 +8,19 @@ its files, so a position is a timestamp, not an offset.
 from __future__ import annotations
 
 import math
-import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from datetime import datetime
+from itertools import groupby
 from pathlib import Path
 from typing import Final
 
 import trio
 
 from slimjobs.core.orchestrators.containers import engine
+from slimjobs.core.orchestrators.containers.log_frames import ROTATED, OutputDecoder, TimedText, loss
 from slimjobs.core.orchestrators.process import guard
-
-_HEADER_BYTES: Final = 8
-"""Of a frame: the number of its stream, three zeros, and the length of its content."""
+from slimjobs.core.orchestrators.process.outputs.directory import OutputFiles, times_path
+from slimjobs.core.orchestrators.process.outputs.reading import Marks
 
 _FLOOD_PAUSE_SECONDS: Final = 0.02
 """Between reads of live output that has exceeded its limit, which leaves processor time to the node."""
@@ -32,80 +31,54 @@ _POLL_PAUSE_FACTOR: Final = 4
 _MAX_POLL_PAUSE_SECONDS: Final = 30.0
 
 
-class _Stream:
-    """Stdout or stderr. `time` is that of its last frame, and `count` how many frames had that time."""
+class _Adoption:
+    """Drops what a former runner has already copied, since the engine sends its log from the start again. Blocks."""
 
-    def __init__(self, secrets: list[bytes]) -> None:
-        self.masker = guard.Masker(secrets)
-        self.time = 0.0
-        self.count = 0
-        self.to_skip = 0
-        self.is_amid_line = False
+    def __init__(self, files: OutputFiles) -> None:
+        marks = Marks(files.times())
+        self.has_loss = marks.has_loss
+        self._text = files.text
+        self._first_ms = marks[0].at_ms if marks.are_complete else None
+        self._last_ms = marks[-1].at_ms if marks else 0
+        self._bytes_to_skip = files.text.extent().end
+        self._skip_before_ms = 0
+        self._is_checked = not self._bytes_to_skip
 
-    def accept(self, time: float) -> bool:
-        """Count a frame, unless an earlier response had it."""
-        if self.to_skip and time <= self.time:
-            self.to_skip -= time == self.time
-            return False
-        self.time, self.count, self.to_skip = time, self.count + 1 if time == self.time else 1, 0
-        return True
+    def new_texts(self, texts: Iterable[TimedText]) -> Iterator[TimedText]:
+        for text in texts:
+            if text.is_loss:
+                self._skip_by_time()
+                yield text
+                continue
+            if not self._is_checked and not self._is_same_start(text):
+                self._skip_by_time()
+                yield loss(ROTATED)
+            self._is_checked = True
+            skipped = min(self._bytes_to_skip, len(text.content))
+            self._bytes_to_skip -= skipped
+            if text.at_ms is None or text.at_ms >= self._skip_before_ms:
+                self._skip_before_ms = 0
+                yield text._replace(content=text.content[skipped:])
 
+    def _is_same_start(self, text: TimedText) -> bool:
+        is_same_text = text.content.startswith(self._text.read(0, len(text.content)))
+        return is_same_text and self._first_ms in (None, text.at_ms) and not self.has_loss
 
-class OutputDecoder:
-    """Joins the frames of overlapping responses into one output, with secrets masked."""
-
-    def __init__(self, secrets: list[bytes]) -> None:
-        self._streams = {1: _Stream(secrets), 2: _Stream(secrets)}
-        self._rest = b""
-        self._last_poll: tuple[bytes, list[tuple[float, int]]] | None = None
-
-    def restart(self) -> int:
-        """Expect a new response. Returns the Unix time at which it must begin, at the latest."""
-        self._rest = b""
-        for stream in self._streams.values():
-            stream.to_skip = stream.count
-        # A line has the time of its first part, so the rest of one may be older than the other stream's last line.
-        latest = max(stream.time for stream in self._streams.values())
-        unfinished = (stream.time for stream in self._streams.values() if stream.is_amid_line)
-        return max(0, int(min(unfinished, default=latest)) - 1)
-
-    def feed(self, chunk: bytes, *, hold_last: bool = False) -> bytes:
-        """The new output in this part of the response. With `hold_last`, a frame counts only once another follows."""
-        received, start, parts = self._rest + chunk, 0, []
-        usable = len(received) - 1 if hold_last else len(received)
-        while (end := start + _HEADER_BYTES + int.from_bytes(received[start + 4 : start + 8])) <= usable:
-            if stream := self._streams.get(received[start]):
-                stamp, _, content = received[start + _HEADER_BYTES : end].partition(b" ")
-                try:
-                    time = datetime.fromisoformat(stamp.decode()).timestamp()
-                except ValueError:
-                    time, content = stream.time, received[start + _HEADER_BYTES : end]
-                if stream.accept(time):
-                    stream.is_amid_line = not content.endswith(b"\n")
-                    parts.append(stream.masker.feed(content))
-            start = end
-        self._rest = received[start:]
-        return b"".join(parts)
-
-    def confirm_last(self) -> bytes:
-        """The frame that a complete poll has held back, if the poll before ended at the same one.
-
-        Podman also sends a line of which only a part is in its file yet, and adds a line end.
-        """
-        before = self._last_poll
-        self._last_poll = self._rest, [(stream.time, stream.count) for stream in self._streams.values()]
-        return self.feed(b"") if self._last_poll == before else b""
-
-    def finish(self) -> bytes:
-        """The output that was held back because a secret begins like it."""
-        return b"".join(stream.masker.feed(b"", is_last=True) for stream in self._streams.values())
+    def _skip_by_time(self) -> None:
+        """After a loss, the counts of bytes differ. Only the lines of the last mark may now be repeated."""
+        if self._bytes_to_skip:
+            self._bytes_to_skip, self._skip_before_ms, self._is_checked = 0, self._last_ms, True
 
 
 class OutputCopy:
-    """The copy of one container's output. Creating it empties the file, and blocks."""
+    """The copy of one container's output. It continues a former runner's copy. Creating it blocks."""
 
     def __init__(self, path: Path, limit: int, secrets: list[bytes], on_output: Callable[[], None]) -> None:
-        self._ring = guard.OutputRing(os.fsencode(path), limit)
+        self._adoption = None
+        with suppress(OSError):
+            self._adoption = _Adoption(OutputFiles(path, times_path(path), limit))
+        self._file = guard.TimedOutput(bytes(path), bytes(times_path(path)), limit)
+        self._file.has_loss = self._adoption is not None and self._adoption.has_loss
         self._decoder = OutputDecoder(secrets)
         self._on_output = on_output
 
@@ -124,12 +97,12 @@ class OutputCopy:
         """Copy what is new after the exit. Raises `EngineError`, and can then be repeated."""
         await self._read(client, container, is_live=False)
 
-    async def finish(self, note: bytes = b"") -> None:
-        """Write the end of an output that is complete."""
-        await self._write(self._decoder.finish() + note)
+    async def finish(self, error: str = "") -> None:
+        """Write the end of the output, and the error if the rest could not be read."""
+        await self._write(self._decoder.finish() + ([loss(error)] if error else []))
 
     def close(self) -> None:
-        self._ring.close()
+        self._file.close()
 
     async def _read(self, client: engine.Engine, container: str, *, is_live: bool) -> None:
         is_poll, follow = is_live and client.is_podman, is_live and not client.is_podman
@@ -140,11 +113,20 @@ class OutputCopy:
                     if not (chunk := await response.read()):
                         return
                 await self._write(self._decoder.feed(chunk, hold_last=is_poll))
-                if follow and self._ring.overflows:
+                if follow and self._file.overflows:
                     await trio.sleep(_FLOOD_PAUSE_SECONDS)
 
-    async def _write(self, content: bytes) -> None:
-        if content:
+    async def _write(self, texts: list[TimedText]) -> None:
+        if texts := [text for text in texts if text.content]:
             with trio.CancelScope(shield=True):
-                await trio.to_thread.run_sync(self._ring.write, content)
+                await trio.to_thread.run_sync(self._append, texts)
             self._on_output()
+
+    def _append(self, texts: Iterable[TimedText]) -> None:
+        if self._adoption is not None:
+            texts = self._adoption.new_texts(texts)
+        # One write for all lines that can share a mark.
+        for _, group in groupby(texts, lambda text: ((text.at_ms or 0) // guard.MARK_INTERVAL_MS, text.is_loss)):
+            lines = list(group)
+            self._file.has_loss |= lines[0].is_loss
+            self._file.write(b"".join(line.content for line in lines), lines[0].at_ms)

@@ -37,7 +37,7 @@ async def open_container_runner(
     the container that this process is in. Raises `EngineAddressInvalid`, `DamagedObject`, OSError.
     """
     client = engine.Engine(engine.socket_path(environment))
-    store, outputs, budget = await runner.load_directory(directory, settings, volume)
+    store, outputs, budget = await runner.load_directory(directory, settings, volume, runner.wall_clock_ms)
     closing = trio.Event() if closing is None else closing
     own = OwnContainer(client, own_container)
     services = ComposeServices(client, own, partial(_dependencies, store))

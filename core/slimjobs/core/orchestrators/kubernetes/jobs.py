@@ -31,6 +31,7 @@ from slimjobs.core.orchestrators.kubernetes.outcomes import (
 from slimjobs.core.orchestrators.kubernetes.outputs import MAX_CONCURRENT_STREAMS, OutputRequest, PodOutput
 from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
 from slimjobs.core.orchestrators.kubernetes.sidecars import sidecar_patches
+from slimjobs.core.output_port import OutputBytes, OutputItem, OutputQuery
 from slimjobs.eventlog.events.runs import parse_run_id
 
 GIVE_UP_PATCH: Final = {"activeDeadlineSeconds": 1}
@@ -92,10 +93,21 @@ class KubernetesJobs:
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
     ) -> AsyncIterator[bytes]:
         """The output as the kubelet keeps it. Errors are raised while reading. See the port."""
-        run = parse_run_id(name.rpartition("-")[2])
+        return OutputBytes(self.read_output(OutputQuery(name, uid, attempt, tail_lines, follow)))
+
+    def read_output(self, query: OutputQuery) -> AsyncIterator[OutputItem]:
+        """See `OutputPort`."""
+        if query.selection.stored:
+            raise ports.OutputMissing("on Kubernetes, no output is stored")
+        run = parse_run_id(query.name.rpartition("-")[2])
         starts = NO_STARTS if run is None else self._attempt_starts(run)
-        request = OutputRequest(name, uid, attempt, tail_lines, follow, starts)
+        request = OutputRequest(
+            query.name, query.uid, query.attempt, query.tail_lines, query.follow, starts, query.selection
+        )
         return PodOutput(self._api, self._namespace, self._nursery, self._output_readers, request)
+
+    async def delete_output(self, uid: str) -> None:
+        """Nothing is stored: the output goes with the pod."""
 
     async def _create(self, job: ports.Job) -> ports.Outcome:
         if from_file := next((each.name for each in job.definition.environments if each.file), ""):

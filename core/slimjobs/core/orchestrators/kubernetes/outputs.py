@@ -15,8 +15,10 @@ import trio
 from slimjobs.core.orchestrators.kubernetes import attempts as kubernetes_attempts
 from slimjobs.core.orchestrators.kubernetes import objects
 from slimjobs.core.orchestrators.kubernetes.api import Api, ApiError, ApiResponse, NoResponse, api_error
+from slimjobs.core.orchestrators.kubernetes.log_lines import LogLines
 from slimjobs.core.orchestrators.kubernetes.numbering import NO_STARTS, AttemptStarts, first_numbers
 from slimjobs.core.orchestrators.kubernetes.pump import Pump, Send
+from slimjobs.core.output_port import OutputPart, OutputSelection
 from slimjobs.core.ports import OutputMissing, OutputUnavailable
 
 IDLE_SECONDS: Final = 30.0
@@ -54,6 +56,7 @@ class OutputRequest(NamedTuple):
     tail_lines: int | None
     follow: bool
     starts: AttemptStarts = NO_STARTS
+    selection: OutputSelection = OutputSelection()
 
 
 class ContainerRef(NamedTuple):
@@ -64,7 +67,7 @@ class ContainerRef(NamedTuple):
     previous: bool
 
 
-class PodOutput(AsyncIterator[bytes]):
+class PodOutput(AsyncIterator[OutputPart]):
     """The output of an attempt. Raises `OutputMissing`, or `OutputUnavailable` if the API server does not respond.
 
     It needs no closing: it ends with its last reference.
@@ -73,9 +76,11 @@ class PodOutput(AsyncIterator[bytes]):
     def __init__(
         self, api: Api, namespace: str, nursery: trio.Nursery, readers: trio.Semaphore, request: OutputRequest
     ) -> None:
-        self._chunks: Pump[bytes | OutputMissing] = Pump(nursery, _Source(api, namespace, readers, request).produce)
+        self._chunks: Pump[OutputPart | OutputMissing] = Pump(
+            nursery, _Source(api, namespace, readers, request).produce
+        )
 
-    async def __anext__(self) -> bytes:
+    async def __anext__(self) -> OutputPart:
         chunk = await anext(self._chunks)
         if isinstance(chunk, OutputMissing):
             raise chunk
@@ -91,7 +96,7 @@ class _Source:
         self._readers = readers
         self._request = request
 
-    async def produce(self, send: Send[bytes | OutputMissing]) -> None:
+    async def produce(self, send: Send[OutputPart | OutputMissing]) -> None:
         try:
             self._readers.acquire_nowait()
         except trio.WouldBlock:
@@ -104,12 +109,19 @@ class _Source:
         finally:
             self._readers.release()
 
-    async def _stream(self, send: Send[bytes | OutputMissing]) -> None:
+    async def _stream(self, send: Send[OutputPart | OutputMissing]) -> None:
+        lines = LogLines(self._request.selection)
+
+        async def send_parts(chunk: bytes) -> None:
+            for part in lines.feed(chunk):
+                await send(part)
+
         try:
             path = log_path(self._namespace, await self._find_container(), self._request)
             idle_seconds = None if self._request.follow else IDLE_SECONDS
             async with self._api.stream(path, idle_seconds=idle_seconds) as chunks:
-                await pass_on_output(chunks, send)
+                await pass_on_output(chunks, send_parts)
+            await send_parts(b"")
         except OutputMissing as missing:
             await send(missing)
         except ApiError as rejected:
@@ -118,7 +130,7 @@ class _Source:
             await send(OutputUnavailable(str(error)))
 
     async def _find_container(self) -> ContainerRef:
-        name, uid, attempt, _, _, starts = self._request
+        name, uid, attempt, _, _, starts, _ = self._request
         response = await self._get(objects.jobs_path(self._namespace, name))
         job = None if response.status == 404 else _decode(response, objects.JobObject)
         if job is None or job.metadata.uid != uid:
@@ -162,7 +174,7 @@ def log_path(namespace: str, ref: ContainerRef, request: OutputRequest) -> str:
         query["follow"] = "true"
     if request.tail_lines is not None:
         query["tailLines"] = request.tail_lines
-    return f"{objects.pods_path(namespace, ref.pod)}/log?{urlencode(query)}"
+    return f"{objects.pods_path(namespace, ref.pod)}/log?{urlencode(query)}&timestamps=true"
 
 
 def find_container(

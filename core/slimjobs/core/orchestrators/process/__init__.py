@@ -15,7 +15,7 @@ node dies. So objects survive a crash and processes do not. The next start count
 In reading order: `states.py` (an object and what can happen to it: pure), `programs.py` (what is executed for a job),
 `files.py` (objects on the disk), `store.py` (all objects, changed durably, and watched through `watch.py`),
 `guard.py` (the small process that starts attempts and lets none outlive the node), `attempts.py` (the node's side of
-it), `orphans.py` (kills what is left if even the guard fails), `outputs.py` (what attempts wrote), `attempt_files.py`
+it), `orphans.py` (kills what is left if even the guard fails), `outputs/` (what attempts wrote), `attempt_files.py`
 (secrets and results), `run_drivers.py` (drives an object to its end), `collector.py` (removes it after its TTL),
 and `runner.py`, which puts them together.
 

@@ -20,6 +20,7 @@ import structlog
 import trio
 
 from slimjobs.core.orchestrators.process import guard
+from slimjobs.core.orchestrators.process.outputs.directory import times_path
 from slimjobs.core.orchestrators.process.states import KEEPER_LOST, Exit
 
 _log = structlog.get_logger(__name__)
@@ -171,10 +172,12 @@ class Attempt:
         secrets: Sequence[bytes] = (),
         *,
         directory: str = "",
+        times: Path | None = None,
     ) -> Exit:
         """Start the process and wait until nothing of it is left. If this is cancelled, the keeper kills all of it.
 
-        `secrets` are masked in the output. Without a `directory`, it starts in the node's.
+        `secrets` are masked in the output. Without a `directory`, it starts in the node's. `times` is the file for the
+        times of the output.
         """
         try:
             keeper = await guard_process.acquire_keeper()
@@ -184,7 +187,7 @@ class Attempt:
             return KEEPER_LOST
         exit = KEEPER_LOST
         try:
-            request = _request(output, limit, command, environment, secrets, directory)
+            request = _request((output, times), limit, command, environment, secrets, directory)
             exit = await self._communicate(keeper.channel, request)
             return exit
         finally:
@@ -264,8 +267,8 @@ class Attempt:
 def write_output(output: Path, message: bytes, secrets: Sequence[bytes] = ()) -> None:
     """Write the whole output of an attempt that has not started. Blocks."""
     masked = guard.Masker(secrets).feed(message, is_last=True)
-    with contextlib.closing(guard.OutputRing(os.fsencode(output), len(masked))) as ring:
-        ring.write(masked)
+    with contextlib.closing(guard.TimedOutput(bytes(output), bytes(times_path(output)), len(masked))) as file:
+        file.write(masked)
 
 
 def _start_guard(fds: list[int]) -> subprocess.Popen[bytes]:
@@ -277,7 +280,7 @@ def _start_guard(fds: list[int]) -> subprocess.Popen[bytes]:
 
 
 def _request(
-    output: Path,
+    paths: tuple[Path, Path | None],
     limit: int,
     command: tuple[str, ...],
     environment: Mapping[str, str],
@@ -286,7 +289,8 @@ def _request(
 ) -> bytes:
     variables = [f"{name}={value}" for name, value in environment.items()]
     counts = map(str, (limit, len(secrets), len(command)))
-    fields: list[str | bytes] = [os.fspath(output.absolute()), directory, *counts, *secrets, *command, *variables]
+    files = [os.fspath(path.absolute()) if path else "" for path in paths]
+    fields: list[str | bytes] = [*files, directory, *counts, *secrets, *command, *variables]
     body = b"\0".join(os.fsencode(field) for field in fields)
     return guard.START + len(body).to_bytes(4, "big") + body
 

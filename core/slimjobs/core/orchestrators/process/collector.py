@@ -18,6 +18,9 @@ _log = structlog.get_logger(__name__)
 _MAX_SLEEP_SECONDS: Final = 30.0
 _DISK_RETRY_MS: Final = 1000
 
+_STARTUP_GRACE_MS: Final = 60_000
+"""A run may have been deleted while the runner was away. Its output is not stored before the node can say so."""
+
 
 class Collector:
     """Removes objects when they are due."""
@@ -25,6 +28,7 @@ class Collector:
     def __init__(self, remove: Callable[[str, str], Awaitable[object]], now_ms: Callable[[], int]) -> None:
         self._remove = remove
         self._now_ms = now_ms
+        self._started_ms = now_ms()
         self._due: dict[str, int] = {}
         self._queue: list[tuple[int, str, str]] = []
         self._wakeup = trio.Event()
@@ -32,6 +36,8 @@ class Collector:
     def schedule(self, run: RunObject) -> None:
         """Schedule the removal of this object, if its time is known."""
         at_ms = run.collected_at_ms
+        if at_ms is not None and run.program.store_output_days and (run.ended_at_ms or 0) < self._started_ms:
+            at_ms = max(at_ms, min(self._started_ms, self._now_ms()) + _STARTUP_GRACE_MS)
         if at_ms is not None and self._due.get(run.uid) != at_ms:
             self._enqueue(at_ms, run.name, run.uid)
 

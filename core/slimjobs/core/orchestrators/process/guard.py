@@ -61,6 +61,14 @@ ever were. `reserved` is ahead of it during a write, so that a reader who compar
 was overwritten meanwhile.
 """
 
+MARK_BYTES = 16
+MARK_INTERVAL_MS = 50
+"""A mark has a position in the output (8 bytes), the Unix ms at which it was written (7), and whether output was lost
+before it (1). A chunk gets a mark unless the last one is less than the interval old.
+"""
+
+_MIN_TIMES_BYTES = 64 * 1024
+
 MASK = b"***"
 _MIN_MASKED_LINE_BYTES = 8  # a shorter line of a secret, such as a brace, is common in other text
 
@@ -161,8 +169,8 @@ def run_keeper(channel: int) -> None:
     signal.signal(signal.SIGTERM, lambda signum, frame: None)  # its number appears in the same pipe
     death_pipe = os.pipe()
     while (request := _receive_request(channel)) is not None:
-        path, directory, limit, secrets, argv, variables = request
-        with contextlib.closing(OutputRing(path, limit, secrets)) as output, contextlib.ExitStack() as undo:
+        path, times, directory, limit, secrets, argv, variables = request
+        with contextlib.closing(TimedOutput(path, times, limit, secrets)) as output, contextlib.ExitStack() as undo:
             report = _enter(directory, output, undo) or _run_attempt(
                 channel, argv, variables, output, sigchld, death_pipe
             )
@@ -171,7 +179,7 @@ def run_keeper(channel: int) -> None:
         _report(channel, report)
 
 
-def _enter(directory: bytes, output: OutputRing, undo: contextlib.ExitStack) -> bytes | None:
+def _enter(directory: bytes, output: TimedOutput, undo: contextlib.ExitStack) -> bytes | None:
     """Change to an attempt's working directory, if it has one. Returns the attempt's report if that fails."""
     if not directory:
         return None
@@ -192,7 +200,7 @@ def _run_attempt(
     channel: int,
     argv: list[bytes],
     variables: list[bytes],
-    output: OutputRing,
+    output: TimedOutput,
     sigchld: int,
     death_pipe: tuple[int, int],
 ) -> bytes | None:
@@ -228,7 +236,7 @@ class Keeper:
     signals the keeper, so a SIGTERM to the keeper counts too.
     """
 
-    def __init__(self, channel: int, pid: int, pipe: int, output: OutputRing) -> None:
+    def __init__(self, channel: int, pid: int, pipe: int, output: TimedOutput) -> None:
         self._channel = channel
         self._pid = pid
         self._pipe = pipe
@@ -322,8 +330,8 @@ class Keeper:
             self._output.write(chunk)
 
 
-def _receive_request(channel: int) -> tuple[bytes, bytes, int, list[bytes], list[bytes], list[bytes]] | None:
-    """Output path, working directory, output limit, secrets, command and variables. None if the channel ends first."""
+def _receive_request(channel: int) -> tuple[bytes, bytes, bytes, int, list[bytes], list[bytes], list[bytes]] | None:
+    """Paths of output and times, working directory, limit, secrets, command and variables. None if the channel ends."""
     while (command := _receive(channel, 1)) != START:  # any other came too late for the previous attempt
         if not command:
             return None
@@ -331,9 +339,9 @@ def _receive_request(channel: int) -> tuple[bytes, bytes, int, list[bytes], list
     if not body:
         return None
     # NUL separates the fields, since neither arguments, variables nor paths can contain it.
-    path, directory, limit, secret_count, count, *rest = body.split(b"\0")
+    path, times, directory, limit, secret_count, count, *rest = body.split(b"\0")
     secrets, rest = rest[: int(secret_count)], rest[int(secret_count) :]
-    return path, directory, int(limit), secrets, rest[: int(count)], rest[int(count) :]
+    return path, times, directory, int(limit), secrets, rest[: int(count)], rest[int(count) :]
 
 
 def _receive(channel: int, size: int) -> bytes:
@@ -462,31 +470,80 @@ def _unfinished_start(text: bytes, secret: bytes) -> int:
     return len(text)
 
 
-class OutputRing:
-    """The file that keeps the first and the last half of at most `limit` bytes of output. `outputs.py` reads it.
+class TimedOutput:
+    """An attempt's output with `secrets` masked, and the marks of its times in a second file, unless `times` is empty.
 
-    `secrets` are masked before they reach the file.
+    The package `outputs` reads both.
     """
 
-    def __init__(self, path: bytes, limit: int, secrets: Iterable[bytes] = ()) -> None:
+    def __init__(self, path: bytes, times: bytes, limit: int, secrets: Iterable[bytes] = ()) -> None:
         self._masker = Masker(secrets)
+        self._text = OutputRing(path, limit)
+        self._times_path, self._times_limit = times, _whole_marks(max(limit, _MIN_TIMES_BYTES))
+        self._times: OutputRing | None = None
+        self._marked: tuple[int, bool] | None = None
         self.has_new_output = False
-        self._written = 0
+        self.has_loss = False
+
+    def close(self) -> None:
+        """Close the files. Further output is lost."""
+        self._append(self._masker.feed(b"", is_last=True), None)
+        self._text.close()
+        if self._times is not None:
+            self._times.close()
+
+    @property
+    def overflows(self) -> bool:
+        return self._text.overflows
+
+    def write(self, chunk: bytes, at_ms: int | None = None) -> None:
+        """Append a chunk that was printed at this time, by default now."""
+        self._append(self._masker.feed(chunk), at_ms)
+
+    def _append(self, chunk: bytes, at_ms: int | None) -> None:
+        if chunk:
+            if self._times_path:  # first, so that a reader finds a time for every byte
+                self._mark(time.time_ns() // 1_000_000 if at_ms is None else at_ms)
+            self._text.write(chunk)
+            self.has_new_output = True
+
+    def _mark(self, at_ms: int) -> None:
+        if self._marked and abs(at_ms - self._marked[0]) < MARK_INTERVAL_MS and self._marked[1] == self.has_loss:
+            return
+        self._times = self._times or OutputRing(self._times_path, self._times_limit)
+        self._times.write(self._text.written.to_bytes(8) + at_ms.to_bytes(7) + bytes([self.has_loss]))
+        self._marked = at_ms, self.has_loss
+
+
+def _whole_marks(limit: int) -> int:
+    """A limit whose halves split no mark."""
+    return limit - limit % (2 * MARK_BYTES)
+
+
+class OutputRing:
+    """A file that keeps the first and the last half of at most `limit` bytes. An existing one is continued.
+
+    If the disk is full, the limit falls to the size that the file has. The job goes on, and readers see a gap.
+    """
+
+    def __init__(self, path: bytes, limit: int) -> None:
+        self.written = 0
         self._head_bytes = limit // 2
         self._ring_bytes = limit - self._head_bytes
-        # If the disk is full, the job goes on without its output.
         self._fd = -1
         try:
             if not os.path.isdir(folder := os.path.dirname(path)):  # it was deleted
                 os.makedirs(folder, 0o700, exist_ok=True)
-            self._fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-            self._write_header(0, self._head_bytes, self._ring_bytes, 0, 0)
+            self._fd = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
+            if len(header := os.pread(self._fd, OUTPUT_HEADER_BYTES, 0)) == OUTPUT_HEADER_BYTES:
+                numbers = (int.from_bytes(header[at : at + 8]) for at in (0, 8, 24))
+                self._head_bytes, self._ring_bytes, self.written = numbers
+            else:
+                self._write_header(0, self._head_bytes, self._ring_bytes, 0, 0)
         except OSError:
             self.close()
 
     def close(self) -> None:
-        """Close the file. Further output is lost."""
-        self._append(self._masker.feed(b"", is_last=True))
         if self._fd >= 0:
             with contextlib.suppress(OSError):
                 os.close(self._fd)
@@ -494,29 +551,44 @@ class OutputRing:
 
     @property
     def overflows(self) -> bool:
-        return self._written > self._head_bytes + self._ring_bytes
+        return self.written > self._head_bytes + self._ring_bytes
 
     def write(self, chunk: bytes) -> None:
-        """Append a chunk. What the disk refuses is lost and not counted."""
-        self._append(self._masker.feed(chunk))
+        while self._fd >= 0:
+            try:
+                self._append(chunk)
+                return
+            except OSError:
+                self._shrink()
 
     def _append(self, chunk: bytes) -> None:
-        if not chunk or self._fd < 0:
-            return
-        reserved = self._written + len(chunk)
-        with contextlib.suppress(OSError):
-            if reserved > self._head_bytes + self._ring_bytes:
-                self._write_header(16, reserved)
+        reserved = self.written + len(chunk)
+        if reserved > self._head_bytes + self._ring_bytes:
+            self._write_header(0, self._head_bytes, self._ring_bytes, reserved)
+        if self._ring_bytes:
             self._write_chunk(chunk)
-            self._write_header(16, reserved, reserved)
-            self._written = reserved
-            self.has_new_output = True
+        self._write_header(16, reserved, reserved)
+        self.written = reserved
+
+    def _shrink(self) -> None:
+        """After a failed write, stop growing. After another, only count. If even that fails, give up."""
+        size = 0
+        with contextlib.suppress(OSError):
+            size = os.fstat(self._fd).st_size - OUTPUT_HEADER_BYTES
+        # Until the ring has gone round, every byte is at its position, so head and ring can be divided anew.
+        if max(self.written, 1) <= size < self._head_bytes + self._ring_bytes:
+            self._head_bytes = _whole_marks(size) // 2
+            self._ring_bytes = size - self._head_bytes
+        elif self._ring_bytes:
+            self._head_bytes, self._ring_bytes = min(self._head_bytes, self.written), 0
+        else:
+            self.close()
 
     def _write_header(self, offset: int, *numbers: int) -> None:
         os.pwrite(self._fd, b"".join(number.to_bytes(8, "big") for number in numbers), offset)
 
     def _write_chunk(self, chunk: bytes) -> None:
-        position, rest = self._written, memoryview(chunk)
+        position, rest = self.written, memoryview(chunk)
         while rest:
             if position < self._head_bytes:
                 offset, space = position, self._head_bytes - position

@@ -17,8 +17,13 @@ from slimjobs.eventlog.storage.files import Volume
 KEPT_FREE_BYTES: Final = 1024 * 1024
 """For the files of objects, and for a log on the same volume."""
 
+BASIC_OUTPUT_BYTES: Final = 1024 * 1024
 SHARE: Final = 4
-"""An attempt may take 1/SHARE of the space that is neither used nor reserved for running attempts."""
+"""Up to the basic size, an attempt may take 1/SHARE of the space that is neither used nor reserved for running ones."""
+
+AMPLE_BYTES: Final = 128 * 1024 * 1024
+"""Larger limits leave this much to the log and the history, or three fifths of a small volume. They also leave half of
+the free space, so that a few attempts cannot reserve what hundreds of others need for their basic size."""
 
 MIN_OUTPUT_BYTES: Final = 4096
 
@@ -35,6 +40,7 @@ class OutputBudget:
         self._reserved_bytes = 0
         self._released_bytes = 0  # by all attempts that have ended; they may have written as much
         self._free_bytes = 0  # at the last measurement, plus what had been released by then
+        self._total_bytes = 0
         self._measured_at = -math.inf
 
     @asynccontextmanager
@@ -51,12 +57,16 @@ class OutputBudget:
             self._released_bytes += limit
 
     def _share(self) -> int:
-        return (self._free_bytes - self._released_bytes - self._reserved_bytes - KEPT_FREE_BYTES) // SHARE
+        free = self._free_bytes - self._released_bytes
+        unreserved = free - self._reserved_bytes
+        basic = min(BASIC_OUTPUT_BYTES, (unreserved - KEPT_FREE_BYTES) // SHARE)
+        kept_free = max(free // 2, min(AMPLE_BYTES, self._total_bytes * 3 // 5))
+        return basic if basic < BASIC_OUTPUT_BYTES else max(basic, (unreserved - kept_free) // SHARE)
 
     async def _measure(self) -> None:
         began, released_bytes = trio.current_time(), self._released_bytes
         try:
-            free = (await trio.to_thread.run_sync(self._volume)).free
+            self._total_bytes, free, _ = await trio.to_thread.run_sync(self._volume)
         except OSError:  # the attempt's own writes report a disk that fails
             free = 0
         self._free_bytes, self._measured_at = free + released_bytes, began

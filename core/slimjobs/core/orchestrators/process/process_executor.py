@@ -13,7 +13,7 @@ from slimjobs.core.orchestrators import abilities
 from slimjobs.core.orchestrators.process import attempt_files, programs, states
 from slimjobs.core.orchestrators.process.attempts import Attempt, Guard
 from slimjobs.core.orchestrators.process.executor import Report
-from slimjobs.core.orchestrators.process.outputs import Outputs
+from slimjobs.core.orchestrators.process.outputs.directory import Outputs, times_path
 
 
 class ProcessExecutor:
@@ -63,7 +63,14 @@ class ProcessExecutor:
             [*map(os.fsencode, secrets.values())],
         )
         exit = await attempt.run(
-            self._guard, output, limit, program.command, variables, masked, directory=program.working_directory
+            self._guard,
+            output,
+            limit,
+            program.command,
+            variables,
+            masked,
+            directory=program.working_directory,
+            times=times_path(output),
         )
         if not program.keep_result:
             return exit

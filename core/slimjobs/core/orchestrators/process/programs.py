@@ -50,6 +50,7 @@ def program(job: Job) -> Program:
         secret_files=tuple((variable.name, variable.file) for variable in definition.environments if variable.file),
         keep_result=definition.keep_result,
         working_directory=definition.working_directory or "",
+        store_output_days=job.store_output_days,
     )
 
 

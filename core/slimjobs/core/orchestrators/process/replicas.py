@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -19,7 +20,8 @@ from slimjobs.core.configuration.services import Service
 from slimjobs.core.orchestrators.process import services
 from slimjobs.core.orchestrators.process.attempts import Attempt, Guard
 from slimjobs.core.orchestrators.process.orphans import SERVICE_OUTPUT, kill_orphans, service_mark
-from slimjobs.core.orchestrators.process.outputs import OutputFile
+from slimjobs.core.orchestrators.process.output_budget import BASIC_OUTPUT_BYTES
+from slimjobs.core.orchestrators.process.outputs.tracks import CHUNK_BYTES, RingFile, tail_position
 from slimjobs.core.orchestrators.process.port_probe import ProbeBackoff, is_listening
 from slimjobs.core.orchestrators.process.programs import base_environment
 from slimjobs.core.orchestrators.process.run_drivers import RunnerContext
@@ -99,7 +101,9 @@ class Replica:
         """Run one process until nothing of it is left."""
         self._report(lambda state: services.started(state, self._ordinal))
         variables = {**base_environment(os.environ), SERVICE_OUTPUT: os.fspath(self._output)}
-        attempt, limit = Attempt(self._ordinal), self._context.outputs.max_bytes
+        attempt, limit = Attempt(self._ordinal), min(self._context.outputs.max_bytes, BASIC_OUTPUT_BYTES)
+        with suppress(OSError):  # the output of the process before
+            await trio.to_thread.run_sync(self._output.unlink)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._terminate_on_stop, attempt)
             exit = await attempt.run(self._guard, self._output, limit, service.command, variables)
@@ -133,8 +137,8 @@ class Replica:
 def _last_line(output: Path) -> str:
     """The last line of an output. Empty if there is none."""
     try:
-        file = OutputFile(output)
+        file = RingFile(output)
     except OSError:
         return ""
-    line, _ = file.read_chunk(file.tail(1))
+    line = file.read(tail_position(file, 1), CHUNK_BYTES)
     return line.decode(errors="replace").strip()[-_MAX_LAST_LINE_LENGTH:]

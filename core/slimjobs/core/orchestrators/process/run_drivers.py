@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -23,7 +24,7 @@ from slimjobs.core.orchestrators.process import states
 from slimjobs.core.orchestrators.process.executor import Executor, LiveAttempt
 from slimjobs.core.orchestrators.process.orphans import kill_orphans, run_mark
 from slimjobs.core.orchestrators.process.output_budget import OutputBudget
-from slimjobs.core.orchestrators.process.outputs import Outputs
+from slimjobs.core.orchestrators.process.outputs.directory import Outputs
 from slimjobs.core.orchestrators.process.store import ObjectStore, Step
 
 _log = structlog.get_logger(__name__)
@@ -32,11 +33,13 @@ DISK_RETRY_SECONDS: Final = 1.0
 
 
 class RunnerSettings(msgspec.Struct, frozen=True):
-    """The settings that concern the runner: `BackoffSeconds`, `GraceSeconds`, `MaxOutputBytes`."""
+    """The settings that concern the runner, with the names that they have in `Settings`."""
 
     backoff_seconds: float = 10
     grace_seconds: float = 30
-    max_output_bytes: int = 1024 * 1024
+    max_output_bytes: int = 32 * 1024 * 1024
+    max_stored_output_bytes: int = 1024 * 1024 * 1024
+    forward_output: bool = False
 
 
 @dataclass(frozen=True)
@@ -55,8 +58,16 @@ class RunnerContext:
         """Remove an object and its outputs if it exists and is removable after these steps. Raises OSError."""
         run = await self.store.remove(name, uid, *steps)
         if run is not None and run.attempts:
-            await trio.to_thread.run_sync(self.outputs.remove, uid, [attempt.number for attempt in run.attempts])
+            await trio.to_thread.run_sync(self.outputs.delete, uid, [attempt.number for attempt in run.attempts])
         return run is not None
+
+    async def expire(self, name: str, uid: str) -> bool:
+        """Like `remove`, but the outputs are stored if the job wants that."""
+        run = self.store.get(name, uid)
+        if run is None or run.ending or not (run.removable and run.program.store_output_days):
+            return await self.remove(name, uid)
+        await trio.to_thread.run_sync(self.outputs.retire, run, [attempt.number for attempt in run.attempts])
+        return await self.store.remove(name, uid) is not None
 
     async def terminate(self, attempt: LiveAttempt) -> None:
         """Send SIGTERM, then SIGKILL after the grace period. Cancel this when the attempt has ended."""
@@ -65,10 +76,15 @@ class RunnerContext:
         attempt.kill()
 
 
+Forward = Callable[[states.RunObject, LiveAttempt], AbstractAsyncContextManager[None]]
+"""Forwards the output of an attempt that runs during the block, if the settings ask for that."""
+
+
 class RunDriver:
     """Drives one object. `attempt` is the one that runs, or else the next whose process is to be started."""
 
-    def __init__(self, context: RunnerContext, name: str, uid: str, next_attempt: int) -> None:
+    def __init__(self, context: RunnerContext, name: str, uid: str, next_attempt: int, forward: Forward) -> None:
+        self._forward = forward
         self._context = context
         self._executor = context.executor
         self._name = name
@@ -144,9 +160,13 @@ class RunDriver:
         """Run or adopt the attempt that is on the disk as running."""
         context, attempt = self._context, self.attempt
         if attempt.number > states.KEPT_ATTEMPTS:
-            await self._remove_output(run.uid, attempt.number - states.KEPT_ATTEMPTS)
+            await self._retire_output(run, attempt.number - states.KEPT_ATTEMPTS)
         self._overdue = False
-        async with context.output_budget.allowance() as limit, trio.open_nursery() as nursery:
+        async with (
+            context.output_budget.allowance() as limit,
+            self._forward(run, attempt),
+            trio.open_nursery() as nursery,
+        ):
             nursery.start_soon(self._stop_when_due, attempt, run)
             exit = await self._executor.execute(attempt, run, limit)
             nursery.cancel_scope.cancel()
@@ -193,10 +213,10 @@ class RunDriver:
             except OSError as error:
                 await self._on_disk_error(error)
 
-    async def _remove_output(self, uid: str, attempt: int) -> None:
-        """Remove the output of an old attempt. If the disk refuses, it is removed with the object."""
+    async def _retire_output(self, run: states.RunObject, attempt: int) -> None:
+        """Store or remove the output of an attempt that the object no longer lists."""
         try:
-            await trio.to_thread.run_sync(self._context.outputs.remove, uid, [attempt])
+            await trio.to_thread.run_sync(self._context.outputs.retire, run, [attempt])
         except OSError as error:
             _log.warning("an old output could not be removed", name=self._name, attempt=attempt, error=str(error))
 

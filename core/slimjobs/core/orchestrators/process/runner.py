@@ -12,7 +12,7 @@ from __future__ import annotations
 import time
 import uuid
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from typing import Final, Protocol
@@ -24,15 +24,20 @@ from slimjobs.core import ports
 from slimjobs.core.orchestrators.process import attempt_files, states
 from slimjobs.core.orchestrators.process.attempts import Guard
 from slimjobs.core.orchestrators.process.collector import Collector
+from slimjobs.core.orchestrators.process.executor import LiveAttempt
 from slimjobs.core.orchestrators.process.output_budget import OutputBudget
-from slimjobs.core.orchestrators.process.outputs import Outputs, OutputStream
+from slimjobs.core.orchestrators.process.outputs.directory import Outputs
+from slimjobs.core.orchestrators.process.outputs.reading import OutputStream
 from slimjobs.core.orchestrators.process.process_executor import ProcessExecutor
 from slimjobs.core.orchestrators.process.run_drivers import RunDriver, RunnerContext, RunnerSettings
 from slimjobs.core.orchestrators.process.service_manager import ServiceManager, prepare
 from slimjobs.core.orchestrators.process.store import ObjectStore, Step, open_store
+from slimjobs.core.output_port import OutputBytes, OutputItem, OutputQuery
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume
 
 _log = structlog.get_logger("slimjobs.runner")
+
+_STDOUT: Final = 1
 
 _KILL_SECONDS: Final = 1.5
 """How long a closing runner waits for processes that it has killed after their grace period."""
@@ -64,7 +69,7 @@ async def open_runner(
     they are killed at once. Attempts of jobs that this ends count as `NodeLost` at the next start, whatever their exit
     code. Raises `DamagedObject`, OSError.
     """
-    store, outputs, budget = await load_directory(directory, settings, volume)
+    store, outputs, budget = await load_directory(directory, settings, volume, now_ms)
     closing = trio.Event() if closing is None else closing
     services = (directory / "services").resolve()
     await trio.to_thread.run_sync(prepare, services)
@@ -85,11 +90,12 @@ async def open_runner(
 
 
 async def load_directory(
-    directory: Path, settings: RunnerSettings, volume: Callable[[], Volume] | None
+    directory: Path, settings: RunnerSettings, volume: Callable[[], Volume] | None, now_ms: Callable[[], int]
 ) -> tuple[ObjectStore, Outputs, OutputBudget]:
     """Load the objects and outputs of this directory. See `open_runner`."""
-    outputs = Outputs(directory / "outputs", settings.max_output_bytes)
-    budget = OutputBudget(settings.max_output_bytes, volume or DirectoryOnDisk(directory).volume)
+    volume = volume or DirectoryOnDisk(directory).volume
+    outputs = Outputs(directory, settings.max_output_bytes, settings.max_stored_output_bytes, volume, now_ms)
+    budget = OutputBudget(settings.max_output_bytes, volume)
     store = await open_store(directory / "objects")
     await trio.to_thread.run_sync(outputs.prepare, {run.uid for run in store})
     return store, outputs, budget
@@ -109,9 +115,14 @@ class ProcessRunner:
         self._context = context
         self._services = services
         self._nursery = nursery
-        self._collector = Collector(context.remove, context.now_ms)
+        self._collector = Collector(context.expire, context.now_ms)
         self._drivers: dict[str, RunDriver] = {}
         self._idle = trio.Event()
+        self._forwarder = None
+        if context.settings.forward_output:
+            from slimjobs.core.orchestrators.process.outputs.forwarding import OutputForwarder  # few nodes need it
+
+            self._forwarder = OutputForwarder(nursery, context.outputs, _STDOUT, context.now_ms)
 
     # The port ----------------------------------------------------------------------------------------------------
 
@@ -144,8 +155,17 @@ class ProcessRunner:
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
     ) -> AsyncIterator[bytes]:
         """The output of an attempt: head and tail if it is long. Raises `OutputMissing`. See the port."""
-        run = self._context.store.get(name, uid)
-        if run is None:
+        return OutputBytes(self.read_output(OutputQuery(name, uid, attempt, tail_lines, follow)))
+
+    def read_output(self, query: OutputQuery) -> AsyncIterator[OutputItem]:
+        """See `OutputPort`."""
+        name, uid, attempt, outputs = query.name, query.uid, query.attempt, self._context.outputs
+        if query.selection.stored:
+            # An object outlives its run for a moment, and its output is then still to be stored.
+            is_due = any(run.uid == uid and run.program.store_output_days for run in self._context.store)
+            open_output = outputs.open if is_due else outputs.open_stored
+            return OutputStream(partial(open_output, uid, attempt or 0), query, None)
+        if (run := self._context.store.get(name, uid)) is None:
             raise ports.OutputMissing(f"{name} is gone, and so is its output")
         if run.last_attempt == 0:
             raise ports.OutputMissing(f"no attempt of {name} has started yet")
@@ -158,7 +178,15 @@ class ProcessRunner:
         self._reconcile(run)  # a release may be visible before its caller has continued
         driver = self._drivers.get(uid)
         live = driver.attempt if driver and driver.attempt.number == number else None
-        return OutputStream(self._context.outputs.path(uid, number), tail_lines, live, follow)
+        return OutputStream(partial(outputs.open, uid, number), query, live)
+
+    async def delete_output(self, uid: str) -> None:
+        """See `OutputPort`."""
+        attempts = [each.number for run in self._context.store if run.uid == uid for each in run.attempts]
+        try:
+            await trio.to_thread.run_sync(self._context.outputs.delete, uid, attempts)
+        except OSError as error:
+            raise ports.OutputUnavailable(f"the runner's disk: {error.strerror or error}") from error
 
     async def scale(self, effect: ports.Scale) -> ports.Outcome:
         """See the port `Discovery`."""
@@ -186,6 +214,7 @@ class ProcessRunner:
         """Resume a former runner's objects: drive active and ending ones, collect expired ones."""
         self._nursery.start_soon(self._collector.run)
         self._nursery.start_soon(self._executor.run)
+        self._nursery.start_soon(self._context.outputs.run, self._context.store)
         for run in self._context.store:
             if run.running and not (run.container and self._executor.outlives_runner):  # that attempt is lost
                 self._start_driver(run, run.last_attempt + 1)
@@ -201,6 +230,8 @@ class ProcessRunner:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._services.close)
                 nursery.start_soon(self._close_drivers)
+        if self._forwarder is not None:
+            await self._forwarder.close()
 
     async def _close_drivers(self) -> None:
         for driver in self._drivers.values():
@@ -234,8 +265,12 @@ class ProcessRunner:
         return await self._change(effect, *steps)
 
     async def _delete(self, effect: ports.Delete) -> ports.Outcome:
+        if not effect.has_expired:  # the collector may have been faster, and a crash must not leave the output behind
+            with suppress(OSError):  # a store that fails must not keep a process from being stopped
+                await trio.to_thread.run_sync(self._context.outputs.delete, effect.uid, ())
         # An idle object is removed at once, even from a full disk. Any other is marked, and removed after its end.
-        if await self._context.remove(effect.name, effect.uid):
+        remove = self._context.expire if effect.has_expired else self._context.remove
+        if await remove(effect.name, effect.uid):
             return ports.Accepted()
         return await self._stop(effect, states.deleted)
 
@@ -275,8 +310,11 @@ class ProcessRunner:
         self._collector.schedule(run)
 
     def _start_driver(self, run: states.RunObject, next_attempt: int) -> None:
-        self._drivers[run.uid] = RunDriver(self._context, run.name, run.uid, next_attempt)
+        self._drivers[run.uid] = RunDriver(self._context, run.name, run.uid, next_attempt, self._forward)
         self._nursery.start_soon(self._drive, run.name, run.uid)
+
+    def _forward(self, run: states.RunObject, attempt: LiveAttempt) -> AbstractAsyncContextManager[None]:
+        return nullcontext() if self._forwarder is None else self._forwarder.forwarding(run, attempt)
 
     async def _drive(self, name: str, uid: str) -> None:
         await self._drivers[uid].run()

@@ -12,13 +12,14 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.job_context import NAME_VARIABLE
 from slimjobs.core.ports import ObservedAttempt, ObservedJob, ObservedResult, Phase
 from slimjobs.core.retries import BACKOFF_LIMIT_EXCEEDED, backoff, describe_backoff, describe_exhausted
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import RunId
 
 KEPT_ATTEMPTS: Final = 10
-"""How many attempts an object remembers: the latest ones. The outputs of older ones are deleted."""
+"""How many attempts an object remembers: the latest ones. The outputs of older ones are stored or deleted."""
 
 
 class Stage(enum.StrEnum):
@@ -58,6 +59,7 @@ ACTIVE: Final = frozenset({Stage.PENDING, Stage.RUNNING, Stage.BACKING_OFF})
 
 @added(2, "context")
 @added(3, "secret_files", "keep_result", "working_directory", "container")
+@added(4, "store_output_days")
 class Program(msgspec.Struct, frozen=True):
     """What is executed, and the limits of its retries: all that the runner keeps of a definition.
 
@@ -74,6 +76,7 @@ class Program(msgspec.Struct, frozen=True):
     keep_result: bool = False
     working_directory: str = ""
     container: str = ""
+    store_output_days: int = 0
 
 
 @added(2, "stopping")
@@ -103,6 +106,11 @@ class RunObject(msgspec.Struct, frozen=True):
     stopping: bool = False
     result: ObservedResult | None = None
     container: str = ""
+
+    @property
+    def job(self) -> str:
+        """The name of its job. An object of release 0.1.0 has it only in its own name."""
+        return dict(self.program.context).get(NAME_VARIABLE) or self.name.rpartition("-slimfaas-job-")[0]
 
     @property
     def running(self) -> bool:

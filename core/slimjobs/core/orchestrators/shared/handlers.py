@@ -23,6 +23,7 @@ from slimjobs.core.orchestrators.shared.protocol import (
     KeepAlive,
     Next,
     NoOutput,
+    Output,
     OutputChunk,
     OutputEnd,
     Reply,
@@ -30,6 +31,7 @@ from slimjobs.core.orchestrators.shared.protocol import (
     framed,
     list_parts,
 )
+from slimjobs.core.output_port import OutputQuery, close_output, output_port
 from slimjobs.core.ports import Listed, OutputMissing, OutputUnavailable, Runner, Scale, ServiceWatch
 
 MAX_CONCURRENT_EFFECTS: Final = 64
@@ -97,15 +99,20 @@ async def serve_output(connection: RunnerConnection[Request], runner: Runner, re
             await connection.send(message)
 
 
-async def _output_messages(
-    runner: Runner, request: ForOutput
-) -> AsyncGenerator[OutputChunk | OutputEnd | NoOutput, None]:
+async def _output_messages(runner: Runner, request: ForOutput) -> AsyncGenerator[Output, None]:
     """An output as messages of the protocol."""
+    wanted = request.name, request.uid, request.attempt, request.tail_lines, request.follow
     try:
-        output = runner.output(request.name, request.uid, request.attempt, request.tail_lines, request.follow)
-        async with _closing(output) as chunks:
-            async for chunk in chunks:
-                yield OutputChunk(chunk)
+        if request.delete:
+            await output_port(runner).delete_output(request.uid)
+        elif request.selection is None:
+            async with _closing(runner.output(*wanted)) as chunks:
+                async for chunk in chunks:
+                    yield OutputChunk(chunk)
+        else:
+            async with _closing(output_port(runner).read_output(OutputQuery(*wanted, request.selection))) as items:
+                async for item in items:
+                    yield item
     except OutputMissing as missing:
         yield NoOutput(str(missing), unknown=isinstance(missing, OutputUnavailable))
     else:
@@ -118,8 +125,7 @@ async def _closing(source: AsyncIterator[T]) -> AsyncIterator[AsyncIterator[T]]:
     try:
         yield source
     finally:
-        if isinstance(source, AsyncGenerator):
-            await source.aclose()
+        await close_output(source)
 
 
 async def _expect(connection: RunnerConnection[Request], kind: type[T]) -> T:

@@ -4,7 +4,7 @@ The handshake fixes the purpose of a connection:
 
     effects        EffectRequest ...  ->  EffectResponse ... in any order, many at once
     observations   Next               ->  KeepAlive ... then one observation (a list may take several frames)
-    output         Next               ->  KeepAlive ... then OutputChunk, OutputEnd or NoOutput
+    output         Next               ->  KeepAlive ... then an item (or OutputChunk), OutputEnd or NoOutput
     services       DeclareServices    ->  KeepAlive ... then one discovery event
 
 All but the first are pulled, with one `Next` or `DeclareServices` for each message. So the runner sends nothing but
@@ -21,6 +21,7 @@ import msgspec
 
 from slimjobs.core import ports
 from slimjobs.core.configuration.services import Service
+from slimjobs.core.output_port import OutputPart, OutputSelection, OutputSummary
 from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.transport.frames import frame
 
@@ -53,6 +54,7 @@ class ForObservations(msgspec.Struct, frozen=True, tag="ForObservations"):
     """The connection carries observations."""
 
 
+@added(4, "selection", "delete", optional=True)
 class ForOutput(msgspec.Struct, frozen=True, tag="ForOutput"):
     """The connection carries one output (see the port)."""
 
@@ -61,6 +63,10 @@ class ForOutput(msgspec.Struct, frozen=True, tag="ForOutput"):
     attempt: int | None
     tail_lines: int | None
     follow: bool
+    selection: OutputSelection | None = None
+    """Asks for the items of `OutputPort`. Runners up to 0.3.0 ignore it, and send `OutputChunk`s."""
+    delete: bool = False
+    """Remove the object's stored output instead, and send `OutputEnd`. Older runners have none, and send `NoOutput`."""
 
 
 class ForServices(msgspec.Struct, frozen=True, tag="ForServices"):
@@ -147,7 +153,7 @@ class NoOutput(msgspec.Struct, frozen=True, tag="NoOutput"):
 
 Request = RunnerHello | EffectRequest | Next | DeclareServices
 Observed = ListPart | ports.Changed | ports.Vanished | ports.Unobserved
-Output = OutputChunk | OutputEnd | NoOutput
+Output = OutputChunk | OutputSummary | OutputPart | OutputEnd | NoOutput
 Reply = HelloAccepted | HelloRejected | EffectResponse | KeepAlive | Observed | Output | ports.DiscoveryEvent
 
 T = TypeVar("T")

@@ -15,7 +15,19 @@ from slimjobs.core.configuration.setting_types import RunnerAddress
 from slimjobs.core.orchestrators.shared.calls import EffectClient
 from slimjobs.core.orchestrators.shared.protocol import ForOutput
 from slimjobs.core.orchestrators.shared.streams import RemoteObservations, RemoteOutput, RemoteServiceWatch
-from slimjobs.core.ports import Delete, Effect, GiveUp, Observation, Outcome, Rejected, Scale, Stop
+from slimjobs.core.output_port import CountedOutput, OutputBytes, OutputItem, OutputQuery
+from slimjobs.core.ports import (
+    Delete,
+    Effect,
+    GiveUp,
+    Observation,
+    Outcome,
+    OutputMissing,
+    OutputUnavailable,
+    Rejected,
+    Scale,
+    Stop,
+)
 
 
 class RemoteRunner:
@@ -43,7 +55,22 @@ class RemoteRunner:
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
     ) -> AsyncIterator[bytes]:
         """The output as the runner keeps it. Reading raises `OutputUnavailable` if the runner is unreachable."""
-        return RemoteOutput(self._address, ForOutput(name, uid, attempt, tail_lines, follow))
+        return OutputBytes(self.read_output(OutputQuery(name, uid, attempt, tail_lines, follow)))
+
+    def read_output(self, query: OutputQuery) -> AsyncIterator[OutputItem]:
+        """See `OutputPort`."""
+        # An older runner ignores the selection. Without the name, it cannot send live output as if it were stored.
+        name = "" if query.selection.stored else query.name
+        request = ForOutput(name, query.uid, query.attempt, query.tail_lines, query.follow, query.selection)
+        return CountedOutput(RemoteOutput(self._address, request), query)
+
+    async def delete_output(self, uid: str) -> None:
+        """See `OutputPort`."""
+        try:
+            await anext(RemoteOutput(self._address, ForOutput("", uid, None, None, follow=False, delete=True)), None)
+        except OutputMissing as missing:
+            if isinstance(missing, OutputUnavailable):
+                raise
 
     async def scale(self, effect: Scale) -> Outcome:
         """See the port `Discovery`. Takes as long as `carry_out`."""

@@ -27,6 +27,7 @@ from slimjobs.core.orchestrators.shared.protocol import (
     Reply,
     framed,
 )
+from slimjobs.core.output_port import OutputItem
 
 NEXT: Final = Next()
 READ_AHEAD: Final = 128
@@ -120,7 +121,7 @@ async def _observation(connection: ClientConnection) -> ports.Observation:
                 raise connection.lost("sent a message that is not an observation")
 
 
-class RemoteOutput(AsyncIterator[bytes]):
+class RemoteOutput(AsyncIterator[bytes | OutputItem]):
     """The output of an attempt. Raises `OutputMissing`, or `OutputUnavailable` if the runner cannot be reached.
 
     The connection closes at the end, or with the last reference.
@@ -132,7 +133,7 @@ class RemoteOutput(AsyncIterator[bytes]):
         self._connection: ClientConnection | None = None
         self._is_requested = False
 
-    async def __anext__(self) -> bytes:
+    async def __anext__(self) -> bytes | OutputItem:
         try:
             reply = await self._next()
         except ConnectionLost as lost:
@@ -140,6 +141,8 @@ class RemoteOutput(AsyncIterator[bytes]):
             raise ports.OutputUnavailable(str(lost)) from lost
         if isinstance(reply, OutputChunk):
             return reply.content
+        if isinstance(reply, OutputItem):
+            return reply
         self._close()
         match reply:
             case OutputEnd():

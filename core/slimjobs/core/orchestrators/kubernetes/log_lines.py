@@ -1,0 +1,71 @@
+"""Gives positions to a pod's log, which is requested with the kubelet's time before each line. Pure.
+
+The kubelet rotates the log and serves only its newest file, so a count of bytes from the start would shift. A position
+is the latest time so far, and the count of the job's bytes from the first line that has it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from datetime import datetime
+from functools import lru_cache
+from typing import Final
+
+from slimjobs.core.output_port import ENGINE, OutputGap, OutputPart, OutputPosition, OutputSelection
+
+_TIME: Final = re.compile(rb"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)\.(\d{9})(Z|[+-]\d\d:\d\d) ")
+_START_OF_TIME: Final = re.compile(rb"\d[\dTZ:.+-]{0,34} ?")
+_LINE: Final = re.compile(rb"[^\n]*\n|[^\n]+")
+_ROTATED: Final = OutputGap(None, ENGINE)
+
+
+class LogLines:
+    """Turns the chunks of one response into parts, without what precedes the selection's position."""
+
+    def __init__(self, selection: OutputSelection) -> None:
+        self._keeps_times = selection.timestamps
+        self._resume_at = selection.position
+        self._since_ns = self._offset = 0
+        self._is_amid_line = False
+        self._held = b""
+
+    def feed(self, chunk: bytes) -> Iterator[OutputPart]:
+        """The parts for a chunk. An empty one ends the response."""
+        content, text, self._held = bytearray(), self._held + chunk, b""
+        for match in _LINE.finditer(text):
+            if chunk and not self._is_amid_line and _START_OF_TIME.fullmatch(match[0]):
+                self._held = match[0]
+                break
+            time, line = self._count(match[0])
+            if (start := self._resume_at) is not None:
+                if self._since_ns > start.since_ns:
+                    yield OutputPart(b"", OutputPosition(0, self._since_ns), _ROTATED)
+                elif self._since_ns < start.since_ns or self._offset < start.offset:
+                    continue
+                elif (new := self._offset - start.offset) < len(line):
+                    time, line = b"", line[len(line) - new :]
+                self._resume_at = None
+            content += time + line if self._keeps_times else line
+        if content:
+            yield OutputPart(bytes(content), OutputPosition(self._offset, self._since_ns))
+        if not chunk and self._resume_at is not None:
+            yield OutputPart(b"", self._resume_at, _ROTATED)
+
+    def _count(self, line: bytes) -> tuple[bytes, bytes]:
+        """Advance past a line, or a piece of one. Returns its time, if it has one, and the job's bytes."""
+        time = None if self._is_amid_line else _TIME.match(line)
+        if time and (at_ns := _seconds(time[1] + time[3]) * 10**9 + int(time[2])) > self._since_ns:
+            self._since_ns, self._offset = at_ns, 0
+        length = time.end() if time else 0
+        self._offset += len(line) - length
+        self._is_amid_line = not line.endswith(b"\n")
+        return line[:length], line[length:]
+
+
+@lru_cache(maxsize=1)
+def _seconds(text: bytes) -> int:
+    try:
+        return int(datetime.fromisoformat(text.decode()).timestamp())
+    except ValueError:
+        return 0

@@ -1,0 +1,13 @@
+"""What attempts wrote: live while their object exists, and stored for some days after that.
+
+An output has two *tracks*: the job's bytes, and the marks that say when they were written (`guard.TimedOutput`). Each
+keeps its head and its tail. A position is a byte's number in all that was ever written to a track.
+
+    live: two files  --- rename --->  waiting: the name has job and expiry  --- commit, unlink --->  stored: SQLite
+
+The rename precedes the removal of the object, and the commit precedes the unlink. So after a crash, every output is
+whole in one of these three places, and readers try them in this order.
+
+`tracks.py` reads a track, and `reading.py` makes parts with times and gaps of both. `store.py` is the database,
+`directory.py` moves outputs into it and keeps the limits, and `forwarding.py` prints lines for a log collector.
+"""

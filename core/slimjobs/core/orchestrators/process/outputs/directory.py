@@ -1,0 +1,264 @@
+"""All outputs of a runner: finds them, moves those of expired objects into the store, and keeps its limits."""
+
+from __future__ import annotations
+
+import os
+import re
+import threading
+from collections.abc import Callable, Container, Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+import structlog
+import trio
+
+from slimjobs.core import output_port
+from slimjobs.core.orchestrators.process.output_budget import BASIC_OUTPUT_BYTES
+from slimjobs.core.orchestrators.process.outputs.reading import OpenOutput
+from slimjobs.core.orchestrators.process.outputs.store import OutputLabel, OutputStore, SizeLimit, allocated_bytes
+from slimjobs.core.orchestrators.process.outputs.tracks import RingFile
+from slimjobs.core.orchestrators.process.states import RunObject
+from slimjobs.core.ports import OutputMissing
+from slimjobs.eventlog.storage.files import Volume
+
+_log = structlog.get_logger("slimjobs.runner")
+
+STORE_NAME: Final = "stored-output.db"
+DAY_MS: Final = 86_400_000
+
+UPKEEP_SECONDS: Final = 2.0
+"""How often waiting outputs are stored, all with one commit, and the limits are checked."""
+
+VOLUME_SHARE: Final = 4
+RESERVE_BYTES: Final = 256 * 1024 * 1024
+"""The store leaves this much free, or half of a small volume. The log and the history begin to shrink below that."""
+
+_BATCH_OUTPUTS: Final = 1000
+_BATCH_BYTES: Final = 4 * 1024 * 1024
+_WAITING_NAME: Final = re.compile(r"([^.]+)\.([0-9]+)\.(.*)\.([0-9]+)")
+
+
+def times_path(output: Path) -> Path:
+    """The file for the marks of a live output. Older runners remove it at their start, once its object is gone."""
+    return output.with_name(f"{output.name}-times")
+
+
+class OutputFiles:
+    """An `OpenOutput` in files. `max_bytes` is what the runner keeps if it has the space. Raises FileNotFoundError."""
+
+    def __init__(self, text: Path, times: Path, max_bytes: int) -> None:
+        self._times_path, self._max_bytes = times, max_bytes
+        self._times: RingFile | None = None
+        self.times()  # first, since it is removed last
+        self.text = RingFile(text)
+
+    def times(self) -> RingFile | None:
+        if self._times is None:
+            with suppress(FileNotFoundError):
+                self._times = RingFile(self._times_path)
+        return self._times
+
+    def gap_cause(self) -> str:
+        has_former_default = self.text.limit() == BASIC_OUTPUT_BYTES and self.times() is None
+        is_whole_limit = self.text.limit() >= self._max_bytes or has_former_default
+        return output_port.MAX_OUTPUT if is_whole_limit else output_port.DISK
+
+
+class Outputs:
+    """The outputs in a runner's directory, by uid of the object and number of the attempt.
+
+    Except for `path` and `run`, the methods block and raise OSError.
+    """
+
+    def __init__(
+        self,
+        directory: Path,
+        max_bytes: int,
+        max_stored_bytes: int,
+        volume: Callable[[], Volume],
+        now_ms: Callable[[], int],
+    ) -> None:
+        self._folder = directory.absolute() / "outputs"
+        self._store = OutputStore(directory.absolute() / STORE_NAME)
+        self.max_bytes = max_bytes
+        self._max_stored_bytes = max_stored_bytes
+        self._volume = volume
+        self._now_ms = now_ms
+        self._waiting: dict[tuple[str, int], OutputLabel] = {}
+        self._renaming = threading.Lock()
+        self._is_short_of_space = False
+
+    def prepare(self, uids: Container[str]) -> None:
+        """Create the folder, find the waiting outputs, and remove other files of objects that are gone."""
+        self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        names = os.listdir(self._folder)
+        found = filter(None, map(_WAITING_NAME.fullmatch, names))
+        labels = [OutputLabel(name[1], int(name[2]), name[3], int(name[4])) for name in found]
+        self._waiting = {label[:2]: label for label in sorted(labels, key=lambda label: label.expires_at)}
+        waiting_uids = {label.uid for label in labels}
+        for name in names:
+            if (uid := name.partition(".")[0]) not in uids and uid not in waiting_uids:
+                (self._folder / name).unlink()
+
+    def path(self, uid: str, attempt: int) -> Path:
+        """The file for the live output of this attempt. It need not exist."""
+        return self._folder / f"{uid}.{attempt}"
+
+    def open(self, uid: str, attempt: int) -> OpenOutput:
+        """The output of an object that exists, wherever it is. Raises `OutputMissing`."""
+        path = self.path(uid, attempt)
+        try:
+            return _written(OutputFiles(path, times_path(path), self.max_bytes))
+        except FileNotFoundError:
+            return self.open_stored(uid, attempt)
+
+    def open_stored(self, uid: str, attempt: int) -> OpenOutput:
+        """An output that is stored or waits for that. Raises `OutputMissing`."""
+        with self._renaming:
+            label = self._waiting.get((uid, attempt))
+        if label is not None:
+            with suppress(FileNotFoundError):
+                return self._open_waiting(label)
+        if (stored := self._store.open(uid, attempt, self._now_ms())) is None:
+            raise OutputMissing(
+                "the output of this attempt does not exist: the attempt never started, or its output was removed"
+            )
+        return stored
+
+    def retire(self, run: RunObject, attempts: Iterable[int]) -> None:
+        """Have the outputs of these ended attempts stored, or remove them if the job stores none."""
+        for attempt in attempts:
+            if run.program.store_output_days:
+                self._enqueue(run, attempt, self._stored_until(run))
+            else:
+                self._remove_live(run.uid, attempt)
+
+    def delete(self, uid: str, attempts: Iterable[int]) -> None:
+        """Remove the live outputs of these attempts, and all that is stored of the object."""
+        for attempt in attempts:
+            self._remove_live(uid, attempt)
+        for label in self._waiting_labels():
+            if label.uid == uid:
+                self._remove_waiting(label)
+        self._store.delete(uid)  # last, since it waits for a transaction that has already opened the files
+
+    async def run(self, objects: Iterable[RunObject]) -> None:
+        """Store and trim, for ever. `objects` gives the present ones whenever it is iterated."""
+        thread, logged = trio.CapacityLimiter(1), ""
+        try:
+            while True:
+                await trio.sleep(UPKEEP_SECONDS)
+                steps = self.upkeep(iter(objects))
+                try:
+                    while await trio.to_thread.run_sync(next, steps, False, limiter=thread):
+                        pass
+                except OSError as error:
+                    if str(error) != logged:
+                        _log.error("cannot store output", error=(logged := str(error)))
+        finally:
+            self._store.close()
+
+    def upkeep(self, objects: Iterable[RunObject]) -> Iterator[bool]:
+        """Do what is due now. It yields between short steps, so that a closing runner need not wait for all."""
+        volume = self._volume()
+        spare = volume.free - volume.allowance - min(volume.total // 2, RESERVE_BYTES)
+        self._enqueue_large(objects, -spare)
+        sizes = {label: allocated_bytes(self._waiting_path(label)) for label in self._waiting_labels()}
+        limit = self._limit(volume, spare + sum(sizes.values()))
+        try:
+            for batch in _batches(sizes, min(_BATCH_BYTES, limit.size // 4)):
+                yield from self._trim(limit)
+                if limit.size:
+                    self._store.add(self._open_all(batch), limit._replace(size=limit.size // 2))
+                for label in batch:
+                    self._remove_waiting(label)
+                yield True
+        except OSError:
+            # They stay readable and are tried again, but must not pile up.
+            for label in list(sizes)[: None if sum(sizes.values()) > min(limit.size, spare) else -_BATCH_OUTPUTS]:
+                self._remove_waiting(label)
+            raise
+        yield from self._trim(limit)
+
+    def _limit(self, volume: Volume, spare: int) -> SizeLimit:
+        """The size that the store may have now, if it can grow by `spare`."""
+        allowed = min(self._max_stored_bytes, (volume.total - volume.allowance) // VOLUME_SHARE)
+        is_short = spare < 0 and allowed > 0
+        if is_short and not self._is_short_of_space:
+            _log.warning("the disk is short of space, so less output is stored, or none", lacking_bytes=-spare)
+        self._is_short_of_space = is_short or (self._is_short_of_space and spare < allowed // 10)
+        size = max(0, min(allowed, self._store.size() + spare))
+        return SizeLimit(size, output_port.MAX_STORED_OUTPUT if size == self._max_stored_bytes else output_port.DISK)
+
+    def _trim(self, limit: SizeLimit) -> Iterator[bool]:
+        while self._store.trim(limit.size, self._now_ms()):
+            yield True
+
+    def _enqueue_large(self, objects: Iterable[RunObject], lacking_bytes: int) -> None:
+        """Have large outputs stored before their TTL is over, where they are compressed and can give way."""
+        for run in objects:
+            if lacking_bytes <= 0:
+                return
+            # An object gets its TTL only after the log has the end of its output.
+            for attempt in () if run.collected_at_ms is None else run.attempts:
+                if (size := allocated_bytes(self.path(run.uid, attempt.number))) > 2 * BASIC_OUTPUT_BYTES:
+                    self._enqueue(run, attempt.number, max(self._stored_until(run), run.collected_at_ms or 0))
+                    lacking_bytes -= size
+
+    def _stored_until(self, run: RunObject) -> int:
+        return (run.ended_at_ms or self._now_ms()) + run.program.store_output_days * DAY_MS
+
+    def _enqueue(self, run: RunObject, attempt: int, expires_at: int) -> None:
+        label = OutputLabel(run.uid, attempt, run.job, expires_at)
+        try:
+            with self._renaming:
+                self.path(run.uid, attempt).rename(self._waiting_path(label))
+                self._waiting[label[:2]] = label
+        except FileNotFoundError:
+            pass
+        except OSError:  # a longer name may need space, and objects must be removable from a full disk
+            self._remove_live(run.uid, attempt)
+
+    def _open_all(self, labels: Iterable[OutputLabel]) -> Iterator[tuple[OutputLabel, OpenOutput]]:
+        for label in labels:
+            with suppress(FileNotFoundError, OutputMissing):
+                yield label, self._open_waiting(label)
+
+    def _open_waiting(self, label: OutputLabel) -> OpenOutput:
+        return _written(OutputFiles(self._waiting_path(label), times_path(self.path(*label[:2])), self.max_bytes))
+
+    def _waiting_labels(self) -> list[OutputLabel]:
+        with self._renaming:
+            return list(self._waiting.values())
+
+    def _waiting_path(self, label: OutputLabel) -> Path:
+        return self._folder / ".".join(map(str, label))
+
+    def _remove_waiting(self, label: OutputLabel) -> None:
+        self._waiting_path(label).unlink(missing_ok=True)
+        times_path(self.path(*label[:2])).unlink(missing_ok=True)
+        with self._renaming:
+            self._waiting.pop(label[:2], None)
+
+    def _remove_live(self, uid: str, attempt: int) -> None:
+        (path := self.path(uid, attempt)).unlink(missing_ok=True)
+        times_path(path).unlink(missing_ok=True)
+
+
+def _written(files: OutputFiles) -> OutputFiles:
+    if not files.text.has_header():
+        raise OutputMissing("the output of this attempt could not be written to the runner's disk")
+    return files
+
+
+def _batches(sizes: dict[OutputLabel, int], max_bytes: int) -> Iterator[list[OutputLabel]]:
+    batch, total = [], 0
+    for label, size in sizes.items():
+        batch.append(label)
+        total += size
+        if total >= max_bytes or len(batch) >= _BATCH_OUTPUTS:
+            yield batch
+            batch, total = [], 0
+    if batch:
+        yield batch

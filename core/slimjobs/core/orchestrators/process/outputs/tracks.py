@@ -1,0 +1,90 @@
+"""Reads bytes of which only a head and a tail may be left. Everything here blocks."""
+
+from __future__ import annotations
+
+import os
+import weakref
+from pathlib import Path
+from typing import Final, NamedTuple, Protocol
+
+from slimjobs.core.orchestrators.process.guard import OUTPUT_HEADER_BYTES
+
+CHUNK_BYTES: Final = 65536
+
+
+class Extent(NamedTuple):
+    """The positions below `end` can be read, except from `gap_start` to `gap_end`. Without a gap, both are 0."""
+
+    gap_start: int
+    gap_end: int
+    end: int
+
+    @property
+    def left_out(self) -> int:
+        return self.gap_end - self.gap_start
+
+
+class Track(Protocol):
+    def extent(self) -> Extent:
+        """The extent now."""
+
+    def read(self, position: int, size: int) -> bytes:
+        """Up to `size` bytes from this position. Empty at the end, and in the gap."""
+
+
+class RingFile:
+    """The `Track` in a file of `guard.OutputRing`. It outlasts a removal, and closes with its last reference."""
+
+    def __init__(self, path: Path) -> None:
+        """Raises FileNotFoundError."""
+        self._fd = os.open(path, os.O_RDONLY)
+        weakref.finalize(self, os.close, self._fd)
+
+    def limit(self) -> int:
+        """How many bytes the file keeps."""
+        return sum(self._header()[:2])
+
+    def has_header(self) -> bool:
+        return os.fstat(self._fd).st_size >= OUTPUT_HEADER_BYTES
+
+    def extent(self) -> Extent:
+        head, ring, reserved, written = self._header()
+        oldest = min(reserved - ring, written)
+        return Extent(head, oldest, written) if oldest > head else Extent(0, 0, written)
+
+    def read(self, position: int, size: int) -> bytes:
+        head, ring, _, written = self._header()
+        offset = position if position < head or not ring else head + (position - head) % ring
+        size = min(size, written - position, (head if position < head else head + ring) - offset)
+        found = os.pread(self._fd, max(0, size), OUTPUT_HEADER_BYTES + offset)
+        after = self.extent()  # the bytes may have been overwritten during the read
+        return found if position >= after.gap_end else found[: max(0, after.gap_start - position)]
+
+    def _header(self) -> list[int]:
+        """All zero before the keeper has written it."""
+        header = os.pread(self._fd, OUTPUT_HEADER_BYTES, 0)
+        return [int.from_bytes(header[at : at + 8]) for at in range(0, OUTPUT_HEADER_BYTES, 8)]
+
+
+def read_range(track: Track, low: int, high: int) -> bytes:
+    """The bytes between two positions, as far as they can be read without a gap."""
+    text = b""
+    while low + len(text) < high and (chunk := track.read(low + len(text), high - low - len(text))):
+        text += chunk
+    return text
+
+
+def tail_position(track: Track, lines: int) -> int:
+    """The position where the last `lines` lines begin."""
+    extent = track.extent()
+    if lines == 0:
+        return extent.end
+    # A line feed at the very end begins no further line.
+    for start, end in ((extent.gap_end, extent.end - 1), (0, extent.gap_start)):
+        for high in range(end, start, -CHUNK_BYTES):
+            low = max(start, high - CHUNK_BYTES)
+            text = read_range(track, low, high)
+            if (count := text.count(b"\n")) >= lines:
+                return low + len(text.rsplit(b"\n", lines)[0]) + 1
+            lines -= count
+    return 0

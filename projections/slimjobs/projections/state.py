@@ -369,7 +369,7 @@ class Restrictions(msgspec.Struct, array_like=True):
 
 @added(3)
 class Pools(msgspec.Struct, array_like=True):
-    """The slots of the declared pools, the pauses of pools, and when a pause last began, changed or ended."""
+    """The slots of declared and retired pools, the pauses of pools, and when a pause last began, changed or ended."""
 
     slots: dict[str, int] = {}
     pauses: dict[str, Restriction] = {}
@@ -461,6 +461,15 @@ class Queue:
         return self.cap if self.operator_limit is None else min(self.cap, self.operator_limit)
 
     @property
+    def unpaused_cap(self) -> int:
+        """The `effective_cap`, or during a pause the definition's cap."""
+        return self.effective_cap or self.cap
+
+    @property
+    def has_unfinished_runs(self) -> bool:
+        return bool(self.order.length or self.holders)
+
+    @property
     def is_paused(self) -> bool:
         return self.operator_limit == 0
 
@@ -486,6 +495,7 @@ class State:
 
     - `level`: the highest event level that may be written
     - `members`, `former_members`: the node that a name belongs to, and the nodes that lost theirs
+    - `former_clusters`: the ids that the cluster had before its recoveries
     - `refused`: the problems of CronJobs; `conditions`: failing watches, and failing `EFFECTS`
     - `foreign_clusters`: the Jobs of other clusters that the leader reports
     - `dropped_through`: for each member that has dropped old segments, the last index that it has dropped
@@ -496,6 +506,8 @@ class State:
     - `without_image`: since when runs wait for their images, except those that were given up
     - `awaiting_start`: the runs with a start deadline of which no attempt runs, since their `awaits_start_since`
     - `pool_use`: the number of held slots of each pool that has any
+    - `retired_pools`: those that the configuration has dropped, but that still limit the jobs in them
+    - `removed_while_restricted`: when the last few jobs were removed for which `is_restricted` held
     - `changed_queues`: those in which a run may have become able to start. Folds only add to it; admission empties it
     - `restored_from`: the index and the hash of the snapshot that this copy began with. No fold may depend on it
     """
@@ -506,6 +518,7 @@ class State:
         self.clock = ClockState()
         self.chain = CHAIN_START
         self.cluster = ""
+        self.former_clusters: list[str] = []
         self.level = FIRST_LEVEL
         self.checks_peer_addresses = False
         self.members: dict[str, NodeId] = {}
@@ -531,6 +544,8 @@ class State:
         self.restrictions = Restrictions()
         self.pools = Pools()
         self.pool_use: dict[str, int] = {}
+        self.retired_pools: set[str] = set()
+        self.removed_while_restricted: dict[str, int] = {}
         self.dropped_follow_ups: dict[str, DroppedFollowUps] = {}
         self.queued = PackedTable()
         self.queued_bytes = 0
@@ -589,6 +604,19 @@ class State:
         if overrides.depends_on is not None:
             return overrides.depends_on
         return self.versions[definition].definition.depends_on
+
+    def is_in_use(self, queue: Queue) -> bool:
+        """Whether a queue's job is in force or has unfinished runs. Its pause, limit and pool last that long."""
+        return queue.name in self.current or queue.has_unfinished_runs
+
+    def is_restricted(self, job: str) -> bool:
+        """Whether an operator has paused or limited a job's queue, or paused one of its declared schedules."""
+        declared = (each for each in self.schedules.of(job) if each.source is not Source.API)
+        return self.queues[job].operator_limit is not None or any(each.is_paused for each in declared)
+
+    def declared_pools(self) -> dict[str, int]:
+        """The slots of the pools that the configuration declares."""
+        return {name: slots for name, slots in self.pools.slots.items() if name not in self.retired_pools}
 
     def held_slots(self) -> dict[str, int]:
         """The slots that Jobs of predecessors hold, for each definition that has any."""

@@ -35,6 +35,7 @@ from slimjobs.eventlog.events.notifications import (
 from slimjobs.eventlog.events.queues import (
     PoolChanged,
     PoolPaused,
+    PoolRetired,
     QueueLimitChanged,
     QueuePaused,
     QueueResumed,
@@ -269,6 +270,13 @@ SMALL_LOGS = {
         [RunEnqueued(run(number), "fib", 3, Overrides(concurrency_key="acme")) for number in (1, 2)],
         [RunAdmitted(run(1)), RunBound(run(1), "uid"), RunDeleted(run(1)), PoolPaused("all", AT, "why")],
     ],
+    "removed-job": [
+        *FOUNDING,
+        [LevelRaised(4), PoolChanged("db", 5), DefinitionDeclared(3, "fib", Source.CONFIGURATION, POOLED)],
+        [QueuePaused("fib"), RunEnqueued(run(1), "fib", 3)],
+        [PoolRetired("db"), DefinitionRemoved("fib")],
+    ],
+    "recovered": [*FOUNDING, [LevelRaised(4)], [ClusterFounded("successor")]],
     "foreign-jobs": FOREIGN_JOBS,
     "archive": [*FOUNDING, [ArchiveAdvanced("9f86d081884c7d65", 3, 1, 2)]],
     "history-dropped": [*FOUNDING, [HistoryDropped("node-1", 1, DropReason.AGE)]],

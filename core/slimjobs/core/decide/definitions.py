@@ -20,13 +20,13 @@ from slimjobs.core.configuration.names import unknown_pool_error
 from slimjobs.core.configuration.schedules import due_times
 from slimjobs.core.decide.commands import Configure, Configured
 from slimjobs.core.decide.decision import Decision
+from slimjobs.core.decide.pools import decide_pools
 from slimjobs.core.decide.schedules.management import Calendar, decide_declared
 from slimjobs.core.ports import NOTE_SUFFIX, FoundDefinition
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved, DiscoveryRefused
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.levels import blocking, needs_level
 from slimjobs.eventlog.events.names import name_additions
-from slimjobs.eventlog.events.queues import PoolChanged
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
@@ -45,19 +45,20 @@ def decide_configuration(state: State, command: Configure, calendar: Calendar, w
     # A node that was started without a configuration must not remove the jobs of the whole cluster.
     if command.only_first and state.configured:
         return Decision(Configured(False))
-    pools = sorted({name for name, _ in state.pools.slots.items() ^ set(command.pools)})
-    events: list[Event] = [PoolChanged(name, dict(command.pools).get(name)) for name in pools]
+    defined = {
+        name: each
+        for name, each in command.definitions.items()
+        if each.source is not Source.BUILT_IN or _source(state, name) is not Source.ANNOTATION
+    }
+    removed = {name for name in state.current.keys() - defined.keys() if _source(state, name) is not Source.ANNOTATION}
+    events: list[Event] = [*decide_pools(state, dict(command.pools), defined, removed)]
     next_number = state.next_version
-    for name in sorted(command.definitions):
-        proposed = command.definitions[name]
+    for name, proposed in sorted(defined.items()):
         if _is_in_force(state, name, proposed.source, proposed.definition):
-            continue
-        if proposed.source is Source.BUILT_IN and _source(state, name) is Source.ANNOTATION:
             continue
         events.append(DefinitionDeclared(next_number, name, proposed.source, proposed.definition))
         next_number += 1
-    absent = sorted(state.current.keys() - command.definitions.keys())
-    events += (DefinitionRemoved(name) for name in absent if _source(state, name) is not Source.ANNOTATION)
+    events += map(DefinitionRemoved, sorted(removed))
     events += decide_declared(state, Source.CONFIGURATION, command.schedules, calendar, wall_ms)
     return Decision(Configured(bool(events)), tuple(events))
 
@@ -85,7 +86,7 @@ def decide_discovery(
 
 def _with_known_pool(state: State, found: FoundDefinition) -> FoundDefinition:
     """Treat a CronJob as invalid while the configuration lacks its pool."""
-    if found.definition is None or not (error := unknown_pool_error(found.definition.pool, state.pools.slots)):
+    if found.definition is None or not (error := unknown_pool_error(found.definition.pool, state.declared_pools())):
         return found
     problems = f"the annotation SlimFaas/Pool: {error}", *found.problems
     return msgspec.structs.replace(found, definition=None, schedules=(), problems=problems)

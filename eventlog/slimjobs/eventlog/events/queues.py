@@ -50,10 +50,18 @@ class QueueLimitChanged(msgspec.Struct, frozen=True, array_like=True, tag=62, gc
 @event("PoolChanged", archive="pool slots")
 @added(3, name="pools")
 class PoolChanged(msgspec.Struct, frozen=True, array_like=True, tag=106, gc=False):
-    """The configuration declares the pool with this number of slots. None: it no longer declares it."""
+    """The configuration declares the pool with this number of slots. None: the pool is removed."""
 
     pool: str
     slots: int | None = None
+
+
+@event("PoolRetired", archive="pool")
+@added(4)
+class PoolRetired(msgspec.Struct, frozen=True, array_like=True, tag=109, gc=False):
+    """The configuration no longer declares the pool. It keeps its slots for the jobs that are still in it."""
+
+    pool: str
 
 
 @event("PoolPaused", archive="pool until reason")
@@ -77,5 +85,5 @@ class PoolResumed(msgspec.Struct, frozen=True, array_like=True, tag=108, gc=Fals
 PoolEvent = PoolChanged | PoolPaused | PoolResumed
 RestrictionEvent = QueuePaused | QueueResumed | QueueLimitChanged
 
-QueueEvent = RestrictionEvent | PoolEvent
+QueueEvent = RestrictionEvent | PoolEvent | PoolRetired
 """All events of this module."""

@@ -17,6 +17,9 @@ from slimjobs.projections.topic import SnapshotTable, Topic, UnexpectedEvent, ma
 
 FORMER_MEMBERS_KEPT: Final = 1_000
 
+FORMER_CLUSTERS_LEVEL: Final = 4
+"""The event level that added `State.former_clusters`."""
+
 
 # A log is founded again when a single surviving node becomes a new cluster. Existing objects belong to the old cluster,
 # and no cluster touches another's, so their uids are cleared.
@@ -26,6 +29,8 @@ def _founded(state: State, event: cluster.ClusterFounded) -> None:
     for run in map(unpack_finished, list(state.finished.values())):
         run.uid = ""
         keep_finished(state, run)
+    if state.cluster and state.level >= FORMER_CLUSTERS_LEVEL:
+        state.former_clusters.append(state.cluster)
     state.cluster, state.checks_peer_addresses = event.cluster, event.checks_peer_addresses
 
 
@@ -122,6 +127,9 @@ TOPIC: Final = Topic(
         SnapshotTable(76, tuple[str, int], lambda state: sorted(state.held_slots().items()), _restore_held_slots),
         mapping_table(90, tuple[str, int], lambda state: state.dropped_through),
         mapping_table(93, tuple[str, ArchiveAdvanced], lambda state: state.archives),
+        SnapshotTable(
+            110, str, lambda state: state.former_clusters, lambda state, row: state.former_clusters.append(row)
+        ),
     ),
     reset_clock=_reset_clock,
 )

@@ -17,6 +17,11 @@ from slimjobs.projections.runs.tables import drop_version_if_unused
 from slimjobs.projections.state import Dependency, Queue, State, Version
 from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table
 
+REMOVALS_LEVEL: Final = 4
+"""The event level that added `State.removed_while_restricted`."""
+
+REMOVALS_KEPT: Final = 20
+
 
 def _declared(state: State, event: cluster.DefinitionDeclared) -> None:
     previous = state.current.get(event.name)
@@ -53,6 +58,11 @@ def _removed(state: State, event: cluster.DefinitionRemoved) -> None:
     definition = state.versions[number].definition
     count_names(state.named, definition.depends_on, -1)
     state.health.remove(event.name)
+    if state.level >= REMOVALS_LEVEL and state.is_restricted(event.name):
+        removals = state.removed_while_restricted
+        removals[event.name] = state.at
+        if len(removals) > REMOVALS_KEPT:
+            del removals[min(removals, key=lambda name: (removals[name], name))]
     state.schedules.hide(event.name, definition.visibility is Visibility.PRIVATE)
     _set_visibility(state, state.queues[event.name], is_public=False)
     drop_version_if_unused(state, number)
@@ -75,6 +85,7 @@ def _discovery_refused(state: State, event: cluster.DiscoveryRefused) -> None:
 
 
 def _reset_clock(state: State, at: int) -> None:
+    state.removed_while_restricted = {name: min(when, at) for name, when in state.removed_while_restricted.items()}
     for name, dependency in state.dependencies.items():
         state.dependencies[name] = msgspec.structs.replace(dependency, since=min(dependency.since, at))
 
@@ -132,6 +143,7 @@ TOPIC: Final = Topic(
         mapping_table(10, tuple[str, tuple[str, ...]], lambda state: state.refused),
         mapping_table(12, tuple[str, DefinitionCounters], lambda state: state.counters.by_name, sort=False),
         SnapshotTable(87, str, lambda state: sorted(state.woken), lambda state, name: state.woken.add(name)),
+        mapping_table(109, tuple[str, int], lambda state: state.removed_while_restricted),
     ),
     reset_clock=_reset_clock,
 )

@@ -31,11 +31,16 @@ def _restricted(state: State, event: queues.RestrictionEvent) -> None:
 
 
 def _pool_changed(state: State, event: queues.PoolChanged) -> None:
+    state.retired_pools.discard(event.pool)
     if event.slots is None:
         del state.pools.slots[event.pool]
     else:
         state.pools.slots[event.pool] = event.slots
     state.changed_queues.add(EVERY_QUEUE)
+
+
+def _retire_pool(state: State, pool: str) -> None:
+    state.retired_pools.add(pool)
 
 
 def _pool_paused(state: State, event: queues.PoolPaused | queues.PoolResumed) -> None:
@@ -138,6 +143,7 @@ TOPIC: Final = Topic(
         queues.QueueResumed: _restricted,
         queues.QueueLimitChanged: _restricted,
         queues.PoolChanged: _pool_changed,
+        queues.PoolRetired: lambda state, event: _retire_pool(state, event.pool),
         queues.PoolPaused: _pool_paused,
         queues.PoolResumed: _pool_paused,
     },
@@ -147,6 +153,7 @@ TOPIC: Final = Topic(
         SnapshotTable(60, Restrictions, _restriction_rows, _restore_restrictions),
         SnapshotTable(106, Pools, lambda state: [state.pools] if state.pools != Pools() else [], _restore_pools),
         SnapshotTable(107, tuple[str, str, int | None], _shared_limit_rows, _restore_shared_limits),
+        SnapshotTable(108, str, lambda state: sorted(state.retired_pools), _retire_pool),
     ),
     reset_clock=_reset_clock,
 )

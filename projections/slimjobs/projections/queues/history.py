@@ -88,6 +88,7 @@ RULES: Final[Rules] = {
     queues.QueueResumed: _restrict,
     queues.QueueLimitChanged: _restrict,
     queues.PoolChanged: _change_pool,
+    queues.PoolRetired: None,  # its limit lasts until a `PoolChanged` removes it
     queues.PoolPaused: _change_pool,
     queues.PoolResumed: _change_pool,
 }

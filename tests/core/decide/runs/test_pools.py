@@ -142,6 +142,19 @@ def test_cron_job_needs_a_declared_pool():
     assert cluster.log.state.queues["right"].pools == ("database", "all")
 
 
+def test_cron_job_keeps_the_limit_of_a_dropped_pool_and_no_other_joins_it():
+    cluster = Cluster()
+    cluster.log.append((LevelRaised(4), PoolChanged("db", 1)))
+    cluster.find(valid("early", JOB))
+    cluster.log.configure({})
+    cluster.find(valid("early", JOB), valid("late", JOB))
+    state = cluster.log.state
+    assert restrictions.end_due_restrictions(state, 0) == ()
+    assert (state.pools.slots, set(state.refused), "late" in state.current) == ({"db": 1}, {"early", "late"}, False)
+    cluster.find()
+    assert restrictions.end_due_restrictions(state, 0) == (PoolChanged("db"),)
+
+
 def test_estimate_is_right_or_absent():
     builder = builder_with(db=1)
     runs = [builder.enqueue("import") for _ in range(6)]

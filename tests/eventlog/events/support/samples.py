@@ -24,6 +24,7 @@ from slimjobs.eventlog.events.queues import (
     PoolChanged,
     PoolPaused,
     PoolResumed,
+    PoolRetired,
     QueueLimitChanged,
     QueuePaused,
     QueueResumed,
@@ -233,5 +234,6 @@ EVENTS: tuple[Event, ...] = (
     PoolChanged("db"),
     PoolPaused("db", AT, "maintenance"),
     PoolResumed("db"),
+    PoolRetired("db"),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

@@ -29,7 +29,7 @@ from slimjobs.eventlog.events import causes, cluster, schedules
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
 from slimjobs.eventlog.events.levels import encode
-from slimjobs.eventlog.events.queues import PoolChanged, PoolPaused, PoolResumed, RestrictionEvent
+from slimjobs.eventlog.events.queues import PoolChanged, PoolPaused, PoolResumed, PoolRetired, RestrictionEvent
 from slimjobs.eventlog.events.record import Event, Record, decode_record, encode_record, runs_of
 from slimjobs.eventlog.events.runs import (
     CANCELLED,
@@ -316,7 +316,7 @@ class Recording:
                 self._note_declaration(event, index, at)
             case cluster.ClockReset():
                 self._note_reset(index, at)
-            case PoolChanged():
+            case PoolChanged() | PoolRetired() if record.cause != causes.TIME:
                 self.reconfigured_at[index] = at
                 return False
             case schedules.BackupRestored():

@@ -11,6 +11,7 @@ from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.decide.commands import PausePool, QueueRestricted, RestrictQueue
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import FieldError, Invalid, OutcomeUnknown, Refusal, UnknownPool, UnknownQueue
+from slimjobs.core.decide.pools import remove_unused_pools
 from slimjobs.core.decide.runs.trigger import REPEATED_WITHIN_MS
 from slimjobs.core.decide.validation import validate_text
 from slimjobs.eventlog.events.names import is_job_name
@@ -83,7 +84,7 @@ def decide_pool_pause(state: State, command: PausePool, wall_ms: int) -> Decisio
 
 
 def end_due_restrictions(state: State, wall_ms: int) -> tuple[Event, ...]:
-    """End the restrictions whose time is over, and those of removed definitions that have no queued run left."""
+    """End the restrictions whose time is over, and the restrictions and pools that removed jobs no longer need."""
     events: list[Event] = [PoolResumed(name) for end, name in _pool_pause_ends(state) if end <= wall_ms]
     for name in sorted({*state.restrictions.pauses, *state.restrictions.limits}):
         current = _restrictions_of(state, name)
@@ -92,7 +93,7 @@ def end_due_restrictions(state: State, wall_ms: int) -> tuple[Event, ...]:
             events.append(QueueResumed(name))
         if limit is not None and _is_over(state, name, limit, wall_ms):
             events.append(QueueLimitChanged(name))
-    return tuple(events)
+    return (*events, *remove_unused_pools(state))
 
 
 def next_restriction_end(state: State) -> int | None:
@@ -108,9 +109,9 @@ def _pool_pause_ends(state: State) -> list[tuple[int, str]]:
 
 # Not `definition_for`: a misspelt name must not pause Default.
 def _restrictable(state: State, name: str) -> Queue | None:
-    """The queue of a definition in force, or of a removed one that still has queued runs."""
+    """The queue of a definition in force, or of a removed one that still has unfinished runs."""
     queue = state.queues.get(name)
-    return queue if queue is not None and (name in state.current or queue.order.length) else None
+    return queue if queue is not None and state.is_in_use(queue) else None
 
 
 def _restrictions_of(state: State, name: str) -> QueueRestricted:

@@ -50,7 +50,8 @@ class DefinitionDiscovery:
     def _cache_key(self) -> tuple[object, ...]:
         state = self._journal.state
         schedules = [list(state.schedules.by_job.get(name, ())) for name in self._hidden]
-        return self._found, state.next_version, len(state.current), state.level, schedules, tuple(state.pools.slots)
+        pools = tuple(state.pools.slots), frozenset(state.retired_pools)
+        return self._found, state.next_version, len(state.current), state.level, schedules, pools
 
     @property
     def has_changes(self) -> bool:

@@ -22,7 +22,7 @@ def configuration_of(state):
     for each in state.schedules.by_id.values():
         if each.source is Source.CONFIGURATION:
             schedules[each.job] = (*schedules.get(each.job, ()), each.plan)
-    return Configure(definitions, schedules, pools=tuple(state.pools.slots.items()))
+    return Configure(definitions, schedules, pools=tuple(state.declared_pools().items()))
 
 
 def periods(records):

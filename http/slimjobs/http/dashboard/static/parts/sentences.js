@@ -75,6 +75,7 @@ const SENTENCES = {
     `The pool ${pool} ${slots == null ? "was removed" : `now has ${count(slots, "slot")}`}`,
   PoolPaused: (event) => `The pool ${event.Pool} was paused${terms(event)}`,
   PoolResumed: (event) => `The pool ${event.Pool} was resumed`,
+  PoolRetired: (event) => `The pool ${event.Pool} is no longer declared, but still limits the jobs in it`,
 
   ScheduleAdded: ({ Plan: plan }) =>
     `A schedule was added: ${describeSchedule({ Schedule: plan.Expression, TimeZone: plan.TimeZone })}`,

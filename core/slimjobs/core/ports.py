@@ -134,6 +134,7 @@ class Phase(enum.StrEnum):
     FAILED = "Failed"
 
 
+@added(4, "warning", optional=True)
 class ObservedAttempt(msgspec.Struct, frozen=True, gc=False):
     """One pod or process of a run. Times are Unix ms. A running attempt has neither an end nor an exit code."""
 
@@ -142,6 +143,7 @@ class ObservedAttempt(msgspec.Struct, frozen=True, gc=False):
     ended_at_ms: int | None = None
     exit_code: int | None = None
     reason: str = ""
+    warning: str = ""  # as in `AttemptEnded`
 
 
 MAX_RESULT_BYTES: Final = 4096

@@ -205,6 +205,7 @@ REPLIES = {
     ),
     "Changed": Changed(SUSPENDED),
     "Changed/installation": Changed(ObservedJob(**IDENTITY, phase=Phase.FAILED, installation="blue", ended_at_ms=AT)),
+    "Changed/warning": Changed(replace(FAILED, attempts=(ObservedAttempt(1, AT, warning="empty"),))),
     "Changed/result": Changed(replace(FAILED, result=ObservedResult(b"42", truncated=True))),
     "Vanished": Vanished(FAILED),
     "Unobserved": Unobserved("restarting"),
@@ -281,6 +282,7 @@ OBJECTS = {
         program=Program((), working_directory="/w", container='{"job":"fib","image":"a"}'),
         container="id",
     ),
+    "Succeeded/warning": replace(new_object(Stage.SUCCEEDED), attempts=(ObservedAttempt(1, AT, warning="empty"),)),
     "BackingOff": new_object(Stage.BACKING_OFF),
     "Succeeded": new_object(Stage.SUCCEEDED),
     "Failed": RunObject(

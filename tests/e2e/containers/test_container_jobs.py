@@ -73,6 +73,24 @@ async def test_container_is_confined_as_defined(engine, world, tmp_path):
     assert lines.endswith(f"Read-only file system\n50000\n{32 << 20}\n")
 
 
+async def test_missing_mounts_and_an_empty_secret_get_a_warning_each_time(engine, world, tmp_path):
+    (full := tmp_path / "full").mkdir()
+    (full / "empty").touch()
+    with (full / "large").open("wb") as sparse:
+        sparse.truncate(1 << 40)  # the engine must stop sending it
+    mounts = ["uploads:/in put:ro", "/run/typo:/b:ro", f"{full}:/c:ro", f"{full}/empty:/d:ro", "results:/e"]
+    variables = (EnvironmentVariable("KEY", file=f"{full}/empty"),)
+    for _ in range(2):
+        job = await world.run(shell("echo done", container=options(Mounts=mounts), environments=variables))
+        assert (job.phase, await world.output(job)) == (ports.Phase.SUCCEEDED, b"done\n")
+        assert [line.partition(" is empty")[0] for line in job.attempts[0].warning.splitlines()] == [
+            "the read-only mount of 'uploads'",
+            "the read-only mount of '/run/typo'",
+            "the secret file of KEY",
+        ]
+        await until(lambda job=job: engine.has_none(job.name))
+
+
 async def test_memory_limit_kills(engine, world):
     job = await world.run(shell("sleep 0.5; exec tail /dev/zero", resources=Resources(limits={"memory": "16Mi"})))
     assert endings(job) == [(137, "OOMKilled")] or (engine.kind, endings(job)) == ("podman", [(137, "Error")])

@@ -163,7 +163,8 @@ class AttemptStarted(msgspec.Struct, frozen=True, array_like=True, tag=23, gc=Fa
     started_at_ms: int
 
 
-@event("AttemptEnded", archive="run attempt ended_at exit_code reason")
+@event("AttemptEnded", archive="run attempt ended_at exit_code reason warning")
+@added(4, "warning", optional=True)
 class AttemptEnded(msgspec.Struct, frozen=True, array_like=True, tag=24, gc=False):
     """A pod or process of the run has ended. The run itself may continue with another."""
 
@@ -172,6 +173,7 @@ class AttemptEnded(msgspec.Struct, frozen=True, array_like=True, tag=24, gc=Fals
     ended_at_ms: int
     exit_code: int | None
     reason: str
+    warning: str = ""  # a line for each doubtful input that the runner saw, such as an empty secret
 
 
 @event("OutputKept", archive="run job attempt output:secret truncated error")

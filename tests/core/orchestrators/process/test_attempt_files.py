@@ -82,6 +82,15 @@ async def test_each_attempt_has_its_own_secret_and_result(tmp_path):
     assert (ended.phase, ended.result) == (ports.Phase.SUCCEEDED, ObservedResult(b"***\n"))
 
 
+async def test_doubtful_secret_gets_a_warning_outside_the_output(tmp_path):
+    async with open_shared_world(tmp_path / "runner") as world:
+        for content, warning in (("\ufeff\r\n", "DB is empty"), ("pw \n", "DB has white space"), ("pw\n", "")):
+            (tmp_path / "db").write_text(content)
+            ended = await world.run(job_with("true", tmp_path / "db"))
+            assert (ended.phase, await world.output(ended)) == (ports.Phase.SUCCEEDED, b"")
+            assert warning in ended.attempts[0].warning if warning else not ended.attempts[0].warning
+
+
 async def test_unusable_secret_fails_the_attempt_with_its_name(tmp_path):
     os.mkfifo(tmp_path / "pipe")
     (tmp_path / "binary").write_bytes(b"a\0b")

@@ -138,10 +138,10 @@ class Timetable:
         if begin >= end:
             return 0
         days = range(begin // DAY_SECONDS, (end - 1) // DAY_SECONDS + 1)
-        found = sum(map(self._matches_day, days)) * self._matches_before(DAY_SECONDS)
-        if self._matches_day(days[0]):
+        found = sum(matches_day(self._expression, day) for day in days) * self._matches_before(DAY_SECONDS)
+        if matches_day(self._expression, days[0]):
             found -= self._matches_before(begin - days[0] * DAY_SECONDS)
-        if self._matches_day(days[-1]):
+        if matches_day(self._expression, days[-1]):
             found -= self._matches_before(DAY_SECONDS) - self._matches_before(end - days[-1] * DAY_SECONDS)
         return found
 
@@ -152,18 +152,6 @@ class Timetable:
         whole = bisect_left(hours, hour)
         is_on = whole < len(hours) and hours[whole] == hour
         return whole * len(minutes) + (bisect_left(minutes, -(-rest // 60)) if is_on else 0)
-
-    def _matches_day(self, day: int) -> bool:
-        """Whether the expression matches any time of this day, counted from 1 January 1970."""
-        date, expression = datetime.fromtimestamp(day * DAY_SECONDS, UTC), self._expression
-        on_day, on_weekday = date.day in expression.days.values, date.isoweekday() % 7 in expression.weekdays.values
-        on = (on_day or on_weekday) if expression.either_day else (on_day and on_weekday)
-        if on and (calendar_day := expression.calendar_day) is not None:
-            if calendar_day.ordinal == LAST:
-                on = (date + timedelta(days=1 if calendar_day is expression.days else 7)).month != date.month
-            else:
-                on = (date.day + 6) // 7 == calendar_day.ordinal
-        return on and date.month in expression.months.values
 
     def _is_due(self, due: int) -> bool:
         return self._repeats or not self._local(due).fold
@@ -241,3 +229,16 @@ def _croniter_expression(expression: CronExpression) -> str:
 
 def _list(field: CronField) -> str:
     return "*" if field.wildcard else ",".join(map(str, field.values))
+
+
+def matches_day(expression: CronExpression, day: int) -> bool:
+    """Whether the expression matches any time of this day, counted from 1 January 1970."""
+    date = datetime.fromtimestamp(day * DAY_SECONDS, UTC)
+    on_day, on_weekday = date.day in expression.days.values, date.isoweekday() % 7 in expression.weekdays.values
+    on = (on_day or on_weekday) if expression.either_day else (on_day and on_weekday)
+    if on and (calendar_day := expression.calendar_day) is not None:
+        if calendar_day.ordinal == LAST:
+            on = (date + timedelta(days=1 if calendar_day is expression.days else 7)).month != date.month
+        else:
+            on = (date.day + 6) // 7 == calendar_day.ordinal
+    return on and date.month in expression.months.values

@@ -78,7 +78,9 @@ def _progress_events(run: Run, job: ObservedJob) -> tuple[Event, ...]:
         if is_new or (attempt is job.attempts[-1] and run.attempt_ended and attempt.ended_at_ms is None):
             events.append(runs.AttemptStarted(run.run, attempt.number, attempt.started_at_ms))
         if attempt.ended_at_ms is not None and (is_new or (attempt.number == run.attempt and not run.attempt_ended)):
-            ended = runs.AttemptEnded(run.run, attempt.number, attempt.ended_at_ms, attempt.exit_code, attempt.reason)
+            ended = runs.AttemptEnded(
+                run.run, attempt.number, attempt.ended_at_ms, attempt.exit_code, attempt.reason, attempt.warning
+            )
             events.append(ended)
     # The log has a running attempt that ended unobserved, and the object no longer reports it.
     is_reported = any(attempt.number >= run.attempt for attempt in job.attempts)

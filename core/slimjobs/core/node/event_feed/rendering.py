@@ -155,6 +155,7 @@ _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "detail": redacted,
     "error": redacted,
     "note": lambda note, viewer: note if viewer.has_role else None,
+    "warning": lambda warning, viewer: warning if viewer.is_admin else None,
     "output": _output,
     "result": _output,
     "keep_result": _if_true,

@@ -14,9 +14,11 @@ import msgspec
 import structlog
 import trio
 
-from slimjobs.core.orchestrators.containers import engine, objects, results
+from slimjobs.core.orchestrators.containers import engine, objects, programs, results
+from slimjobs.core.orchestrators.containers.mounts import mount_warnings
 from slimjobs.core.orchestrators.containers.output import OutputCopy
 from slimjobs.core.orchestrators.process import orphans, states
+from slimjobs.core.orchestrators.process.attempt_files import secret_warnings
 
 _log = structlog.get_logger("slimjobs.runner")
 
@@ -137,7 +139,8 @@ class ContainerAttempt:
     ) -> states.Exit:
         # The files of the secrets may have changed since the container was created.
         variables = dict(each.partition("=")[::2] for each in found.config.env or ())
-        secrets = [variables.get(name, "").encode() for name, _ in run.program.secret_files]
+        values = {name: variables.get(name, "") for name, _ in run.program.secret_files}
+        secrets = [value.encode() for value in values.values()]
         with closing(await trio.to_thread.run_sync(OutputCopy, output, limit, secrets, self._on_output)) as copy:
             async with trio.open_nursery() as nursery:
                 if not found.state.has_ended:
@@ -150,7 +153,11 @@ class ContainerAttempt:
                 await copy.finish()
             except engine.EngineRefusal as refusal:
                 await copy.finish(f"cannot read the rest of the output: {refusal}")
-        if exit is CONTAINER_LOST or not run.program.keep_result:
+        if exit is CONTAINER_LOST:
+            return exit
+        of_mounts = await mount_warnings(self._engine, found.id, programs.spec_of(run.program).options.mounts)
+        exit = msgspec.structs.replace(exit, warnings=(*of_mounts, *secret_warnings(values)))
+        if not run.program.keep_result:
             return exit
         result = await engine.until_answered(partial(results.read_result, self._engine, found.id, secrets))
         return msgspec.structs.replace(exit, result=result)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import BinaryIO, Final
 
@@ -35,10 +35,11 @@ class SecretUnavailable(Exception):
 
 def read_secrets(program: Program) -> dict[str, str]:
     """The present values of a program's secrets by name, without final line ends. Raises `SecretUnavailable`."""
-    return {name: _read_secret(name, path) for name, path in program.secret_files}
+    return {name: read_secret(name, path) for name, path in program.secret_files}
 
 
-def _read_secret(name: str, path: str) -> str:
+def read_secret(name: str, path: str) -> str:
+    """The value of the variable `name`. Raises `SecretUnavailable`."""
     try:
         content = read_regular_text_file(path, MAX_SECRET_BYTES)
     except TextFileError as error:
@@ -46,6 +47,15 @@ def _read_secret(name: str, path: str) -> str:
     if b"\0" in content:
         raise SecretUnavailable(name, "it contains a NUL byte, which a variable cannot hold")
     return os.fsdecode(content.rstrip(b"\r\n"))
+
+
+def secret_warnings(secrets: Mapping[str, str]) -> Iterator[str]:
+    """Warn of the mistakes in these values that the job's masked output would not show."""
+    for name, value in secrets.items():
+        if not value:
+            yield f"the secret file of {name} is empty"
+        elif value != value.strip():
+            yield f"the secret file of {name} has white space around its value, which the job gets too"
 
 
 def create_result_file(path: Path) -> None:

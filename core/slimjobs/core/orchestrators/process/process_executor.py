@@ -72,6 +72,8 @@ class ProcessExecutor:
             directory=program.working_directory,
             times=times_path(output),
         )
+        if secrets and exit is not states.KEEPER_LOST:
+            exit = msgspec.structs.replace(exit, warnings=tuple(attempt_files.secret_warnings(secrets)))
         if not program.keep_result:
             return exit
         result = await trio.to_thread.run_sync(attempt_files.take_result, Path(result_file), masked)

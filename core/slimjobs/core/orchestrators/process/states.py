@@ -13,6 +13,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.job_context import NAME_VARIABLE
+from slimjobs.core.json.relaxed import shortened
 from slimjobs.core.ports import ObservedAttempt, ObservedJob, ObservedResult, Phase
 from slimjobs.core.retries import BACKOFF_LIMIT_EXCEEDED, backoff, describe_backoff, describe_exhausted
 from slimjobs.eventlog.events.levels import added
@@ -155,6 +156,7 @@ class Exit(msgspec.Struct, frozen=True):
     result: ObservedResult | None = None
     at_ms: int | None = None
     is_final: bool = False
+    warnings: tuple[str, ...] = ()  # about its secrets and mounts
 
     @property
     def succeeded(self) -> bool:
@@ -169,6 +171,9 @@ KEEPER_LOST: Final = Exit(None, "KeeperLost")
 
 DETACHED: Final = Exit(None, "")
 """The runner closes, and the attempt goes on without it. This is never recorded."""
+
+MAX_WARNING_CHARACTERS: Final = 256
+"""Of one attempt. Every node holds them in memory until the run expires."""
 
 IMAGE_PULL_BACK_OFF: Final = "ImagePullBackOff"
 
@@ -241,11 +246,15 @@ def attempt_ended(run: RunObject, exit: Exit, now_ms: int, backoff_seconds: floa
 
 
 def deadline_exceeded(
-    run: RunObject, now_ms: int, code: int | None = None, result: ObservedResult | None = None
+    run: RunObject,
+    now_ms: int,
+    code: int | None = None,
+    result: ObservedResult | None = None,
+    warnings: tuple[str, ...] = (),
 ) -> RunObject:
     """Fail the object by its deadline, however its last attempt ended. The process must be gone."""
     if run.running:
-        run = _with_end(run, Exit(code, "DeadlineExceeded", result=result), now_ms)
+        run = _with_end(run, Exit(code, "DeadlineExceeded", result=result, warnings=warnings), now_ms)
     if run.ending or run.stage not in ACTIVE:
         return run
     seconds = run.program.active_deadline_seconds
@@ -289,7 +298,10 @@ def observed(run: RunObject) -> ObservedJob:
 
 def _with_end(run: RunObject, exit: Exit, now_ms: int) -> RunObject:
     at_ms = now_ms if exit.at_ms is None else min(max(exit.at_ms, run.attempts[-1].started_at_ms), now_ms)
-    ended = msgspec.structs.replace(run.attempts[-1], ended_at_ms=at_ms, exit_code=exit.code, reason=exit.reason)
+    warning = shortened("\n".join(exit.warnings), MAX_WARNING_CHARACTERS)
+    ended = msgspec.structs.replace(
+        run.attempts[-1], ended_at_ms=at_ms, exit_code=exit.code, reason=exit.reason, warning=warning
+    )
     return msgspec.structs.replace(run, attempts=(*run.attempts[:-1], ended), result=exit.result)
 
 

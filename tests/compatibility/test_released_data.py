@@ -264,4 +264,6 @@ def test_released_full_backup_is_recovered_whole(release, name, expected, tmp_pa
         node.assert_responses(release.load("expected.json")["histories"][archive.name]["answers"])
         assert_responses_and_keys(nodes, archive.expected | {"keys": expected["keys"]})
         node.run_to_success(expected["new_run_of"])
-        assert_continues(node, release, expected["continued"])
+        stop_all(nodes)
+    with SLIMJOBS.open_archive(archive, tmp_path) as nodes:  # by now, the delays of its runs have ended
+        assert_continues(nodes[node_name], release, expected["continued"])

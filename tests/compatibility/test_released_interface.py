@@ -374,6 +374,7 @@ def test_metrics_keep_their_kinds_and_labels(release, shared_node):
 def test_metrics_of_kubernetes_webhooks_and_archives_keep_their_kinds_and_labels(release, tmp_path):
     job = {"Image": "example/app:1", "Notify": ["ops"]}
     jobs = {"Configurations": {"told": job}, "Webhooks": {"ops": {"UrlVariable": "OPS_URL"}}}
+    jobs["Pools"] = {"all": {"Slots": 5}}
     with forbidding_server() as (url, _):
         kubeconfig = write_kubeconfig(tmp_path / "kubeconfig", url)
         settings = {

@@ -167,14 +167,15 @@ class Application:
                 query = (
                     parse_qs(text.decode("latin-1"), keep_blank_values=True) if (text := scope["query_string"]) else {}
                 )
-                if (response := await self._trigger(*trigger, query, headers, context, body.receive)) is not None:
+                if (response := await self._trigger(*trigger, query, headers, context, body)) is not None:
+                    body.release_contents()
                     await responder.send_response(response)
             else:
                 REQUEST_CONTEXT.set((context, headers))
-                whole = _WholeBody(body.receive, self._framework.max_body_bytes)
+                whole = _WholeBody(body, self._framework.max_body_bytes)
                 await self._framework(scope, whole.receive, responder.forward)
             if body.exceeded and not responder.status:
-                await responder.send_response(self._unavailable(body.exceeded, context))
+                await responder.send_response(self._unavailable(body.exceeded, context, body.needed))
         finally:
             self._in_progress -= 1
             body.release()
@@ -188,11 +189,12 @@ class Application:
             return None
         return None if self._api.metrics.memory.allows(REQUEST_BYTES) else self._unavailable(MEMORY, context)
 
-    def _unavailable(self, limit: str, context: RequestContext) -> HttpResponse:
+    def _unavailable(self, limit: str, context: RequestContext, needed: int = 0) -> HttpResponse:
         self._api.metrics.refusals[limit] += 1
-        return plain_problem(
-            503, REQUEST_REFUSED if limit == MEMORY else DETAILS[503], context.path, ((b"retry-after", b"1"),)
-        )
+        detail = REQUEST_REFUSED if limit == MEMORY else DETAILS[503]
+        if needed >> 20 > 2:
+            detail += f" The values in this body need about {needed >> 20} MiB; splitting it may suffice."
+        return plain_problem(503, detail, context.path, ((b"retry-after", b"1"),))
 
     def _check_rate(self, context: RequestContext) -> HttpResponse | None:
         """The 429 for an external caller above its rate; None if the request may go on."""
@@ -211,7 +213,7 @@ class Application:
         query: dict[str, list[str]],
         headers: Headers,
         context: RequestContext,
-        receive: ASGIReceiveCallable,
+        buffered: BufferedBody,
     ) -> HttpResponse | None:
         """Read the body of a trigger and call its route. None if the client left before the body was complete."""
         limit, content_length = route.body_limit(self._api.settings), headers.get(b"content-length", b"")
@@ -221,13 +223,14 @@ class Application:
             return too_large(limit, context.path)
         body = None
         with trio.move_on_after(BODY_SECONDS) as timeout:
-            body = await _read_body(receive, limit)
+            body = await buffered.read(limit)
         if body is None:
             return plain_problem(408, DETAILS[408], context.path) if timeout.cancelled_caught else None
         if len(body) > limit:
             return too_large(limit, context.path)
+        request = RawRequest("POST", path_values, query, headers, body, buffered.release_contents)
         try:
-            response = await route.respond(self._api, context, RawRequest("POST", path_values, query, headers, body))
+            response = await route.respond(self._api, context, request)
             assert isinstance(response, HttpResponse)
             return response
         except Exception:  # the client must get a response after any error
@@ -273,31 +276,19 @@ class _WholeBody:
     Quart 0.23 would keep each chunk as an object, which the budget does not count, and check the size only at the end.
     """
 
-    def __init__(self, receive: ASGIReceiveCallable, limit: int) -> None:
-        self._receive = receive
+    def __init__(self, body: BufferedBody, limit: int) -> None:
+        self._body = body
         self._limit = limit
         self._was_read = False
 
     async def receive(self) -> ASGIReceiveEvent:
         """The body at the first call, and then the disconnect."""
         if self._was_read:
-            while (await self._receive())["type"] == "http.request":
-                pass  # the rest of a body that is too large
-        elif (body := await _read_body(self._receive, self._limit)) is not None:
+            await self._body.wait_for_disconnect()
+        elif (body := await self._body.read(self._limit)) is not None:
             self._was_read = True
             return {"type": "http.request", "body": body, "more_body": False}
         return {"type": "http.disconnect"}
-
-
-async def _read_body(receive: ASGIReceiveCallable, limit: int) -> bytes | None:
-    """The body of a request, or its start once that exceeds the limit; None if the client left before."""
-    body = bytearray()
-    while (event := await receive())["type"] == "http.request":
-        body += event["body"]
-        if not event["more_body"] or len(body) > limit:
-            return bytes(body)
-        del event  # or a stalled client would hold its last chunk twice
-    return None
 
 
 def _join_headers(scope: HTTPScope) -> Headers:

@@ -20,7 +20,7 @@ async def test_large_bodies_yield_between_parses() -> None:
         return {"type": "http.request", "body": b" " * PARSE_SLICE_BYTES, "more_body": False}
 
     async def read() -> None:
-        await BufferedBody(rest, budget).receive()
+        await BufferedBody(rest, budget).read(PARSE_SLICE_BYTES)
         happened.append("read")
 
     async with trio.open_nursery() as nursery:

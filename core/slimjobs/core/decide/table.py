@@ -26,7 +26,7 @@ class LeaderContext(msgspec.Struct, frozen=True):
     image_required: bool
     is_selection_outdated: Callable[[commands.Trigger], bool]
     limits_for_ended_runs: Callable[[], Limits]
-    memory_refusal: Callable[[], Refusal | None]
+    memory_refusal: Callable[[Decision], Refusal | None]
     decide_transfer: Callable[[str], Decision | Refusal]
     """Also chooses the successor, which is harmless to repeat. Its response does not wait for the commit."""
     decide_removal: Callable[[str], Decision | Refusal]
@@ -79,8 +79,10 @@ def _decide_schedule_run(command: commands.RunSchedule, ctx: DecisionContext) ->
 
 
 def _decide_restore(command: commands.RestoreBackup, ctx: DecisionContext) -> Decision | Refusal:
-    refusal = ctx.leader.memory_refusal() if command.expected is None else None
-    return refusal or restore.decide_restore(ctx.state, command, ctx.leader.calendar, ctx.wall_ms)
+    decision = restore.decide_restore(ctx.state, command, ctx.leader.calendar, ctx.wall_ms)
+    if command.expected is None and isinstance(decision, Decision):
+        return ctx.leader.memory_refusal(decision) or decision
+    return decision
 
 
 def _by_type(rows: Iterable[CommandSpec[Any]]) -> dict[type, CommandSpec[Any]]:

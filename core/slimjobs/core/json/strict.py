@@ -13,13 +13,13 @@ from typing import Final, NoReturn
 from slimjobs.core.json import tree
 from slimjobs.core.json.characters import EncodingError, syntax_hint, to_utf8, visible
 from slimjobs.core.json.comments import without_comments, without_trailing_commas
+from slimjobs.core.json.sizes import MAX_ERROR_BYTES, count_contents, error_bytes
 
 # A value takes up to 100 bytes when parsed, and only two as text: a megabyte of zeros would become 50.
 MAX_VALUES: Final = 150_000
 
 JOINED_LINES: Final = "a comment hides the rest of the line; curl -d joins the lines of a file, --data-binary does not"
 
-_STRING: Final = re.compile(rb'"[^"]*"')
 _TYPE_NAMES: Final[dict[type, str]] = {
     bool: "a boolean",
     tree.JsonNumber: "a number",
@@ -34,7 +34,10 @@ class JsonSyntaxError(ValueError):
 
 
 class BodyDocument(tree.JsonDocument):
-    """The errors of a body, as pairs of JSON pointer and message. Those beyond `limit` are only counted."""
+    """The errors of a body, as pairs of JSON pointer and message.
+
+    Those beyond `limit` or `MAX_ERROR_BYTES` are only counted.
+    """
 
     is_body = True
 
@@ -42,10 +45,12 @@ class BodyDocument(tree.JsonDocument):
         self.errors: list[tuple[str, str]] = []
         self.unlisted = 0
         self._limit = limit
+        self._size = 0
 
     def report(self, location: tree.JsonLocation, message: str, *, at_key: bool = False) -> None:
-        if len(self.errors) < self._limit:
+        if len(self.errors) < self._limit and self._size < MAX_ERROR_BYTES:
             self.errors.append(("".join(f"/{pointer_token(_encodable(str(step)))}" for step in location.path), message))
+            self._size += error_bytes(*self.errors[-1])
         else:
             self.unlisted += 1
 
@@ -78,7 +83,7 @@ def _parse_strictly(body: bytes) -> tree.JsonValue:
         text = body.decode()
     except UnicodeDecodeError as error:
         raise JsonSyntaxError(f"not UTF-8 (at byte {error.start})") from None
-    if body.count(b",") >= MAX_VALUES and _count_separators(body) >= MAX_VALUES:
+    if body.count(b",") >= MAX_VALUES and count_contents(body).commas >= MAX_VALUES:
         raise JsonSyntaxError(f"it has more than {MAX_VALUES} values")
     try:
         value: tree.JsonValue = _DECODER.decode(text)
@@ -118,12 +123,6 @@ def pointer_token(key: str) -> str:
 def type_name(value: tree.JsonValue) -> str:
     """The type of a value, for messages."""
     return _TYPE_NAMES.get(type(value), "null")
-
-
-def _count_separators(body: bytes) -> int:
-    """Count the commas outside of strings, which is about the number of values."""
-    plain = body.replace(rb"\\", b"").replace(rb"\"", b"")
-    return plain.count(b",") - sum(plain.count(b",", *string.span()) for string in _STRING.finditer(plain))
 
 
 def _reject_constant(text: str) -> NoReturn:

@@ -11,7 +11,6 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.decide.commands import RunsAccepted
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import NoLeader, QueueFull, Refusal
 from slimjobs.core.machine.cluster.members import Members
@@ -20,7 +19,8 @@ from slimjobs.core.machine.inputs import MemoryMeasured
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.requests.queries import View
 from slimjobs.eventlog.events.levels import encode
-from slimjobs.eventlog.events.runs import GroupEnqueued
+from slimjobs.eventlog.events.runs import RunEnqueued
+from slimjobs.eventlog.events.schedules import ScheduleAdded
 from slimjobs.projections.views import RunDetail, RunPage, ScheduleList
 
 MINIMUM: Final = {
@@ -44,6 +44,9 @@ TIGHT_BYTES: Final = 32 << 20
 
 RECORD_COPIES: Final = 6
 """For a moment a follower holds a record as a frame, an entry, events, a batch for the disk, and in its state."""
+
+DECODED_COPIES: Final = 2
+"""The machine and the writer of the history may decode a record at the same time."""
 
 REMEDY: Final = "Reduce the load, or give the nodes more memory (the container's limit, or SlimFaas__MaxMemoryBytes)"
 REQUEST_REFUSED: Final = f"This node is short of memory; nothing was done. Try again later. {REMEDY}."
@@ -90,19 +93,15 @@ class MemoryGauge:
         decision = decide(self._limits)
         if (self._measured is None and not self._reports.free_memory) or not isinstance(decision, Decision):
             return decision
-        # The reserve covers a single run.
-        is_batch = isinstance(decision.result, RunsAccepted) and (
-            len(decision.result.runs) > 1 or GroupEnqueued in map(type, decision.events)
-        )
-        refusal = self.refusal(RECORD_COPIES * len(encode(decision.events)) if is_batch else 0)
+        refusal = self.refusal(decision)
         return decision if refusal is None or isinstance(decide(self._minimum), Decision) else refusal
 
-    def refusal(self, needed: int = 0) -> QueueFull | None:
-        """The refusal of work that needs so many bytes on every member; None if all have them."""
-        if not (short := self._short_nodes(needed)):
+    def refusal(self, decision: Decision) -> QueueFull | None:
+        """The refusal of a decision for which a member lacks the memory; None if all have it."""
+        if not (short := self._short_nodes(_record_bytes(decision))):
             return None
-        detail = f"Memory is short on {', '.join(short)}; nothing was added. Try again later. {REMEDY}."
-        return QueueFull(detail, memory=True)
+        advice = "Try again later" if self._short_nodes() else "Split the request, or try again later"
+        return QueueFull(f"Memory is short on {', '.join(short)}; nothing was added. {advice}. {REMEDY}.", memory=True)
 
     def limits_for_ended_runs(self) -> Limits:
         """The limits for a run that ends now. While memory is short, it replaces an older one, as in a full list."""
@@ -131,6 +130,15 @@ class MemoryGauge:
             yield f"Memory is short on {names}: new runs, idempotency keys and schedules are refused. {REMEDY}"
         if self._measured is not None and self._measured.refuses_requests:
             yield f"Memory is short on {self._name}: connections, long bodies or long responses are refused. {REMEDY}"
+
+
+def _record_bytes(decision: Decision) -> int:
+    """The memory that every member needs to store and apply a decision. The reserve covers one run or schedule."""
+    added = [each.overrides for each in decision.events if type(each) is RunEnqueued]
+    added += [each.plan.overrides for each in decision.events if type(each) is ScheduleAdded]
+    if len(added) < 2:
+        return 0
+    return RECORD_COPIES * len(encode(decision.events)) + DECODED_COPIES * sum(each.decoded_bytes for each in added)
 
 
 def _view_bytes(view: View | Refusal) -> int:

@@ -77,6 +77,7 @@ class MemoryBudget:
 
     `release` returns free heap to the system. `cgroup` is the directory whose socket buffers count. The HTTP server
     sets `connections`, which counts the open ones, and `shed`, which closes some to free so many bytes.
+    `promised` is what the request bodies that are being handled may come to need.
     """
 
     def __init__(
@@ -85,6 +86,7 @@ class MemoryBudget:
         self.limit = limit
         self.connections: Callable[[], int] = lambda: 0
         self.shed: Callable[[int], None] = lambda _: None
+        self.promised = 0
         self._release = release
         self._cgroup = cgroup
         self._socket_bytes = 0
@@ -110,17 +112,25 @@ class MemoryBudget:
             free = self.capacity - self.used()
         return free
 
-    def allows(self, size: int) -> bool:
+    def has_room(self, size: int) -> bool:
         """Whether requests may take so many more bytes."""
         needed = size + REQUEST_MARGIN_BYTES
-        if self.limit is None or self.free(needed) >= needed:
+        return self.limit is None or self.free(needed) >= needed
+
+    def allows(self, size: int) -> bool:
+        """Like `has_room`, for a caller that refuses its request otherwise."""
+        if self.has_room(size):
             return True
-        self._refused_at = trio.current_time()
+        self.record_refusal()
         return False
+
+    def record_refusal(self) -> None:
+        """List the shortage as a problem for a while."""
+        self._refused_at = trio.current_time()
 
     @property
     def refuses_requests(self) -> bool:
-        """Whether `allows` has refused lately."""
+        """Whether a request was refused lately."""
         return trio.current_time() < self._refused_at + PROBLEM_SECONDS
 
     async def watch(self, wake: Callable[[], None]) -> NoReturn:

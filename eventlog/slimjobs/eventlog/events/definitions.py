@@ -20,6 +20,8 @@ from slimjobs.eventlog.events.levels import added
 MIN_PRIORITY: Final = -9
 MAX_PRIORITY: Final = 9
 MAX_CONCURRENCY_KEY_BYTES: Final = 128
+_DECODED_STRING_BYTES: Final = 72
+_DECODED_PAIR_BYTES: Final = 176
 
 
 class Visibility(enum.StrEnum):
@@ -233,3 +235,12 @@ class Overrides(msgspec.Struct, frozen=True, array_like=True, gc=False):
     not_before: int | None = None
     concurrency_key: str | None = None
     parameters: tuple[ParameterValue, ...] | None = None
+
+    @property
+    def decoded_bytes(self) -> int:
+        """The memory that its values take when decoded, besides their text. It can be twenty times the encoded size."""
+        strings = len(self.args or ()) + len(self.depends_on or ())
+        pairs = len(self.environments or ()) + len(self.parameters or ())
+        if self.resources is not None:
+            pairs += 2 + len(self.resources.requests) + len(self.resources.limits)
+        return _DECODED_STRING_BYTES * strings + _DECODED_PAIR_BYTES * pairs

@@ -165,6 +165,7 @@ async def trigger(api: ApiContext, context: RequestContext, arguments: RouteArgu
     response = created(202, f"/job/{job}", reply.value.runs[0], reply.value.replayed, reply.index, warnings)
     if not arguments[TRIGGER_WAIT]:
         return response
+    arguments.request.release_contents()
     [run], body_bytes = reply.value.runs, len(arguments.request.body)
     outcome = await wait_for_end(api, context, job, run, arguments[TRIGGER_WAIT], body_bytes)
     body = json_body(msgspec.structs.replace(outcome, warnings=warnings + (outcome.warnings or ()) or None))

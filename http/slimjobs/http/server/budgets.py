@@ -1,6 +1,7 @@
 """Limits the memory that large request bodies and responses take, over all connections together.
 
 A body is charged only for the bytes that have arrived, so a client cannot reserve memory by announcing a length.
+A complete body is also charged for what it contains: see `handling_bytes`.
 """
 
 from __future__ import annotations
@@ -10,12 +11,14 @@ from collections.abc import Callable
 from typing import Final
 
 import trio
-from hypercorn.typing import ASGIReceiveCallable, ASGIReceiveEvent
+from hypercorn.typing import ASGIReceiveCallable
 
+from slimjobs.core.decide.runs.group_items import MAX_ITEMS
+from slimjobs.core.json.sizes import count_contents
 from slimjobs.core.node.memory_budget import MemoryBudget
 from slimjobs.http.metrics.process import LONG_BODIES, LONG_RESPONSES, MEMORY
 
-SHORT_BYTES: Final = 4 * 1024  # bodies up to this size are never refused: all connections together hold little of them
+SHORT_BYTES: Final = 4 * 1024  # bodies up to this size are always read: all connections together hold little of them
 BODY_BUDGET_BYTES: Final = 4 * 1024 * 1024  # for internal callers, and as much again for external ones
 PARSE_SLICE_BYTES: Final = 64 * 1024  # parsing this much in short values blocks the event loop for 40 ms
 RESPONSE_BUDGET_BYTES: Final = 8 * 1024 * 1024
@@ -28,6 +31,20 @@ MINIMUM_RESPONSE_BYTES: Final = 1024 * 1024
 
 REQUEST_BYTES: Final = 64 * 1024  # the memory that a new connection or request may come to need
 BODY_COPIES: Final = 8  # a complete body becomes JSON values, a command, a record, and a message for each peer
+VALUE_BYTES: Final = 130  # a key or value, parsed and then read
+RUN_BYTES: Final = 400  # an object may also become a run, as a request and as an event
+ADMISSION_SECONDS: Final = 5.0  # how long a complete body waits for the memory of others
+ADMISSION_POLL_SECONDS: Final = 0.05
+
+
+def handling_bytes(body: bytes) -> int:
+    """The memory that handling this body may take; 0 if that of any request covers it."""
+    if len(body) * VALUE_BYTES <= REQUEST_BYTES:
+        return 0
+    contents = count_contents(body)
+    of_values = VALUE_BYTES * contents.values + RUN_BYTES * min(contents.objects, MAX_ITEMS)
+    size = max(BODY_COPIES * len(body), BODY_COPIES // 2 * len(body) + of_values)  # punctuation is not copied
+    return size if size > REQUEST_BYTES or len(body) > SHORT_BYTES else 0
 
 
 class BodyBudget:
@@ -40,7 +57,7 @@ class BodyBudget:
         self.size = budget
         self._memory = memory or MemoryBudget()
         self._free = budget
-        self._parsed = self._complete = 0
+        self._parsed = self._admitted = 0
         self._parse_lock = trio.Lock()
         self._slice_begun = trio.Event()
         self._slice_begun.set()
@@ -59,13 +76,18 @@ class BodyBudget:
         self._free -= size
         return ""
 
-    def complete(self, size: int) -> str:
-        """Admit a complete body for handling. Returns the name of the limit that forbids it; empty if none does."""
-        total = self._complete + size
-        if total > MINIMUM_BODY_BYTES and not self._memory.allows(BODY_COPIES * total):
-            return MEMORY
-        self._complete = total
-        return ""
+    async def admit(self, size: int) -> bool:
+        """Reserve the memory to handle a complete body. If other bodies have it, wait for them for a while."""
+        memory, minimum = self._memory, BODY_COPIES * MINIMUM_BODY_BYTES  # which the reserve covers
+        deadline = trio.current_time() + ADMISSION_SECONDS
+        while self._admitted + size > minimum and not memory.has_room(memory.promised + size - minimum):
+            if not memory.promised or trio.current_time() >= deadline:
+                memory.record_refusal()
+                return False
+            await trio.sleep(ADMISSION_POLL_SECONDS)
+        self._admitted += size
+        memory.promised += size
+        return True
 
     async def parse_slot(self, size: int) -> None:
         """Wait until a body of this size may be parsed.
@@ -84,50 +106,68 @@ class BodyBudget:
             await self._slice_begun.wait()
         await trio.lowlevel.checkpoint_if_cancelled()
 
-    def release(self, size: int, complete: int = 0) -> None:
-        """Release the bytes that `take` reserved and `complete` admitted."""
-        self._complete -= complete
-        self._free += size
+    def release(self, *, taken: int = 0, admitted: int = 0) -> None:
+        """Release the bytes that `take` and `admit` reserved."""
+        self._free += taken
+        self._admitted -= admitted
+        self._memory.promised -= admitted
 
 
 class BufferedBody:
-    """The body of one request as it arrives.
+    """The body of one request. If `budget` is None, the route takes no body, and it is dropped.
 
-    When it exceeds the budget, `receive` reports a disconnect and `exceeded` names the limit. If `budget` is
-    None, the route takes no body, and it is dropped.
+    `exceeded` names the limit for which it was refused, and `needed` is its `handling_bytes`.
     """
 
     def __init__(self, receive: ASGIReceiveCallable, budget: BodyBudget | None) -> None:
         self._receive = receive
         self._budget = budget
-        self._size = 0
-        self._taken = self._complete = 0
+        self._taken = self._admitted = self.needed = 0
         self.exceeded = ""
 
-    async def receive(self) -> ASGIReceiveEvent:
-        """The next ASGI event of the request."""
-        event = await self._receive()
-        if event["type"] != "http.request":
-            return event
-        if self._budget is None:
-            return {**event, "body": b""}
-        self._size += len(event["body"])
-        if self._size > SHORT_BYTES:
-            self.exceeded = self._budget.take(self._size - self._taken)
-            if not self.exceeded:
-                self._taken = self._size
-                self.exceeded = "" if event["more_body"] else self._budget.complete(self._size)
-            if self.exceeded:
-                return {"type": "http.disconnect"}
-            self._complete = 0 if event["more_body"] else self._size
-        if not event["more_body"]:
-            await self._budget.parse_slot(self._size)
-        return event
+    async def read(self, limit: int) -> bytes | None:
+        """The body, or its start once that exceeds the limit. None if it is refused, or the client has left."""
+        body = await self._collect(limit)
+        if body is None or self._budget is None or len(body) > limit:
+            return body
+        await self._budget.parse_slot(len(body))
+        self.needed = handling_bytes(body)
+        if self.needed and not await self._budget.admit(self.needed):
+            self.exceeded = MEMORY
+            return None
+        self._admitted = self.needed
+        return body
+
+    async def _collect(self, limit: int) -> bytes | None:
+        body = bytearray()
+        while (event := await self._receive())["type"] == "http.request":
+            if self._budget is not None:
+                body += event["body"]
+                if len(body) > SHORT_BYTES:
+                    self.exceeded = self._budget.take(len(body) - self._taken)
+                    if self.exceeded:
+                        return None
+                    self._taken = len(body)
+            if not event["more_body"] or len(body) > limit:
+                return bytes(body)
+            del event  # or a stalled client would hold its last chunk twice
+        return None
+
+    async def wait_for_disconnect(self) -> None:
+        """Drop the rest of a body that is too large, until the client has left."""
+        while (await self._receive())["type"] == "http.request":
+            pass
+
+    def release_contents(self) -> None:
+        """Release the memory for handling the body, when only its bytes are left."""
+        if self._budget is not None:
+            self._budget.release(admitted=self._admitted)
+        self._admitted = 0
 
     def release(self) -> None:
         """Release the body's share of the budget."""
         if self._budget is not None:
-            self._budget.release(self._taken, self._complete)
+            self._budget.release(taken=self._taken, admitted=self._admitted)
 
 
 class ResponseBudget:

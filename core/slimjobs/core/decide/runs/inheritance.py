@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
+from typing import Final
+
 from msgspec.structs import replace
 
+from slimjobs.core.configuration.parameters import MAX_PARAMETERS
 from slimjobs.core.decide.commands import RunRequest
 from slimjobs.eventlog.events.definitions import Definition, ParameterValue
 from slimjobs.projections.runs.parameters import parameter_values
 from slimjobs.projections.state import QueuedRun, Run
+
+# The items of a group share the objects of their inherited values, of which there can be 200,000.
+_shared_value: Final = lru_cache(MAX_PARAMETERS)(ParameterValue)
 
 
 def inherit(
@@ -20,7 +27,7 @@ def inherit(
     overrides = request.overrides
     if definition.parameters and (offered := parameter_values(parent_definition, parent.overrides)):
         names = offered.keys() & {each.name for each in definition.parameters}
-        values = {name: ParameterValue(name, offered[name]) for name in names}
+        values = {name: _shared_value(name, offered[name]) for name in names}
         values.update((each.name, each) for each in overrides.parameters or ())
         overrides = replace(overrides, parameters=tuple(values[name] for name in sorted(values)) or None)
     return replace(request, overrides=overrides, scheduled_at=parent.scheduled_at)

@@ -6,7 +6,6 @@ overrides, the queue limits.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable, Sequence
 
 import msgspec
@@ -15,6 +14,7 @@ from slimjobs.core.configuration.nearest import did_you_mean, nearest
 from slimjobs.core.decide import access, errors
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Decision, Limits
+from slimjobs.core.decide.error_list import ErrorList
 from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, check
 from slimjobs.core.decide.overrides.violations import is_nothing_to_run
 from slimjobs.core.decide.runs.group_items import GroupItems, forbid_items
@@ -36,11 +36,6 @@ ResolvedRequest = Sequence[tuple[RunRequest, Version]]
 
 REPEATED_WITHIN_MS = 15_000
 """The maximum age of a repeated request: its caller waits for 5 s, and the clocks of leaders may differ."""
-
-MAX_REPORTED_PROBLEMS = 10_000
-"""After this many problems, the remaining runs of a batch are not checked. This bounds the response."""
-
-_BATCH_INDEX = re.compile(r"(?:/Items)?/([0-9]{1,9})(?:/|$)")
 
 MAX_LANES = 100
 MAX_LANE_NAMES = 1000
@@ -120,10 +115,10 @@ def _forbid_jobs(state: State, command: Trigger) -> errors.Forbidden | None:
     refusals = {
         job: access.forbid_new_runs(state, command.rights, Right.TRIGGER, job) for job in set(command.job_names())
     }
-    problems = [
+    problems = ErrorList(
         errors.FieldError(each.pointer, refusal.detail) for each in command.runs if (refusal := refusals[each.job])
-    ]
-    return errors.Forbidden(problems[0].detail, tuple(problems)) if problems else None
+    ).listed()
+    return errors.Forbidden(problems[0].detail, problems) if problems else None
 
 
 # A request may come twice: forwarded again by its node (same ids), or sent again by its caller (same key). Refusals are
@@ -158,11 +153,12 @@ def validate_runs(
 
     `names`: the jobs that a message to this caller may mention. `is_trusted`, `wall_ms`: see `check`.
     """
-    invalid: list[errors.FieldError] = [*problems]
-    forbidden: list[errors.FieldError] = []
+    invalid, forbidden = ErrorList(problems), ErrorList()
     for requested, version in resolved:
+        if invalid.is_cut:
+            break
         if requested.job != version.name and not is_basic_name(requested.job):
-            invalid.append(undefined_name(requested.job, requested.pointer, names if len(resolved) == 1 else ()))
+            invalid.extend([undefined_name(requested.job, requested.pointer, names if len(resolved) == 1 else ())])
             continue
         found = check(
             _definition_to_check(requested, version.definition),
@@ -176,17 +172,16 @@ def validate_runs(
         if found is NO_VIOLATIONS:
             continue
         suggestion = nearest(requested.job, names) if requested.job != version.name and len(resolved) == 1 else None
-        invalid += (_field_error(requested.job, version, each, suggestion) for each in found.invalid)
-        forbidden += (_field_error(requested.job, version, each, suggestion) for each in found.forbidden)
-        if len(invalid) + len(forbidden) > MAX_REPORTED_PROBLEMS:
-            break
+        invalid.extend(_field_error(requested.job, version, each, suggestion) for each in found.invalid)
+        forbidden.extend(_field_error(requested.job, version, each, suggestion) for each in found.forbidden)
     if invalid:
-        return errors.Invalid(tuple(sorted(invalid, key=_batch_index)))
+        return errors.Invalid(invalid.listed())
     if not forbidden:
         return None
     has_role = resolved[0][0].owner not in ("", EXTERNAL_OWNER)
     rule = ". Without the right 'admin', the rules for external callers apply." if has_role else ""
-    return errors.Forbidden(forbidden[0].detail + rule, tuple(forbidden))
+    listed = forbidden.listed()
+    return errors.Forbidden(listed[0].detail + rule, listed)
 
 
 def _is_trusted(requested: RunRequest, is_trusted: bool) -> bool:
@@ -230,12 +225,6 @@ def _field_error(job: str, version: Version, violation: errors.FieldError, sugge
     suggested = f" (did you mean '{suggestion}'?)" if suggestion else ""
     instead = f"'{job}' is not defined{suggested}, so the definition '{version.name}' is used: "
     return errors.FieldError(violation.pointer, violation.detail if job == version.name else instead + violation.detail)
-
-
-def _batch_index(problem: errors.FieldError) -> int:
-    """The position in a batch, by which problems are sorted; -1 for a problem of the whole body."""
-    match = _BATCH_INDEX.match(problem.pointer)
-    return int(match[1]) if match is not None else -1
 
 
 def over_limits(

@@ -20,6 +20,7 @@ from slimjobs.core.configuration.schedules import KEYS, read_schedule
 from slimjobs.core.json.characters import EncodingError, to_utf8
 from slimjobs.core.json.comments import without_comments, without_trailing_commas
 from slimjobs.core.json.relaxed import RelaxedDocument
+from slimjobs.core.json.sizes import count_contents
 from slimjobs.core.json.tree import JsonLocation
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, blocking
 from slimjobs.eventlog.events.names import is_basic_name
@@ -43,6 +44,9 @@ _TIME_KEYS: Final = ("NextDue", "LastFired", "PausedSince")
 PART_BYTES: Final = 64 * 1024
 """How much one command restores: some 400 schedules. The leader needs 0.4 ms to compute the next instant of each, and
 must not be busy for long."""
+
+MAX_ENTRY_VALUES: Final = 25_000
+"""More than a request can give a schedule. Each takes 300 bytes while its entry is read."""
 
 MAX_COMMENTED_BYTES: Final = 1 << 20
 """Removing comments takes a few copies, which a node cannot afford for a large file that is merely damaged."""
@@ -210,25 +214,43 @@ def split(head: BackupHead) -> Iterator[BackupHead]:
 
 def read(head: BackupHead, *, check_only: bool = False) -> Backup:
     """The backup with its schedules; with `check_only`, without. Raises `UnusableBackup`, which lists their errors."""
-    problems: list[str] = []
+    problems = _Problems()
     schedules: dict[ScheduleId, BackupSchedule | None] = {}
     restrictions: list[QueueRestriction | None] = []
     for number, raw in enumerate(head.queues):
-        parsed = RelaxedDocument(bytes(raw))
+        parsed = _parse_entry(raw)
         restrictions.append(_read_restriction(parsed.root))
-        problems += _problems_of(parsed, f"$.Queues[{number}]")
+        problems.add(*_problems_of(parsed, f"$.Queues[{number}]"))
     for number, raw in enumerate(head.schedules):
-        parsed = RelaxedDocument(bytes(raw))
+        parsed = _parse_entry(raw)
         found = _read_schedule(parsed.root)
-        problems += _problems_of(parsed, f"$.Schedules[{number}]")
+        problems.add(*_problems_of(parsed, f"$.Schedules[{number}]"))
         if found is not None and found.schedule in schedules:
-            problems.append(f"$.Schedules[{number}]: the id {schedule_id_text(found.schedule)} is given twice")
+            problems.add(f"$.Schedules[{number}]: the id {schedule_id_text(found.schedule)} is given twice")
         elif found is not None:
             schedules[found.schedule] = None if check_only else found
-    if problems:
-        raise UnusableBackup("; ".join(problems[:10]) + (f"; and {len(problems) - 10} more" if problems[10:] else ""))
+    if problems.first:
+        raise UnusableBackup("; ".join(problems.first) + (f"; and {problems.more} more" if problems.more else ""))
     valid = tuple(filter(None, schedules.values()))
     return Backup(head.cluster, head.index, head.time, valid, tuple(filter(None, restrictions)))
+
+
+class _Problems(msgspec.Struct):
+    """The first ten errors of a backup, and the number of the others."""
+
+    first: list[str] = []
+    more: int = 0
+
+    def add(self, *problems: str) -> None:
+        room = 10 - len(self.first)
+        self.first += problems[:room]
+        self.more += len(problems[room:])
+
+
+def _parse_entry(raw: msgspec.Raw) -> RelaxedDocument:
+    if len(text := bytes(raw)) > MAX_ENTRY_VALUES and count_contents(text).values > MAX_ENTRY_VALUES:
+        raise UnusableBackup(f"one of its entries has more than {MAX_ENTRY_VALUES} keys and values")
+    return RelaxedDocument(text)
 
 
 def _problems_of(entry: RelaxedDocument, path: str) -> list[str]:

@@ -1,0 +1,46 @@
+"""What a JSON text contains, counted without parsing it, and the bound on the errors that are listed for one.
+
+Length says little about memory: a value can take two bytes as text, and more than a hundred when it is parsed.
+"""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+from slimjobs.core.json.characters import EncodingError, to_utf8
+from slimjobs.core.json.comments import without_comments
+
+MAX_ERROR_BYTES: Final = 64 << 10
+"""A list of errors ends with the one that reaches this size. A short request could otherwise cause megabytes."""
+
+_NOT_STRUCTURE: Final = bytes(sorted(set(range(256)) - set(b'{[,:"\r\n')))
+_STRING: Final = re.compile(rb'"[^"\r\n]*"')
+
+
+class Contents(NamedTuple):
+    """The counts of a text."""
+
+    values: int
+    """About the number of its keys and values, at any depth."""
+    objects: int
+    commas: int
+
+
+def count_contents(text: bytes) -> Contents:
+    """Count the punctuation outside of strings and comments. The text may be NDJSON, or invalid."""
+    with suppress(EncodingError):
+        text = without_comments(to_utf8(text))
+    structure = text.replace(rb"\\", b"").replace(rb"\"", b"").translate(None, _NOT_STRUCTURE).replace(b'""', b"")
+    outside, end = bytearray(), 0
+    for string in _STRING.finditer(structure):  # `sub` would keep an object for each match
+        outside += structure[end : string.start()]
+        end = string.end()
+    outside += structure[end:]
+    return Contents(len(outside.translate(None, b'"\r\n')), outside.count(b"{"), outside.count(b","))
+
+
+def error_bytes(pointer: str, message: str) -> int:
+    """About the size of an error in a response."""
+    return len((pointer + message).encode(errors="replace")) + len('{"pointer":"","detail":""},')

@@ -1,0 +1,118 @@
+"""No request kills a node in its pod: not the densest body of any route, and no later use of what was accepted."""
+
+import re
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+
+import pytest
+
+from slimjobs.core.json.sizes import MAX_ERROR_BYTES
+from tests.bench.bulk import until_history_is_current
+from tests.cluster.control_plane import control_plane
+from tests.e2e.support import dense_bodies
+from tests.e2e.support.cgroups import POD_MIB
+from tests.e2e.support.dense_bodies import BATCH_BYTES, BODY_BYTES, Case, compact, filling
+from tests.e2e.support.limit_scenario import grant_access
+from tests.e2e.support.limited_cluster import LEADER, NAMES, LimitedCluster
+from tests.support.http_requests import try_request
+from tests.support.nodes import configuration
+
+FOLLOWER = NAMES[1]
+SHORT_OF_MEMORY = {429, 503}
+UNKNOWN_OUTCOME = 504  # on a slow machine
+
+
+@pytest.fixture(scope="module")
+def plane(tmp_path_factory):
+    with control_plane(tmp_path_factory.mktemp("plane") / "plane") as plane:
+        grant_access(plane)
+        yield plane
+
+
+@pytest.fixture
+def cluster(plane, tmp_path, record_property):
+    with ExitStack() as stack:
+        cluster = LimitedCluster(plane, tmp_path, POD_MIB, stack, configuration(dense_bodies.JOBS))
+        cluster.lead_with(LEADER)
+        yield cluster
+        record_property("MiB", max(pod.take_peak_mib() for pod in cluster.groups.values()))
+
+
+def send(cluster, name, case, method="POST"):
+    response = try_request(cluster.nodes[name].port, method, case.target, case.body)
+    assert [pod.oom_kills for pod in cluster.groups.values()] == [0, 0, 0], (name, case.label, case.target)
+    return response
+
+
+def settle(cluster):
+    for node in cluster.nodes.values():
+        until_history_is_current(node.client)
+    cluster.check_alive()
+
+
+def restart(cluster):
+    for name in NAMES:
+        cluster.nodes.pop(name).kill()
+    cluster.start(*NAMES)
+    cluster.lead_with(LEADER)
+    settle(cluster)
+
+
+def queued(cluster):
+    return cluster.nodes[LEADER].client.pools()[0].queued
+
+
+def test_invalid_bodies_get_short_errors(cluster):
+    for size in (BODY_BYTES // 8, BODY_BYTES, BATCH_BYTES):
+        for case in dense_bodies.invalid_cases(size):
+            for name in (LEADER, FOLLOWER):
+                response = send(cluster, name, case)
+                assert response.status in ({400} if size < BODY_BYTES else {400, 503}), (case.label, response.text)
+                assert len(response.content) < 2 * MAX_ERROR_BYTES, case.label
+
+    paths = cluster.nodes[LEADER].client.request("GET", "/openapi.json").body["paths"]
+    junk = compact({"Args": filling(BODY_BYTES, 0, BODY_BYTES)})
+    for path, operations in paths.items():
+        target = re.sub(r"{\w+}", "a" * 16, path.replace("{name}", "w"))
+        for method in operations.keys() & {"post", "put"}:
+            for name in (LEADER, FOLLOWER):
+                assert send(cluster, name, Case("zeros", target, junk), method.upper()).status in (400, 503), path
+
+
+@pytest.mark.parametrize("name", [LEADER, FOLLOWER], ids=["leader", "follower"])
+def test_valid_bodies_are_refused_or_survive_a_restart(cluster, name):
+    statuses = set()
+    for size in (BATCH_BYTES, BODY_BYTES):
+        for case in dense_bodies.valid_cases(size):
+            response = send(cluster, name, case)
+            assert response.status in {200, 201, 202, UNKNOWN_OUTCOME, *SHORT_OF_MEMORY}, (case.label, response.text)
+            statuses.add(response.status)
+    assert {200, 201, 202, 503} <= statuses
+    settle(cluster)
+    before = queued(cluster)
+    restart(cluster)
+    assert queued(cluster) == before > 0
+
+
+def test_dense_bodies_at_all_nodes_at_once(cluster):
+    cases = [case for size in (BODY_BYTES, 4000) for case in dense_bodies.valid_cases(size) if case.target == "/job/g"]
+    with ThreadPoolExecutor(len(cases) * len(NAMES)) as pool:
+        responses = [pool.submit(send, cluster, name, case) for case in cases for name in NAMES]
+    assert {each.result().status for each in responses} <= {202, UNKNOWN_OUTCOME, *SHORT_OF_MEMORY}
+    settle(cluster)
+    assert queued(cluster) > 0
+
+
+def test_many_dense_runs_are_listed_cancelled_and_retried(cluster):
+    batch = Case("batch", "/jobs", compact([{"Name": "w", "Args": ["ab"] * 1000}] * 10))
+    for _ in range(32):
+        assert send(cluster, LEADER, batch).status == 202
+    for name in (FOLLOWER, LEADER):
+        for target in ("/runs?limit=1000", "/runs?format=csv", "/events", "/job/w", "/jobs/status", "/log/records"):
+            assert send(cluster, name, Case("read", target, None), "GET").status == 200
+        assert len(list(cluster.nodes[name].client.runs())) == 320
+    assert cluster.nodes[LEADER].client.cancel_runs(job="w") == 320
+    for name in (FOLLOWER, LEADER):
+        response = send(cluster, name, Case("retry", "/runs/retry?reason=Cancelled", b""))
+        assert (response.status, "short of memory" in response.text) == (503, True), response.text
+    restart(cluster)

@@ -4,7 +4,7 @@ from http.client import HTTPConnection
 
 import pytest
 
-from slimjobs.deploy.server.assembly import machine_settings
+from slimjobs.deploy.server.node_settings import machine_settings
 from tests.core.configuration.support.settings import settings
 from tests.support.nodes import node
 from tests.timing import HANG_SECONDS

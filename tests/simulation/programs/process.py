@@ -19,7 +19,7 @@ from slimjobs.core.node.configuration_task import propose_forever
 from slimjobs.core.node.history.backfill import Backfill
 from slimjobs.core.node.program import Node
 from slimjobs.core.node.startup import open_machine
-from slimjobs.deploy.server.assembly import machine_settings
+from slimjobs.deploy.server.node_settings import machine_settings
 from slimjobs.deploy.server.peering import create_transport
 from tests.support.simulated_files import SimulatedFiles
 

@@ -143,7 +143,9 @@ class Machine:
             parts.checkpoints.last, parts.disk.is_full, parts.memory.free, parts.gate.accepted_level, now
         )
         deadlines = [self._dispatcher.next_deadline_ns(), *parts.forwarder.deadlines(), parts.ticker.next_due_ns()]
-        deadlines += parts.compaction.next_wake_ns, parts.retention.next_wake_ns
+        deadlines.append(parts.compaction.next_wake_ns)
+        if parts.settings.wakes_when_idle:
+            deadlines.append(parts.retention.next_wake_ns)
         if self.is_leader:
             deadlines.append(parts.leader.next_wake_ns(now))
         self._deadline_ns = min((each for each in deadlines if each is not None), default=None)

@@ -21,6 +21,8 @@ class MachineSettings(msgspec.Struct, frozen=True):
     `has_runner`: a runner starts the attempts, even if they need an image.
     `owns_services`: nobody else starts the services, so they are stopped when idle without a record of who woke them.
     `service_variables`: the environment by which a job reaches this service.
+    `wakes_when_idle`: the machine wakes up to notice jumps of the clock, and to apply retention. Virtual time needs
+    neither: it does not jump unnoticed, and retention is also applied whenever the machine runs anyway.
     """
 
     limits: Limits = Limits()
@@ -42,4 +44,5 @@ class MachineSettings(msgspec.Struct, frozen=True):
     max_pending_notifications: int = 5000
     owns_services: bool = False
     has_runner: bool = False
+    wakes_when_idle: bool = True
     service_variables: tuple[tuple[str, str], ...] = ()

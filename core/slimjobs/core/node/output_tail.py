@@ -34,9 +34,14 @@ async def read_output_tail(orchestrator: Orchestrator, request: ReadOutput) -> O
     except OutputMissing as missing:
         error = str(missing)[:MAX_ERROR_CHARACTERS].encode(errors="replace").decode() or "it does not exist"
         return OutputRead(request, error=error, may_retry=isinstance(missing, OutputUnavailable))
-    if len(tail) <= limit:
+    return output_read(request, tail)
+
+
+def output_read(request: ReadOutput, tail: bytes) -> OutputRead:
+    """The result for an output that ends with these bytes. Unless they are all of it, they must exceed the limit."""
+    if len(tail) <= request.max_bytes:
         return OutputRead(request, tail)
-    tail = tail[-limit:]
+    tail = tail[-request.max_bytes :]
     # Drop the rest of a UTF-8 character that was cut: up to three continuation bytes.
     return OutputRead(request, tail[:3].lstrip(bytes(range(0x80, 0xC0))) + tail[3:], truncated=True)
 

@@ -126,22 +126,28 @@ def _open(
     except OSError as error:
         raise DiskFailed(f"the directory {files.location} cannot be opened: {error}") from error
     _log_recovery(storage.report, storage.last_index)
+    return OpenedNode(storage, machine_from_log(storage, settings, secrets.randbits(64), secrets.token_hex(8), backup))
+
+
+def machine_from_log(
+    storage: Storage, settings: MachineSettings, seed: int, founding_id: str, backup: BackupMark = NO_BACKUP
+) -> Machine:
+    """The machine that continues this log. `seed` and `founding_id` must be random."""
     state = restore(storage.snapshot_frames())
-    start = start_of(storage, secrets.randbits(64))
+    start = start_of(storage, seed)
     cluster = cluster_in_log(storage) or state.cluster
     checks = _log_enables_address_check(storage)
-    machine = Machine(
+    return Machine(
         start=start,
         state=state,
         writable_bytes=storage.writable_bytes,
-        founding_id=secrets.token_hex(8),
+        founding_id=founding_id,
         settings=settings,
         blank=storage.is_blank,
         cluster=cluster,
         backup=backup,
         checks_addresses=checks,
     )
-    return OpenedNode(storage, machine)
 
 
 def _log_recovery(report: RecoveryReport, last_index: Index) -> None:

@@ -64,7 +64,12 @@ class WebhookTask:
                 self._sender = WebhookSender(self._node.history, self._public_url)
             problems = () if self._sender is None else await self._sender.reload(webhooks)
             self._loaded = webhooks
-            slack = frozenset(name for name, each in webhooks.items() if each.format is WebhookFormat.SLACK)
-            if (loaded := WebhooksLoaded(frozenset(webhooks), problems, slack)) != self._reported:
+            if (loaded := webhooks_loaded(webhooks, problems)) != self._reported:
                 self._reported = loaded
                 self._node.report_webhooks(loaded)
+
+
+def webhooks_loaded(webhooks: Mapping[str, Webhook], problems: tuple[str, ...] = ()) -> WebhooksLoaded:
+    """What the machine needs to know of these webhooks."""
+    slack = frozenset(name for name, each in webhooks.items() if each.format is WebhookFormat.SLACK)
+    return WebhooksLoaded(frozenset(webhooks), problems, slack)

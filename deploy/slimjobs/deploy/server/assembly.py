@@ -13,12 +13,9 @@ import msgspec
 import structlog
 import trio
 
-from slimjobs.core.configuration.settings import OrchestratorKind, Settings
-from slimjobs.core.decide.decision import Limits
-from slimjobs.core.job_context import Variables
+from slimjobs.core.configuration.settings import Settings
 from slimjobs.core.machine.cluster.messages import PeerMessage
 from slimjobs.core.machine.machine import Machine
-from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.backup_task import back_up_forever, restorable_backup
 from slimjobs.core.node.backups.folder import BackupFolder
 from slimjobs.core.node.clock import SystemClock
@@ -34,18 +31,16 @@ from slimjobs.core.node.startup import OpenedNode, open_machine
 from slimjobs.core.node.webhook_task import WebhookTask
 from slimjobs.core.orchestrators.kubernetes.access import Access
 from slimjobs.core.ports import Authenticator
-from slimjobs.core.version import VERSION
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.local_token import write_local_token
 from slimjobs.deploy.server.backend import open_backend
 from slimjobs.deploy.server.directory import prepare_directory
 from slimjobs.deploy.server.heap import memory_budget
 from slimjobs.deploy.server.job_url import service_variables
+from slimjobs.deploy.server.node_settings import machine_settings, storage_options
 from slimjobs.deploy.server.peer_discovery import OwnPod
-from slimjobs.deploy.server.peering import create_transport, has_peers, listen_for_peers, peers_by_name, update_peers
+from slimjobs.deploy.server.peering import create_transport, has_peers, listen_for_peers, update_peers
 from slimjobs.deploy.server.process import raise_descriptor_limit
-from slimjobs.eventlog.storage.retention import Retention
-from slimjobs.eventlog.storage.store import StorageOptions
 from slimjobs.eventlog.transport.transport import Transport
 from slimjobs.http.application import create_app
 from slimjobs.http.context import ApiSettings, api_settings
@@ -60,10 +55,6 @@ if TYPE_CHECKING:
 # The longest that the disk thread waits for the GIL while the event loop is busy. Python's default of 5 ms is many
 # times the duration of an fsync.
 SWITCH_INTERVAL_SECONDS: Final = 0.0005
-
-VOLUME_BYTES_PER_KEY: Final = 512
-"""A small volume allows one idempotency key for so many bytes, since keys cannot be removed to free space. The keys in
-two snapshots then take a quarter of the volume."""
 
 RESERVED_DESCRIPTORS: Final = 256
 """For the log, the runner's jobs and their output, and connections that are being refused."""
@@ -261,54 +252,6 @@ def _url(settings: Settings, port: int) -> str:
     host = settings.http_host or "127.0.0.1"
     scheme = "http" if settings.http_tls_certificate is None else "https"
     return f"{scheme}://{f'[{host}]' if ':' in host else host}:{port}"
-
-
-def storage_options(settings: Settings) -> StorageOptions:
-    """The settings of the log's storage."""
-    return StorageOptions(retention=Retention(settings.retention_days, settings.retention_bytes))
-
-
-def machine_settings(settings: Settings, volume_bytes: int = sys.maxsize, for_jobs: Variables = ()) -> MachineSettings:
-    """The settings of the state machine."""
-    return MachineSettings(
-        limits=Limits(
-            queued_jobs=settings.max_queued_jobs,
-            queued_bytes=settings.max_queued_bytes,
-            **_key_limits(settings, volume_bytes),
-            finished_jobs=settings.max_finished_jobs,
-            schedules=settings.max_schedules,
-            schedules_per_job=settings.max_schedules_per_job,
-        ),
-        election_milliseconds=settings.election_milliseconds,
-        retention_days=settings.retention_days,
-        snapshot_interval_entries=settings.snapshot_interval_entries,
-        snapshot_interval_bytes=settings.snapshot_interval_bytes,
-        image_required=settings.orchestrator is not OrchestratorKind.PROCESS,
-        has_runner=settings.orchestrator is not OrchestratorKind.KUBERNETES,
-        installation=(settings.installation or "") if settings.orchestrator is OrchestratorKind.KUBERNETES else None,
-        name=settings.node_name,
-        peers=peers_by_name(settings.peers),
-        hold_event_level=settings.hold_event_level,
-        version=VERSION,
-        max_clock_skew_seconds=settings.max_clock_skew_seconds,
-        default_time_zone=settings.job_default_time_zone,
-        notification_deadline_seconds=settings.notification_deadline_seconds,
-        owns_services=settings.orchestrator is OrchestratorKind.PROCESS,
-        service_variables=for_jobs,
-    )
-
-
-def _key_limits(settings: Settings, volume_bytes: int) -> dict[str, int]:
-    """The fields of `Limits` for idempotency keys. As in 0.1.0, one job may use all of an explicit total."""
-    limits = {"key_lifetime_ms": settings.idempotency_key_seconds * 1000}
-    if (total := settings.max_idempotency_keys) is not None:
-        limits.update(idempotency_keys=total, idempotency_keys_at_level_1=total, idempotency_keys_per_job=total)
-    elif (fitting := volume_bytes // VOLUME_BYTES_PER_KEY) < Limits().idempotency_keys:
-        minimum = Limits().idempotency_keys_at_level_1
-        limits.update(idempotency_keys=max(minimum, fitting), idempotency_keys_per_job=max(minimum, fitting // 2))
-    if settings.max_idempotency_keys_per_job is not None:
-        limits.update(idempotency_keys_per_job=settings.max_idempotency_keys_per_job)
-    return limits
 
 
 def limit_connections(api_options: ApiSettings) -> ApiSettings:

@@ -398,8 +398,9 @@ class Leader:
         due = [each for each in times if each is not None] + [due_ms for _, due_ms in self._changed_conditions()]
         if not due:
             return retry_ns
-        until_ns = max(min(due) - now.wall_ms, 0) * 1_000_000
-        due_ns = now.monotonic_ns + min(max(until_ns, MIN_WAIT_NS), CLOCK_CHECK_INTERVAL_NS)
+        due_ns = now.monotonic_ns + max((min(due) - now.wall_ms) * 1_000_000, MIN_WAIT_NS)
+        if self._settings.wakes_when_idle:
+            due_ns = min(due_ns, now.monotonic_ns + CLOCK_CHECK_INTERVAL_NS)
         return due_ns if retry_ns is None else min(due_ns, retry_ns)
 
 

@@ -248,7 +248,7 @@ class Attempt:
             case ["interrupted"]:
                 self.interrupted = True
             case ["ended", code]:
-                return Exit(int(code), "Error" if int(code) else "Completed")
+                return Exit.of(int(code))
         return None
 
     def _end(self) -> None:

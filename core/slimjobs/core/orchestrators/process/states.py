@@ -158,6 +158,11 @@ class Exit(msgspec.Struct, frozen=True):
     is_final: bool = False
     warnings: tuple[str, ...] = ()  # about its secrets and mounts
 
+    @classmethod
+    def of(cls, code: int) -> Exit:
+        """The exit of a program that ran, with the reason that Kubernetes gives it."""
+        return cls(code, "Error" if code else "Completed")
+
     @property
     def succeeded(self) -> bool:
         return self.code == 0

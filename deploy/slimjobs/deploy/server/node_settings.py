@@ -1,0 +1,67 @@
+"""Derives the settings of a node's storage and state machine from the user's settings."""
+
+from __future__ import annotations
+
+import sys
+from typing import Final
+
+from slimjobs.core.configuration.settings import OrchestratorKind, Settings
+from slimjobs.core.decide.decision import Limits
+from slimjobs.core.job_context import Variables
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.version import VERSION
+from slimjobs.deploy.server.peering import peers_by_name
+from slimjobs.eventlog.storage.retention import Retention
+from slimjobs.eventlog.storage.store import StorageOptions
+
+VOLUME_BYTES_PER_KEY: Final = 512
+"""A small volume allows one idempotency key for so many bytes, since keys cannot be removed to free space. The keys in
+two snapshots then take a quarter of the volume."""
+
+
+def storage_options(settings: Settings) -> StorageOptions:
+    """The settings of the log's storage."""
+    return StorageOptions(retention=Retention(settings.retention_days, settings.retention_bytes))
+
+
+def machine_settings(settings: Settings, volume_bytes: int = sys.maxsize, for_jobs: Variables = ()) -> MachineSettings:
+    """The settings of the state machine."""
+    return MachineSettings(
+        limits=Limits(
+            queued_jobs=settings.max_queued_jobs,
+            queued_bytes=settings.max_queued_bytes,
+            **_key_limits(settings, volume_bytes),
+            finished_jobs=settings.max_finished_jobs,
+            schedules=settings.max_schedules,
+            schedules_per_job=settings.max_schedules_per_job,
+        ),
+        election_milliseconds=settings.election_milliseconds,
+        retention_days=settings.retention_days,
+        snapshot_interval_entries=settings.snapshot_interval_entries,
+        snapshot_interval_bytes=settings.snapshot_interval_bytes,
+        image_required=settings.orchestrator is not OrchestratorKind.PROCESS,
+        has_runner=settings.orchestrator is not OrchestratorKind.KUBERNETES,
+        installation=(settings.installation or "") if settings.orchestrator is OrchestratorKind.KUBERNETES else None,
+        name=settings.node_name,
+        peers=peers_by_name(settings.peers),
+        hold_event_level=settings.hold_event_level,
+        version=VERSION,
+        max_clock_skew_seconds=settings.max_clock_skew_seconds,
+        default_time_zone=settings.job_default_time_zone,
+        notification_deadline_seconds=settings.notification_deadline_seconds,
+        owns_services=settings.orchestrator is OrchestratorKind.PROCESS,
+        service_variables=for_jobs,
+    )
+
+
+def _key_limits(settings: Settings, volume_bytes: int) -> dict[str, int]:
+    """The fields of `Limits` for idempotency keys. As in 0.1.0, one job may use all of an explicit total."""
+    limits = {"key_lifetime_ms": settings.idempotency_key_seconds * 1000}
+    if (total := settings.max_idempotency_keys) is not None:
+        limits.update(idempotency_keys=total, idempotency_keys_at_level_1=total, idempotency_keys_per_job=total)
+    elif (fitting := volume_bytes // VOLUME_BYTES_PER_KEY) < Limits().idempotency_keys:
+        minimum = Limits().idempotency_keys_at_level_1
+        limits.update(idempotency_keys=max(minimum, fitting), idempotency_keys_per_job=max(minimum, fitting // 2))
+    if settings.max_idempotency_keys_per_job is not None:
+        limits.update(idempotency_keys_per_job=settings.max_idempotency_keys_per_job)
+    return limits

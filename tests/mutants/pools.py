@@ -8,6 +8,7 @@ from typing import Final
 from tests.mutants.mutant import Mutant
 
 POOLS: Final = "core/decide/runs/test_pools.py"
+RELOADS: Final = "core/machine/test_reloads.py"
 
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
@@ -44,5 +45,19 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "concurrency_key=queue.holders.get(run.run)",
         "concurrency_key=None",
         (f"{POOLS}::test_deleted_run_of_removed_job_keeps_its_slots_in_a_snapshot",),
+    ),
+    Mutant(
+        "pool-goes-with-its-job",
+        "core/decide/pools.py",
+        "pool not in needed",
+        "True",
+        (f"{RELOADS}::test_renamed_pool_limits_the_runs_of_the_old_job_until_they_have_ended",),
+    ),
+    Mutant(
+        "removed-job-forgets-its-active-runs",
+        "projections/state.py",
+        "self.order.length or self.holders",
+        "self.order.length",
+        (f"{RELOADS}::test_pause_of_a_removed_job_holds_the_try_of_its_active_run",),
     ),
 )

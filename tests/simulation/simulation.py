@@ -38,6 +38,7 @@ from tests.simulation.ordering import RunOrdering
 from tests.simulation.pool_operator import PoolOperator
 from tests.simulation.predecessor import unsettled_foreign_jobs
 from tests.simulation.queue_operator import QueueOperator, with_follow_ups
+from tests.simulation.renames import Renames
 from tests.simulation.requeues import Requeues
 from tests.simulation.scenario import ELECTION_SECONDS, Scenario, ScenarioResult
 from tests.simulation.schedules import draw_command, draw_declared, removals
@@ -91,6 +92,7 @@ class Simulation(Chaos):
         self.clock_operator = ClockOperator(self)
         self.queue_operator = QueueOperator(self)
         self.pool_operator = PoolOperator(self)
+        self.renames = Renames(self)
         self.start_deadlines = StartDeadlineChecker(self.world.consistency.checked)
         self.small_disks = SmallDisks(self)
         self.ordering = RunOrdering(scenario.seed, self.world)
@@ -167,6 +169,7 @@ class Simulation(Chaos):
         self.world.timeline.after(0, self._inject_next)
         self.queue_operator.start()
         self.pool_operator.start()
+        self.renames.start()
         self.world.run_for(self.scenario.seconds)
         self.faults_active = False
         self._end_faults()
@@ -330,6 +333,7 @@ class Simulation(Chaos):
         pending += self.receivers.unsettled()
         pending += self.queue_operator.unsettled()
         pending += self.pool_operator.unsettled()
+        pending += self.renames.unsettled()
         return super().unsettled() + pending + self.cron_jobs.unsettled(state, frozenset(self.world.definitions))
 
     def heal_disk(self, host: Host) -> None:

@@ -73,6 +73,12 @@ class ClusterLogChecker(LogChecker):
             self._checked.count(Invariant.RESTRICTED)
         super()._check_restrictions(event, record)
 
+    def _is_gone(self, name: str) -> bool:
+        is_gone = super()._is_gone(name)
+        if name in self.removed and not is_gone:
+            self._checked.count(Invariant.REMOVED_JOB)
+        return is_gone
+
     def _check_requeues(self, record: Record) -> None:
         checks = {
             Invariant.REQUEUED: self.requeues.check_requeues,

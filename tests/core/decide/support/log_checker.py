@@ -12,6 +12,7 @@ from collections.abc import Collection, Iterator
 from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.cluster import ClockReset, DefinitionDeclared, DefinitionRemoved, DependencyChanged
 from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.eventlog.events.queues import PoolChanged
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.projections.state import State
 from tests.core.decide.support.follow_up_checker import check_follow_ups
@@ -53,15 +54,26 @@ class LogChecker:
             self.pools.read(event, record)
             self._check_event(event, observed)
             self.groups.read(event, record.cause)
+        self._check_removed_jobs(record)
         self._check_follow_ups(record)
         self._check_requeues(record)
+
+    def _check_removed_jobs(self, record: Record) -> None:
+        """A pool stays while a removed job has unfinished runs in it. `RestrictionChecker` checks the job's pause."""
+        for name in self.removed:
+            if not self._is_gone(name) and (pool := self.pools.latest[name].pool) not in (None, "all"):
+                assert PoolChanged(pool) not in record.events, f"{pool} is removed before the runs of {name} have ended"
+
+    def _is_gone(self, name: str) -> bool:
+        """Whether a job is removed, and all its runs have ended."""
+        return name in self.removed and not (self.queues.get(name) or self.holders.get(name))
 
     def _check_requeues(self, record: Record) -> None:
         self.requeues.check_requeues(record)
         self.requeues.check_replacements(record)
 
     def _check_restrictions(self, event: Event, record: Record) -> None:
-        self.restrictions.read(event, record, self.removed.__contains__)
+        self.restrictions.read(event, record, self._is_gone)
         if isinstance(event, run_events.RunAdmitted):
             name = self.queue_of(event.run)
             held = len(self.holders.get(name, ()))

@@ -10,7 +10,7 @@ class RestrictionChecker:
         self.pauses = {}
         self.limits = {}
 
-    def read(self, event, record, is_removed):
+    def read(self, event, record, is_gone):
         match event:
             case QueuePaused(job):
                 self.pauses[job] = event
@@ -21,7 +21,7 @@ class RestrictionChecker:
                 table = self.pauses if isinstance(event, QueueResumed) else self.limits
                 assert job in table, f"{event} ends nothing"
                 until = table.pop(job).until_ms
-                is_over = is_removed(job) or (until is not None and until <= record.at)
+                is_over = is_gone(job) or (until is not None and until <= record.at)
                 assert is_over or record.cause != "time", f"the leader ends a restriction early: {event}"
 
     def allows(self, queue, held):

@@ -172,6 +172,7 @@ def waiting_since(numbers: QueuedNumbers, queued: QueuedRun) -> int:
     return since if queued.place_due_at is None else min(since, queued.place_due_at)
 
 
+@added(4, "newer_run")
 @added(3, "retried")
 @added(2, "stop", "awaits_start_since")
 class Run(msgspec.Struct, array_like=True):
@@ -204,6 +205,8 @@ class Run(msgspec.Struct, array_like=True):
     stop: RunStopping | None = None
     awaits_start_since: int = -1
     retried: bool = False
+    newer_run: RunId | None = None
+    """The run that would have replaced it, had it still been queued."""
 
     @property
     def is_cancelled(self) -> bool:
@@ -247,7 +250,7 @@ class Run(msgspec.Struct, array_like=True):
 
     @property
     def replaced_by(self) -> RunId | None:
-        """The run for which this one was cancelled in its queue."""
+        """The run for which this one was cancelled in its queue, or was not requeued."""
         return next((each.event.replaced_by for each in self.events if type(each.event) is RunFailed), None)
 
     @property

@@ -296,6 +296,12 @@ SMALL_LOGS = {
         [RunAdmitted(run(1)), RunAdmitted(run(2)), RunBound(run(2), "uid")],
         [RunDeleted(run(1)), RunDeleted(run(2))],
     ],
+    "newer-run": [
+        *FOUNDING,
+        [LevelRaised(4)],
+        [RunEnqueued(run(1), "fib", 2, Overrides(concurrency_key="a"), debounce_until=0), RunAdmitted(run(1))],
+        [RunEnqueued(run(2), "fib", 2, Overrides(concurrency_key="a"), debounce_until=0)],
+    ],
     "empty": [],
     "founded": FOUNDING,
     "every-table": EVERY_TABLE,

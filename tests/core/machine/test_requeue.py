@@ -10,10 +10,12 @@ from slimjobs.core.decide.runs.requeue import delay_ms, delay_range
 from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.retries import describe_exhausted
 from slimjobs.eventlog.events import runs
-from slimjobs.eventlog.events.definitions import NotifyOutcome, Overrides, Requeue, Subscription
+from slimjobs.eventlog.events.definitions import NotifyOutcome, Overrides, Requeue, Subscription, Visibility
 from slimjobs.eventlog.events.queues import QueuePaused, QueueResumed
+from slimjobs.eventlog.events.roles import Grant, Role
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan, ScheduleId
 from slimjobs.projections.fold import apply_events, begin_record
+from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.state import unpack_queued
 from slimjobs.projections.views import RunStatus
 from tests.core.decide.support.log_builder import run_of
@@ -182,3 +184,42 @@ def test_clock_reset_delays_neither_a_try_nor_a_started_run():
     begin_record(state, state.index + 1, reset.result.to_ms)
     apply_events(state, reset.events)
     assert [unpack_queued(each).is_delayed for each in state.queued.values()] == [False, False, True]
+
+
+def keyed(number, caller, **overrides):
+    request = commands.RunRequest(run_of(number), "fib", Overrides(concurrency_key="a", **overrides))
+    grant = None if caller in ("admin", "external") else Grant(Role.TRIGGER, caller)
+    return commands.Trigger((request,), caller == "admin", grant=grant)
+
+
+def running_with_key(caller):
+    job = replace(FLAKY, on_failure=(), replace_queued=True, visibility=Visibility.PUBLIC)
+    world = World({"fib": replace(job, allowed_overrides=("ConcurrencyKey",))})
+    world.settle()
+    world.request(keyed(1, caller))
+    run_until(world, 1, RunStatus.RUNNING)
+    world.request(commands.RestrictQueue(QueuePaused("fib")))
+    return world
+
+
+@pytest.mark.parametrize("is_active", [False, True])
+@pytest.mark.parametrize("first", ["admin", "ci", "other", "external"])
+@pytest.mark.parametrize(
+    ("second", "replaces"),
+    [("admin", {"admin", "ci", "other", "external"}), ("ci", {"ci", "external"}), ("external", {"external"})],
+)
+def test_try_is_replaced_where_its_first_run_could_be(first, second, replaces, is_active):
+    world = running_with_key(first)
+    if not is_active:
+        fail(world)
+    world.request(keyed(2, second))
+    assert restore(snapshot_frames(world.machine.state)).active == world.machine.state.active
+    assert len(fail(world)) == (1 if first in replaces else 2)
+    assert run_of(2) in world.machine.state.queued
+
+
+def test_replacement_of_a_try_keeps_its_own_delay():
+    world = running_with_key("admin")
+    fail(world)
+    world.request(keyed(2, "admin", not_before=(due := world.machine.state.at + DAY_MS)))
+    assert [each.row.not_before_timestamp for each in fail(world)] == [due]

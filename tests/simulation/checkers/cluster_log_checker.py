@@ -81,6 +81,7 @@ class ClusterLogChecker(LogChecker):
 
     def _check_requeues(self, record: Record) -> None:
         checks = {
+            Invariant.LAST_WORD: self.requeues.check_last_word,
             Invariant.REQUEUED: self.requeues.check_requeues,
             Invariant.REPLACED: self.requeues.check_replacements,
         }

@@ -250,8 +250,8 @@ class RunSucceeded(msgspec.Struct, frozen=True, array_like=True, tag=26, gc=Fals
 class RunFailed(msgspec.Struct, frozen=True, array_like=True, tag=27, gc=False):
     """The run failed and released its slot. `reason` is one CamelCase word, `detail` is text for people.
 
-    The failure is final unless `requeued_as` names the next try. `replaced_by` is the run for which this one was
-    cancelled in its queue. The same record enqueues either.
+    The failure is final unless `requeued_as` names the next try, which the same record enqueues. `replaced_by` is the
+    newer run for which this one was cancelled in its queue, or from event level 4 on was not requeued.
     """
 
     run: RunId

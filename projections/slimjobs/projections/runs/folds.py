@@ -21,6 +21,7 @@ from slimjobs.projections.queues.slots import release_slot
 from slimjobs.projections.runs import groups, tables
 from slimjobs.projections.runs.follow_ups import apply_follow_up
 from slimjobs.projections.runs.idempotency_keys import ChunkRow, Key
+from slimjobs.projections.runs.replacement import mark_active_runs
 from slimjobs.projections.runs.states import ACTIVE_GROUP_EVENTS, RUN_STATES, RunState
 from slimjobs.projections.views import RunStatus
 
@@ -56,6 +57,7 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
     ordinal = queue.order.next_ordinal(band_of(event.overrides))
     packed = projection_state.pack_queued(ordinal, state.at, state.index, event.definition, queued)
     tables.enter_queue(state, event.run, ordinal, version, queued, packed)
+    mark_active_runs(state, event)
     if event.retry_of is not None and state.level >= RETRIED_LEVEL and event.retry_of in state.finished:
         original = projection_state.unpack_finished(state.finished[event.retry_of])
         original.retried = True
@@ -174,16 +176,16 @@ def _succeeded(state: projection_state.State, event: runs.RunSucceeded) -> None:
 
 
 def _failed(state: projection_state.State, event: runs.RunFailed) -> None:
-    if event.replaced_by is not None:
-        tables.pass_place(state, event.run, event.replaced_by)
     if event.reason == CANCELLED and event.run in state.queued:
+        if event.replaced_by is not None:
+            tables.pass_place(state, event.run, event.replaced_by)
         run = _dequeue(state, event)
         run.admitted_at = -1
     else:
         run = _record_active_event(state, event)
     counters = state.queue_of(run.definition).counters
     counters.requeued += event.requeued_as is not None
-    counters.replaced += event.replaced_by is not None
+    counters.replaced += event.replaced_by is not None and event.reason == CANCELLED
     _end(state, run, RunStatus.FAILED, event.reason, event.detail)
 
 

@@ -132,7 +132,8 @@ def _advance(mapper: RowMapper, row: rows.StoredRun, event: Event, at: int) -> N
         _end(mapper, row, HistoryStatus.SUCCEEDED, "", at)
     elif type(event) is runs.RunFailed:
         _end(mapper, row, HistoryStatus.FAILED, event.reason, at)
-        if event.replaced_by is not None and (replacement := mapper.rows.runs.get(event.replaced_by)) is not None:
+        replacement = None if event.replaced_by is None else mapper.rows.runs.get(event.replaced_by)
+        if replacement is not None and event.reason == runs.CANCELLED:
             replacement.ahead = -1  # it has taken over this run's place
     elif type(event) is runs.RunDeleted:
         row.listed = False

@@ -310,7 +310,7 @@ def event_detail(event: Event) -> str:
         case runs.AttemptEnded(attempt=attempt, exit_code=code, reason=reason):
             exited = "" if code is None else f", exit code {code}"
             return f"attempt {attempt}{exited}{f', {reason}' if reason else ''}"
-        case runs.RunFailed(reason=reason, replaced_by=new) if new is not None:
+        case runs.RunFailed(reason=reason, replaced_by=new) if new is not None and reason == runs.CANCELLED:
             return f"{reason}: replaced by the run {runs.run_id_text(new)}"
         case runs.RunFailed(reason=reason, detail=detail) | runs.RunStopping(reason=reason, detail=detail):
             return f"{reason}: {detail}" if detail else reason

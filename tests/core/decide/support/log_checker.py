@@ -69,6 +69,7 @@ class LogChecker:
         return name in self.removed and not (self.queues.get(name) or self.holders.get(name))
 
     def _check_requeues(self, record: Record) -> None:
+        self.requeues.check_last_word(record)
         self.requeues.check_requeues(record)
         self.requeues.check_replacements(record)
 

@@ -3,8 +3,8 @@
     RunEnqueued ...                      all runs of the trigger
     RunFailed(Cancelled, replaced_by)    for each replaced run; the fold gives its place to the new one
 
-A new run cancels the queued runs with the same job and concurrency key, also earlier ones of its own batch. The first
-run of a series sets `debounce_until`. Each replacement inherits that, and is not delayed beyond it.
+A new run cancels the queued runs and tries that it `replaces`, also earlier ones of its own batch. The first run of a
+series sets `debounce_until`. Each replacement inherits that, and is not delayed beyond it.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.errors import FieldError, Invalid
 from slimjobs.core.decide.runs.eviction import with_cancellation_evictions
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.roles import EXTERNAL_OWNER
 from slimjobs.eventlog.events.runs import CANCELLED, RunDue, RunEnqueued, RunFailed
 from slimjobs.projections.queues.lanes import replaceable_runs
+from slimjobs.projections.runs.replacement import replaces
 from slimjobs.projections.state import State, queued_numbers, unpack_queued
 
 DEBOUNCE_FACTOR: Final = 10
@@ -44,7 +44,7 @@ def with_replacements(
     for event in (new[each.run] for each in command.runs if each.run in new):  # the last of a batch wins
         subject = event.job, event.overrides.concurrency_key or ""
         earlier = queued.get(subject) or list(_queued_runs(state, event.definition, *subject))
-        replaced = [each for each in earlier if not event.owner or each.owner in (event.owner, EXTERNAL_OWNER)]
+        replaced = [each for each in earlier if replaces(event, each)]
         new[event.run] = _debounced(event, replaced, wall_ms)
         queued[subject] = [*(each for each in earlier if each not in replaced), new[event.run]]
         queue = state.versions[event.definition].name
@@ -75,14 +75,14 @@ def _may_replace(state: State, event: RunEnqueued) -> bool:
 def _queued_runs(state: State, definition: int, job: str, key: str) -> Iterator[RunEnqueued]:
     for run in replaceable_runs(state.queue_of(definition), job, key):
         packed = state.queued[run]
-        if (queued := unpack_queued(packed)).job == job and queued.overrides.concurrency_key == key:
-            yield queued.enqueued(run, queued_numbers(packed).definition)
+        yield unpack_queued(packed).enqueued(run, queued_numbers(packed).definition)
 
 
 # Only a run of the same owner passes on its bound. Otherwise an external caller could shorten an administrator's delay.
+# A try passes on none, since its series ended when its first run started.
 def _debounced(event: RunEnqueued, replaced: Sequence[RunEnqueued], wall_ms: int) -> RunEnqueued:
     not_before = event.overrides.not_before or 0
-    until = next((each.debounce_until for each in replaced if each.owner == event.owner), None)
+    until = next((each.debounce_until for each in replaced if each.owner == event.owner and not each.requeues), None)
     if until is None:
         until = not_before + (DEBOUNCE_FACTOR - 1) * max(not_before - wall_ms, 0)
     if not_before > (latest := max(until, wall_ms)):

@@ -2,6 +2,7 @@
 
     RunFailed(requeued_as), RunEnqueued    the next try, which is delayed
     RunFailed, RequeueDropped              the queue has no room, so the failure is final
+    RunFailed(replaced_by)                 `ReplaceQueued` has given the work to a newer run
 
 A run fails once, and its next try is in the same record, so a failure is requeued at most once. The try repeats the
 run's `RunEnqueued`. Its overrides are not checked again, since the version that accepted them still applies.
@@ -54,6 +55,8 @@ def _failure(
     is_group_stopped = run.group is not None and not state.groups[run.group].is_open
     if is_excepted or is_group_stopped or run.requeues >= policy.times:
         return (failed,)
+    if run.newer_run is not None:
+        return (replace(failed, replaced_by=run.newer_run),)
     next_try = _next_try(state, run, policy, wall_ms)
     if error := _refusal(state, next_try, limiter, wall_ms):
         return failed, runs.RequeueDropped(run.run, error)
@@ -81,7 +84,6 @@ def _next_try(state: State, run: Run, policy: Requeue, wall_ms: int) -> runs.Run
         overrides=replace(enqueued.overrides, not_before=not_before),
         retry_of=run.run,
         requeues=enqueued.requeues + 1,
-        debounce_until=None,
     )
 
 

@@ -28,7 +28,7 @@ function attemptEnded({ Attempt: attempt, ExitCode: code, Reason: reason }) {
 }
 
 function runFailed(event) {
-  if (event.ReplacedBy) return "A newer run replaced this one";
+  if (event.ReplacedBy && event.Reason === "Cancelled") return "A newer run replaced this one";
   if (event.Reason === "Cancelled") return "The run was cancelled";
   // "attempt 2 failed: Error" would say "failed" twice.
   const [, attempt, cause] = event.Detail?.match(/^(the only attempt|attempt \d+) failed(.*)/s) ?? [];

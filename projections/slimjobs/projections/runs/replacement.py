@@ -1,0 +1,36 @@
+"""The rule of `ReplaceQueued`: the newest trigger of a key has the last word.
+
+It replaces the earlier runs of that key, with all their tries. A queued one is cancelled by the trigger's decision. An
+active one goes on, and is marked here so that it is not requeued.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from slimjobs.eventlog.events.roles import EXTERNAL_OWNER
+from slimjobs.eventlog.events.runs import RunEnqueued
+from slimjobs.projections.state import State
+
+NEWER_RUN_LEVEL: Final = 4
+"""The event level that added `Run.newer_run`."""
+
+
+def replaces(new: RunEnqueued, old: RunEnqueued) -> bool:
+    """Whether a new run to which `ReplaceQueued` applies takes over from `old`. A less trusted caller's never does."""
+    return (
+        old.debounce_until is not None
+        and (old.job, old.overrides.concurrency_key) == (new.job, new.overrides.concurrency_key)
+        and (not new.owner or old.owner in (new.owner, EXTERNAL_OWNER))
+    )
+
+
+def mark_active_runs(state: State, new: RunEnqueued) -> None:
+    """Notes a new run in the active runs that it replaces. A try has old input, and replaces none."""
+    if new.debounce_until is None or new.requeues or state.level < NEWER_RUN_LEVEL:
+        return
+    holders, key = state.queue_of(new.definition).holders, new.overrides.concurrency_key
+    for holder in [run for run, held in holders.items() if held == key and run in state.active]:
+        run = state.active[holder]
+        if run.newer_run is None and type(old := run.events[0].event) is RunEnqueued and replaces(new, old):
+            run.newer_run = new.run

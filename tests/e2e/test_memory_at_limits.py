@@ -28,6 +28,11 @@ def test_nodes_fit_pods_at_default_limits(tmp_path, record_property):
 
 
 def test_limits_table_covers_all_settings():
-    not_memory = {"SlimFaas__MaxOutputBytes", "SlimFaas__MaxClockSkewSeconds", "SlimData__MaxBytes"}
+    not_memory = {
+        "SlimFaas__MaxOutputBytes",
+        "SlimFaas__MaxStoredOutputBytes",
+        "SlimFaas__MaxClockSkewSeconds",
+        "SlimData__MaxBytes",
+    }
     limits = {each.key for each in SETTINGS if "__Max" in each.key} - not_memory
     assert {key for key in limits if not any(f"`{key}`" in meaning for meaning in LIMITS.values())} == set()

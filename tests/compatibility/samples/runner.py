@@ -104,6 +104,7 @@ EFFECTS = {
     "Expire": Expire(**TARGET, ttl_seconds=60),
     "Delete": Delete(**TARGET),
     "Delete/expired": Delete(**TARGET, has_expired=True),
+    "Create/store-key": Create(Job("fib-1", "c1", RUN, "fib", "", Definition(store_output_days=3))),
     "Create/stored": Create(Job("fib-1", "c1", RUN, "fib", "", Definition(), store_output_days=7)),
     "GiveUp": GiveUp(**TARGET),
     "Stop": Stop(**TARGET),
@@ -252,6 +253,7 @@ REPLIES = {
     "DefinitionsFound/parameters": DefinitionsFound(
         (FoundDefinition("fib", WITH_PARAMETERS, (DeclaredSchedule(parse_cron("@daily"), PARAMETER_VALUES),)),)
     ),
+    "DefinitionsFound/stored": DefinitionsFound((FoundDefinition("fib", Definition(store_output_days=3)),)),
     "DefinitionsFound/notify": DefinitionsFound((FoundDefinition("fib", NOTIFYING),)),
     "DefinitionsFound/start-deadline": DefinitionsFound(
         (FoundDefinition("fib", Definition(start_deadline_seconds=60, stop_sidecars=True)),)

@@ -45,6 +45,7 @@ SAMPLES = {
     "AllowedOverrides": ["Args"],
     "KeepFailedOutputBytes": 0,
     "KeepSucceededOutputBytes": 100,
+    "StoreOutputDays": 3,
     "KeepResult": True,
     "OnSuccess": ["confidential"],
     "OnFailure": ["confidential"],

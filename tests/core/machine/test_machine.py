@@ -503,7 +503,7 @@ def test_idle_node_deletes_orphan(world: World) -> None:
     assert not world.in_flight, "a quorum read must confirm the orphan first"
     assert world.wake_at == world.now.monotonic_ns
     world.wake()
-    assert [sent.effect for sent in world.in_flight] == [ports.Delete(run_of(9), name, "uid-9")]
+    assert [sent.effect for sent in world.in_flight] == [ports.Delete(run_of(9), name, "uid-9", has_expired=True)]
 
 
 def test_foreign_job_is_left_alone(world: World) -> None:

@@ -20,6 +20,9 @@ _CONSERVATIVE: Final = {"cpu": "100m", "memory": "100Mi"}
 BUILT_IN_DEFAULT: Final = Definition(resources=Resources(requests=_CONSERVATIVE, limits=_CONSERVATIVE))
 """For names without a definition, if the configuration has no `Default` either."""
 
+DEFAULT_STORE_OUTPUT_DAYS: Final = 7
+_STORED_OUTPUT_LEVEL: Final = 4
+
 
 def read_definition(location: JsonLocation) -> Definition:
     """The complete definition. `Default` takes the values of omitted keys from the built-in one."""
@@ -35,6 +38,8 @@ def read_definition(location: JsonLocation) -> Definition:
                 "a job with 'Requeue' cannot have a 'BackoffLimit'; remove one of them"
             )
         values["backoff_limit"] = 0
+    if values.get("keep_succeeded_output_bytes") == 0 and not values.get("group_of"):
+        values.setdefault("store_output_days", 0)  # a definition cannot tell this 0 from the key's default
     is_default = location.parent is not None and str(location.path[-1]).lower() == DEFAULT
     definition = msgspec.structs.replace(BUILT_IN_DEFAULT if is_default else Definition(), **values)
     variables = {each.name.upper() for each in definition.environments}
@@ -43,6 +48,16 @@ def read_definition(location: JsonLocation) -> Definition:
     if error := pod_failure_policy_error(definition):
         source.members["PodFailurePolicy"].error(error)
     return definition
+
+
+def store_output_days(definition: Definition, level: int) -> int:
+    """For how long a runner stores the job's output. A job that asks to keep none may print secrets."""
+    if level < _STORED_OUTPUT_LEVEL:  # the log cannot have a job's `StoreOutputDays: 0` yet
+        return 0
+    if definition.store_output_days is not None:
+        return definition.store_output_days
+    keeps_output = definition.ttl_seconds_after_finished and definition.keep_failed_output_bytes
+    return DEFAULT_STORE_OUTPUT_DAYS if keeps_output else 0
 
 
 def _extract_args(template: bytes) -> tuple[bytes, tuple[str, ...]]:

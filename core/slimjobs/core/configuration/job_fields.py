@@ -40,6 +40,7 @@ from slimjobs.eventlog.events.names import lower_case
 
 MAX_IMAGE_CHARACTERS: Final = 1024
 MAX_KEPT_OUTPUT_BYTES: Final = 64 << 10
+MAX_STORE_OUTPUT_DAYS: Final = 3650
 MAX_DELAY_SECONDS: Final = 366 * 24 * 3600
 MAX_REQUEUES: Final = 1000
 DEFAULT_REQUEUE_DELAY_SECONDS: Final = 10
@@ -212,6 +213,7 @@ JOB_FIELDS: Final = (
     JobField(
         "KeepSucceededOutputBytes", readers.IntegerReader(0, MAX_KEPT_OUTPUT_BYTES), "SlimFaas/KeepSucceededOutputBytes"
     ),
+    JobField("StoreOutputDays", readers.IntegerReader(0, MAX_STORE_OUTPUT_DAYS)),
     JobField("KeepResult", readers.read_boolean, "SlimFaas/KeepResult"),
     JobField("OnSuccess", read_follow_ups, "SlimFaas/OnSuccess", redact=lambda _: ()),  # they may name private jobs
     JobField("OnFailure", read_follow_ups, "SlimFaas/OnFailure", redact=lambda _: ()),

@@ -90,6 +90,11 @@ LIMITATIONS: Final = {
             "is ignored: with StopSidecars, the Kubernetes orchestrator always uses Never",
         ),
         _strict("Container", lambda job: job.container, "is ignored: on Kubernetes, use PodTemplate"),
+        Limitation(
+            "StoreOutputDays",
+            lambda job: job.store_output_days,
+            "is ignored: on Kubernetes, output stays with the pod until its TTL",
+        ),
     ),
     OrchestratorKind.DOCKER: (
         _strict(

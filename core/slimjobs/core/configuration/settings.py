@@ -308,8 +308,20 @@ class Settings:
     max_output_bytes: int = setting(
         "SlimFaas__MaxOutputBytes",
         kinds.byte_size(1024),
-        "1Mi",
+        "32Mi",
         "output that the runner keeps per attempt: head and tail",
+    )
+    max_stored_output_bytes: int = setting(
+        "SlimFaas__MaxStoredOutputBytes",
+        kinds.byte_size(0),
+        "1Gi",
+        "disk space for the output of expired runs, at most a quarter of the runner's volume; 0 stores none",
+    )
+    forward_output: bool = setting(
+        "SlimFaas__ForwardOutput",
+        kinds.BOOLEAN,
+        "false",
+        "the runner also prints each line of output as JSON on its stdout",
     )
     backoff_seconds: float = setting(
         "SlimFaas__BackoffSeconds",

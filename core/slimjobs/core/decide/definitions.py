@@ -25,7 +25,7 @@ from slimjobs.core.decide.schedules.management import Calendar, decide_declared
 from slimjobs.core.ports import NOTE_SUFFIX, FoundDefinition
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved, DiscoveryRefused
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
-from slimjobs.eventlog.events.levels import blocking, needs_level
+from slimjobs.eventlog.events.levels import blocking, needs_level, without_optional
 from slimjobs.eventlog.events.names import name_additions
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.schedules import Plan
@@ -46,7 +46,7 @@ def decide_configuration(state: State, command: Configure, calendar: Calendar, w
     if command.only_first and state.configured:
         return Decision(Configured(False))
     defined = {
-        name: each
+        name: without_optional(each, state.level)
         for name, each in command.definitions.items()
         if each.source is not Source.BUILT_IN or _source(state, name) is not Source.ANNOTATION
     }

@@ -12,6 +12,7 @@ from slimjobs.core.node.configuration_source import POLL_SECONDS, ConfigurationS
 from slimjobs.core.node.declared_services import Declaration
 from slimjobs.core.node.program import Node
 from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
+from slimjobs.eventlog.events.levels import additions
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.configuration")
 
@@ -38,15 +39,20 @@ async def propose_forever(
     actor = Actor(ActorKind.CONFIGURATION, name=actor_text(source.name), node=node.hello.name)
     proposed: Configuration | None = None
     last_refusal: Refusal | None = None
+    awaited_level: int | None = None  # from which the log takes an optional field that it has left out
     _log_warnings(source)
     while True:
-        configuration = source.configuration
+        configuration, level = source.configuration, node.event_level
+        if awaited_level is not None and level >= awaited_level:
+            proposed = None
         if configuration is not None and configuration is not proposed:
             refusal = await _propose(
                 node, configuration, proposal(configuration, time_zone, only_first=source.is_absent), actor
             )
             if refusal is None:
                 proposed = configuration
+                left_out = additions(list(configuration.definitions.values()), level)
+                awaited_level = min((each.level for each in left_out if each.optional), default=None)
                 if declaration is not None:
                     declaration.change(configuration.services)
             elif refusal != last_refusal:
@@ -54,7 +60,7 @@ async def propose_forever(
             if refusal != last_refusal:
                 _report_problems(node, source, refusal)
             last_refusal = refusal
-        if source.file is None and proposed is not None:
+        if source.file is None and proposed is not None and awaited_level is None:
             return
         await trio.sleep(POLL_SECONDS)
         if source.file is not None and await trio.to_thread.run_sync(source.reload):

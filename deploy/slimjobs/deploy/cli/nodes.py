@@ -55,6 +55,8 @@ def serve(file: str | None, **flags: str | None) -> None:
         "orchestrator",
         "directory",
         "max_output_bytes",
+        "max_stored_output_bytes",
+        "forward_output",
         "backoff_seconds",
         "grace_seconds",
         "log_level",

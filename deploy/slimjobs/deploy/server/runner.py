@@ -57,7 +57,13 @@ def run_until_stopped(settings: Settings) -> None:
 
 def runner_settings(settings: Settings) -> RunnerSettings:
     """The settings of the process runner."""
-    return RunnerSettings(settings.backoff_seconds, settings.grace_seconds, settings.max_output_bytes)
+    return RunnerSettings(
+        settings.backoff_seconds,
+        settings.grace_seconds,
+        settings.max_output_bytes,
+        settings.max_stored_output_bytes,
+        settings.forward_output,
+    )
 
 
 def open_own_runner(

@@ -236,5 +236,6 @@ EVENTS: tuple[Event, ...] = (
     PoolPaused("db", AT, "maintenance"),
     PoolResumed("db"),
     PoolRetired("db"),
+    cluster.DefinitionDeclared(14, "fib", Source.CONFIGURATION, Definition(store_output_days=3)),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 import msgspec
 from msgspec.structs import replace
 
+from slimjobs.core.configuration.definitions import store_output_days
 from slimjobs.core.decide.overrides.external import has_input
 from slimjobs.core.decide.runs.deadlines import fail_start, start_deadline
 from slimjobs.core.decide.runs.eviction import with_evictions
@@ -226,6 +227,7 @@ def lookup_in(journal: Journal, service_variables: Variables) -> RunLookup:
             definition=definition,
             chosen=chosen,
             context=context,
+            store_output_days=store_output_days(definition, state.level),
         )
 
     def ttl(run: RunId) -> int | None:

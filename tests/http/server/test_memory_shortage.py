@@ -11,7 +11,13 @@ from slimjobs.http.context import ApiSettings
 from slimjobs.http.metrics.process import MEMORY, ProcessMetrics
 from slimjobs.http.responses import CHUNK_BYTES, HttpResponse, json_array_response
 from slimjobs.http.server import ConnectionLimits, listen, port_of, serve
-from slimjobs.http.server.budgets import MINIMUM_BODY_BYTES, MINIMUM_CONNECTIONS, MINIMUM_RESPONSE_BYTES, ResponseBudget
+from slimjobs.http.server.budgets import (
+    MINIMUM_BODY_BYTES,
+    MINIMUM_CONNECTIONS,
+    MINIMUM_RESPONSE_BYTES,
+    BodyBudget,
+    ResponseBudget,
+)
 from tests.http.support.applications import hello
 from tests.http.support.client import LOOPBACK, Client, exchange, running, until_closed
 
@@ -91,6 +97,28 @@ async def test_large_body_is_refused_until_memory_is_free(client, metrics):
     assert_refused(await client.post("/jobs", body.ljust(MINIMUM_BODY_BYTES + 1)))
     metrics.memory.limit = PLENTY
     assert (await client.post("/jobs", body.ljust(MINIMUM_BODY_BYTES + 1))).status == 202
+
+
+async def test_dense_body_is_refused_although_a_longer_text_is_not(client):
+    dense = [{"Name": "fibonacci", "Args": [10] * 1000}] * 30
+    text = [{"Name": "fibonacci", "Args": [json.dumps(dense)]}]
+    assert (await client.post("/jobs", json.dumps(text).encode())).status == 202
+    assert_refused(response := await client.post("/jobs", json.dumps(dense).encode()))
+    assert "need about 4 MiB" in response.json["detail"]
+
+
+async def test_internal_and_external_bodies_wait_for_the_same_memory(autojump_clock):
+    memory, size = MemoryBudget(PLENTY), PLENTY * 2 // 3
+    internal, external = BodyBudget(0, memory), BodyBudget(0, memory)
+    assert await internal.admit(size)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(external.admit, size)
+        await trio.sleep(1)
+        assert memory.promised == size
+        internal.release(admitted=size)
+    assert (memory.promised, memory.refuses_requests) == (size, False)
+    assert not await internal.admit(size)
+    assert memory.refuses_requests
 
 
 async def test_slowest_response_is_aborted(metrics):

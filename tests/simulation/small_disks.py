@@ -38,7 +38,7 @@ class SmallDisks:
             return
         self._bursts += 1
         self.size = self.size or simulation.random.choice(VOLUME_BYTES)
-        simulation.checkers.expiry_checker.is_space_short = True
+        simulation.expiry_checker.is_space_short = True
         for host in simulation.world.hosts.values():
             self.resize(host)
         count, within_ms = simulation.random.choice([20, 60]), simulation.random.choice([100, 5000, 20_000])

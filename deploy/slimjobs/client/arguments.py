@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import operator
-import time
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from datetime import date, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 from typing import Final, SupportsIndex, TypedDict
 
 from slimjobs.client import values
@@ -18,6 +17,9 @@ Instant = datetime | timedelta | int
 
 RunLike = RunRef | JobRun | str
 """A run: the result of another method, `NAME/ID`, or its id alone."""
+
+WallClock = Callable[[], datetime]
+"""Returns the time from which a `timedelta` counts, with a time zone."""
 
 _MILLISECOND: Final = timedelta(milliseconds=1)
 
@@ -56,8 +58,12 @@ class RunFilters(TypedDict, total=False):
     ids: RunLike | Iterable[RunLike] | None
 
 
+def system_clock() -> datetime:
+    return datetime.now(UTC)
+
+
 def trigger_body(
-    args: Sequence[Text] | None, options: TriggerOptions, warn: Callable[[str], None]
+    args: Sequence[Text] | None, options: TriggerOptions, warn: Callable[[str], None], clock: WallClock
 ) -> dict[str, object]:
     """The JSON of a trigger."""
     _reject_unknown(options, TriggerOptions.__annotations__)
@@ -70,7 +76,7 @@ def trigger_body(
         "Image": values.to_json("image", options.get("image")),
         "Priority": values.to_json("priority", options.get("priority")),
         "ConcurrencyKey": values.to_json("concurrency_key", options.get("concurrency_key")),
-        "NotBefore": future_time("not_before", options.get("not_before")),
+        "NotBefore": future_time("not_before", options.get("not_before"), clock),
     }
     return {**values.to_json_object("overrides", options.get("overrides")), **without_none(fields)}
 
@@ -97,12 +103,12 @@ def _variables(env: object) -> list[dict[str, object]]:
     return [{"name": name, "value": value} for name, value in values.to_json_object("env", env).items()]
 
 
-def restriction_body(until: Instant | None, reason: str | None) -> dict[str, object]:
+def restriction_body(until: Instant | None, reason: str | None, clock: WallClock) -> dict[str, object]:
     """The JSON that a pause and a limit of a queue have in common."""
-    return without_none({"Until": future_time("until", until), "Reason": values.to_json("reason", reason)})
+    return without_none({"Until": future_time("until", until, clock), "Reason": values.to_json("reason", reason)})
 
 
-def run_query(filters: RunFilters) -> dict[str, object]:
+def run_query(filters: RunFilters, clock: WallClock = system_clock) -> dict[str, object]:
     """The query parameters of these filters."""
     _reject_unknown(filters, RunFilters.__annotations__)
     ids, group = filters.get("ids"), filters.get("group")
@@ -110,9 +116,9 @@ def run_query(filters: RunFilters) -> dict[str, object]:
         "job": one_value("job", filters.get("job")),
         "status": comma_separated("status", filters.get("status")),
         "reason": one_value("reason", filters.get("reason")),
-        "from": past_time("since", filters.get("since")),
-        "to": past_time("until", filters.get("until")),
-        "activeAt": past_time("active_at", filters.get("active_at")),
+        "from": past_time("since", filters.get("since"), clock),
+        "to": past_time("until", filters.get("until"), clock),
+        "activeAt": past_time("active_at", filters.get("active_at"), clock),
         "schedule": one_value("schedule", filters.get("schedule")),
         "caller": one_value("caller", filters.get("caller")),
         "concurrencyKey": one_value("concurrency_key", filters.get("concurrency_key")),
@@ -139,22 +145,22 @@ def split_run(run: object) -> tuple[str | None, str]:
     return job or None, run_id
 
 
-def future_time(name: str, instant: object) -> object:
+def future_time(name: str, instant: object, clock: WallClock) -> object:
     """A time for a request's body. A `timedelta` lies in the future."""
     if isinstance(instant, date) and not isinstance(instant, datetime):
         raise InvalidArgument(name, "needs a time of day and a time zone: give a datetime, not a date")
-    return values.to_json(name, _unix_ms(name, instant))
+    return values.to_json(name, _unix_ms(name, instant, clock))
 
 
-def past_time(name: str, instant: object) -> object:
+def past_time(name: str, instant: object, clock: WallClock) -> object:
     """A time for a filter. A `timedelta` lies in the past. The service reads a `date` as its start in UTC."""
-    return _unix_ms(name, -instant if isinstance(instant, timedelta) else instant)
+    return _unix_ms(name, -instant if isinstance(instant, timedelta) else instant, clock)
 
 
-def _unix_ms(name: str, instant: object) -> object:
+def _unix_ms(name: str, instant: object, clock: WallClock) -> object:
     """A `datetime`, or a `timedelta` from now, in Unix ms. Other values stay as they are."""
     if isinstance(instant, timedelta):
-        return time.time_ns() // 1_000_000 + instant // _MILLISECOND
+        return (clock() - EPOCH) // _MILLISECOND + instant // _MILLISECOND
     if isinstance(instant, datetime):
         if instant.utcoffset() is None:
             raise InvalidArgument(name, "needs a time zone: .astimezone() for local time, or tzinfo=UTC for UTC")

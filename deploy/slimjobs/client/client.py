@@ -56,6 +56,7 @@ class Client:
         on_warning: Called with each of the `Warnings` in the response to a trigger, for gaps in the history, and
             when the service ignores the token. By default it is logged there too.
         connector: Replaces `token` and `ca_file`, for other ways to set up TLS or to identify the caller.
+        clock: Returns the time from which relative times count, if the service has a virtual clock.
 
     Seconds may be given as a `timedelta`. Every method raises `ClientError`.
     """
@@ -73,6 +74,7 @@ class Client:
         on_retry: Callable[[ClientError], None] | None = None,
         on_warning: Callable[[str], None] | None = None,
         connector: Connector | None = None,
+        clock: Callable[[], datetime] = arguments.system_clock,
     ) -> None:
         retry_seconds = values.to_seconds("retry_seconds", retry_seconds)
         if retry_seconds < 0:
@@ -88,6 +90,7 @@ class Client:
             on_retry=on_retry or (lambda error: _log_warning(f"{error}; retrying")),
             on_warning=self._on_warning,
         )
+        self._clock = clock
         self._generates_keys = generate_keys
 
     def __repr__(self) -> str:
@@ -112,7 +115,7 @@ class Client:
 
         `args` replace the job's default arguments. A repeated call with the same `key` returns the first run.
         """
-        body = arguments.trigger_body(args, options, self._on_warning)
+        body = arguments.trigger_body(args, options, self._on_warning, self._clock)
         created = self._create(f"/job/{_job_path(job, options)}", body, key).body
         for warning in created.get("Warnings", ()):
             self._on_warning(warning)
@@ -127,7 +130,7 @@ class Client:
         **options: Unpack[TriggerOptions],
     ) -> DryRunResult:
         """What `trigger` would run. Raises what it would raise, and changes nothing."""
-        body, headers = arguments.trigger_body(args, options, self._on_warning), _key_header(key)
+        body, headers = arguments.trigger_body(args, options, self._on_warning, self._clock), _key_header(key)
         with self._route("make a dry run"):
             path = f"/dry-run/{_job_path(job, options)}"
             return DryRunResult(self.transport.request("POST", path, body, headers, is_write=False).body)
@@ -239,7 +242,7 @@ class Client:
         If the filters reach into a period that the history lacks, `on_gap` gets its start and end. By default that is
         a warning.
         """
-        limit, query = arguments.checked_limit(limit), arguments.run_query(filters)
+        limit, query = arguments.checked_limit(limit), arguments.run_query(filters, self._clock)
         path = transport.with_query("/runs", {**query, "limit": min(limit or PAGE_ROWS, PAGE_ROWS)})
         reported: set[tuple[datetime, datetime]] = set()
 
@@ -273,7 +276,7 @@ class Client:
         Unsuccessful runs that already have a retry are left out, unless `include_retried` is set. So are cancelled
         runs, unless `reason` is `Cancelled`. Runs that `ids` names are always taken.
         """
-        query = {**arguments.run_query(filters), "includeRetried": "true" if include_retried else None}
+        query = {**arguments.run_query(filters, self._clock), "includeRetried": "true" if include_retried else None}
         _, headers, counts = self._bulk("retry", query, dry_run, key)
         for gap in gaps_in_period(headers.items(), query):
             self._warn_of_gap(*gap)
@@ -281,17 +284,17 @@ class Client:
 
     def cancel_runs(self, *, dry_run: bool = False, **filters: Unpack[RunFilters]) -> int:
         """Cancel the matching runs that have not ended. Returns their number; with `dry_run` only that."""
-        return int(self._bulk("cancel", arguments.run_query(filters), dry_run).body["Count"])
+        return int(self._bulk("cancel", arguments.run_query(filters, self._clock), dry_run).body["Count"])
 
     def delete_runs(self, *, dry_run: bool = False, **filters: Unpack[RunFilters]) -> int:
         """Delete the matching runs that have not expired. Returns their number; with `dry_run` only that."""
-        return int(self._bulk("delete", arguments.run_query(filters), dry_run).body["Count"])
+        return int(self._bulk("delete", arguments.run_query(filters, self._clock), dry_run).body["Count"])
 
     # Queues -----------------------------------------------------------------------------------------------------------
 
     def pause_queue(self, job: str, *, until: Instant | None = None, reason: str | None = None) -> QueueState:
         """Start no more runs of a job. Triggers are still accepted, and running jobs go on."""
-        return self._change_queue("POST", job, "pause", arguments.restriction_body(until, reason))
+        return self._change_queue("POST", job, "pause", arguments.restriction_body(until, reason, self._clock))
 
     def resume_queue(self, job: str) -> QueueState:
         """End the pause of a queue, if it has one."""
@@ -301,7 +304,7 @@ class Client:
         self, job: str, slots: int, *, until: Instant | None = None, reason: str | None = None
     ) -> QueueState:
         """Let fewer runs of a job run at once than its `NumberParallelJob`."""
-        body = {"Limit": values.to_json("slots", slots), **arguments.restriction_body(until, reason)}
+        body = {"Limit": values.to_json("slots", slots), **arguments.restriction_body(until, reason, self._clock)}
         return self._change_queue("PUT", job, "limit", body)
 
     def remove_queue_limit(self, job: str) -> QueueState:
@@ -315,7 +318,7 @@ class Client:
 
     def pause_pool(self, pool: str, *, until: Instant | None = None, reason: str | None = None) -> QueueState:
         """Start no more runs of a pool's jobs. Pausing `all` drains the service."""
-        return self._change_pool(pool, "pause", arguments.restriction_body(until, reason))
+        return self._change_pool(pool, "pause", arguments.restriction_body(until, reason, self._clock))
 
     def resume_pool(self, pool: str) -> QueueState:
         """End the pause of a pool, if it has one."""
@@ -347,8 +350,8 @@ class Client:
             "job": arguments.one_value("job", job),
             "type": arguments.comma_separated("types", types),
             "run": None if run is None else arguments.split_run(run)[1],
-            "since": arguments.past_time("since", since),
-            "until": arguments.past_time("until", until),
+            "since": arguments.past_time("since", since, self._clock),
+            "until": arguments.past_time("until", until, self._clock),
         }
         after = None if after is None else values.to_text("after", after)
         on_gap = on_gap or (lambda index: _log_warning(f"events before index {index} are missing"))

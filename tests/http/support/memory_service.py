@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import time
 from collections.abc import AsyncIterator
 
 import msgspec
@@ -18,7 +20,7 @@ from slimjobs.core.node.service import Reply
 from slimjobs.core.ports import OutputMissing
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Source, Visibility
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
-from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, ids_of_batch, job_object_name, run_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections import views
 from slimjobs.projections.history.views import HistoryCondition
@@ -146,6 +148,13 @@ class MemoryService:
     @property
     def raft_status(self) -> RaftStatus:
         return RaftStatus(3, self.leads, self.knows_leader, self.index, self.index, self.index)
+
+    def new_run_ids(self, count: int) -> list[RunId]:
+        return ids_of_batch(os.urandom(RUN_ID_BYTES), count)
+
+    @property
+    def wall_ms(self) -> int:
+        return time.time_ns() // 1_000_000
 
     def definition_for(self, job: str) -> None:
         """There is no configuration."""

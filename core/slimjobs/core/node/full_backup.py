@@ -11,7 +11,6 @@ history as they were at the backup's last index.
 
 from __future__ import annotations
 
-import time
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from typing import Final
@@ -24,7 +23,7 @@ from slimjobs.core.node.backups.api import BackupUnavailable
 from slimjobs.core.node.backups.blocks import BackupBegin, BackupEnd, BlockKind, BlockWriter
 from slimjobs.core.node.history.api import HistoryError
 from slimjobs.core.node.history.writer import LogSource
-from slimjobs.core.node.program import Node
+from slimjobs.core.node.machine_service import MachineService
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.errors import Damage
 from slimjobs.eventlog.storage.pages import BatchPosition, Compacted
@@ -41,7 +40,7 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.bac
 class FullBackups:
     """The backups of one node, one at a time (see `BackupService`). Nobody else may use the pages of `log`."""
 
-    def __init__(self, node: Node, machine: Machine, log: LogSource) -> None:
+    def __init__(self, node: MachineService, machine: Machine, log: LogSource) -> None:
         self._node, self._machine, self._log = node, machine, log
         self._is_running = False
 
@@ -103,7 +102,7 @@ class FullBackups:
             async with aclosing(self._node.history.export_before(snapshot + 1)) as chunks:
                 async for chunk in chunks:
                     yield writer.block(BlockKind.HISTORY, chunk)
-        index, last, at = snapshot, max(settled, self._machine.settled), time.time_ns() // 1_000_000
+        index, last, at = snapshot, max(settled, self._machine.settled), self._node.wall_ms
         near: BatchPosition | None = None
         while index < last:
             page = await trio.to_thread.run_sync(self._log.pages.read, Index(index + 1), near, last, BLOCK_BYTES)

@@ -9,6 +9,7 @@ arrives during a turn waits for the next, so many callers share one batch of rec
 from __future__ import annotations
 
 import math
+import secrets
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Protocol
@@ -18,49 +19,23 @@ import outcome
 import structlog
 import trio
 
-from slimjobs.core.decide.commands import Command
-from slimjobs.core.decide.errors import EventsGone, NoLeader, Refusal
 from slimjobs.core.machine import inputs as machine_inputs
 from slimjobs.core.machine import outputs
 from slimjobs.core.machine.cluster.messages import BackfillMessage, BackfillRequest, BackfillResponse, PeerMessage
-from slimjobs.core.machine.cluster.status import RaftStatus
 from slimjobs.core.machine.machine import Machine
-from slimjobs.core.machine.requests.queries import ListRuns, Query
 from slimjobs.core.node.clock import Clock
-from slimjobs.core.node.event_feed.cursor import Cursor, EventPage, EventQuery
 from slimjobs.core.node.event_feed.feed import EventFeed, ReadPage
-from slimjobs.core.node.event_feed.records import RecordPage
-from slimjobs.core.node.history.api import HistoryService, NoHistory
+from slimjobs.core.node.machine_service import MachineService, MakeRequest, SnapshotFile
 from slimjobs.core.node.memory_budget import MemoryBudget
 from slimjobs.core.node.orchestrator_tasks import OrchestratorTasks
-from slimjobs.core.node.selection import select_runs
-from slimjobs.core.node.service import Reply, SelectedRuns
+from slimjobs.core.node.service import Reply
 from slimjobs.core.ports import Discovery, Orchestrator
 from slimjobs.core.supervisor.output_reads import ReadOutput
-from slimjobs.eventlog.events import causes
-from slimjobs.eventlog.events.actors import Actor
-from slimjobs.eventlog.events.roles import Rights
-from slimjobs.eventlog.events.runs import RunId
-from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.errors import StorageError
-from slimjobs.eventlog.storage.requests import DiskRequest, DiskResponse, Persist, SnapshotHeader, SnapshotRefused
+from slimjobs.eventlog.storage.requests import DiskRequest, DiskResponse, Persist, SnapshotHeader
 from slimjobs.eventlog.transport.hello import Hello, PeerConnected, PeerDisconnected
-from slimjobs.projections.history.views import RunFilter
-from slimjobs.projections.runs.estimates import estimated_start
-from slimjobs.projections.runs.listing import queued_row
-from slimjobs.projections.state import Version
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.node")
-
-
-class SnapshotFile(Protocol):
-    """A snapshot file that is being written."""
-
-    def write(self, frame: bytes) -> None:
-        """Add a frame."""
-
-    def finish(self) -> SnapshotRefused | None:
-        """Complete the file, or return why there is none."""
 
 
 class NodeDisk(Protocol):
@@ -106,7 +81,7 @@ async def _without_webhooks(started: outputs.StartDelivery) -> machine_inputs.De
     return machine_inputs.DeliveryEnded(started.webhook, started.id, "the leader has no webhooks")
 
 
-class Node:
+class Node(MachineService):
     """A running node: the service that REST and the command line use (see `NodeService`).
 
     `post` sends messages to peers; set it before `run`, or they are dropped. Messages from peers go to `deliver`, and
@@ -122,38 +97,24 @@ class Node:
         discovery: Discovery | None = None,
         memory: MemoryBudget | None = None,
     ) -> None:
+        super().__init__(machine, clock, secrets.token_bytes)
         self._memory = memory if memory is not None and memory.limit is not None else None
-        self._machine = machine
         self._start_disk = start_disk
         self._orchestrator = orchestrator
-        self._clock = clock
         self._inbox: list[machine_inputs.Input] = [machine_inputs.Started()]
         self._parked: trio.lowlevel.Task | None = None
-        self._turn_waiters = trio.lowlevel.ParkingLot()
         self._tasks = OrchestratorTasks(orchestrator, discovery, self._post, self._turn_waiters)
         self._wake_at = math.inf
         self._timer_scope = trio.CancelScope()
-        self._last_token = 0
         self._callers: dict[machine_inputs.Token, trio.lowlevel.Task] = {}
         self._failure: BaseException | None = None
-        self._feed: EventFeed | None = None
         self.post: Callable[[Sequence[PeerMessage]], None] = lambda _: None
         self.on_backfill: Callable[[BackfillMessage], None] = lambda _: None
-        self.history: HistoryService = NoHistory()
         self.send_notification: Callable[[outputs.StartDelivery], Awaitable[machine_inputs.DeliveryEnded]] = (
             _without_webhooks
         )
 
     # Service --------------------------------------------------------------------------------------------------------
-
-    async def command(self, command: Command, actor: Actor | None = None) -> Reply:
-        """See `NodeService`."""
-        cause = causes.INTERNAL if command.rights.has_role else causes.EXTERNAL
-        return await self._request(lambda token: machine_inputs.CommandRequest(token, command, cause, actor))
-
-    async def query(self, query: Query, stale: bool = False) -> Reply:
-        """See `NodeService`."""
-        return await self._request(lambda token: machine_inputs.QueryRequest(token, query, stale))
 
     def output(
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
@@ -161,80 +122,8 @@ class Node:
         """See `NodeService`."""
         return self._orchestrator.output(name, uid, attempt, tail_lines, follow)
 
-    async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone:
-        """See `NodeService`."""
-        assert self._feed is not None, "the node is not running yet"
-        return await self._feed.events(cursor, query)
-
-    async def records(self, first: Index, committed: Index, *, accept_gap: bool) -> RecordPage | NoLeader:
-        """See `NodeService`."""
-        assert self._feed is not None, "the node is not running yet"
-        return await self._feed.records(first, committed, accept_gap=accept_gap)
-
-    async def select_runs(self, where: RunFilter, limit: int, caller: Rights) -> SelectedRuns | Refusal:
-        """See `NodeService`."""
-        return await select_runs(self._machine, self.read_index, where, limit, caller)
-
-    def queue_position(self, run: RunId) -> int:
-        """See `NodeService`."""
-        state = self._machine.state
-        return queued_row(state, run).position_in_queue if run in state.queued else -1
-
-    def estimated_start(self, run: RunId) -> int | None:
-        """See `NodeService`."""
-        return estimated_start(self._machine.state, run, self._clock.now().wall_ms)
-
-    def definition_for(self, job: str) -> Version | None:
-        """See `NodeService`."""
-        return self._machine.state.definition_for(job)
-
-    @property
-    def event_level(self) -> int:
-        """See `NodeService`."""
-        return self._machine.state.level
-
-    @property
-    def settled(self) -> Index:
-        """See `NodeService`."""
-        return self._machine.settled
-
-    @property
-    def not_ready(self) -> str:
-        """See `NodeService`."""
-        return self._machine.not_ready
-
-    @property
-    def raft_status(self) -> RaftStatus:
-        """See `NodeService`."""
-        return self._machine.raft_status
-
-    async def read_index(self) -> int | Refusal:
-        """See `NodeService`."""
-        reply = await self.query(ListRuns("", internal=True, limit=1))  # the cheapest query: no job has this name
-        return reply.value if isinstance(reply.value, Refusal) else reply.index
-
-    def problems(self) -> tuple[str, ...]:
-        """The current problems, as `/jobs/status` of this node lists them."""
-        return self._machine.problems(self._clock.now())
-
-    def report_problems(self, source: machine_inputs.ProblemSource, problems: tuple[str, ...]) -> None:
-        """Replace the problems that the status lists for this part of the node."""
-        self._post(machine_inputs.ProblemsReported(source, problems))
-
-    def report_history(self, report: machine_inputs.HistoryReport) -> None:
-        """Report the condition of this node's history store. Queries and the leader's view of the cluster show it."""
-        self._post(report)
-
-    def report_webhooks(self, loaded: machine_inputs.WebhooksLoaded) -> None:
-        """Report which webhooks this node has, and what is wrong with them. Queries show it."""
-        self._post(loaded)
-
-    async def _request(
-        self,
-        make_request: Callable[[machine_inputs.Token], machine_inputs.CommandRequest | machine_inputs.QueryRequest],
-    ) -> Reply:
-        self._last_token += 1
-        token = machine_inputs.Token(self._last_token)
+    async def _request(self, make_request: MakeRequest) -> Reply:
+        token = self._new_token()
         self._callers[token] = trio.lowlevel.current_task()
         self._post(make_request(token))
 
@@ -317,15 +206,6 @@ class Node:
         while self.not_ready:
             await self._turn_waiters.park()
 
-    @property
-    def wall_ms(self) -> int:
-        """This node's clock."""
-        return self._clock.now().wall_ms
-
-    async def next_turn(self) -> None:
-        """Wait until the machine has run once more."""
-        await self._turn_waiters.park()
-
     # A node spends most of its time on turns, so no event and no cancel scope is created for each. This task parks
     # itself, and another one (`_run_timer`) waits for the next deadline, in a scope whose deadline is moved.
     async def _wait_for_input(self) -> None:
@@ -390,7 +270,7 @@ class Node:
             case outputs.Observe(watch):
                 self._tasks.watch(watch, nursery)
             case outputs.SaveSnapshot():
-                self._save_snapshot(output, disk)
+                self._save_snapshot(output, disk.snapshot_writer(output.header))
             case BackfillRequest() | BackfillResponse():
                 self.on_backfill(output)
             case outputs.LogMessage(text, fields, warning):
@@ -412,12 +292,3 @@ class Node:
         else:
             self._inbox += result
             self._wake()
-
-    def _save_snapshot(self, saved: outputs.SaveSnapshot, disk: NodeDisk) -> None:
-        file = disk.snapshot_writer(saved.header)
-        for frame in saved.frames:
-            file.write(frame)
-        refused = file.finish()
-        if refused is not None:
-            _log.warning("could not write a snapshot; the previous one is kept", reason=refused.reason)
-            self._post(refused)

@@ -79,6 +79,13 @@ class NodeService(Protocol):
     def definition_for(self, job: str) -> Version | None:
         """The definition that applies to this name, by this node's state; None before the first configuration."""
 
+    def new_run_ids(self, count: int) -> list[RunId]:
+        """Random ids for new runs."""
+
+    @property
+    def wall_ms(self) -> int:
+        """This node's clock (Unix ms). Routes read no other, since it may be a virtual one."""
+
     @property
     def event_level(self) -> int:
         """The cluster's event level, by this node's state."""

@@ -90,16 +90,11 @@ class WebhookSender:
 
     # One query at a time leaves the history's other reader to callers.
     async def _output(self, notification: Notification) -> bytes | None:
-        """The kept output of the run's last attempt, if it is wanted and the history has it."""
-        ending = notification.details
-        if not notification.output_lines or not isinstance(ending, RunEnding):
+        if not notification.output_lines:
             return None
-        with trio.move_on_after(OUTPUT_SECONDS), suppress(HistoryError):
+        with trio.move_on_after(OUTPUT_SECONDS):
             async with self._reading:
-                found = await self._history.read(
-                    lambda queries: queries.output(ending.run, ending.attempts), viewer=ADMINISTRATOR
-                )
-            return None if found.value is None or found.value.error else found.value.output
+                return await kept_output(self._history, notification)
         return None
 
     async def _post(self, endpoint: Endpoint, started: StartDelivery) -> h11.Response:
@@ -128,6 +123,17 @@ class WebhookSender:
         with trio.fail_at(deadline):
             connection = await connect(endpoint, self._threads[started.webhook])
         return await post_on(connection)
+
+
+async def kept_output(history: HistoryService, notification: Notification) -> bytes | None:
+    """The kept output of the run's last attempt, if it is wanted and the history has it."""
+    if notification.output_lines and isinstance(ending := notification.details, RunEnding):
+        with suppress(HistoryError):
+            found = await history.read(
+                lambda queries: queries.output(ending.run, ending.attempts), viewer=ADMINISTRATOR
+            )
+            return None if found.value is None or found.value.error else found.value.output
+    return None
 
 
 def _load_endpoints(webhooks: Mapping[str, Webhook]) -> dict[str, Endpoint | str]:

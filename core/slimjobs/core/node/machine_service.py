@@ -1,0 +1,172 @@
+"""The part of `NodeService` that is the same however the machine is run: by the trio `program`, or in virtual time."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from typing import Protocol
+
+import structlog
+import trio
+
+from slimjobs.core.decide.commands import Command
+from slimjobs.core.decide.errors import EventsGone, NoLeader, Refusal
+from slimjobs.core.machine import inputs as machine_inputs
+from slimjobs.core.machine import outputs
+from slimjobs.core.machine.cluster.status import RaftStatus
+from slimjobs.core.machine.machine import Machine
+from slimjobs.core.machine.requests.queries import ListRuns, Query
+from slimjobs.core.node.clock import Clock
+from slimjobs.core.node.event_feed.cursor import Cursor, EventPage, EventQuery
+from slimjobs.core.node.event_feed.feed import EventFeed
+from slimjobs.core.node.event_feed.records import RecordPage
+from slimjobs.core.node.history.api import HistoryService, NoHistory
+from slimjobs.core.node.selection import select_runs
+from slimjobs.core.node.service import Reply, SelectedRuns
+from slimjobs.eventlog.events import causes
+from slimjobs.eventlog.events.actors import Actor
+from slimjobs.eventlog.events.roles import Rights
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, ids_of_batch
+from slimjobs.eventlog.raft.types import Index
+from slimjobs.eventlog.storage.requests import SnapshotRefused
+from slimjobs.projections.history.views import RunFilter
+from slimjobs.projections.runs.estimates import estimated_start
+from slimjobs.projections.runs.listing import queued_row
+from slimjobs.projections.state import Version
+
+_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.node")
+
+MakeRequest = Callable[[machine_inputs.Token], machine_inputs.CommandRequest | machine_inputs.QueryRequest]
+
+
+class SnapshotFile(Protocol):
+    """A snapshot file that is being written."""
+
+    def write(self, frame: bytes) -> None:
+        """Add a frame."""
+
+    def finish(self) -> SnapshotRefused | None:
+        """Complete the file, or return why there is none."""
+
+
+class MachineService(ABC):
+    """A subclass runs the machine. It sets `_feed` when it has a disk, and wakes `_turn_waiters` after its turns."""
+
+    def __init__(self, machine: Machine, clock: Clock, random_bytes: Callable[[int], bytes]) -> None:
+        self.history: HistoryService = NoHistory()
+        self._machine = machine
+        self._clock = clock
+        self._random_bytes = random_bytes
+        self._feed: EventFeed | None = None
+        self._turn_waiters = trio.lowlevel.ParkingLot()
+        self._last_token = 0
+
+    @abstractmethod
+    def _post(self, item: machine_inputs.Input) -> None:
+        """Give the machine an input for its next turn."""
+
+    @abstractmethod
+    async def _request(self, make_request: MakeRequest) -> Reply:
+        """Post a request with a new token, and wait for its response."""
+
+    async def command(self, command: Command, actor: Actor | None = None) -> Reply:
+        """See `NodeService`."""
+        cause = causes.INTERNAL if command.rights.has_role else causes.EXTERNAL
+        return await self._request(lambda token: machine_inputs.CommandRequest(token, command, cause, actor))
+
+    async def query(self, query: Query, stale: bool = False) -> Reply:
+        """See `NodeService`."""
+        return await self._request(lambda token: machine_inputs.QueryRequest(token, query, stale))
+
+    async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone:
+        """See `NodeService`."""
+        assert self._feed is not None, "the node is not running yet"
+        return await self._feed.events(cursor, query)
+
+    async def records(self, first: Index, committed: Index, *, accept_gap: bool) -> RecordPage | NoLeader:
+        """See `NodeService`."""
+        assert self._feed is not None, "the node is not running yet"
+        return await self._feed.records(first, committed, accept_gap=accept_gap)
+
+    async def select_runs(self, where: RunFilter, limit: int, caller: Rights) -> SelectedRuns | Refusal:
+        """See `NodeService`."""
+        return await select_runs(self._machine, self.read_index, where, limit, caller)
+
+    def queue_position(self, run: RunId) -> int:
+        """See `NodeService`."""
+        state = self._machine.state
+        return queued_row(state, run).position_in_queue if run in state.queued else -1
+
+    def estimated_start(self, run: RunId) -> int | None:
+        """See `NodeService`."""
+        return estimated_start(self._machine.state, run, self._clock.now().wall_ms)
+
+    def definition_for(self, job: str) -> Version | None:
+        """See `NodeService`."""
+        return self._machine.state.definition_for(job)
+
+    @property
+    def event_level(self) -> int:
+        """See `NodeService`."""
+        return self._machine.state.level
+
+    @property
+    def settled(self) -> Index:
+        """See `NodeService`."""
+        return self._machine.settled
+
+    @property
+    def not_ready(self) -> str:
+        """See `NodeService`."""
+        return self._machine.not_ready
+
+    @property
+    def raft_status(self) -> RaftStatus:
+        """See `NodeService`."""
+        return self._machine.raft_status
+
+    async def read_index(self) -> int | Refusal:
+        """See `NodeService`."""
+        reply = await self.query(ListRuns("", internal=True, limit=1))  # the cheapest query: no job has this name
+        return reply.value if isinstance(reply.value, Refusal) else reply.index
+
+    def problems(self) -> tuple[str, ...]:
+        """The current problems, as `/jobs/status` of this node lists them."""
+        return self._machine.problems(self._clock.now())
+
+    def report_problems(self, source: machine_inputs.ProblemSource, problems: tuple[str, ...]) -> None:
+        """Replace the problems that the status lists for this part of the node."""
+        self._post(machine_inputs.ProblemsReported(source, problems))
+
+    def report_history(self, report: machine_inputs.HistoryReport) -> None:
+        """Report the condition of this node's history store. Queries and the leader's view of the cluster show it."""
+        self._post(report)
+
+    def report_webhooks(self, loaded: machine_inputs.WebhooksLoaded) -> None:
+        """Report which webhooks this node has, and what is wrong with them. Queries show it."""
+        self._post(loaded)
+
+    def new_run_ids(self, count: int) -> list[RunId]:
+        """See `NodeService`."""
+        return ids_of_batch(self._random_bytes(RUN_ID_BYTES), count)
+
+    @property
+    def wall_ms(self) -> int:
+        """See `NodeService`."""
+        return self._clock.now().wall_ms
+
+    async def next_turn(self) -> None:
+        """Wait until the machine has run once more."""
+        await self._turn_waiters.park()
+
+    def _new_token(self) -> machine_inputs.Token:
+        self._last_token += 1
+        return machine_inputs.Token(self._last_token)
+
+    def _save_snapshot(self, saved: outputs.SaveSnapshot, file: SnapshotFile) -> None:
+        for frame in saved.frames:
+            file.write(frame)
+        refused = file.finish()
+        if refused is not None:
+            _log.warning("could not write a snapshot; the previous one is kept", reason=refused.reason)
+            self._post(refused)

@@ -18,7 +18,11 @@ from slimjobs.core.decide import access
 from slimjobs.core.decide.commands import Command
 from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, OutcomeUnknown, Refusal
 from slimjobs.core.json.tree import printable
-from slimjobs.core.machine.requests.queries import CheckTrigger, ListFires, ListRuns, ListSchedules, ShowRun, ShowStatus
+from slimjobs.core.machine.requests.queries import (
+    ListRuns,
+    Query,
+    ShowRun,
+)
 from slimjobs.core.node.backups.api import BackupService, NoBackups
 from slimjobs.core.node.history.api import HistoryQueries
 from slimjobs.core.node.service import NodeService, Reply
@@ -44,7 +48,6 @@ MAX_CONCURRENT_VIEWS: Final = 4
 QUEUE_TIMEOUT_SECONDS: Final = 5.0
 """How long such a query waits for its turn before it is refused."""
 
-View = ListRuns | ShowRun | CheckTrigger | ListSchedules | ListFires | ShowStatus
 _T = TypeVar("_T")
 
 
@@ -189,7 +192,7 @@ class ApiContext:
     # All reads that wait for the same index complete in one iteration of the event loop. Without a limit, external
     # callers would decide how much time and memory that takes. Stale reads have limits of their own, so that they never
     # queue behind reads that wait for a leader.
-    async def view(self, query: View, stale: bool) -> Reply:
+    async def view(self, query: Query, stale: bool) -> Reply:
         """Run a query with a potentially large result, once fewer than `MAX_CONCURRENT_VIEWS` others run."""
         async with acquire_slot(self._views[query.rights.has_role, stale], QUEUE_TIMEOUT_SECONDS) as acquired:
             if not acquired:

@@ -7,7 +7,8 @@ from collections.abc import Sequence
 import msgspec
 
 from slimjobs.core.machine.requests.queries import ListRuns, ListSchedules, ShowRun, ShowStatus
-from slimjobs.core.machine.requests.reads import read
+from slimjobs.core.machine.requests.reads import ReadContext, show_status
+from slimjobs.core.machine.requests.table import QUERIES
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.projections.state import State
 from slimjobs.projections.views import Status
@@ -19,7 +20,9 @@ def test_private_name_is_hidden_in_shared_queue() -> None:
     log.configure({})
     log.trigger("payroll", "payroll", "open")
     log.configure({"payroll": msgspec.structs.replace(FIB, visibility=Visibility.PRIVATE)})
-    outside, inside = (read(log.state, ShowStatus(internal), (), lambda _: ()) for internal in (False, True))
+    outside, inside = (
+        show_status(ShowStatus(internal), ReadContext(log.state, (), lambda _: (), 0)) for internal in (False, True)
+    )
     assert "payroll" not in repr(outside)
     assert "open-slimfaas-job" in repr(outside)
     assert "payroll-slimfaas-job" in repr(inside)
@@ -36,8 +39,8 @@ def test_problems_are_computed_only_on_demand() -> None:
     log.configure({"fib": FIB})
     run = log.enqueue("fib")
     for query in (ListRuns("fib", True), ShowRun("fib", run, True), ListSchedules("fib", True)):
-        read(log.state, query, (), problems)
+        QUERIES[type(query)].read(query, ReadContext(log.state, (), problems, 0))
     assert calls == []
-    status = read(log.state, ShowStatus(True), (), problems)
+    status = show_status(ShowStatus(True), ReadContext(log.state, (), problems, 0))
     assert isinstance(status, Status)
     assert status.problems == ("the disk is full",)

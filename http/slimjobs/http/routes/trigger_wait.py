@@ -13,8 +13,8 @@ import msgspec
 import trio
 
 from slimjobs.core.decide.errors import UnknownRun
-from slimjobs.core.machine.cluster.messages import MAX_WAIT_SECONDS
 from slimjobs.core.machine.requests.queries import ShowRun
+from slimjobs.core.machine.requests.table import MAX_WAIT_SECONDS
 from slimjobs.core.node.history.api import HistoryError
 from slimjobs.eventlog.events.runs import RunId, parse_run_id, run_id_text
 from slimjobs.http.context import ApiContext, RequestContext

@@ -15,7 +15,7 @@ import msgspec
 
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.machine.requests.queries import ListRuns, ShowRun
-from slimjobs.core.machine.requests.reads import read
+from slimjobs.core.machine.requests.reads import ReadContext, list_runs, show_run
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.projections.state import State
 from slimjobs.projections.views import RunDetail, RunPage, RunRow
@@ -151,11 +151,11 @@ def stale_responses(responses: Sequence[ResponseInfo]) -> Iterator[tuple[Respons
 def contradiction(state: State, observation: ListedRuns | ShownRun) -> str:
     """How a response contradicts the state at its index. Empty if it does not."""
     if isinstance(observation, ListedRuns):
-        page = read(state, ListRuns(observation.job, True, limit=ROWS), (), _no_problems)
+        page = list_runs(ListRuns(observation.job, True, limit=ROWS), ReadContext(state, (), _no_problems, 0))
         assert isinstance(page, RunPage)
         expected = tuple(row_of(row) for row in page.rows)
         return "" if observation.rows == expected else f"{observation} is {expected}"
-    detail = read(state, ShowRun(observation.job, run_id(observation.id), True), (), _no_problems)
+    detail = show_run(ShowRun(observation.job, run_id(observation.id), True), ReadContext(state, (), _no_problems, 0))
     assert isinstance(detail, RunDetail | Refusal)
     status = str(detail.row.status) if isinstance(detail, RunDetail) else None
     return "" if observation.status == status else f"{observation} is {status}"

@@ -16,6 +16,7 @@ from slimjobs.core.machine.cluster.messages import MemberReport
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.requests.queries import Query
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.eventlog.events import roles
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL, additions, blocking, needs_level
 from slimjobs.eventlog.events.names import name_additions
@@ -69,7 +70,9 @@ class LevelGate:
         self._has_caught_up = self._raft.is_caught_up and self._journal.applied_index >= self._raft.commit
         return not self._has_caught_up
 
-    def refusal(self, request: Command | Query, level: int, events: object = ()) -> NotPossible | Invalid | None:
+    def refusal(
+        self, request: Command | Query, actor: Actor | None, level: int, events: object = ()
+    ) -> NotPossible | Invalid | None:
         """Refuse a request if it, or the events that it leads to, need more than this level."""
         if level >= EVENT_LEVEL:
             return None
@@ -77,7 +80,8 @@ class LevelGate:
         missing = names or blocking(request, level) or blocking(events, level)
         if not missing:
             return None
-        is_admin = request.rights.is_admin  # the advice names nodes
+        # The advice names nodes. Of a `Privileged` command, only the actor tells whether a lesser role sent it.
+        is_admin = request.rights.is_admin and (actor is None or actor.role in (None, roles.Role.ADMIN))
         advice = self._advice(max(each.level for each in missing)) if is_admin else "Try again after its upgrade."
         detail = f"{needs_level(missing, level)}; nothing was changed. {advice}"
         if names and not isinstance(request, Configure | RestoreBackup):  # a node of release 0.1.0 responds alike

@@ -12,7 +12,8 @@ import msgspec
 from slimjobs.core.decide import table, validation
 from slimjobs.core.decide.commands import Command
 from slimjobs.core.decide.errors import Refusal
-from slimjobs.core.machine.requests.queries import CheckTrigger, ListFires, Query, ShowRun, View
+from slimjobs.core.machine.requests.queries import Query, View
+from slimjobs.core.machine.requests.table import QUERIES, AnyQuery
 from slimjobs.eventlog.events.actors import Actor, is_valid_actor
 from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.retention import DropReason
@@ -32,7 +33,7 @@ class ForwardedRequest(msgspec.Struct, frozen=True, array_like=True, tag=32, gc=
     sender: NodeId
     to: NodeId
     token: Natural
-    payload: table.AnyCommand | Query
+    payload: table.AnyCommand | AnyQuery
     cause: str
     term: Term = Term(0)
     session: Natural = 0
@@ -146,7 +147,6 @@ PeerMessage = (
     | MemberReport
 )
 
-MAX_WAIT_SECONDS: Final = 60.0
 MAX_CAUSE_LENGTH: Final = 100
 
 
@@ -167,17 +167,8 @@ def validate_message(message: PeerMessage) -> str:
 
 def validate_request(request: Command | Query) -> str:
     """Why a forwarded request is invalid; empty if it is valid."""
-    if (spec := table.COMMANDS.get(type(request))) is not None:
-        return "" if spec.validate is None else spec.validate(request)
-    match request:
-        case ShowRun(job=job, run=run, wait_seconds=seconds):
-            too_long = "" if 0 <= seconds <= MAX_WAIT_SECONDS else f"a query that waits for {seconds} s"
-            return validation.validate_run_id(job, run) or too_long
-        case CheckTrigger(trigger=trigger):
-            return validate_request(trigger) if len(trigger.runs) == 1 else "a dry run of other than one run"
-        case ListFires(job=job, schedule=schedule):
-            return validation.validate_schedule_id(job, schedule)
-    return ""
+    spec = table.COMMANDS.get(type(request)) or QUERIES[type(request)]
+    return "" if spec.validate is None else spec.validate(request)
 
 
 encode_message: Final = encode

@@ -7,6 +7,7 @@
 Every request has a deadline (`pending`). If the leader changes, the request returns to the queue of the node that
 received it. At the deadline it fails with `NoLeader` if it certainly was not applied, else with `OutcomeUnknown`.
 
-`queries` has the types of queries, and `reads` computes their views. `waiters` holds callers that wait for a run.
+`queries` has the types of queries, `table` a row for each, and `reads` computes their views.
+`waiters` holds callers that wait for a run.
 `forwarded_order` drops overtaken requests, and `recent_retries` keeps two bulk retries from repeating one run.
 """

@@ -28,6 +28,7 @@ from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events.actors import RecordActors, sole_actor
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import Index, Term
+from slimjobs.projections.views import DryRun
 
 _DELETION_UNCONFIRMED = Deleted(promised=False)
 
@@ -87,9 +88,9 @@ class CommandExecutor:
         if request.token == self._waiting_for_disk and journal.disk.is_preallocating:
             return False  # every turn of the machine asks again, and deciding a large batch takes 0.2 s
         level = journal.state.level
-        decision = self._gate.refusal(command, level) or self._decide(command, now)
+        decision = self._gate.refusal(command, message.actor, level) or self._decide(command, now)
         if isinstance(decision, Decision):
-            decision = self._gate.refusal(command, level, decision.events) or decision
+            decision = self._gate.refusal(command, message.actor, level, decision.events) or decision
         if not isinstance(decision, Decision):
             self._hold(request, decision)
         elif type(decision.result) is Transferred:
@@ -105,10 +106,10 @@ class CommandExecutor:
             self._hold(request, decision.result)
         return True
 
-    def dry_run(self, query: CheckTrigger, now: Now) -> Value:
+    def dry_run(self, query: CheckTrigger, now: Now) -> DryRun | Refusal:
         """Decide a trigger without appending anything."""
         journal = self._journal
-        decision = self._gate.refusal(query, journal.state.level) or self._decide(query.trigger, now)
+        decision = self._gate.refusal(query, None, journal.state.level) or self._decide(query.trigger, now)
         if not isinstance(decision, Decision):
             return decision
         if decision.events and (journal.disk.is_full or journal.quorum_lacks_space):

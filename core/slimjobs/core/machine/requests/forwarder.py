@@ -21,13 +21,12 @@ from slimjobs.core.machine.requests import queries as request_queries
 from slimjobs.core.machine.requests.dispatcher import RequestDispatcher
 from slimjobs.core.machine.requests.pending import PendingRequest, as_retry, timeout_error
 from slimjobs.core.machine.requests.query_server import QueryServer
+from slimjobs.core.machine.requests.table import QUERIES
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.raft import Index, NodeId, Raft, Role
 from slimjobs.eventlog.raft.splitmix import SplitMix64
 
-_LOCAL_QUERIES = (
-    request_queries.ListRuns | request_queries.ShowStatus | request_queries.ShowBackup | request_queries.ShowGauges
-)
+_LOCAL_QUERIES = tuple(kind for kind, row in QUERIES.items() if row.is_local)
 
 
 class _InFlight(msgspec.Struct, frozen=True):
@@ -122,7 +121,7 @@ class Forwarder:
                 local_reads.append(request)
             elif self._gate.must_wait(request.payload, request.actor):
                 yield request
-            elif (refusal := self._gate.refusal(request.payload, self._journal.committed_level)) is not None:
+            elif refusal := self._gate.refusal(request.payload, request.actor, self._journal.committed_level):
                 self._outbox.respond(request.token, self._journal.committed, refusal)
             else:
                 self._forward(request, leader, now)

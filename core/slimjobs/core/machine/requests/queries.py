@@ -8,7 +8,7 @@ import msgspec
 
 from slimjobs.core.decide.commands import Trigger
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added
-from slimjobs.eventlog.events.roles import CarriesRights, Grant, Privileged, Rights
+from slimjobs.eventlog.events.roles import EXTERNAL, CarriesRights, Grant, Privileged, Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.history.views import HistoryCondition
@@ -17,8 +17,17 @@ from slimjobs.projections.schedules.backups import BackupView
 from slimjobs.projections.views import DryRun, FireList, RunDetail, RunPage, RunStatus, ScheduleList, Status
 
 
+class Query(msgspec.Struct, frozen=True, array_like=True):
+    """A request to read the state. Each subclass needs a row in `table.QUERIES`."""
+
+    @property
+    def rights(self) -> Rights:
+        """The rights with which it is served. A subclass gets them from `CarriesRights` or `Privileged`."""
+        return EXTERNAL
+
+
 @added(3, "grant", name="roles")
-class ListRuns(CarriesRights, msgspec.Struct, frozen=True, array_like=True, tag="ListRuns"):
+class ListRuns(CarriesRights, Query, frozen=True, tag="ListRuns"):
     """The runs under a name: queued ones in the order of the queue, then the others, newest first."""
 
     job: str
@@ -30,7 +39,7 @@ class ListRuns(CarriesRights, msgspec.Struct, frozen=True, array_like=True, tag=
 
 
 @added(3, "grant", name="roles")
-class ShowRun(CarriesRights, msgspec.Struct, frozen=True, array_like=True, tag="ShowRun"):
+class ShowRun(CarriesRights, Query, frozen=True, tag="ShowRun"):
     """One run. With `wait_seconds`: after its next change of status, or after this time, whichever comes first.
 
     The response to a long poll omits the definition: it may be long, and many callers may wait for the same change.
@@ -45,7 +54,7 @@ class ShowRun(CarriesRights, msgspec.Struct, frozen=True, array_like=True, tag="
 
 
 @added(2, name="a dry run")
-class CheckTrigger(msgspec.Struct, frozen=True, array_like=True, tag="CheckTrigger"):
+class CheckTrigger(Query, frozen=True, tag="CheckTrigger"):
     """What the leader would decide about a trigger of one run."""
 
     trigger: Trigger
@@ -56,7 +65,7 @@ class CheckTrigger(msgspec.Struct, frozen=True, array_like=True, tag="CheckTrigg
 
 
 @added(3, "grant", name="roles")
-class ListSchedules(CarriesRights, msgspec.Struct, frozen=True, array_like=True, tag="ListSchedules"):
+class ListSchedules(CarriesRights, Query, frozen=True, tag="ListSchedules"):
     """The schedules of a job."""
 
     job: str
@@ -65,7 +74,7 @@ class ListSchedules(CarriesRights, msgspec.Struct, frozen=True, array_like=True,
 
 
 @added(3, "grant", name="roles")
-class ListFires(CarriesRights, msgspec.Struct, frozen=True, array_like=True, tag="ListFires"):
+class ListFires(CarriesRights, Query, frozen=True, tag="ListFires"):
     """What happened to a schedule's instants between two times (Unix ms, both included)."""
 
     job: str
@@ -80,7 +89,7 @@ class ListFires(CarriesRights, msgspec.Struct, frozen=True, array_like=True, tag
 @added(2, "rows", optional=True)
 @added(3, "grant", name="roles")
 @added(3, "job", "after", "limit", name="pages of the status")
-class ShowStatus(CarriesRights, msgspec.Struct, frozen=True, array_like=True, tag="ShowStatus"):
+class ShowStatus(CarriesRights, Query, frozen=True, tag="ShowStatus"):
     """The definitions that the caller may see, by name, with at most `rows` queued runs and as many active ones.
 
     It has only the one that `job` uses, if that is set, and at most `limit` whose names come `after` this one.
@@ -94,19 +103,19 @@ class ShowStatus(CarriesRights, msgspec.Struct, frozen=True, array_like=True, ta
     limit: int | None = None
 
 
-class ShowBackup(Privileged, msgspec.Struct, frozen=True, array_like=True, tag="ShowBackup"):
+class ShowBackup(Privileged, Query, frozen=True, tag="ShowBackup"):
     """The schedules that callers added, in the form of a backup. Only for this node itself, not for callers."""
 
 
 @added(3, "grant", name="roles")
-class ShowGauges(CarriesRights, msgspec.Struct, frozen=True, array_like=True, tag="ShowMeasures"):
+class ShowGauges(CarriesRights, Query, frozen=True, tag="ShowMeasures"):
     """The gauges that are derived from the log, for monitoring."""
 
     internal: bool
     grant: Grant | None = None
 
 
-class ShowCluster(Privileged, msgspec.Struct, frozen=True, array_like=True, tag="ShowCluster"):
+class ShowCluster(Privileged, Query, frozen=True, tag="ShowCluster"):
     """The members as the leader sees them; without a leader, as this node does."""
 
 
@@ -157,7 +166,4 @@ class ClusterView(msgspec.Struct, frozen=True, tag="ClusterView"):
     problems: tuple[str, ...] = ()
 
 
-Query = (
-    ListRuns | ShowRun | CheckTrigger | ListSchedules | ListFires | ShowStatus | ShowBackup | ShowGauges | ShowCluster
-)
 View = RunPage | RunDetail | DryRun | ScheduleList | FireList | Status | BackupView | Gauges | ClusterView

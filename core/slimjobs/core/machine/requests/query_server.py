@@ -13,9 +13,9 @@ from slimjobs.core.machine.memory_gauge import MemoryGauge
 from slimjobs.core.machine.problems.known import KnownProblems
 from slimjobs.core.machine.requests.executor import CommandExecutor
 from slimjobs.core.machine.requests.pending import PendingRequest, Value, as_retry
-from slimjobs.core.machine.requests.queries import CheckTrigger, ShowCluster, ShowRun
-from slimjobs.core.machine.requests.reads import Readable, read
+from slimjobs.core.machine.requests.queries import Query, ShowRun
 from slimjobs.core.machine.requests.responses import PendingResponses
+from slimjobs.core.machine.requests.table import QUERIES, QueryContext
 from slimjobs.core.machine.requests.waiters import RunWaiters
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.supervisor.supervisor import Supervisor
@@ -65,9 +65,6 @@ class QueryServer:
     ) -> None:
         """Compute the view and hold it until it may be sent, or begin a long poll."""
         query, stale = message.query, message.stale
-        if isinstance(query, CheckTrigger):
-            self._hold_view(request, self._executor.dry_run(query, now), now, stale=stale)
-            return
         view = self._view(query, dependencies_seen, now)
         if isinstance(query, ShowRun) and query.wait_seconds > 0 and isinstance(view, RunDetail):
             if view.row.status not in _FINAL:
@@ -86,14 +83,19 @@ class QueryServer:
         else:
             self._responses.hold_read(fresh, self._journal.seal(), view)
 
-    def read_locally(self, query: Readable | ShowCluster, dependencies_seen: Collection[str], now: Now) -> Value:
+    def read_locally(self, query: Query, dependencies_seen: Collection[str], now: Now) -> Value:
         """The view of this node's state as it is now. Followers use this too."""
-        if isinstance(query, ShowCluster):
-            return self._members.view()
-        view = read(self._journal.state, query, dependencies_seen, self._problems.describe, now.wall_ms)
-        return self._memory.admit_view(view)
+        context = QueryContext(
+            state=self._journal.state,
+            observed=dependencies_seen,
+            problems=self._problems.describe,
+            now_ms=now.wall_ms,
+            cluster=self._members.view,
+            dry_run=lambda each: self._executor.dry_run(each, now),
+        )
+        return self._memory.admit_view(QUERIES[type(query)].read(query, context))
 
-    def _view(self, query: Readable | ShowCluster, dependencies_seen: Collection[str], now: Now) -> Value:
+    def _view(self, query: Query, dependencies_seen: Collection[str], now: Now) -> Value:
         view = self.read_locally(query, dependencies_seen, now)
         if isinstance(query, ShowRun) and isinstance(view, RunDetail) and view.row.status not in _FINAL:
             return msgspec.structs.replace(view, why=(*view.why, *self._retry_reasons(query.run, view)))

@@ -23,90 +23,100 @@ from slimjobs.projections.queues.pools import status_of_pools
 from slimjobs.projections.queues.slots import pool_holders
 from slimjobs.projections.runs import listing
 from slimjobs.projections.runs.visibility import is_private_run
-from slimjobs.projections.schedules.backups import backup_view
 from slimjobs.projections.schedules.listing import fires_of, schedules_of
 from slimjobs.projections.state import State
-from slimjobs.projections.views import DefinitionStatus, FireList, PoolStatus, RunDetail, RunPage, RunRow, Status
-
-Problems = Callable[[State], Sequence[str]]
-"""Describes the known problems. Called only for queries that show them, as it looks at every schedule."""
-
-Readable = (
-    queries.ListRuns
-    | queries.ShowRun
-    | queries.ListSchedules
-    | queries.ListFires
-    | queries.ShowStatus
-    | queries.ShowBackup
-    | queries.ShowGauges
+from slimjobs.projections.views import (
+    DefinitionStatus,
+    FireList,
+    PoolStatus,
+    RunDetail,
+    RunPage,
+    RunRow,
+    ScheduleList,
+    Status,
 )
 
 
-def read(
-    state: State, query: Readable, observed: Collection[str], problems: Problems, now_ms: int = 0
-) -> queries.View | Refusal:
-    """Serve a query from the current state. Estimates count from `now_ms`, or else from the log's time."""
-    if isinstance(query, queries.ShowStatus):
-        return _status(state, query, problems, now_ms)
-    if isinstance(query, queries.ShowBackup):
-        return backup_view(state)
-    if isinstance(query, queries.ShowGauges):
-        return _gauges(state, query, problems)
-    right = Right.SEE if isinstance(query, queries.ListRuns | queries.ShowRun) else Right.READ
-    if (refusal := access.forbid_job(state, query.rights, right, query.job)) is not None:
+class ReadContext(msgspec.Struct, frozen=True):
+    """What a view of the state may depend on."""
+
+    state: State
+    observed: Collection[str]
+    """The dependencies whose readiness is up to date."""
+    problems: Callable[[State], Sequence[str]]
+    """Describes the known problems. Called only for queries that show them, as it looks at every schedule."""
+    now_ms: int
+    """Estimates count from this time, or from the log's time if it is 0."""
+
+
+def list_runs(query: queries.ListRuns, ctx: ReadContext) -> RunPage | Refusal:
+    state, caller = ctx.state, query.rights
+    if (refusal := _refuse_list(state, caller, Right.SEE, query.job)) is not None:
         return refusal
-    if isinstance(query, queries.ListRuns | queries.ListSchedules) and _is_undefined(state, query.job):
-        return Invalid((undefined_name(query.job, names=access.known_names(state, query.rights)),))
-    match query:
-        case queries.ListRuns():
-            return _page_of_runs(state, query, now_ms)
-        case queries.ShowRun() if not access.may_use_run(state, query.rights, right, query.run):
-            return UnknownRun(query.job, query.run)
-        case queries.ShowRun():
-            detail = listing.detail_of_run(state, query.run, observed, now_ms)
-            if detail is None or detail.job != query.job:
-                return unknown_run(state, query.job, query.run)
-            return detail if query.rights.is_admin else _detail_without_hidden_ids(state, query.rights, detail)
-        case queries.ListSchedules(job):
-            return schedules_of(state, job)
-        case queries.ListFires():
-            schedule = state.schedules.by_id.get(query.schedule)
-            if schedule is None or schedule.job != query.job:
-                return UnknownSchedule(query.job, query.schedule)
-            fires = fires_of(schedule, query.from_ms, query.to_ms, query.limit)
-            return fires if query.rights.has_role else _fires_without_private_ids(state, fires)
-
-
-def _page_of_runs(state: State, query: queries.ListRuns, now_ms: int) -> RunPage | Invalid:
     try:
         after = listing.parse_cursor(query.cursor) if query.cursor is not None else listing.first_page(state)
     except listing.BadCursor:
         text = "'continue' must be taken unchanged from the Link header of the previous page."
         return Invalid((FieldError("", text),))
-    page = listing.page_of_runs(
-        state,
-        query.job,
-        query.status,
-        query.limit,
-        after,
-        now_ms,
-        viewer=query.rights,
-    )
-    if query.rights.is_admin:
+    page = listing.page_of_runs(state, query.job, query.status, query.limit, after, ctx.now_ms, viewer=caller)
+    if caller.is_admin:
         return page
-    return msgspec.structs.replace(
-        page, rows=tuple(_without_hidden_group(state, query.rights, row) for row in page.rows)
-    )
+    return msgspec.structs.replace(page, rows=tuple(_without_hidden_group(state, caller, row) for row in page.rows))
 
 
-def _status(state: State, query: queries.ShowStatus, problems: Problems, now_ms: int) -> Status:
-    is_visible = partial(access.may_use_job, state, query.rights, Right.SEE)
-    select = partial(_page_of_names, query)
-    shown = listing.status_of_definitions(state, is_visible, now_ms, query.rows, viewer=query.rights, select=select)
-    if not query.rights.is_admin:
-        shown = tuple(_status_without_hidden_runs(state, query.rights, each) for each in shown)
-    pools = _pools(state, query.rights, with_holders=True)
-    return Status(shown, tuple(problems(state)) if query.rights.is_admin else (), pools=pools)
+def show_run(query: queries.ShowRun, ctx: ReadContext) -> RunDetail | Refusal:
+    state, caller = ctx.state, query.rights
+    if (refusal := access.forbid_job(state, caller, Right.SEE, query.job)) is not None:
+        return refusal
+    if not access.may_use_run(state, caller, Right.SEE, query.run):
+        return UnknownRun(query.job, query.run)
+    detail = listing.detail_of_run(state, query.run, ctx.observed, ctx.now_ms)
+    if detail is None or detail.job != query.job:
+        return unknown_run(state, query.job, query.run)
+    return detail if caller.is_admin else _detail_without_hidden_ids(state, caller, detail)
+
+
+def list_schedules(query: queries.ListSchedules, ctx: ReadContext) -> ScheduleList | Refusal:
+    return _refuse_list(ctx.state, query.rights, Right.READ, query.job) or schedules_of(ctx.state, query.job)
+
+
+def list_fires(query: queries.ListFires, ctx: ReadContext) -> FireList | Refusal:
+    if (refusal := access.forbid_job(ctx.state, query.rights, Right.READ, query.job)) is not None:
+        return refusal
+    schedule = ctx.state.schedules.by_id.get(query.schedule)
+    if schedule is None or schedule.job != query.job:
+        return UnknownSchedule(query.job, query.schedule)
+    fires = fires_of(schedule, query.from_ms, query.to_ms, query.limit)
+    return fires if query.rights.has_role else _fires_without_private_ids(ctx.state, fires)
+
+
+def show_status(query: queries.ShowStatus, ctx: ReadContext) -> Status:
+    state, caller = ctx.state, query.rights
+    is_visible, select = partial(access.may_use_job, state, caller, Right.SEE), partial(_page_of_names, query)
+    shown = listing.status_of_definitions(state, is_visible, ctx.now_ms, query.rows, viewer=caller, select=select)
+    pools = _pools(state, caller, with_holders=True)
+    if not caller.is_admin:
+        return Status(tuple(_status_without_hidden_runs(state, caller, each) for each in shown), (), pools)
+    return Status(shown, tuple(ctx.problems(state)), pools)
+
+
+def show_gauges(query: queries.ShowGauges, ctx: ReadContext) -> Gauges:
+    state, caller = ctx.state, query.rights
+    count = sum(not problem.endswith(NOTE_SUFFIX) for problem in ctx.problems(state))
+    gauges = gauges_of(state, viewer=caller, problems=count)
+    gauges = msgspec.structs.replace(gauges, pools=_pools(state, caller, with_holders=False))
+    if (grant := caller.grant) is None or not grant.jobs:
+        return gauges
+    rows = (each for each in gauges.definitions if each.definition != OTHERS and grant.covers(each.definition))
+    return msgspec.structs.replace(gauges, definitions=tuple(rows))
+
+
+def _refuse_list(state: State, caller: Rights, right: Right, job: str) -> Refusal | None:
+    if (refusal := access.forbid_job(state, caller, right, job)) is not None:
+        return refusal
+    if _is_undefined(state, job):
+        return Invalid((undefined_name(job, names=access.known_names(state, caller)),))
+    return None
 
 
 def _page_of_names(query: queries.ShowStatus, names: list[str]) -> list[str]:
@@ -146,16 +156,6 @@ def _pools(state: State, caller: Rights, *, with_holders: bool) -> tuple[PoolSta
     return tuple(
         msgspec.structs.replace(each, occupied=sum(map(may_read, pool_holders(state, each.name)))) for each in shown
     )
-
-
-def _gauges(state: State, query: queries.ShowGauges, problems: Problems) -> Gauges:
-    count = sum(not problem.endswith(NOTE_SUFFIX) for problem in problems(state))
-    gauges = gauges_of(state, viewer=query.rights, problems=count)
-    gauges = msgspec.structs.replace(gauges, pools=_pools(state, query.rights, with_holders=False))
-    if (grant := query.rights.grant) is None or not grant.jobs:
-        return gauges
-    rows = (each for each in gauges.definitions if each.definition != OTHERS and grant.covers(each.definition))
-    return msgspec.structs.replace(gauges, definitions=tuple(rows))
 
 
 def _may_see(state: State, caller: Rights, text: str) -> bool:

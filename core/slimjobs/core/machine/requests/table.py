@@ -1,0 +1,131 @@
+"""The table of queries. A row says everything that a node needs to route, check and serve one type of query."""
+
+from __future__ import annotations
+
+import operator
+from collections.abc import Callable, Iterable
+from functools import reduce
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+
+import msgspec
+
+from slimjobs.core.decide import validation
+from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.machine.requests import queries, reads
+from slimjobs.projections import views
+from slimjobs.projections.metrics.gauges import Gauges
+from slimjobs.projections.schedules.backups import BackupView, backup_view
+
+Q = TypeVar("Q", bound=queries.Query)
+
+MAX_WAIT_SECONDS: Final = 60.0
+
+
+class QueryContext(reads.ReadContext, frozen=True):
+    """Adds the views that do not follow from the state alone."""
+
+    cluster: Callable[[], queries.ClusterView]
+    dry_run: Callable[[queries.CheckTrigger], views.DryRun | Refusal]
+    """Only the leader may call it, so its query is never sent as a stale one."""
+
+
+class QuerySpec(msgspec.Struct, Generic[Q], frozen=True):
+    """One row. No field has a default, so none can be forgotten."""
+
+    query: type[Q]
+    view: type[queries.View]
+    read: Callable[[Q, QueryContext], queries.View | Refusal]
+    """Checks the query's `rights`, unless it is `Privileged`. Must not change the state."""
+    validate: Callable[[Q], str] | None
+    """What is wrong with the form of a forwarded query. None: only its types are checked."""
+    is_local: bool
+    """A follower serves it from its own state, after a ReadIndex request. Any other is forwarded unless it is stale."""
+
+
+def _validate_show_run(query: queries.ShowRun) -> str:
+    too_long = "" if 0 <= query.wait_seconds <= MAX_WAIT_SECONDS else f"a query that waits for {query.wait_seconds} s"
+    return validation.validate_run_id(query.job, query.run) or too_long
+
+
+def _validate_dry_run(query: queries.CheckTrigger) -> str:
+    if len(query.trigger.runs) != 1:
+        return "a dry run of other than one run"
+    return validation.validate_trigger(query.trigger)
+
+
+def _by_type(rows: Iterable[QuerySpec[Any]]) -> dict[type, QuerySpec[Any]]:
+    return {row.query: row for row in rows}
+
+
+_ROWS: Final = (
+    QuerySpec(
+        queries.ListRuns,
+        views.RunPage,
+        read=reads.list_runs,
+        validate=None,
+        is_local=True,
+    ),
+    QuerySpec(
+        queries.ShowRun,
+        views.RunDetail,
+        read=reads.show_run,
+        validate=_validate_show_run,
+        is_local=False,
+    ),
+    QuerySpec(
+        queries.CheckTrigger,
+        views.DryRun,
+        read=lambda query, ctx: ctx.dry_run(query),
+        validate=_validate_dry_run,
+        is_local=False,
+    ),
+    QuerySpec(
+        queries.ListSchedules,
+        views.ScheduleList,
+        read=reads.list_schedules,
+        validate=None,
+        is_local=False,
+    ),
+    QuerySpec(
+        queries.ListFires,
+        views.FireList,
+        read=reads.list_fires,
+        validate=lambda query: validation.validate_schedule_id(query.job, query.schedule),
+        is_local=False,
+    ),
+    QuerySpec(
+        queries.ShowStatus,
+        views.Status,
+        read=reads.show_status,
+        validate=None,
+        is_local=True,
+    ),
+    QuerySpec(
+        queries.ShowBackup,
+        BackupView,
+        read=lambda _, ctx: backup_view(ctx.state),
+        validate=None,
+        is_local=True,
+    ),
+    QuerySpec(
+        queries.ShowGauges,
+        Gauges,
+        read=reads.show_gauges,
+        validate=None,
+        is_local=True,
+    ),
+    QuerySpec(
+        queries.ShowCluster,
+        queries.ClusterView,
+        read=lambda _, ctx: ctx.cluster(),
+        validate=None,
+        is_local=False,
+    ),
+)
+QUERIES: Final = _by_type(_ROWS)
+
+# A decoder needs the union of all subclasses. A type checker cannot compute it, and gets the base class.
+if TYPE_CHECKING:
+    AnyQuery = queries.Query
+else:
+    AnyQuery = reduce(operator.or_, QUERIES)

@@ -412,6 +412,7 @@ VIEWS = {
         FAILED, "fib", "", "", Definition(working_directory="/w", container=b"{}"), (), ()
     ),
     "RunDetail/stored": RunDetail(FAILED, "fib", "", "", Definition(store_output_days=3), (), ()),
+    "RunDetail/description": RunDetail(FAILED, "fib", "", "", Definition(description="a"), (), ()),
     "RunDetail/parameters": RunDetail(FAILED, "fib", "", "", WITH_PARAMETERS, (), (), parameters=(("A", "1"),)),
     "RunDetail/delayed": RunDetail(
         RunRow("id", "name", RunStatus.QUEUED, 1, AT, not_before_timestamp=AT + 1, estimated_start_timestamp=AT + 2),

@@ -105,6 +105,7 @@ EFFECTS = {
     "Delete": Delete(**TARGET),
     "Delete/expired": Delete(**TARGET, has_expired=True),
     "Create/store-key": Create(Job("fib-1", "c1", RUN, "fib", "", Definition(store_output_days=3))),
+    "Create/description": Create(Job("fib-1", "c1", RUN, "fib", "", Definition(description="a"))),
     "Create/stored": Create(Job("fib-1", "c1", RUN, "fib", "", Definition(), store_output_days=7)),
     "GiveUp": GiveUp(**TARGET),
     "Stop": Stop(**TARGET),
@@ -254,6 +255,7 @@ REPLIES = {
         (FoundDefinition("fib", WITH_PARAMETERS, (DeclaredSchedule(parse_cron("@daily"), PARAMETER_VALUES),)),)
     ),
     "DefinitionsFound/stored": DefinitionsFound((FoundDefinition("fib", Definition(store_output_days=3)),)),
+    "DefinitionsFound/description": DefinitionsFound((FoundDefinition("fib", Definition(description="a")),)),
     "DefinitionsFound/notify": DefinitionsFound((FoundDefinition("fib", NOTIFYING),)),
     "DefinitionsFound/start-deadline": DefinitionsFound(
         (FoundDefinition("fib", Definition(start_deadline_seconds=60, stop_sidecars=True)),)

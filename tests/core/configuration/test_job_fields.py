@@ -70,6 +70,7 @@ SAMPLES = {
         "DAYS": {"Type": "integer", "Default": 0, "Enum": [0, 3], "Minimum": 0, "Maximum": 9, "Description": "d"},
         "CUSTOMER": {"Type": "string", "Required": True},
     },
+    "Description": "Exports the orders.",
     "Priority": -3,
     "NotBefore": 1_800_000_000_000,
 }

@@ -26,6 +26,7 @@ FOR_PODS = {
     "AllowReferenceOverrides": True,
 }
 FOR_BOTH = {
+    "Description",
     "WorkingDirectory",
     *("Args", "DependsOn", "BackoffLimit", "Visibility", "NumberParallelJob", "TtlSecondsAfterFinished", "Notify"),
     *("MaxQueuedJobs", "ActiveDeadlineSeconds", "AllowedOverrides", "KeepFailedOutputBytes", "OnSuccess", "OnFailure"),

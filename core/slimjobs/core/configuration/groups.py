@@ -16,6 +16,7 @@ GROUP_KEYS: Final = frozenset(
         "AllowPublicParents",
         "ConcurrencyKey",
         "DependsOn",
+        "Description",
         "ExpectSuccessSeconds",
         "GroupOf",
         "MaxDelaySeconds",

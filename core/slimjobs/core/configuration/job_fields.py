@@ -39,6 +39,7 @@ from slimjobs.eventlog.events.definitions import (
 from slimjobs.eventlog.events.names import lower_case
 
 MAX_IMAGE_CHARACTERS: Final = 1024
+MAX_DESCRIPTION_CHARACTERS: Final = 1000
 MAX_KEPT_OUTPUT_BYTES: Final = 64 << 10
 MAX_STORE_OUTPUT_DAYS: Final = 3650
 MAX_DELAY_SECONDS: Final = 366 * 24 * 3600
@@ -165,6 +166,14 @@ def read_concurrency_key(location: JsonLocation) -> str | None:
     return key
 
 
+def _read_description(location: JsonLocation) -> str | None:
+    """Plain text, without the white space around it: YAML ends a block of text with a line break."""
+    text = (readers.read_string(location) or "").strip()
+    if len(text) > MAX_DESCRIPTION_CHARACTERS:
+        location.error(f"a description has at most {MAX_DESCRIPTION_CHARACTERS} characters, not {len(text)}")
+    return text or None
+
+
 def _read_pool(location: JsonLocation) -> str | None:
     name = readers.checked_string(lambda text: pool_name_error(lower_case(text)))(location)
     return None if name is None else lower_case(name)
@@ -235,6 +244,7 @@ JOB_FIELDS: Final = (
     JobField("GroupOf", read_group_of, redact=lambda jobs: jobs and ("(hidden)",)),  # no job can have this name
     JobField("Parameters", read_parameters, "SlimFaas/Parameters", only=Definition),
     JobField("Parameters", read_parameter_values, redact=_without_values, only=Overrides),
+    JobField("Description", _read_description),
     JobField("Priority", readers.IntegerReader(MIN_PRIORITY, MAX_PRIORITY)),
     JobField("NotBefore", readers.read_instant),
     JobField("ConcurrencyKey", read_concurrency_key, redact=lambda _: None),

@@ -49,8 +49,8 @@ class _IndexOrTime(options.TimeParameter):
     "--what-if",
     "configuration",
     metavar="FILE",
-    type=options.FileName(path_type=Path, dir_okay=False, allow_dash=True),
-    help="Simulate the recorded runs under this jobs configuration ('-' is stdin).",
+    type=options.FileName(path_type=Path, allow_dash=True),
+    help="Simulate the recorded runs under this jobs configuration: a file, a folder, or '-' for stdin.",
 )
 @click.option(
     "--from", "from_ms", type=options.TimeParameter(), help="Start of the period for --what-if [that of the log]."

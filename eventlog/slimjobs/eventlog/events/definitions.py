@@ -142,7 +142,7 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
         "stop_sidecars max_priority max_delay_seconds job_metadata:json pod_failure_policy:json requeue "
         "replace_queued expect_success_seconds working_directory container:json group_of keep_result "
         "keep_succeeded_output_bytes parameters "
-        "pool number_parallel_per_key store_output_days"
+        "pool number_parallel_per_key store_output_days description"
     )
 )
 @added(2, "allowed_overrides", "keep_failed_output_bytes")
@@ -159,6 +159,7 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
 @added(3, "parameters")
 @added(3, "pool", "number_parallel_per_key")
 @added(4, "store_output_days", optional=True)
+@added(4, "description")
 class Definition(msgspec.Struct, frozen=True, array_like=True):
     """Everything about a job that may be run. It is complete: no default is defined elsewhere.
 
@@ -207,6 +208,7 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     number_parallel_per_key: int | None = None
     store_output_days: int | None = None
     """None for the default, which depends on other fields. It is optional, since lower levels store no output."""
+    description: str | None = None
 
 
 @event_part(

@@ -237,5 +237,6 @@ EVENTS: tuple[Event, ...] = (
     PoolResumed("db"),
     PoolRetired("db"),
     cluster.DefinitionDeclared(14, "fib", Source.CONFIGURATION, Definition(store_output_days=3)),
+    cluster.DefinitionDeclared(14, "fib", Source.CONFIGURATION, Definition(description="Adds numbers.")),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

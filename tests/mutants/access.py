@@ -60,7 +60,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "caller-names-a-secret",
-        "core/orchestrators/kubernetes/manifest.py",
+        "core/orchestrators/expansion.py",
         '    return text.replace("$", "$$")',
         "    return text",
         ("core/orchestrators/kubernetes/test_manifest.py::test_overrides_are_not_expanded",),

@@ -7,16 +7,19 @@ Each warning begins with the job's name.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from functools import partial
+from contextlib import suppress
+from functools import lru_cache, partial
 from typing import Final, NamedTuple
 
 import msgspec
 
+from slimjobs.core.configuration.combinations import combination_warnings, key_warnings
 from slimjobs.core.configuration.cron import CronExpression
 from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
 from slimjobs.core.configuration.job_fields import JOB_FIELDS
 from slimjobs.core.configuration.jobs import Configuration
 from slimjobs.core.configuration.names import DEFAULT
+from slimjobs.core.configuration.quantities import QuantityError, parse_quantity
 from slimjobs.core.configuration.settings import OrchestratorKind
 from slimjobs.core.configuration.severity import InputWarning, Severity, strict_warning
 from slimjobs.core.json.characters import visible
@@ -40,6 +43,9 @@ class Limitation(NamedTuple):
 
 _strict: Final = partial(Limitation, severity=Severity.STRICT)
 """A row of release 0.3.0. A new row is a plain `Limitation`."""
+
+_SIZE_RESOURCES: Final = ("memory", "ephemeral-storage")
+_MIN_PLAUSIBLE_BYTES: Final = 100_000
 
 _UNSET: Final = Definition()
 _NO_CONTAINERS: Final = "is ignored: the Process orchestrator runs programs on its host, not in containers"
@@ -142,7 +148,9 @@ def configuration_warnings(
                 found |= dict.fromkeys(
                     job_warnings(job, effective(defined, schedule.overrides), orchestrator, viewer=ADMINISTRATOR)
                 )
+                found |= dict.fromkeys(key_warnings(job, defined, schedule.overrides))
     yield from found
+    yield from combination_warnings(configuration)
     if orchestrator is OrchestratorKind.KUBERNETES:
         for name in configuration.services:
             yield strict_warning(
@@ -169,11 +177,12 @@ def job_warnings(
     for key, applies, effect, severity in () if orchestrator is None else LIMITATIONS[orchestrator]:
         if applies(definition) and (viewer.is_admin or key not in _CONFIDENTIAL_KEYS):
             yield InputWarning(f"{name}: {key} {effect}", severity)
-    for image in (
-        definition.image,
-        *definition.images_whitelist,
-        *(_template_images(definition) if viewer.is_admin else ()),
-    ):
+    template = definition.pod_template if viewer.is_admin else None
+    images, amounts = ((), ()) if template is None else _images_and_amounts(template)
+    for resource, amount in (*definition.resources.requests.items(), *definition.resources.limits.items(), *amounts):
+        if resource in _SIZE_RESOURCES and (advice := _unit_advice(amount)):
+            yield InputWarning(f"{name}: its {resource} {advice}")
+    for image in (definition.image, *definition.images_whitelist, *images):
         if not image.isascii():
             shown = visible(shortened(image, 200))
             yield strict_warning(
@@ -181,16 +190,32 @@ def job_warnings(
             )
 
 
-def _template_images(definition: Definition) -> list[str]:
-    """The images in the pod template, unless it has only ASCII. Its structure has not been validated."""
-    if definition.pod_template is None or definition.pod_template.isascii():
-        return []
-    spec = msgspec.json.decode(definition.pod_template).get("spec")
-    try:
+@lru_cache(maxsize=4)  # each run of a batch may ask
+def _images_and_amounts(template: bytes) -> tuple[list[str], list[tuple[str, str]]]:
+    """The images in a pod template, and its requests and limits. Its structure has not been validated."""
+    images, amounts = list[str](), list[tuple[str, str]]()
+    with suppress(msgspec.DecodeError, AttributeError, TypeError):
+        spec = msgspec.json.decode(template).get("spec")
         containers = (*spec.get("initContainers", ()), *spec.get("containers", ()))
-        return [str(each.get("image")) for each in containers]
-    except (AttributeError, TypeError):
-        return []
+        images = [str(each.get("image")) for each in containers]
+        for container in containers:
+            for kind in ("requests", "limits"):
+                given = (container.get("resources") or {}).get(kind) or {}
+                amounts += ((resource, str(amount)) for resource, amount in given.items())
+    return images, amounts
+
+
+@lru_cache(maxsize=64)  # every trigger asks
+def _unit_advice(amount: str) -> str:
+    """What to write for a size that is far too small, such as Docker's `512m`. `2000m` is stored as `2`."""
+    try:
+        size = parse_quantity(amount).amount
+    except QuantityError:
+        return ""
+    if not 0 < size < _MIN_PLAUSIBLE_BYTES:
+        return ""
+    meant = round(size if size.denominator == 1 and size >= 32 else size * 1000)
+    return f"is only {float(size):g} bytes: the unit is the byte, and m means a thousandth; did you mean {meant}Mi?"
 
 
 def step_warnings(job: str, expression: CronExpression) -> Iterator[InputWarning]:

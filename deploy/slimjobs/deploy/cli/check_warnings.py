@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from typing import Final
 
 import msgspec
@@ -45,7 +46,14 @@ def warnings_about(
     """All warnings. `cron_jobs` has further jobs that the configuration's schedules may start."""
     definitions = {**(cron_jobs or {}), **configuration.definitions}
     yield from _rejected_schedules(msgspec.structs.replace(configuration, definitions=definitions))
-    for check in (_job_dependencies, _unrestricted_jobs, _unsafe_parameters, _literal_secrets, _doubtful_webhooks):
+    for check in (
+        _job_dependencies,
+        _unrestricted_jobs,
+        _unsafe_parameters,
+        _literal_secrets,
+        _doubtful_secrets,
+        _doubtful_webhooks,
+    ):
         yield from check(configuration)
     yield from configuration_warnings(configuration, orchestrator)
 
@@ -124,6 +132,18 @@ def _literal_secrets(configuration: Configuration) -> Iterator[InputWarning]:
         for job, variable in variables
         if _SECRET_NAME.search(variable.name) and not _HARMLESS_VALUE.fullmatch(variable.value or "")
     )
+
+
+def _doubtful_secrets(configuration: Configuration) -> Iterator[InputWarning]:
+    """Secret files of which an attempt would warn. One that cannot be read here may exist where the jobs run."""
+    for job, definition in configuration.definitions.items():
+        for variable in definition.environments:
+            if variable.file:
+                from slimjobs.core.orchestrators.process import attempt_files  # it loads the whole runner
+
+                with suppress(attempt_files.SecretUnavailable):
+                    secrets = {variable.name: attempt_files.read_secret(variable.name, variable.file)}
+                    yield from (InputWarning(f"{job}: {each}") for each in attempt_files.secret_warnings(secrets))
 
 
 # Only a warning, since the files and variables may exist only where the nodes run.

@@ -19,7 +19,7 @@ from slimjobs.core.configuration.severity import InputWarning, strict_warning
 from slimjobs.core.configuration.texts import ConfigurationText, is_read_in_folder, is_yaml_name
 from slimjobs.core.json.characters import visible
 from slimjobs.core.node.host import detect_environment
-from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, found_definition
+from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, read_cron_job
 from slimjobs.core.ports import FoundDefinition
 from slimjobs.deploy.cli.manifests import ManifestError, ManifestValue, read_manifest
 
@@ -267,13 +267,13 @@ class ManifestCheck:
                 )
             return
         self.problems += (f"{_place(manifest, each)}: {_quoting_advice(each)}" for each in unquoted)
-        found = found_definition(cron_job)
-        messages = (f"{_place_of_problem(manifest, problem)}: {problem}" for problem in found.problems)
+        warnings: list[InputWarning] = []
+        found = read_cron_job(cron_job, warnings)
         if found.definition is None:
-            self.problems += messages
+            self.problems += (f"{_place_of_problem(manifest, each)}: {each}" for each in found.problems)
         else:
             self.cron_jobs.append((_place(manifest, manifest), found))
-            self.warnings += map(strict_warning, messages)
+            self.warnings += (each.prefixed(f"{_place_of_problem(manifest, each.text)}: ") for each in warnings)
 
 
 def _identity(manifest: ManifestValue) -> tuple[str, str]:

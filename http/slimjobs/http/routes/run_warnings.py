@@ -7,6 +7,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.configuration.combinations import key_warnings
 from slimjobs.core.configuration.job_warnings import job_warnings
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.http.context import ApiContext, RequestContext
@@ -30,6 +31,7 @@ def run_warnings(api: ApiContext, context: RequestContext, runs: Iterable[tuple[
             found |= dict.fromkeys(
                 each.text for each in job_warnings(version.name, definition, orchestrator, viewer=viewer)
             )
+            found |= dict.fromkeys(each.text for each in key_warnings(version.name, definition, rest))
         if len(found) >= MAX_WARNINGS:
             break
     return tuple(found)

@@ -8,6 +8,7 @@ from typing import Final
 
 from slimjobs.core.configuration.job_fields import ANNOTATION_PREFIX, DEFINITION_FIELDS, JOB_METADATA, JOB_SPEC
 from slimjobs.core.configuration.nearest import nearest
+from slimjobs.core.configuration.severity import InputWarning, strict_warning
 from slimjobs.core.json.tree import printable
 from slimjobs.core.orchestrators.kubernetes.objects import OWN_CONTAINER, TRUST
 
@@ -58,7 +59,9 @@ def declaration_error(annotations: Mapping[str, str], spec: bytes) -> str:
     return ""
 
 
-def unknown_annotations(own: Mapping[str, str], of_job: Mapping[str, str], of_pod: Mapping[str, str]) -> Iterator[str]:
+def unknown_annotations(
+    own: Mapping[str, str], of_job: Mapping[str, str], of_pod: Mapping[str, str]
+) -> Iterator[InputWarning]:
     """Warnings about our annotations that have no effect where they are. Charts often repeat them in all places."""
     effective = {*(own.keys() & _OF_CRON_JOB), *(of_pod.keys() & {TRUST, OWN_CONTAINER})}
     for place, present in (("metadata", own), (JOB_METADATA, of_job), (_POD_METADATA, of_pod)):
@@ -73,4 +76,4 @@ def unknown_annotations(own: Mapping[str, str], of_job: Mapping[str, str], of_po
                 advice = f"is not known; set {field}" if field else "is not known; only the configuration has that key"
             else:
                 advice = f"is not known; did you mean '{meant}'{move}?" if meant else "is not known; remove it"
-            yield f"the annotation {printable(key)}{where} {advice}"
+            yield strict_warning(f"the annotation {printable(key)}{where} {advice}")

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from slimjobs.core.configuration.cron import CronError, NeverDue, parse_cron, time_zone_complaint
 from slimjobs.core.configuration.readers import MAX_INTEGER, JsonObject, read_array
 from slimjobs.core.configuration.schedules import KEYS, DeclaredSchedule, due_times, read_schedule
+from slimjobs.core.configuration.severity import InputWarning, strict_warning
 from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.json.tree import JsonLocation
 from slimjobs.core.orchestrators.kubernetes.cron_job_annotations import ADOPTS, SCHEDULES
@@ -48,7 +49,7 @@ class CronJobTiming(msgspec.Struct, rename="camel"):
 
 
 # `schedule` is required and `Allow` is filled in by the API server, so neither shows what the author wants.
-def ignored_timing(timing: CronJobTiming) -> Iterator[str]:
+def ignored_timing(timing: CronJobTiming) -> Iterator[InputWarning]:
     """Warn of the optional timing fields that a CronJob sets. They have no effect unless its schedule is adopted."""
     is_set = {
         "spec.timeZone": timing.time_zone is not None,
@@ -57,7 +58,7 @@ def ignored_timing(timing: CronJobTiming) -> Iterator[str]:
     }
     if fields := ", ".join(field for field in is_set if is_set[field]):
         advice = f'add the annotation {ADOPTS}: "true", or move the values into {SCHEDULES}'
-        yield f"{fields}: ignored, like spec.schedule; {advice}"
+        yield strict_warning(f"{fields}: ignored, like spec.schedule; {advice}")
 
 
 def annotated_schedules(text: str, errors: list[str], **inherited: object) -> tuple[DeclaredSchedule, ...]:
@@ -79,7 +80,7 @@ def annotated_schedules(text: str, errors: list[str], **inherited: object) -> tu
 
 
 def adopted_schedules(
-    timing: CronJobTiming, text: str, errors: list[str], warnings: list[str]
+    timing: CronJobTiming, text: str, errors: list[str], warnings: list[InputWarning]
 ) -> tuple[DeclaredSchedule, ...]:
     """The schedules in the annotation's `text`, and the CronJob's own unless one of these has the same times."""
     prefix = _ZONE_PREFIX.match(timing.schedule)
@@ -96,7 +97,7 @@ def adopted_schedules(
     try:
         expression = parse_cron(timing.schedule[prefix.end() if prefix else 0 :])
     except NeverDue:  # the usual way to write a CronJob that is only started by hand
-        warnings.append(f"spec.schedule: it is never due, so it adds no schedule{NOTE_SUFFIX}")
+        warnings.append(strict_warning(f"spec.schedule: it is never due, so it adds no schedule{NOTE_SUFFIX}"))
     except CronError as error:
         errors.append(f"spec.schedule: {error}")
     else:

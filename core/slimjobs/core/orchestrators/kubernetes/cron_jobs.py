@@ -28,6 +28,7 @@ from slimjobs.core.configuration.job_fields import (
 from slimjobs.core.configuration.job_template import metadata_error
 from slimjobs.core.configuration.names import job_name_error
 from slimjobs.core.configuration.readers import MAX_INTEGER
+from slimjobs.core.configuration.severity import InputWarning, strict_warning
 from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.json.tree import printable
 from slimjobs.core.orchestrators.kubernetes.annotations import parse_integer
@@ -131,6 +132,11 @@ _READ_OF_JOB: Final = {
 
 def found_definition(cron_job: CronJob) -> FoundDefinition:
     """The definition in a CronJob that `declares` a job, with its warnings; or all its errors and warnings."""
+    return read_cron_job(cron_job, [])
+
+
+def read_cron_job(cron_job: CronJob, warnings: list[InputWarning]) -> FoundDefinition:
+    """As `found_definition`, whose result has only texts. Fills the empty list `warnings`, with their severity."""
     name, annotations = cron_job.metadata.name, cron_job.metadata.annotations
     if error := declaration_error(annotations, bytes(cron_job.spec)):
         return FoundDefinition(name, None, problems=(error,), is_declared=False)
@@ -145,7 +151,7 @@ def found_definition(cron_job: CronJob) -> FoundDefinition:
     errors += (f"{JOB_SPEC}.{field}: {reason}" for field, reason in _unsupported(spec.job_template.spec))
     job_metadata = spec.job_template.metadata or _Metadata()
     pod_metadata = spec.job_template.spec.template.metadata or _Metadata()
-    warnings = [*unknown_annotations(annotations, job_metadata.annotations or {}, pod_metadata.annotations or {})]
+    warnings += unknown_annotations(annotations, job_metadata.annotations or {}, pod_metadata.annotations or {})
 
     values = _field_values(annotations, manifest)
     values["JobMetadata"] = _job_metadata(job_metadata, warnings)
@@ -169,8 +175,10 @@ def found_definition(cron_job: CronJob) -> FoundDefinition:
     if errors:
         # Kubernetes fires a CronJob that is not suspended. Drop its adopted schedule, or each instant would run twice.
         kept = () if spec.suspend or adopts == "true" else schedules
-        return FoundDefinition(name, None, kept, (*errors, *warnings), is_suspended=bool(spec.suspend))
-    return FoundDefinition(name, definition, schedules, tuple(warnings))
+        return FoundDefinition(
+            name, None, kept, (*errors, *(each.text for each in warnings)), is_suspended=bool(spec.suspend)
+        )
+    return FoundDefinition(name, definition, schedules, tuple(each.text for each in warnings))
 
 
 def _unsupported(job: _JobSpec) -> Iterator[tuple[str, str]]:
@@ -189,23 +197,29 @@ def _unsupported(job: _JobSpec) -> Iterator[tuple[str, str]]:
         yield "managedBy", "not supported; remove it, since Kubernetes' own controller creates the pods of a run"
 
 
-def _ignored_fields(manifest: object) -> Iterator[str]:
+def _ignored_fields(manifest: object) -> Iterator[InputWarning]:
     """Warnings about the fields that have no effect, with or without adoption."""
     limits = [path for path, default in _KEPT_JOBS.items() if _at_path(manifest, path) not in (None, default)]
     if limits:
-        yield f"{', '.join(limits)}: ignored; ended Jobs stay for {JOB_SPEC}.ttlSecondsAfterFinished{NOTE_SUFFIX}"
+        yield strict_warning(
+            f"{', '.join(limits)}: ignored; ended Jobs stay for {JOB_SPEC}.ttlSecondsAfterFinished{NOTE_SUFFIX}"
+        )
     job = _at_path(manifest, JOB_SPEC)
     for key, value in job.items() if isinstance(job, dict) else ():
         if key in _READ_OF_JOB or value is None or value is False:
             continue
         if key == "podReplacementPolicy":
             if value != "Failed":
-                yield f"{JOB_SPEC}.{key}: ignored; a pod is replaced only once it has ended{NOTE_SUFFIX}"
+                yield strict_warning(
+                    f"{JOB_SPEC}.{key}: ignored; a pod is replaced only once it has ended{NOTE_SUFFIX}"
+                )
         else:
-            yield f"{JOB_SPEC}.{printable(key)}: ignored, because the Jobs of runs do not get it; remove it"
+            yield strict_warning(
+                f"{JOB_SPEC}.{printable(key)}: ignored, because the Jobs of runs do not get it; remove it"
+            )
 
 
-def _job_metadata(metadata: _Metadata, warnings: list[str]) -> dict[str, dict[str, str]]:
+def _job_metadata(metadata: _Metadata, warnings: list[InputWarning]) -> dict[str, dict[str, str]]:
     """The labels and annotations that a Job can have. The API server does not validate them in a CronJob."""
     kept: dict[str, dict[str, str]] = {}
     for kind, entries in (("labels", metadata.labels), ("annotations", metadata.annotations)):
@@ -213,7 +227,9 @@ def _job_metadata(metadata: _Metadata, warnings: list[str]) -> dict[str, dict[st
             if kind == "annotations" and is_ours(key):
                 continue  # `unknown_annotations` reports these
             if error := metadata_error(kind, key, value):
-                warnings.append(f"{JOB_METADATA}.{kind}: '{printable(key)}' is left off the Jobs: {error}")
+                warnings.append(
+                    strict_warning(f"{JOB_METADATA}.{kind}: '{printable(key)}' is left off the Jobs: {error}")
+                )
             else:
                 kept.setdefault(kind, {})[key] = value
     return kept

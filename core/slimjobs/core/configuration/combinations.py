@@ -1,0 +1,59 @@
+"""Warnings about keys that are valid alone, but cannot work together with other keys, jobs or schedules."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from slimjobs.core.configuration.cron.gaps import longest_gap_seconds
+from slimjobs.core.configuration.jobs import Configuration
+from slimjobs.core.configuration.names import DEFAULT
+from slimjobs.core.configuration.schedules import DeclaredSchedule
+from slimjobs.core.configuration.severity import InputWarning
+from slimjobs.eventlog.events.definitions import Definition, NotifyOutcome, Overrides
+
+
+def combination_warnings(configuration: Configuration) -> Iterator[InputWarning]:
+    """The warnings about alerts and follow-ups."""
+    jobs = configuration.definitions
+    started_by_others = {
+        name for each in jobs.values() for name in (*each.on_success, *each.on_failure, *each.group_of)
+    }
+    for name, job in jobs.items():
+        schedules = () if name in started_by_others or name == DEFAULT else configuration.schedules.get(name, ())
+        for text in (*_overdue_warnings(job, schedules), *_follow_up_warnings(job, jobs)):
+            yield InputWarning(f"{name}: {text}")
+
+
+def key_warnings(name: str, job: Definition, overrides: Overrides) -> Iterator[InputWarning]:
+    """Warn of a concurrency key that a trigger or schedule gives to a group without a cap."""
+    if job.group_of and overrides.concurrency_key is not None and job.number_parallel_per_key is None:
+        yield InputWarning(
+            f"{name}: the ConcurrencyKey limits nothing, since the group has no NumberParallelPerKey and its items do "
+            "not inherit the key; to limit the items, give each its own ConcurrencyKey"
+        )
+
+
+def _overdue_warnings(job: Definition, schedules: Sequence[DeclaredSchedule]) -> Iterator[str]:
+    if (expected := job.expect_success_seconds) is None:
+        if any(NotifyOutcome.OVERDUE in each.on for each in job.notify):
+            yield "Notify has Overdue, but without ExpectSuccessSeconds the job is never overdue"
+    elif len({each.time_zone for each in schedules}) == 1:
+        gap = longest_gap_seconds(tuple(each.expression for each in schedules))
+        if expected <= gap:  # if they are equal, a run only has to take longer than the one before
+            yield (
+                f"ExpectSuccessSeconds is {expected}, but its scheduled runs are up to {gap} s apart, so it can be "
+                "overdue although all succeed; use more than that gap and a run's duration together"
+            )
+
+
+def _follow_up_warnings(parent: Definition, jobs: Mapping[str, Definition]) -> Iterator[str]:
+    """The items of a follow-up inherit parameters through their group. `follow_ups` checks the follow-up's own."""
+    of_parent = {each.name for each in parent.parameters}
+    for group in filter(jobs.__contains__, dict.fromkeys((*parent.on_success, *parent.on_failure))):
+        given = {each.name for each in jobs[group].parameters if each.name in of_parent or each.default is not None}
+        for item in jobs[group].group_of:
+            if missing := [each.name for each in jobs[item].parameters if each.required and each.name not in given]:
+                yield (
+                    f"its follow-up {group} would never start: {item} requires {', '.join(missing)}, which this job "
+                    f"and {group} must both declare in Parameters"
+                )

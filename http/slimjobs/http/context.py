@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import secrets
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager
@@ -28,13 +27,12 @@ from slimjobs.core.node.history.api import HistoryQueries
 from slimjobs.core.node.service import NodeService, Reply
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
 from slimjobs.eventlog.events.roles import Right, Rights, Role
-from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, ids_of_batch
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.middleware.tracing import Trace
 from slimjobs.http.middleware.trust import Caller, Network
 from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response
-from slimjobs.http.reads.sharing import SharedReads
+from slimjobs.http.reads.sharing import CACHE_BYTES, SharedReads
 from slimjobs.http.responses import HttpResponse
 from slimjobs.http.server import ConnectionLimits
 from slimjobs.projections.views import RunDetail
@@ -69,6 +67,8 @@ class ApiSettings(msgspec.Struct, frozen=True):
     cors_origins: tuple[str, ...] = ()
     orchestrator: OrchestratorKind | None = None
     internal_role: Role = Role.ADMIN
+    has_virtual_time: bool = False
+    """A real second may be a month for the service. So no response is cached, and only the service ends a wait."""
 
 
 def api_settings(
@@ -159,7 +159,7 @@ class ApiContext:
         self.service = service
         self.settings = settings
         self.metrics = metrics
-        self.reads = SharedReads(service, metrics.memory)
+        self.reads = SharedReads(service, metrics.memory, 0 if settings.has_virtual_time else CACHE_BYTES)
         self._stop = stop
         self.awaits_pods: Callable[[], bool] = lambda: False
         self.backups: BackupService = NoBackups()
@@ -268,8 +268,3 @@ def parse_job_name(text: str) -> str:
     if name is None:
         raise BadRequest(Invalid((FieldError("", f"'{printable(text)}' is not a valid job name: {JOB_NAME_RULE}"),)))
     return name
-
-
-def new_run_ids(count: int) -> list[RunId]:
-    """New run ids."""
-    return ids_of_batch(secrets.token_bytes(RUN_ID_BYTES), count)

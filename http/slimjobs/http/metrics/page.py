@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import time
 from collections.abc import Iterator, Sequence
 from itertools import accumulate
 from typing import TYPE_CHECKING, Final
@@ -45,7 +44,7 @@ async def _page(api: ApiContext, context: RequestContext) -> bytes:
     gauges = await _log_gauges(api, context, ready)
     usage = await trio.to_thread.run_sync(_usage, api.metrics)
     samples = [
-        *(log_samples(gauges, int(time.time() * 1000)) if gauges is not None else ()),
+        *(log_samples(gauges, api.service.wall_ms) if gauges is not None else ()),
         *node_samples(api.service.raft_status, ready, usage, api.metrics),
         *history_samples(api.service.history.health),
         *limit_samples(gauges, usage, api.metrics, api.settings),

@@ -86,8 +86,8 @@ class _EqualRequests:
 class _Cache:
     """The latest responses, oldest first. It keeps nothing while memory is short."""
 
-    def __init__(self, memory: MemoryBudget) -> None:
-        self._memory = memory
+    def __init__(self, memory: MemoryBudget, max_bytes: int) -> None:
+        self._memory, self._max_bytes = memory, max_bytes
         self._entries: dict[Read, tuple[_Built, int]] = {}
         self._size = 0
 
@@ -96,15 +96,15 @@ class _Cache:
         return None if entry is None else entry[0]
 
     def put(self, read: Read, built: _Built) -> None:
-        has_room = self._memory.limit is None or self._memory.free() >= CACHE_BYTES + REQUEST_MARGIN_BYTES
+        has_room = self._memory.limit is None or self._memory.free() >= self._max_bytes + REQUEST_MARGIN_BYTES
         size = ENTRY_BYTES + len(read.path) + len(read.request) + len(built.response.body)
         self._remove(read)
-        if size <= CACHE_BYTES:
+        if size <= self._max_bytes:
             self._entries[read] = built, size
             self._size += size
         while self._entries:
             oldest, (entry, _) = next(iter(self._entries.items()))
-            if has_room and self._size <= CACHE_BYTES and built.ended < entry.ended + MAX_AGE_SECONDS:
+            if has_room and self._size <= self._max_bytes and built.ended < entry.ended + MAX_AGE_SECONDS:
                 break
             self._remove(oldest)
 
@@ -116,10 +116,10 @@ class _Cache:
 class SharedReads:
     """The reads of one node. Set `last_command_at` whenever it gets a command."""
 
-    def __init__(self, service: NodeService, memory: MemoryBudget) -> None:
+    def __init__(self, service: NodeService, memory: MemoryBudget, cache_bytes: int = CACHE_BYTES) -> None:
         self.last_command_at = -math.inf
         self._service = service
-        self._cache = _Cache(memory)
+        self._cache = _Cache(memory, cache_bytes)
         self._in_progress: dict[Read, _EqualRequests] = {}
         # External callers cannot use up the turns of internal ones. Stale reads never wait behind those for a leader.
         self._turns: defaultdict[tuple[str, bool, bool], Turns] = defaultdict(Turns)

@@ -6,7 +6,6 @@ Names and addresses of nodes concern only operators, so external callers get 403
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Sequence
 from typing import Annotated, Final
 
@@ -152,7 +151,7 @@ async def remove(api: ApiContext, context: RequestContext, arguments: RouteArgum
 async def restore(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     """Adds the missing schedules in one record. Repeating the request adds nothing more."""
     try:
-        head = await trio.to_thread.run_sync(read_any, arguments.request.body, time.time_ns() // 1_000_000)
+        head = await trio.to_thread.run_sync(read_any, arguments.request.body, api.service.wall_ms)
         backup = await trio.to_thread.run_sync(read, head)
     except UnusableBackup as error:
         raise bad_request(f"the body is not a valid backup: {error}") from None

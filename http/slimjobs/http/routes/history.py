@@ -5,7 +5,6 @@ The history store decides what a caller sees. `Route.respond` turns its errors i
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Sequence
 from typing import Final, TypeVar
 
@@ -306,7 +305,7 @@ async def show_stats(api: ApiContext, context: RequestContext, arguments: parame
         return refusal
     first, last = arguments[FROM], arguments[TO]
     if first is None:
-        first = max(0, (int(time.time() * 1000) if last is None else last) - 24 * HOUR_MS)
+        first = max(0, (api.service.wall_ms if last is None else last) - 24 * HOUR_MS)
     where = views.StatsFilter(
         first, filters.MAX_TIME_MS if last is None else last, arguments[STEP], arguments[JOB_FILTER]
     )

@@ -12,7 +12,7 @@ from slimjobs.core.decide.errors import NotPossible
 from slimjobs.core.decide.runs.group_items import MAX_ITEMS
 from slimjobs.core.node.history.api import HistoryTooLarge, HistoryUnavailable
 from slimjobs.eventlog.events.runs import RunId, run_id_text
-from slimjobs.http.context import ApiContext, RequestContext, new_run_ids
+from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.projections.history import views
 
 RETRY_BYTES: Final = 800
@@ -33,7 +33,7 @@ async def retry_requests(
             )
     return tuple(
         _retry_request(source, new, f"/{run_id_text(source.id)}" if in_bulk else "", items.get(source.id, ()))
-        for source, new in zip(sources, new_run_ids(len(sources)), strict=True)
+        for source, new in zip(sources, api.service.new_run_ids(len(sources)), strict=True)
     )
 
 

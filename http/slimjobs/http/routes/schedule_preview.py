@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
 from typing import Final
 
@@ -69,7 +68,7 @@ async def preview(api: ApiContext, context: RequestContext, arguments: RouteArgu
     zone = api.settings.default_time_zone if zone is None else zone
     timetable = Timetable(_read_expression(arguments[EXPRESSION], zone), zone, api.service.event_level)
     instants: list[int] = []
-    at: int | None = time.time_ns() // 1_000_000 if after is None else min(after, LAST_SECOND * 1000)
+    at: int | None = api.service.wall_ms if after is None else min(after, LAST_SECOND * 1000)
     # One preview at a time, and one instant per turn of the event loop, so that many callers cannot stall the node.
     async with api.previews[context.rights.has_role]:
         while at is not None and len(instants) < arguments[COUNT]:

@@ -17,7 +17,7 @@ from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
-from slimjobs.http.context import ApiContext, RequestContext, new_run_ids
+from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response
 from slimjobs.http.rendering import ScheduleJson, schedule_json
 from slimjobs.http.responses import HttpResponse, StreamingResponse, json_array_response, json_response, schema_name
@@ -93,7 +93,7 @@ async def add(api: ApiContext, context: RequestContext, arguments: RouteArgument
         parsed = next((each for each in error.partial if isinstance(each, ParsedSchedule)), None)
     if parsed is None:
         return await api.forbidden(job, context) or refusal_response(Invalid(tuple(problems)), context.path)
-    [new_id] = new_run_ids(1)
+    [new_id] = api.service.new_run_ids(1)
     digests = None if problems else idempotency_key(key, f"/job-schedules/{job}", context, parsed)
     command = commands.AddSchedule(
         ScheduleId(new_id),
@@ -258,7 +258,7 @@ async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArgu
         return await _invalid_id(api, context, job, text)
     if problems:
         return await api.forbidden(job, context) or refusal_response(Invalid(problems), context.path)
-    [run] = new_run_ids(1)
+    [run] = api.service.new_run_ids(1)
     missed = arguments[FOR]
     digests = idempotency_key(key, f"/job-schedules/{job}/{text}/run", context, () if missed is None else (missed,))
     reply = await api.command(

@@ -5,6 +5,7 @@ The run exists whatever happens here, so nothing may turn its 202 into an error:
 
 from __future__ import annotations
 
+import math
 import re
 from contextlib import suppress
 from typing import Final
@@ -12,7 +13,7 @@ from typing import Final
 import msgspec
 import trio
 
-from slimjobs.core.decide.errors import UnknownRun
+from slimjobs.core.decide.errors import NotPossible, UnknownRun
 from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.machine.requests.table import MAX_WAIT_SECONDS
 from slimjobs.core.node.history.api import HistoryError
@@ -58,7 +59,7 @@ async def wait_for_end(
         not charged_bytes
         or api.waiting_bytes[caller.rights.has_role] + charged_bytes <= BODY_BUDGET_BYTES // WAITING_SHARE
     )
-    deadline = trio.current_time() + (seconds if may_wait else 0.0)
+    deadline = math.inf if api.settings.has_virtual_time else trio.current_time() + (seconds if may_wait else 0.0)
     keeps_result = needs_result = False
 
     async def update(wait_seconds: float = 0.0) -> bool:
@@ -77,6 +78,8 @@ async def wait_for_end(
                     return False
                 status, reason, next_try = past.status, past.reason, past.failure.requeued_as if past.failure else None
             else:
+                if isinstance(value, NotPossible):
+                    known = msgspec.structs.replace(known, warnings=(value.detail,))
                 return False
             if next_try is None:
                 break

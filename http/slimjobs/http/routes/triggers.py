@@ -28,7 +28,7 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.http.context import ApiContext, RequestContext, acquire_slot, new_run_ids
+from slimjobs.http.context import ApiContext, RequestContext, acquire_slot
 from slimjobs.http.middleware.tracing import with_trace, within_size_limit
 from slimjobs.http.problems import refusal_response, unknown_outcomes
 from slimjobs.http.rendering import DefinitionJson, definition_json
@@ -240,15 +240,15 @@ async def _send_single(
         return reply, requested.run, run_warnings(api, context, [(job, requested.overrides)]) if is_accepted else ()
 
     if len(arguments.request.body) <= _LONG_GROUP_BYTES or not takes_items(api, context, job):
-        return await submit(_read_single(context, arguments))
+        return await submit(_read_single(api, context, arguments))
 
     async def submit_large() -> tuple[Reply, RunId, tuple[str, ...]] | HttpResponse:
-        return await submit(await trio.to_thread.run_sync(_read_single, context, arguments))
+        return await submit(await trio.to_thread.run_sync(_read_single, api, context, arguments))
 
     return await one_at_a_time(api, context, submit_large)
 
 
-def _read_single(context: RequestContext, arguments: RouteArguments) -> Trigger | Invalid:
+def _read_single(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> Trigger | Invalid:
     """The command for one run, carrying any errors found so far. `Invalid` if the body is not even a JSON object."""
     job, path, key, body = arguments[JOB], arguments[REST_OF_PATH], arguments[KEY], arguments.request.body
     problems = [*_path_problems(path), *key_problems(key)]
@@ -261,7 +261,7 @@ def _read_single(context: RequestContext, arguments: RouteArguments) -> Trigger 
         problems += error.problems
     if not isinstance(overrides, Overrides):
         return Invalid(tuple(problems))
-    [run] = new_run_ids(1)
+    [run] = api.service.new_run_ids(1)
     content = [NamedTrigger(job, overrides), *items]
     digests = None if problems else idempotency_key(key, f"/job/{job}/{path}", context, content)
     if items and (variables := within_size_limit(context.trace.variables, len(items))):
@@ -341,9 +341,9 @@ async def _trigger_batch(api: ApiContext, context: RequestContext, arguments: Ro
     except BadBody as error:
         problems += error.problems
         readable = [(at, line) for at, line in enumerate(error.partial) if isinstance(line, NamedTrigger)]
-        reply = await _submit(api, _run_requests(readable, context), context, None, problems)
+        reply = await _submit(api, _run_requests(api, readable, context), context, None, problems)
         return api.refusal(reply, context, error.lines)
-    requested = _run_requests(enumerate(batch.triggers), context)
+    requested = _run_requests(api, enumerate(batch.triggers), context)
     digests = None if problems else idempotency_key(key, "/jobs", context, batch.triggers)
     reply = await _submit(api, requested, context, digests, problems)
     if isinstance(reply.value, RunsAccepted):
@@ -358,10 +358,12 @@ async def _trigger_batch(api: ApiContext, context: RequestContext, arguments: Ro
     return api.refusal(reply, context, batch.lines)
 
 
-def _run_requests(lines: Iterable[tuple[int, NamedTrigger]], context: RequestContext) -> tuple[RunRequest, ...]:
+def _run_requests(
+    api: ApiContext, lines: Iterable[tuple[int, NamedTrigger]], context: RequestContext
+) -> tuple[RunRequest, ...]:
     """The runs that the lines of a batch ask for, each with its position."""
     numbered = list(lines)
-    runs, variables = new_run_ids(len(numbered)), within_size_limit(context.trace.variables, len(numbered))
+    runs, variables = api.service.new_run_ids(len(numbered)), within_size_limit(context.trace.variables, len(numbered))
     return tuple(
         RunRequest(run, line.job, with_trace(line.overrides, variables), "", f"/{at}")
         for run, (at, line) in zip(runs, numbered, strict=True)

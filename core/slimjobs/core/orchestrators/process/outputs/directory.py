@@ -130,7 +130,7 @@ class Outputs:
         """Have the outputs of these ended attempts stored, or remove them if the job stores none."""
         for attempt in attempts:
             if run.program.store_output_days:
-                self._enqueue(run, attempt, self._stored_until(run))
+                self._enqueue(run, attempt, stored_until(run, self._now_ms()))
             else:
                 self._remove_live(run.uid, attempt)
 
@@ -203,11 +203,8 @@ class Outputs:
             # An object gets its TTL only after the log has the end of its output.
             for attempt in () if run.collected_at_ms is None else run.attempts:
                 if (size := allocated_bytes(self.path(run.uid, attempt.number))) > 2 * BASIC_OUTPUT_BYTES:
-                    self._enqueue(run, attempt.number, max(self._stored_until(run), run.collected_at_ms or 0))
+                    self._enqueue(run, attempt.number, max(stored_until(run, self._now_ms()), run.collected_at_ms or 0))
                     lacking_bytes -= size
-
-    def _stored_until(self, run: RunObject) -> int:
-        return (run.ended_at_ms or self._now_ms()) + run.program.store_output_days * DAY_MS
 
     def _enqueue(self, run: RunObject, attempt: int, expires_at: int) -> None:
         label = OutputLabel(run.uid, attempt, run.job, expires_at)
@@ -244,6 +241,11 @@ class Outputs:
     def _remove_live(self, uid: str, attempt: int) -> None:
         (path := self.path(uid, attempt)).unlink(missing_ok=True)
         times_path(path).unlink(missing_ok=True)
+
+
+def stored_until(run: RunObject, now_ms: int) -> int:
+    """Until when the outputs of an object are stored, in Unix ms."""
+    return (run.ended_at_ms or now_ms) + run.program.store_output_days * DAY_MS
 
 
 def _written(files: OutputFiles) -> OutputFiles:

@@ -3,6 +3,9 @@
 The kubelet and the API server name the kind beside the object (`secret "db" not found`), or in the path of a field. An
 admission policy may quote any part of the pod. Such a message is withheld whole, since names have no fixed place in it.
 So are the problems of a refused CronJob, which stay in the events of skipped instants after its job has become public.
+
+Kubernetes gives these messages only as text, and the log stores them so. The pattern therefore looks for the kind where
+Kubernetes writes it, and not within the name of a job, program, image or variable, such as `rotate-secrets`.
 """
 
 from __future__ import annotations
@@ -14,9 +17,20 @@ from slimjobs.eventlog.events.roles import Rights
 
 WITHHELD: Final = "the cause is shown to administrators only"
 
-_INTERNAL_ONLY: Final = re.compile(r"secret|config ?map|admission ?(webhook|policy)|The CronJob '", re.IGNORECASE)
+_KIND: Final = r"(?:[Ss]ecret|[Cc]onfig[ ]?[Mm]ap|secretproviderclass)s?"
+
+_CONFIDENTIAL: Final = re.compile(
+    rf"""
+      ^{_KIND}\s | [\s(\[]{_KIND}(?![\w/-]|\.\w)           # a word: secret "db" not found
+    | \]\.{_KIND} | "{_KIND}\\?": | {_KIND}(?:Key|Name|Ref|Volume|Env|Pro) | PullSecret   # a field of a pod
+    | (?:/namespaces/[\w-]+/|kubernetes\.io[/~]){_KIND}    # the URL of an object, or the path of a volume
+    | (?i:admission[ ]?(?:webhook|policy))
+    | The[ ]CronJob[ ]'                                    # as releases have stored it for skipped instants
+    """,
+    re.VERBOSE,
+)
 
 
 def redacted(message: str, viewer: Rights) -> str:
     """The message as this caller may see it."""
-    return message if viewer.is_admin or _INTERNAL_ONLY.search(message) is None else WITHHELD
+    return message if viewer.is_admin or _CONFIDENTIAL.search(message) is None else WITHHELD

@@ -79,6 +79,20 @@ print(quart_trio.QuartTrio("app").jinja_env.from_string("ok").render())
     assert done.stdout.split()[-1] == "ok"
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("needed", [(), ("urllib.request",)])
+def test_node_logs_that_it_loaded_the_whole_framework(tmp_path: Path, needed: tuple[str, ...]) -> None:
+    code = f"""
+from slimjobs.http import lean_imports
+lean_imports.UNUSED_BY_SERVER += {needed}
+from slimjobs.deploy.cli.nodes import serve
+serve(["missing.json"])
+"""
+    done = subprocess.run([sys.executable, "-c", code], check=False, capture_output=True, text=True, cwd=tmp_path)
+    assert "the jobs configuration is invalid" in done.stderr
+    assert ("MiB more memory" in done.stdout + done.stderr) is bool(needed)
+
+
 def test_process_runner_loads_nothing_for_containers() -> None:
     imports = "import sys, slimjobs.deploy.server.serve, slimjobs.deploy.server.runner"
     program = f"{imports}; print(*(name for name in sys.modules if 'slimjobs' in name and 'container' in name))"

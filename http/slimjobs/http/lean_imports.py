@@ -78,8 +78,12 @@ def import_structlog() -> None:
             del sys.modules[name]
 
 
-def import_web_framework() -> None:
-    """Import the libraries of the server with placeholders. Later imports get the real modules."""
+def import_web_framework() -> str:
+    """Import the libraries of the server with placeholders. Later imports get the real modules.
+
+    If their versions need a hidden module, they are left to be imported normally, which takes more memory. The result
+    is then the error, for the caller to log once logging is configured. Otherwise it is empty.
+    """
     hidden = [name for name in UNUSED_BY_SERVER if name not in sys.modules]
     before = {*sys.modules, *hidden}
     sys.modules.update({name: _Placeholder(name) for name in hidden})
@@ -88,8 +92,10 @@ def import_web_framework() -> None:
         import hypercorn.protocol  # noqa: F401
         import prometheus_client  # noqa: F401
         import quart_trio  # noqa: F401
-    except Exception:  # noqa: BLE001 - this version needs a hidden module, so let it be imported again normally
+    except Exception as error:  # noqa: BLE001 - a placeholder can break an import in any way
         hidden += [name for name in sys.modules.keys() - before if name.partition(".")[0] in _FRAMEWORK]
+        return f"{type(error).__name__}: {error}"
     finally:
         for name in hidden:
             del sys.modules[name]
+    return ""

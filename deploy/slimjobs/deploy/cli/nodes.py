@@ -43,10 +43,10 @@ def serve(file: str | None, **flags: str | None) -> None:
         if flags["jobs_configuration_file"] is not None:
             raise click.UsageError("FILE and --jobs-configuration-file are the same setting: give only one.")
         flags["jobs_configuration_file"] = file
-    import_web_framework()
+    lean_import_error = import_web_framework()
     from slimjobs.deploy.server.serve import serve_until_stopped
 
-    serve_until_stopped(load_settings(flags))
+    serve_until_stopped(load_settings(flags), lean_import_error=lean_import_error)
 
 
 @click.command(

@@ -34,9 +34,16 @@ from slimjobs.projections.snapshot import UnreadableSnapshot
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
 
-def serve_until_stopped(settings: Settings, service_account: Path = SERVICE_ACCOUNT) -> None:
+def serve_until_stopped(
+    settings: Settings, service_account: Path = SERVICE_ACCOUNT, *, lean_import_error: str = ""
+) -> None:
     """Run a node until SIGTERM or SIGINT. Raises `CommandError` if it cannot start or go on."""
     configure_logging(settings.log_level, settings.log_format)
+    if lean_import_error:
+        _log.warning(
+            "this version of the web framework cannot be loaded in part, so the node needs about 9 MiB more memory",
+            error=lean_import_error,
+        )
     source = load_configuration(settings)
     access = load_access(settings, service_account)
     if POD_VARIABLE in os.environ:

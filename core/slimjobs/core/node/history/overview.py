@@ -9,11 +9,11 @@ from typing import Final
 from slimjobs.core.node.history.api import TOO_SLOW, HistoryTimeout, HistoryTooLarge
 from slimjobs.core.node.history.conditions import LAST_MS, Conditions, Scope, of_runs, visible
 from slimjobs.core.node.history.rendering import OutcomeJson, RecentJson, StatsJson, stats_json
-from slimjobs.core.node.history.schema import IS_OUTCOME
+from slimjobs.core.node.history.schema import IS_OUTCOME, STATUS_CODES
 from slimjobs.core.node.history.tables import Tables
 from slimjobs.eventlog.events.runs import CANCELLED, RunId, run_id_text
 from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS, Sums, sums_prefix
-from slimjobs.projections.history.views import HistoryStatus, JobLoad, RunFilter, StatsFilter
+from slimjobs.projections.history.views import JobLoad, RunFilter, StatsFilter
 
 MAX_OUTCOMES: Final = 5000
 """The most runs in one result. With many definitions, each gets fewer than were asked for."""
@@ -23,7 +23,7 @@ MAX_JOBS: Final = 10_000
 CHUNK_ROWS: Final = 5000
 """SQLite sorts the rows of a GROUP BY in memory, so it gets this many at a time."""
 
-_STATUSES: Final = tuple(HistoryStatus)
+_STATUSES: Final = {code: status for status, code in STATUS_CODES.items()}
 
 # All runs of one version of a definition are equally private, so one of them decides. The `+` removes the integer
 # affinity of `number`, with which SQLite would not search the index.

@@ -36,13 +36,38 @@ PERIOD_MS: Final = 300_000
 """`periods` has, for each time span this long, the first run that ended in it and the last that was enqueued in it.
 They turn a range of times into one of `seq`, also if the clock was reset."""
 
-STATUS_CODES: Final = {status: code for code, status in enumerate(HistoryStatus)}
+STATUS_CODES: Final = {
+    HistoryStatus.QUEUED: 0,
+    HistoryStatus.PENDING: 1,
+    HistoryStatus.RUNNING: 2,
+    HistoryStatus.SUCCEEDED: 3,
+    HistoryStatus.FAILED: 4,
+    HistoryStatus.IMAGE_PULL_BACK_OFF: 5,
+    HistoryStatus.DELETED: 6,
+}
+"""The values of `runs.status`. They are stored, also in the conditions of indexes, so none may change."""
+
 NOT_SUCCEEDED: Final = f"status != {STATUS_CODES[HistoryStatus.SUCCEEDED]}"
 IS_OUTCOME: Final = (
     f"status IN ({STATUS_CODES[HistoryStatus.SUCCEEDED]}, {STATUS_CODES[HistoryStatus.FAILED]})"
     f" AND reason IS NOT '{CANCELLED}'"
 )
 
+# Several columns hold more than their names say. Released stores have these values, so they stay. Give new data a table
+# of its own.
+#
+#   runs.schedule      A blob is the id of a schedule. A text is the id of a group in hexadecimal digits, and marks the
+#                      last try of one of its items (`StoredRun.origin`).
+#   runs.caller        A hash of the actor's names and of the run's owner.
+#   callers.name       One of those names, case-folded, or the owner after `tables.OWNER_PREFIX`.
+#   triggers.args      The case-folded arguments, then `P` and `name=value` for each parameter. A leading `D` stands for
+#                      the definition's arguments. NULL if neither is overridden.
+#   definitions.args   The same, with the defaults of the parameters.
+#   outputs.attempt    0 (`RESULT_ATTEMPT`) is the run's result, not the output of an attempt.
+#   outputs.failed     The output could not be read. It says nothing about the attempt's outcome.
+#   dependencies.name  A dependency, or a name that none can have: for a queue's pause or limit, or a pool's pause or
+#                      size (`slimjobs.projections.queues.history`). The `reason` in the body then has the sentence that
+#                      describes the pause or limit, or the size in digits.
 _TABLES: Final = f"""
 CREATE TABLE meta (id INTEGER PRIMARY KEY, body);
 CREATE TABLE runs (

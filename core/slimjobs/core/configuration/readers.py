@@ -16,6 +16,7 @@ from typing import Final, Generic, TypeVar
 import msgspec
 
 from slimjobs.core.configuration.nearest import did_you_mean
+from slimjobs.core.json.credentials import is_hidden_key
 from slimjobs.core.json.tree import JsonLocation, JsonMembers, JsonNumber, printable, to_builtins
 
 MAX_INTEGER: Final = 2**31 - 1  # Kubernetes stores counts and seconds as int32
@@ -114,6 +115,9 @@ class Field(msgspec.Struct, Generic[_T_co], frozen=True):
 
 def report_unknown(member: JsonLocation, noun: str, key: str, known: Collection[str]) -> None:
     """Report an unknown key, with the most similar known one, or with all of them if they are few."""
+    if is_hidden_key(member.path, key):
+        member.error(f"unknown {noun} '...'", at_key=True)
+        return
     hint = _key_hint(key.lower(), known) if noun == "key" else ""
     if not hint and member.document.suggestions_left:
         member.document.suggestions_left -= 1

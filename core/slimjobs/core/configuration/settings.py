@@ -470,6 +470,14 @@ def read_settings(environment: Mapping[str, str], flags: Mapping[str, str], host
     return SettingsResult(None if problems else settings, tuple(problems), warnings)
 
 
+def value_problems(key: str, text: str, host: Environment) -> list[str]:
+    """What is wrong with the value of one setting, whatever the other settings are."""
+    problems: list[str] = []
+    if (row := BY_KEY.get(key.casefold())) is not None:
+        _read(row, _given({key: text}, problems), host, OrchestratorKind.PROCESS, problems)
+    return problems
+
+
 def _given(environment: Mapping[str, str], problems: list[str]) -> dict[str, tuple[str, str]]:
     """The given settings by folded key: the key as it was written, and the value."""
     given: dict[str, tuple[str, str]] = {}

@@ -128,6 +128,11 @@ def _refuse_invalid_follow_ups(state: State, discovered: dict[str, FoundDefiniti
             discovered[job] = msgspec.structs.replace(discovered[job], definition=None, schedules=(), problems=problems)
 
 
+def is_hidden(state: State, found: FoundDefinition) -> bool:
+    """Whether the configuration declares a job of the same name as this CronJob does."""
+    return found.is_declared and _source(state, found.name) is Source.CONFIGURATION
+
+
 def _source(state: State, name: str) -> Source | None:
     number = state.current.get(name)
     return None if number is None else state.versions[number].source
@@ -159,7 +164,7 @@ def _refusals(state: State, discovered: Mapping[str, FoundDefinition]) -> Iterat
     for name in sorted({*discovered, *state.refused}):
         found = discovered.get(name)
         problems = () if found is None else found.problems
-        if found is not None and found.is_declared and _source(state, name) is Source.CONFIGURATION:
+        if found is not None and is_hidden(state, found):
             problems = (HIDDEN, *problems)
         problems = tuple(each[:MAX_PROBLEM_LENGTH] for each in problems[:MAX_PROBLEMS])
         if problems != state.refused.get(name, ()):

@@ -14,7 +14,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.json import tree
+from slimjobs.core.json import credentials, tree
 from slimjobs.core.json.characters import TYPOGRAPHIC_QUOTES, EncodingError, syntax_hint, to_utf8, visible
 
 MAX_CHARACTERS: Final = 4 * 1024 * 1024  # a ConfigMap holds 1 MiB
@@ -36,8 +36,6 @@ _WORDS: Final = {"true": True, "false": False, "null": None}
 _ESCAPES: Final = {'"': '"', "\\": "\\", "/": "/", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
 _UNREADABLE: Final = tree.UnreadableJson()
 _IDENTIFIER: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
-_PLAIN_KEY: Final = r"(?:[A-Za-z0-9_-]{1,24}|[a-z0-9._-]{1,40})"  # a known key or a name, but hardly a secret
-_CREDENTIAL: Final = r"""(https?://|whsec_)[^\s"']+"""
 
 
 class ConfigurationProblem(msgspec.Struct, frozen=True):
@@ -111,6 +109,9 @@ class RelaxedDocument(tree.JsonDocument):
         match location.value:
             case tree.UnreadableJson():
                 return
+            case tree.JsonNumber() | str() if credentials.may_hold_credentials(location.path):
+                self.report(location, f"expected {expected}")
+                return
             case tree.JsonNumber() as number:
                 found = f"the number {shortened(number)}"
             case str() as text:
@@ -127,7 +128,7 @@ class RelaxedDocument(tree.JsonDocument):
         """Report an error at this character of the text."""
         self._reported.add(offset)
         if len(self.problems) < MAX_PROBLEMS:
-            path, message = _without_credentials(path, message)
+            path, message = credentials.shown_path(path), credentials.without_credentials(message)
             json_path = "$" + "".join(map(_path_segment, path))
             self.problems.append(ConfigurationProblem(visible(json_path), *self.position(offset), visible(message)))
         else:
@@ -141,17 +142,6 @@ class RelaxedDocument(tree.JsonDocument):
 
     def _offsets_of(self, location: tree.JsonLocation) -> Offsets:
         return self._offsets if location.parent is None else self._offsets_of(location.parent).children[location.index]
-
-
-def _without_credentials(path: Sequence[str | int], message: str) -> tuple[Sequence[str | int], str]:
-    """An error without the URL or secret of a webhook, which a mistake can put anywhere, even into a key."""
-    keys = [str(step).casefold() for step in path]
-    if keys[:1] in (["webhooks"], ["webhook"]) or keys[2:3] == ["notify"]:
-        path = [step if re.fullmatch(_PLAIN_KEY, str(step)) else "..." for step in path]
-        message = re.sub(r", found (?:'[^']{2,}'|\".*\"|the number .*)", "", message, flags=re.DOTALL)
-        message = re.sub(rf"(?<=unknown key ')(?!{_PLAIN_KEY}').*", "...'", message, flags=re.DOTALL)
-    hidden = [re.sub(_CREDENTIAL, r"\1...", step) if isinstance(step, str) else step for step in path]
-    return hidden, re.sub(_CREDENTIAL, r"\1...", message)
 
 
 def _path_segment(step: str | int) -> str:
@@ -182,7 +172,7 @@ class _Parser:
         root = self.value(offsets := Offsets())
         self.skip_space()
         if self.at < len(self.text):
-            self.report(self.at, f"expected the end of the text, found {self.found()}")
+            self.report(self.at, f"expected the end of the text{self.found()}")
         return root, offsets
 
     def report(self, at: int, text: str) -> None:
@@ -198,14 +188,18 @@ class _Parser:
         return self.text[self.at : self.at + 1]
 
     def found(self) -> str:
-        """Describe the token at the current position, for a message."""
+        """The end of a message, which describes the token at the current position."""
         character = self.peek()
         if character == "":
-            return "the end of the text"
+            return ", found the end of the text"
         word = _WORD.match(self.text, self.at)
         if visible(character) != character:
-            return f"the character {visible(character)}"
-        return f"'{character if word is None else shortened(word.group())}'"
+            return f", found the character {visible(character)}"
+        return self.found_word(character if word is None else word.group())
+
+    def found_word(self, word: str) -> str:
+        """Like `found`, for this word. Empty if it may be a credential."""
+        return "" if len(word) > 1 and credentials.may_hold_credentials(self.path) else f", found '{shortened(word)}'"
 
     def skip_space(self) -> None:
         match = _SPACE.match(self.text, self.at)
@@ -223,7 +217,7 @@ class _Parser:
             case '"':
                 return self.string()
             case "," | "}" | "]" | "":
-                self.report(self.at, f"expected a value, found {self.found()}")
+                self.report(self.at, f"expected a value{self.found()}")
                 return _UNREADABLE
             case _:
                 return self.word()
@@ -267,7 +261,7 @@ class _Parser:
         if self.peek() == '"':
             key = self.string()
             return key if isinstance(key, str) else self.text[at + 1 : self.at - 1]
-        self.report(at, f"expected a key in double quotes or '}}', found {self.found()}")
+        self.report(at, f"expected a key in double quotes or '}}'{self.found()}")
         if self.peek() == ",":
             return None
         word = self.wrongly_quoted() or _WORD.match(self.text, at)
@@ -286,7 +280,7 @@ class _Parser:
             self.at += 1
             self.skip_space()
             return self.value(offsets)
-        self.report(self.at, f"expected ':' after the key, found {self.found()}")
+        self.report(self.at, f"expected ':' after the key{self.found()}")
         offsets.value = self.at
         return _UNREADABLE if self.peek() in {",", "}", ""} else self.value(offsets)
 
@@ -301,27 +295,27 @@ class _Parser:
             line, _ = self.document.position(opened)
             opening = self.text[opened]
             expected = f"expected ',' or '{closing}' for the '{opening}' of line {line}"
-            raise self.stop(self.at, f"{expected}, found {self.found()}")
+            raise self.stop(self.at, f"{expected}{self.found()}")
         elif character != closing:
-            self.report(self.at, f"expected ',' or '{closing}', found {self.found()}")
+            self.report(self.at, f"expected ',' or '{closing}'{self.found()}")
 
     def word(self) -> tree.JsonValue:
         at = self.at
         if (quoted := self.wrongly_quoted()) is not None:
             single = "use double quotes for a string, not single ones"
-            self.report(at, single if self.peek() == "'" else f"expected a value, found {self.found()}")
+            self.report(at, single if self.peek() == "'" else f"expected a value{self.found()}")
             self.at = quoted.end()
             return _UNREADABLE
         match = _WORD.match(self.text, at)
         if match is None:
-            raise self.stop(at, f"expected a value, found {self.found()}")
+            raise self.stop(at, f"expected a value{self.found()}")
         self.at = match.end()
         word = match.group()
         if word in _WORDS:
             return _WORDS[word]
         if _NUMBER.fullmatch(word):
             return tree.JsonNumber(word)
-        self.report(at, f"expected a value, found '{shortened(word)}'{_word_hint(word)}")
+        self.report(at, f"expected a value{self.found_word(word)}{_word_hint(word)}")
         return _UNREADABLE
 
     def string(self) -> tree.JsonValue:

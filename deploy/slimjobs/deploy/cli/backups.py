@@ -12,6 +12,7 @@ import click
 
 from slimjobs.client import Client
 from slimjobs.core.node.backups.document import (
+    BackupChanged,
     BackupHead,
     UnusableBackup,
     document,
@@ -132,7 +133,7 @@ def restore_backup(url: str, file: Path, *, dry_run: bool, edited: bool, as_json
         head = read_any(_read_file(file), time.time_ns() // 1_000_000, edited=edited)
         backup = read(head)
     except UnusableBackup as error:
-        hint = " (--edited accepts it)" if "edited" in str(error) else ""
+        hint = " (--edited accepts it)" if isinstance(error, BackupChanged) else ""
         raise CommandError(ExitCode.USAGE, f"this backup cannot be used: {error}{hint}") from None
     client = connect(url)
     if dry_run:

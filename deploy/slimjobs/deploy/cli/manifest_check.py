@@ -14,7 +14,7 @@ from slimjobs.core.configuration.earlier_variables import EARLIER_CONFIGURATION,
 from slimjobs.core.configuration.job_fields import ANNOTATION_PREFIX
 from slimjobs.core.configuration.jobs import Configuration, read_texts
 from slimjobs.core.configuration.nearest import is_typo, nearest
-from slimjobs.core.configuration.settings import PREFIXES, read_settings, unknown_settings
+from slimjobs.core.configuration.settings import PREFIXES, read_settings, unknown_settings, value_problems
 from slimjobs.core.configuration.severity import InputWarning, strict_warning
 from slimjobs.core.configuration.texts import ConfigurationText, is_read_in_folder, is_yaml_name
 from slimjobs.core.json.characters import visible
@@ -137,8 +137,9 @@ class ManifestCheck:
         place = _place(workload, value)
         if _needs_quotes(value):
             self.problems.append(f"{place}: {_quoting_advice(value)}")
-        result = read_settings({name: "" if "$(" in value.text else value.text}, {}, detect_environment({}))
-        self.problems += (f"{place}: {each}" for each in result.problems if each.startswith(f"{name}: "))
+        text, host = "" if "$(" in value.text else value.text, detect_environment({})
+        result = read_settings({name: text}, {}, host)
+        self.problems += (f"{place}: {each}" for each in value_problems(name, text, host))
         unknown = [strict_warning(each) for each in unknown_settings([name])]  # only advice in a shell's environment
         self.warnings += (each.prefixed(f"{place}: ") for each in unknown or result.warnings)
 

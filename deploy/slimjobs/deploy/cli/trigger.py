@@ -164,7 +164,8 @@ def _advice(refused: RequestRefused, parameters: Mapping[str, str]) -> Iterator[
     """The options that a refusal calls for. The service knows only the fields of a request."""
     if refused.status == 422:
         yield "  --key names one request; to name a customer or a document, use --concurrency-key"
-    names = [each.pointer.removeprefix("/Parameters/") for each in refused.errors if each.detail.endswith(" required")]
+    # If no parameter was given, an error about one can only mean that it is required.
+    names = [each.pointer.removeprefix("/Parameters/") for each in refused.errors if each.pointer]
     if not parameters and (missing := [f"--param {name}=VALUE" for name in names if "/" not in name]):
         yield f"  give {'it' if len(missing) == 1 else 'them'} before the job's name: {' '.join(missing)}"
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from slimjobs.core.decide.definitions import HIDDEN, decide_discovery
+from slimjobs.core.decide.definitions import decide_discovery, is_hidden
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
@@ -64,7 +64,7 @@ class DefinitionDiscovery:
         state, zone = self._journal.state, self._settings.default_time_zone
         events = decide_discovery(state, self._found, self._timetables, zone, now.wall_ms)
         if self._journal.record(events, causes.DISCOVERY, now.wall_ms, _cron_job_actors(events)):
-            self._hidden = [name for name, problems in state.refused.items() if HIDDEN in problems]
+            self._hidden = [each.name for each in self._found if is_hidden(state, each)]
             self._decided_key = self._cache_key
 
 

@@ -59,6 +59,10 @@ class UnusableBackup(Exception):
     """Not a backup, or not a usable one. The message says why."""
 
 
+class BackupChanged(UnusableBackup):
+    """The backup does not match its checksum, so it can be read only as an edited one."""
+
+
 class BackupHead(msgspec.Struct, frozen=True, rename="pascal", forbid_unknown_fields=True):
     """A backup: its cluster, the log index at which it was made, and the time of that record (Unix ms).
 
@@ -161,7 +165,7 @@ def read_head(content: bytes, *, edited: bool = False) -> BackupHead:
     except (msgspec.MsgspecError, EncodingError, UnicodeDecodeError, RecursionError) as error:
         raise UnusableBackup(f"it is not a backup of schedules: {error}") from None
     if checksum(chain(head.queues, head.schedules)) != head.sha256 and not edited and not _is_only_reformatted(head):
-        raise UnusableBackup("its schedules do not match its Sha256: it is damaged or was edited")
+        raise BackupChanged("its schedules do not match its Sha256: it is damaged or was edited")
     return head
 
 

@@ -1,0 +1,32 @@
+"""Keeps the URL and secret of a webhook out of errors. A mistake can put them anywhere, even into a key."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+_PLAIN_KEY: Final = r"(?:[A-Za-z0-9_-]{1,24}|[a-z0-9._-]{1,40})"  # a known key or a name, but hardly a secret
+_CREDENTIAL: Final = r"""(https?://|whsec_)[^\s"']+"""
+
+
+def may_hold_credentials(path: Sequence[str | int]) -> bool:
+    """Whether an error at this path of the configuration must not quote the value that it found."""
+    keys = [str(step).casefold() for step in path]
+    return keys[:1] in (["webhooks"], ["webhook"]) or keys[2:3] == ["notify"]
+
+
+def is_hidden_key(path: Sequence[str | int], key: str | int) -> bool:
+    """Whether an error at this path must not quote this key."""
+    return may_hold_credentials(path) and not re.fullmatch(_PLAIN_KEY, str(key))
+
+
+def shown_path(path: Sequence[str | int]) -> list[str | int]:
+    """The path as an error may show it."""
+    steps = ("..." if is_hidden_key(path, step) else step for step in path)
+    return [without_credentials(step) if isinstance(step, str) else step for step in steps]
+
+
+def without_credentials(text: str) -> str:
+    """Cut short whatever has the form of a credential, at any path."""
+    return re.sub(_CREDENTIAL, r"\1...", text)

@@ -34,6 +34,8 @@ def merged_run(own: StoredRun, other: StoredRun, through: int) -> StoredRun:
         row.ahead, row.taken = -1 if row.delay_ms else rest.ahead, rest.taken
         if row.admitted_at >= 0 and rest.admitted_at >= 0:
             row.overtaken = rest.overtaken
+    if row.retry_of is not None:  # only one of the sources may have known its original
+        inherit_caller(row, rest)
     row.parent = row.parent or rest.parent
     records, others = _events_by_record(own, row), _events_by_record(other, row)
     for index, events in others.items():
@@ -43,6 +45,13 @@ def merged_run(own: StoredRun, other: StoredRun, through: int) -> StoredRun:
     row.partial = (own.partial and other.partial) or len(row.events) >= EVENTS_HEAD + EVENTS_TAIL
     del row.events[EVENTS_HEAD:-EVENTS_TAIL]
     return row
+
+
+def inherit_caller(row: StoredRun, original: StoredRun) -> None:
+    """Give a retry what is known of its original: whether its overrides are trusted, and for a try also its caller."""
+    row.trusted |= original.trusted
+    if row.requeues:
+        row.actor, row.schedule = original.actor or row.actor, original.schedule or row.schedule
 
 
 def _events_by_record(source: StoredRun, row: StoredRun) -> dict[int, list[StoredEvent]]:

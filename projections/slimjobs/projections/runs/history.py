@@ -12,6 +12,7 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.projections.history import rows
 from slimjobs.projections.history.mapping import Located, RowMapper, Rules
+from slimjobs.projections.history.merging import inherit_caller
 from slimjobs.projections.history.views import HistoryOutput, HistoryStatus
 from slimjobs.projections.schedules.history import has_trusted_author
 
@@ -59,10 +60,9 @@ def _enqueue(mapper: RowMapper, located: Located, event: runs.RunEnqueued) -> No
     if event.scheduled_at is not None:
         row.instant = event.scheduled_at
     if event.retry_of is not None:
-        original = mapper.rows.runs.get(event.retry_of)
-        row.retry_of, row.trusted = event.retry_of, original is not None and original.trusted
-        if event.requeues and original is not None:
-            row.actor, row.schedule = original.actor, original.schedule
+        row.retry_of = event.retry_of
+        if (original := mapper.rows.runs.get(event.retry_of)) is not None:
+            inherit_caller(row, original)
     elif row.schedule is not None:
         row.trusted = has_trusted_author(mapper, row.schedule)
     else:

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
-from slimjobs.core.node.history.tables import Tables
+from slimjobs.core.node.history.tables import EACH, Tables, json_array
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.projections.history.mapping import Located, NewRows, RowMapper
-from slimjobs.projections.history.merging import merged_run
+from slimjobs.projections.history.merging import inherit_caller, merged_run
 from slimjobs.projections.history.rows import OUTCOME_UNKNOWN, HistoryProgress, StoredRun, StoredTrigger
 from slimjobs.projections.history.rules import map_events
 from slimjobs.projections.history.views import HistoryOutput, HistoryStatus
+
+_RETRIES_PER_STEP: Final = 100
 
 
 def save_snapshot_runs(tables: Tables, mapper: RowMapper, events: Sequence[Located], through: int) -> None:
@@ -70,7 +73,32 @@ def save_peer_runs(
     rows.outputs = [(seqs[seq], output) for seq, output in outputs if seq in seqs]
     tables.save(rows)
     _update_last_ended(tables, progress, rows.runs.values())
+    _complete_retries(tables, seqs.values())
     return len(rows.runs)
+
+
+def _complete_retries(tables: Tables, originals: Collection[int]) -> None:
+    """Pass the callers of the runs at these `seq` on to their tries and retries, which may have been stored first."""
+    select = f"""SELECT seq FROM runs INDEXED BY runs_by_original
+        WHERE retry_of IS NOT NULL AND retry_of IN (SELECT id FROM runs WHERE seq IN {EACH})"""
+    pending: list[int] = []
+    while True:
+        pending += (seq for (seq,) in tables.tuples(tuple[int], "seq", select, (json_array(originals),)))
+        if not pending:
+            return
+        retries = tables.at(StoredRun, "runs", pending[-_RETRIES_PER_STEP:])
+        del pending[-_RETRIES_PER_STEP:]
+        known = {row.id: row for row in tables.runs({row.retry_of for row in retries if row.retry_of})}
+        changed = NewRows()
+        for row in retries:
+            assert row.retry_of is not None
+            inherit_caller(completed := replace(row), known[row.retry_of])
+            if completed != row:
+                changed.runs[row.id] = completed
+        originals = [row.seq for row in changed.runs.values()]
+        # An update would leave the column `caller` as it is.
+        tables.connection.execute(f"DELETE FROM runs WHERE seq IN {EACH}", (json_array(originals),))
+        tables.save(changed)
 
 
 def _remove(tables: Tables, mapper: RowMapper, row: StoredRun, new_seq: int) -> None:

@@ -10,7 +10,7 @@ from slimjobs.eventlog.events.cluster import ClockReset, ClusterFounded, Definit
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.queues import QueuePaused
 from slimjobs.eventlog.events.record import Record, encode_record
-from slimjobs.eventlog.events.runs import RunEnqueued
+from slimjobs.eventlog.events.runs import GroupEnqueued, RunAdmitted, RunBound, RunEnqueued, RunSucceeded
 from slimjobs.projections.fold import apply
 from slimjobs.projections.state import State
 
@@ -50,6 +50,21 @@ def test_queues_with_runs_are_paused_until_further_notice():
         **dict.fromkeys(("queued", "delayed", "held-briefly"), (None, PAUSE_NOTE)),
         "held": (None, "why"),
     }
+
+
+GROUP, ITEM = b"the-group-", b"the-item--"
+ITEM_EVENTS = RunAdmitted(ITEM), RunBound(ITEM, "uid"), RunSucceeded(ITEM)
+
+
+@pytest.mark.parametrize(
+    ("steps", "paused"), [(0, {"queued", "held"}), (2, {"held"}), (3, {"idle"})], ids=["queued", "active", "succeeded"]
+)
+def test_follow_up_that_a_group_could_start_without_a_resumption_is_paused(steps, paused):
+    group = Definition(group_of=("queued",), on_success=("idle",), on_failure=("held", "undefined"))
+    state = cluster(DefinitionDeclared(9, "batch", Source.CONFIGURATION, group), RunEnqueued(GROUP, "batch", 9))
+    write(state, NOON, GroupEnqueued(GROUP, 1), RunEnqueued(ITEM, "queued", 2, group=GROUP), RunAdmitted(GROUP))
+    recover_at(write(state, NOON, *ITEM_EVENTS[:steps]), NOON)
+    assert set(state.restrictions.pauses) == paused
 
 
 def test_first_event_level_rises_only_for_a_pause():

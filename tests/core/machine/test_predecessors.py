@@ -5,14 +5,16 @@ import itertools
 import msgspec
 import pytest
 
-from slimjobs.core.decide.commands import Configure, DeclaredDefinition, RunRequest, Trigger
+from slimjobs.core.decide.commands import Configure, DeclaredDefinition, RestrictQueue, RunRequest, Trigger
 from slimjobs.core.machine.inputs import JobObserved
 from slimjobs.core.machine.requests.queries import ShowRun, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Expire, Phase, Unavailable, Unobserved
 from slimjobs.core.supervisor.foreign_jobs import ABANDONED_TTL_SECONDS
 from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.queues import QueueLimitChanged
 from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.schedules import BackupRestored
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.views import RunStatus, WhyKind
 from tests.core.machine.support.cluster_steps import NAMES, all_ready, new_world
@@ -260,3 +262,23 @@ def test_every_node_lists_the_predecessor():
     world.vanish(job.name)
     world.run_for(11)
     assert [world.request(name, ShowStatus(True)).problems for name in NAMES] == [()] * 3
+
+
+def test_run_that_is_admitted_before_the_first_list_respects_the_operators_limit():
+    world = successor(cap=3)
+    old = foreign(world)
+    world.request(RestrictQueue(QueueLimitChanged("fib", 1)))
+    trigger(world)
+    flush(world)
+    assert list(world.orchestrator.objects) == [old.name]
+
+
+def test_only_former_clusters_hold_slots_in_a_shared_runner():
+    world = successor(installation=None, shared_runner="unix:runner.sock")
+    state = world.machine.state
+    state.former_clusters, state.schedules.restored = ["recovered"], BackupRestored("restored", 1, 0)
+    for cluster in ("recovered", "restored", "neighbour"):
+        foreign(world, cluster=cluster, installation="")
+    flush(world)
+    assert [each.cluster for each in state.foreign_clusters] == ["recovered", "restored"]
+    assert state.held_slots() == {"fib": 2}

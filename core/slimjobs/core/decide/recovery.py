@@ -54,7 +54,7 @@ def recover(state: State, cluster: str, name: str, node: NodeId) -> tuple[Event,
 def hold_back(state: State, calendar: Calendar, at: int) -> Iterator[Event]:
     """The events that keep a cluster from repeating what the old one may have done after the backup with this state.
 
-    Queues with runs are paused, and instants up to the time `at` are skipped.
+    No restored run or follow-up of one starts until its queue is resumed. Instants up to the time `at` are skipped.
     """
     paused = _queues_to_pause(state)
     if paused and state.level < _PAUSE_LEVEL:
@@ -69,9 +69,24 @@ def hold_back(state: State, calendar: Calendar, at: int) -> Iterator[Event]:
 
 # A pause with an end would let the runs start before anybody has looked at them, so it is replaced.
 def _queues_to_pause(state: State) -> list[str]:
-    """The queues that have runs, except those that an operator has paused until further notice."""
+    """The queues that have runs or may get follow-ups, except those that are paused until further notice."""
     held = {name for name, pause in state.restrictions.pauses.items() if pause.until is None}
-    return sorted({queue.name for queue in state.waiting_queues()} - held)
+    return sorted({*(queue.name for queue in state.waiting_queues()), *_follow_ups_of_groups(state)} - held)
+
+
+def _follow_ups_of_groups(state: State) -> Iterator[str]:
+    """The jobs that open groups start if no further item runs: active items fail, and queued ones may be cancelled."""
+    for run, group in state.groups.items():
+        if group.is_open:
+            definition = state.versions[state.active[run].definition].definition
+            targets = definition.on_success if group.succeeded == group.total else definition.on_failure
+            yield from (target for target in targets if target in state.current)
+
+
+def predecessor_ids(state: State) -> tuple[str, ...]:
+    """The clusters from which this one was recovered. Below event level 4, only that of its backup is known."""
+    restored = state.schedules.restored
+    return (*state.former_clusters, *(() if restored is None else (restored.cluster,)))
 
 
 def _past_instants(schedule: Schedule, calendar: Calendar, at: int) -> Iterator[Event]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, TypeVar, get_args
 
+from slimjobs.core.decide.recovery import predecessor_ids
 from slimjobs.core.machine import inputs
 from slimjobs.core.machine.cluster import messages
 from slimjobs.core.machine.components import Components
@@ -123,7 +124,9 @@ class InputRouter:
 
     def _job_observed(self, observed: inputs.JobObserved, _: Now) -> None:
         if observed.watch == self._parts.leader.watch:
-            self._parts.supervisor.observe(self._parts.journal.state.cluster, observed.observation)
+            state = self._parts.journal.state
+            predecessors = predecessor_ids(state) if self._parts.settings.shared_runner else ()
+            self._parts.supervisor.observe(state.cluster, observed.observation, predecessors)
 
     def _discovery_observed(self, observed: inputs.DiscoveryObserved, _: Now) -> None:
         if observed.watch == (leader := self._parts.leader).watch:

@@ -16,7 +16,8 @@ class MachineSettings(msgspec.Struct, frozen=True):
     `hold_event_level`: it does not let the cluster's level rise.
 
     `installation`: the label of this installation's Jobs, which may be empty. None if the orchestrator has no labels;
-    objects of other clusters are then ignored. `retention_days`: None if the retained log has no age limit.
+    objects of other clusters are then ignored, except those of predecessors at the address `shared_runner`.
+    `retention_days`: None if the retained log has no age limit.
     `max_pending_notifications` is for all webhooks together.
     `has_runner`: a runner starts the attempts, even if they need an image.
     `owns_services`: nobody else starts the services, so they are stopped when idle without a record of who woke them.
@@ -46,3 +47,4 @@ class MachineSettings(msgspec.Struct, frozen=True):
     has_runner: bool = False
     wakes_when_idle: bool = True
     service_variables: tuple[tuple[str, str], ...] = ()
+    shared_runner: str = ""

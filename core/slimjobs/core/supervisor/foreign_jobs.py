@@ -7,6 +7,8 @@
 
 A predecessor is a cluster whose log was lost, or from which this one was recovered. It may still be alive and need the
 outcome of a Job. So nothing is deleted, and a Job gets a TTL only if it still has none an hour after its end.
+
+The objects of a shared runner have no labels. There, predecessors are known by their ids, and others are ignored.
 """
 
 from __future__ import annotations
@@ -33,6 +35,8 @@ MAX_LISTED_CLUSTERS: Final = 5
 SCAN_INTERVAL_NS: Final = 60_000_000_000
 EXPIRIES_PER_SCAN: Final = 100
 
+_RUNNER_LABEL: Final = "runner"
+
 _FINAL: Final = frozenset({ports.Phase.SUCCEEDED, ports.Phase.FAILED})
 
 _HOLD_NO_SLOT: Final = _FINAL | {ports.Phase.SUSPENDED, ports.Phase.WAITING_FOR_IMAGE}
@@ -57,24 +61,29 @@ class ForeignJobs:
         self._to_expire: deque[str] = deque()
         self._has_more = False
 
-    def observe(self, cluster: str, observation: ports.Observation) -> None:
-        """Apply an observation. `cluster` is this cluster's id. While the watch is down, the last view stays."""
-        if self.installation is None:
-            return
+    def observe(self, cluster: str, observation: ports.Observation, predecessors: tuple[str, ...]) -> None:
+        """Apply an observation. `cluster` is this cluster's id. While the watch is down, the last view stays.
+
+        The objects of `predecessors` count as this installation's, although they have no label.
+        """
         match observation:
             case ports.Listed(jobs):
                 self._by_uid, self._counts, self._clusters = {}, {}, None
                 self.running.clear()
                 for job in jobs:
-                    self._put(cluster, job)
+                    self._put(cluster, job, predecessors)
             case ports.Changed(job):
-                self._put(cluster, job)
+                self._put(cluster, job, predecessors)
             case ports.Vanished(job):
                 self._remove(job.uid)
 
-    def _put(self, cluster: str, job: ports.ObservedJob) -> None:
+    def _put(self, cluster: str, job: ports.ObservedJob, predecessors: tuple[str, ...]) -> None:
         self._remove(job.uid)
-        if job.cluster != cluster and job.installation in ("", self.installation):
+        if job.cluster in predecessors:
+            job = msgspec.structs.replace(job, installation=_RUNNER_LABEL)
+        elif self.installation is None or job.installation not in ("", self.installation):
+            return
+        if job.cluster != cluster:
             self._by_uid[job.uid] = job
             self._count(job, 1)
             if self.next_scan_ns is None and _end_without_ttl(job) is not None:

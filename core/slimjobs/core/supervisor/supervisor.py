@@ -119,9 +119,9 @@ class Supervisor:
             self.output_reads.finish(kept.run, kept.attempt)
             self._dirty[kept.run] = None
 
-    def observe(self, cluster: str, observation: ports.Observation) -> None:
-        """Apply an observation to the caches."""
-        self.foreign.observe(cluster, observation)
+    def observe(self, cluster: str, observation: ports.Observation, predecessors: tuple[str, ...] = ()) -> None:
+        """Apply an observation to the caches. See `ForeignJobs.observe`."""
+        self.foreign.observe(cluster, observation, predecessors)
         for run in self.cache.observe(cluster, observation, self._bound):
             self._dirty[run] = None
         if isinstance(observation, ports.Listed):

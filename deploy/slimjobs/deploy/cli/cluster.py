@@ -41,6 +41,7 @@ COLUMNS: Final = (
 @click.group(
     commands=[
         LazyCommand("backup", "cli.full_backup:back_up_cluster", "Back up the state and the history to a file."),
+        LazyCommand("delete-jobs", "cli.former_jobs:delete_jobs", "Stop a former cluster's jobs in a shared runner."),
         LazyCommand("recover", "cli.recover:recover_cluster", "Make a new cluster from one node or from a backup."),
     ]
 )

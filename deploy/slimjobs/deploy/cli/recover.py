@@ -78,8 +78,8 @@ def recover_cluster(
     had are lost. Queued runs stay queued; runs that had started fail with the reason ClusterRecovered. The other nodes
     can rejoin only with empty data directories.
 
-    With --from, queues that have runs start paused and schedules make up for no past time, since both may have run
-    after the backup.
+    With --from, queues that have runs or await a group's follow-up start paused, and schedules make up for no past
+    time, since all of these may have run after the backup.
     """
     settings = load_settings({"directory": directory, "node_name": node_name})
     result = _from_directory(settings, yes) if backup is None else _from_backup(settings, backup)

@@ -41,6 +41,7 @@ def machine_settings(settings: Settings, volume_bytes: int = sys.maxsize, for_jo
         snapshot_interval_bytes=settings.snapshot_interval_bytes,
         image_required=settings.orchestrator is not OrchestratorKind.PROCESS,
         has_runner=settings.orchestrator is not OrchestratorKind.KUBERNETES,
+        shared_runner=_shared_runner(settings),
         installation=(settings.installation or "") if settings.orchestrator is OrchestratorKind.KUBERNETES else None,
         name=settings.node_name,
         peers=peers_by_name(settings.peers),
@@ -52,6 +53,15 @@ def machine_settings(settings: Settings, volume_bytes: int = sys.maxsize, for_jo
         owns_services=settings.orchestrator is OrchestratorKind.PROCESS,
         service_variables=for_jobs,
     )
+
+
+def _shared_runner(settings: Settings) -> str:
+    """The address of the node's shared runner; empty if it uses none."""
+    if settings.runner is None or settings.orchestrator is OrchestratorKind.KUBERNETES:
+        return ""
+    from slimjobs.core.orchestrators.shared import shown  # a node on Kubernetes never imports this
+
+    return shown(settings.runner)
 
 
 def _key_limits(settings: Settings, volume_bytes: int) -> dict[str, int]:

@@ -91,7 +91,7 @@ def without_slot(state: State, queue: Queue, predecessors: int) -> list[RunId]:
     """The admitted runs that must not get an object yet, while Jobs of earlier clusters hold `predecessors` slots."""
     unbound = [run for run in queue.holders if run in state.active and not state.active[run].uid]
     bound = len(queue.holders) - len(unbound)
-    return unbound[max(queue.cap - predecessors - bound, 0) :]
+    return unbound[max(queue.unpaused_cap - predecessors - bound, 0) :]
 
 
 def without_pool_slot(state: State, pool: str, predecessors: int) -> list[RunId]:

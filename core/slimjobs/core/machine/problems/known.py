@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
 from itertools import filterfalse
@@ -36,6 +37,7 @@ class KnownProblems:
         memory_problems: Callable[[], Iterator[str]],
     ) -> None:
         self._limits = settings.limits
+        self._shared_runner = settings.shared_runner
         self.wall_ms = 0
         self.stalled = StalledWork(settings)
         self._unavailable_reason = unavailable_reason
@@ -93,7 +95,8 @@ class KnownProblems:
         yield from self._unknown_authors.problems(state)
         yield from archive_problems(state)
         yield from webhook_problems(state, self._webhooks_in_use(state), self.webhooks, self.wall_ms)
-        yield from map(_describe_foreign_jobs, state.foreign_clusters or self.of_foreign_jobs)
+        for row in state.foreign_clusters or self.of_foreign_jobs:
+            yield _describe_foreign_jobs(row, self._shared_runner)
         for name, problems in sorted(state.refused.items()):
             yield from (f"CronJob '{name}': {problem}" for problem in problems)
         for resource, condition in sorted(state.conditions.items()):
@@ -106,7 +109,7 @@ class KnownProblems:
                 yield f"{failure} since {_format_time(condition.since)}: {condition.detail}"
 
 
-def _describe_foreign_jobs(row: ForeignCluster) -> str:
+def _describe_foreign_jobs(row: ForeignCluster, shared_runner: str) -> str:
     """The Jobs of one cluster, what is done about them, and how to remove them."""
     jobs = f"{row.jobs} {'Job' if row.jobs == 1 else 'Jobs'} ({row.running} running)"
     owner = f"cluster {row.cluster}" if row.cluster else "further clusters"
@@ -120,8 +123,11 @@ def _describe_foreign_jobs(row: ForeignCluster) -> str:
             f"{jobs} of {owner} without the label slimfaas-installation may be left from a lost log, or belong to "
             "another installation. They are neither counted nor changed"
         )
-    remedy = f". If that cluster is gone: kubectl delete jobs -l slimfaas-cluster={row.cluster}"
-    return text + remedy if row.cluster else text
+    if shared_runner:
+        remedy = f"slimjobs cluster delete-jobs {row.cluster} --runner {shlex.quote(shared_runner)}"
+    else:
+        remedy = f"kubectl delete jobs -l slimfaas-cluster={row.cluster}"
+    return f"{text}. If that cluster is gone: {remedy}" if row.cluster else text
 
 
 def _format_time(at: int) -> str:

@@ -50,6 +50,8 @@ def run_in_shell(script, directory, files):
         "TZ": "UTC",
         "LC_ALL": "C.UTF-8",
         "SlimFaas__Orchestrator": "Process",  # also where the tests run in a pod, or with KUBECONFIG
+        "GIT_CONFIG_GLOBAL": os.devnull,
+        **dict.fromkeys(("GIT_AUTHOR_NAME", "GIT_COMMITTER_NAME", "EMAIL"), "test"),
         "TMPDIR": str(directory),
         "SlimFaas__HttpPort": str(port),
         "SLIMJOBS_URL": f"http://127.0.0.1:{port}",

@@ -153,7 +153,10 @@ class DefinitionStatusJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 @schema_name("Pool")
 class PoolJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """A pool. `Slots` is null if it has no limit. `Queued` counts the runs of `Jobs`; `Holders` has up to 100 ids."""
+    """A pool. `Slots` is null if it has no limit. `Queued` counts the runs of `Jobs`; `Holders` has up to 100 ids.
+
+    `Removed` is true while a pool that has left the configuration still limits its jobs.
+    """
 
     name: str
     slots: int | None
@@ -162,6 +165,7 @@ class PoolJson(msgspec.Struct, frozen=True, rename="pascal"):
     pause: QueuePauseJson | None
     jobs: Sequence[str]
     holders: Sequence[str]
+    removed: bool = False
 
 
 @schema_name("Status")

@@ -236,6 +236,7 @@ class DefinitionStatus(msgspec.Struct, frozen=True):
 
 
 @added(3)
+@added(4, "removed", optional=True)
 class PoolStatus(msgspec.Struct, frozen=True):
     """A pool. `slots` is None if it has no limit. `queued` counts the runs of `jobs`; `holders` has the first ids."""
 
@@ -246,6 +247,8 @@ class PoolStatus(msgspec.Struct, frozen=True):
     pause: Restriction | None
     jobs: tuple[str, ...]
     holders: tuple[str, ...]
+    removed: bool = False
+    """The configuration no longer declares it, and it keeps its slots only for its remaining jobs."""
 
 
 @added(3, "pools", optional=True)

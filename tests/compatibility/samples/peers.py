@@ -412,6 +412,7 @@ VIEWS = {
         FAILED, "fib", "", "", Definition(working_directory="/w", container=b"{}"), (), ()
     ),
     "RunDetail/stored": RunDetail(FAILED, "fib", "", "", Definition(store_output_days=3), (), ()),
+    "Status/removed-pool": Status((), (), (PoolStatus("db", 5, 0, 0, None, (), (), removed=True),)),
     "RunDetail/description": RunDetail(FAILED, "fib", "", "", Definition(description="a"), (), ()),
     "RunDetail/parameters": RunDetail(FAILED, "fib", "", "", WITH_PARAMETERS, (), (), parameters=(("A", "1"),)),
     "RunDetail/delayed": RunDetail(

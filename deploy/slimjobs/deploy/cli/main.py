@@ -68,6 +68,8 @@ SECTIONS: Final = {
         LazyCommand("runner", "cli.nodes:runner", "Run the job processes for several nodes."),
         LazyCommand("cluster", "cli.cluster:cluster", "Inspect and change a cluster."),
         LazyCommand("check", "cli.check:check_configuration", "Check a jobs configuration."),
+        LazyCommand("diff", "cli.diff:diff", "Show what a jobs configuration would change."),
+        LazyCommand("schema", "cli.schema:print_schema", "Print the JSON Schema of the configuration, for editors."),
         LazyCommand("backup", "cli.backups:back_up", "Back up schedules."),
         LazyCommand("restore", "cli.backups:restore_backup", "Restore schedules from a backup."),
     ],

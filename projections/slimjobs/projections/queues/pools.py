@@ -45,6 +45,7 @@ def status_of_pools(
             pause=state.pools.pauses.get(pool),
             jobs=tuple(queue.name for queue in members.get(pool, ())),
             holders=tuple(map(run_id_text, islice(holders, MAX_HOLDERS_SHOWN))),
+            removed=pool in state.retired_pools,
         )
 
 

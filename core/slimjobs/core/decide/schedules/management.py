@@ -238,7 +238,7 @@ def decide_declared(
 
     A new one with the same job, expression and time zone as a removed one continues it.
     """
-    desired = dict(_with_ids(source, declared))
+    desired = dict(with_declared_ids(source, declared))
     known = {each.schedule: each for each in state.schedules.by_id.values() if each.source is source}
     at = max(state.at, wall_ms)
     events: list[Event] = []
@@ -272,7 +272,9 @@ def _continue_from(previous: Schedule, added: ScheduleAdded) -> ScheduleAdded:
 
 
 # The same entry has the same id on every node and after every restart. Identical entries are numbered.
-def _with_ids(source: Source, declared: Mapping[str, Sequence[Plan]]) -> Iterator[tuple[ScheduleId, tuple[str, Plan]]]:
+def with_declared_ids(
+    source: Source, declared: Mapping[str, Sequence[Plan]]
+) -> Iterator[tuple[ScheduleId, tuple[str, Plan]]]:
     for job in sorted(declared):
         seen: Counter[bytes] = Counter()
         for plan in declared[job]:

@@ -7,6 +7,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.json.leaves import changed_leaves, leaves
 from slimjobs.core.node.event_feed.cursor import OLDEST
 from slimjobs.core.node.event_feed.rendering import render_event
 from slimjobs.eventlog.events.record import Event, Record
@@ -27,18 +28,7 @@ def changed_fields(change: StoredChange, *, viewer: Rights) -> Iterator[tuple[st
         paused = change.action == "Paused"
         before, after = {"Paused": not paused or change.before is not None} | before, {"Paused": paused} | after
     is_whole = change.before is None or change.after is None
-    names = after | before
-    # An empty list or object is a leaf. If it has items on the other side, those already show the change.
-    parents = {name[:end] for name in names for end, character in enumerate(name) if character == "."}
-    for fields in (before, after):
-        for name in parents & fields.keys():
-            if fields[name] in ([], {}):
-                del fields[name]
-    return (
-        (name, before.get(name), after.get(name))
-        for name in names
-        if before.get(name) != after.get(name) and not (is_whole and [] in (before.get(name), after.get(name)))
-    )
+    return (each for each in changed_leaves(before, after) if not (is_whole and [] in each))
 
 
 def _fields(event: Event | None, viewer: Rights) -> dict[str, object]:
@@ -47,20 +37,7 @@ def _fields(event: Event | None, viewer: Rights) -> dict[str, object]:
     shown = render_event(OLDEST, Record(0, "", ()), event, None, viewer=viewer)
     document = msgspec.json.decode(msgspec.json.encode({key: shown[key] for key in shown if key not in _NOT_SETTINGS}))
     fields: dict[str, object] = {}
-    for path, value in _leaves("", document):
+    for path, value in leaves("", document):
         prefix = next((each for each in _UNWRAPPED if path.startswith(each)), "")
         fields[path.removeprefix(prefix)] = value
     return fields
-
-
-def _leaves(path: str, value: object) -> Iterator[tuple[str, object]]:
-    """The values in a JSON document by path. A list of named objects, such as variables, is keyed by their names."""
-    if isinstance(value, list) and all(isinstance(each, dict) and "name" in each for each in value):
-        named = {each["name"]: each for each in value if isinstance(each["name"], str)}
-        if value and len(named) == len(value):
-            value = {name: {key: each[key] for key in each if key != "name"} for name, each in named.items()}
-    if isinstance(value, dict) and value:
-        for key, inner in value.items():
-            yield from _leaves(f"{path}.{key}" if path else key, inner)
-    elif path:
-        yield path, value

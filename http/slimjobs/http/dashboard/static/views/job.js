@@ -115,6 +115,7 @@ export function jobView(query, name) {
       button("Add schedule", () => openAddSchedule(name, job.Definition), { kind: "small" });
     return [
       pageHeader(name, [badge(job.Visibility), jobBadges(job)], buttons(controls(name, job))),
+      job.Definition.Description && h("p", { class: "description", key: "description" }, job.Definition.Description),
       name === DEFAULT_JOB &&
         notice(
           "shared",

@@ -61,10 +61,12 @@ function failureRate(job, rows, from) {
   );
 }
 
+const description = ({ Definition: { Description: text } }) => text && h("div", { class: "quiet job-summary" }, text);
+
 const jobsTable = (jobs, recentOf, rateOf, period, emptyText) =>
   table(
     [
-      { title: "Job", kind: "lead name", cell: (job) => [jobLink(job.Name), jobBadges(job)] },
+      { title: "Job", kind: "lead name", cell: (job) => [jobLink(job.Name), jobBadges(job), description(job)] },
       { title: "Recent runs", kind: "plain", cell: (job) => outcomeStrip(recentOf(job.Name)) },
       { title: `Failed (${period.name})`, kind: "number", cell: rateOf },
       { title: "Slots", cell: slotsMeter },
@@ -190,7 +192,9 @@ export function overview(query) {
         "aria-label": "Find a job",
         on: { input: filterByName },
       });
-    const shown = jobs.filter((job) => job.Name.toLowerCase().includes(nameFilter));
+    const shown = jobs.filter((job) =>
+      `${job.Name}\n${job.Definition.Description ?? ""}`.toLowerCase().includes(nameFilter),
+    );
     const stepUrl = (from, to) => runsUrl({ from, to });
     return [
       pageHeader(
@@ -216,7 +220,7 @@ export function overview(query) {
           recentOf,
           rateOf,
           period,
-          jobs.length ? "No job has such a name." : "There are no jobs that you may see.",
+          jobs.length ? "No job has such a name or description." : "There are no jobs that you may see.",
         ),
       ),
       poolsCard(state.value.Pools),

@@ -1,0 +1,61 @@
+"""What an editor shows for each key of a job and of a schedule."""
+
+from __future__ import annotations
+
+from typing import Final
+
+JOB_KEYS: Final = {
+    "ActiveDeadlineSeconds": "The timeout for all attempts of a run together.",
+    "AllowPublicParents": "Whether a public job may name this private job in OnSuccess, OnFailure or GroupOf.",
+    "AllowReferenceOverrides": "Kubernetes: whether a trigger may add references to Secrets and ConfigMaps.",
+    "AllowedOverrides": "What external callers may override, such as Args or Environments/REPORT_*.",
+    "Args": "The arguments that follow the command. A trigger may replace them.",
+    "BackoffLimit": "How many failed attempts are retried.",
+    "Command": "The program and its first arguments.",
+    "Container": "Docker: the mounts, user and network of the container.",
+    "DependsOn": "Services that must be ready before a run starts.",
+    "Description": "Plain text about the job, for the dashboard and its search.",
+    "Environments": "Variables. Their values are stored, so give secrets by reference.",
+    "ExpectSuccessSeconds": "The job is overdue when no run has succeeded for this long.",
+    "GroupOf": "Instead of a command: the jobs to run as a group.",
+    "Image": "The container image.",
+    "ImagePullDeadlineSeconds": "A run fails when its image cannot be pulled for this long.",
+    "ImagesWhitelist": "Images that a trigger may choose. * matches any characters.",
+    "JobMetadata": "Kubernetes: labels and annotations for the Job itself.",
+    "KeepFailedOutputBytes": "How much of the end of a failed attempt's output stays in the history.",
+    "KeepResult": "Whether the job returns what it writes to $SLIMFAAS_RESULT_FILE.",
+    "KeepSucceededOutputBytes": "How much of the end of a successful attempt's output stays in the history.",
+    "MaxDelaySeconds": "The longest delay that external callers may ask for.",
+    "MaxPriority": "The highest priority that external callers may ask for.",
+    "MaxQueuedJobs": "How many runs may wait. A trigger above it gets 429.",
+    "Notify": "The webhooks to notify, and of what.",
+    "NumberParallelJob": "The number of slots: how many runs may be active at once.",
+    "NumberParallelPerKey": "How many runs with the same ConcurrencyKey may be active at once.",
+    "OnFailure": "Jobs to start after a run that failed.",
+    "OnSuccess": "Jobs to start after a run that succeeded.",
+    "Parameters": "The checked inputs that a trigger may give, by the name of their variable.",
+    "PodFailurePolicy": "Kubernetes: the podFailurePolicy of the Job.",
+    "PodTemplate": "Kubernetes: the template that the job's pods are made from.",
+    "Pool": "A pool whose slots the job shares with others.",
+    "ReplaceQueued": "Whether a new run cancels the queued run with the same ConcurrencyKey.",
+    "Requeue": "Retries that free the slot while they wait.",
+    "Resources": "Requests and limits of the container. They are not enforced for processes.",
+    "RestartPolicy": "Kubernetes: OnFailure retries in the same pod.",
+    "StartDeadlineSeconds": "The timeout for a run that has a slot but does not start.",
+    "StopSidecars": "Kubernetes: whether an attempt ends with the job's own container, even if others keep running.",
+    "StoreOutputDays": "For how long the runner stores the output of an expired run: 7, or 0 if the job keeps none.",
+    "TtlSecondsAfterFinished": "How long after its end a run expires. Then only the history lists it.",
+    "Visibility": "Public lets external callers see and trigger the job.",
+    "WorkingDirectory": "An absolute path in which the job starts.",
+}
+
+SCHEDULE_KEYS: Final = JOB_KEYS | {
+    "Args": "Arguments that replace the job's Args.",
+    "ConcurrencyKey": "What the runs work on, such as a customer.",
+    "ConcurrencyPolicy": "What happens when a run is due while an earlier one has not ended.",
+    "Parameters": "Values for the parameters of the job.",
+    "Priority": "Runs with a higher priority leave the queue first.",
+    "Schedule": "A cron expression with five fields, or a macro such as @hourly. In YAML, put it in quotes.",
+    "StartingDeadlineSeconds": "How late a run may still be queued.",
+    "TimeZone": "An IANA time zone, such as Europe/Paris. By default, that of SlimFaas__JobDefaultTimeZone.",
+}

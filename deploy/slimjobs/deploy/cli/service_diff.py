@@ -1,0 +1,150 @@
+"""Compares a configuration with a running service, and finds what its removals would leave behind. It only reads."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from slimjobs.client import Client
+from slimjobs.core.audit.configuration_diff import (
+    DEFINITION_DEFAULTS,
+    Declarations,
+    Difference,
+    Subject,
+    compare_declarations,
+    stored_declarations,
+)
+from slimjobs.core.configuration.job_fields import DEFINITION_FIELDS, RECURRING_FIELDS
+from slimjobs.core.configuration.jobs import Configuration
+from slimjobs.core.configuration.names import DEFAULT
+from slimjobs.deploy.cli.client import Row
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.queues import POOL_OF_ALL
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Rights, Role
+from slimjobs.projections.runs.listing import MAX_STATUS_ROWS
+
+_PAUSE_KEPT: Final = "it is paused, and the new schedule with the same times takes over the pause"
+_PAUSE_LOST: Final = "it is paused, but a new schedule with other times will not be"
+_SCHEDULE_FIELDS: Final = {
+    "Schedule": "Expression",
+    "TimeZone": "TimeZone",
+    "ConcurrencyPolicy": "Concurrency",
+    "StartingDeadlineSeconds": "StartingDeadlineSeconds",
+    **{field.key: field.key for field in RECURRING_FIELDS},
+}
+"""The keys of a schedule in a response, and their names in a change."""
+
+
+class ServiceDiff:
+    """A service's state beside a configuration. The constructor reads the service, and raises the client's errors."""
+
+    def __init__(self, client: Client, configuration: Configuration) -> None:
+        self._configuration = configuration
+        self._viewer = _viewer(client)
+        time_zone = client.request("GET", "/schedule-preview?schedule=%40daily&count=1").body["TimeZone"]
+        self._proposed = stored_declarations(configuration, time_zone, self._viewer)
+        status = client.request("GET", "/jobs/status?rows=0").body
+        self._jobs: dict[str, Row] = {each["Name"]: each for each in status["Definitions"] if not each["Removed"]}
+        self._pools: dict[str, Row] = {each["Name"]: each for each in status.get("Pools", ())}
+        self._schedules = {
+            Subject("Schedule", each["Name"], each["Id"]): each
+            for job in self._jobs.values()
+            for each in self._read_schedules(client, job)
+        }
+
+    def _read_schedules(self, client: Client, job: Row) -> Iterator[Row]:
+        """The status lists only a job's first schedules. Default also has those of the names without a definition."""
+        if len(job["Schedules"]) < MAX_STATUS_ROWS:
+            yield from job["Schedules"]
+            return
+        names = {job["Name"], *(each["Name"] for each in job["Schedules"])}
+        if job["Name"] == DEFAULT:
+            names |= self._configuration.schedules.keys() - self._jobs.keys()
+        for name in names:
+            yield from client.request("GET", f"/job-schedules/{name}").body
+
+    def differences(self) -> Iterator[Difference]:
+        """What the configuration would change, with the consequences of each removal."""
+        current, proposed = self._current(), dict(self._proposed)
+        for name, job in self._jobs.items():
+            is_declared = name in self._configuration.definitions
+            is_replaced = is_declared and self._configuration.source_of(name) is Source.CONFIGURATION
+            if job["Source"] == Source.ANNOTATION and not is_replaced:
+                subject = Subject("Definition", name, name)
+                proposed[subject] = current[subject]
+        successors = {_timing(each, proposed) for each in proposed.keys() - current.keys()}
+        for each in compare_declarations(current, proposed):
+            subject = Subject(each.kind, each.job, each.name)
+            match each.action, each.kind:
+                case "Removed", "Definition":
+                    each.consequences += self._after_job(each.name)
+                case "Removed", "Pool":
+                    each.consequences += self._after_pool(each.name)
+                case "Removed", "Schedule" if self._schedules[subject]["Paused"]:
+                    each.consequences.append(_PAUSE_KEPT if _timing(subject, current) in successors else _PAUSE_LOST)
+            yield each
+
+    def not_compared(self) -> Iterator[str]:
+        """What may differ although no difference is listed."""
+        yield "Webhooks and Dependencies, which the service does not store"
+        if not self._viewer.is_admin:
+            keys = ", ".join(field.key for field in DEFINITION_FIELDS if field.redact is not None)
+            yield f"what only the role admin sees: the values in {keys}, and the Args of a job with a PodTemplate"
+        if unknown := {key for job in self._jobs.values() for key in job["Definition"]} - DEFINITION_DEFAULTS.keys():
+            yield f"{', '.join(sorted(unknown))}, which only the service's newer version knows"
+        if DEFAULT in self._jobs and len(self._jobs[DEFAULT]["Schedules"]) >= MAX_STATUS_ROWS:
+            yield f"removed schedules of names without a definition, after the first {MAX_STATUS_ROWS}"
+
+    def _current(self) -> Declarations:
+        declared: Declarations = {
+            Subject("Pool", "", name): {"Slots": pool["Slots"]}
+            for name, pool in self._pools.items()
+            if pool["Slots"] and not pool.get("Removed")
+        }
+        for name, job in self._jobs.items():
+            known = {key: value for key, value in job["Definition"].items() if key in DEFINITION_DEFAULTS}
+            declared[Subject("Definition", name, name)] = {"Source": job["Source"], **known}
+        for subject, schedule in self._schedules.items():
+            if schedule["Source"] == Source.CONFIGURATION:
+                declared[subject] = {field: schedule.get(key) for key, field in _SCHEDULE_FIELDS.items()}
+        return declared
+
+    def _after_job(self, name: str) -> Iterator[str]:
+        job = self._jobs[name]
+        if job["Queued"] or job["Occupied"]:
+            yield f"its runs stay, with the old definition: {job['Queued']} queued, {job['Occupied']} active"
+        if job.get("Pause"):
+            yield "its pause holds only its remaining runs; a job with another name will not be paused"
+        if job.get("Limit"):
+            yield f"its limit of {job['Limit']['Limit']} applies only to its remaining runs"
+        for subject, schedule in self._schedules.items():
+            if subject.job == name and schedule["Source"] == Source.API:
+                yield f"the added schedule {name}/{subject.name} stays: it will start Default, or be skipped"
+        if self._configuration.schedules.get(name):
+            yield "the configuration still has Schedules for it, which will start Default"
+
+    def _after_pool(self, name: str) -> Iterator[str]:
+        pool = self._pools[name]
+        if pool["Queued"] or pool["Occupied"]:
+            yield f"its jobs have runs: {pool['Queued']} queued, {pool['Occupied']} active"
+        if name == POOL_OF_ALL:  # it only loses its limit
+            return
+        if pool["Pause"]:
+            yield "it is paused, but the jobs that leave it can start"
+        if staying := [job for job in pool["Jobs"] if job not in self._configuration.definitions]:
+            yield f"it stays as long as these removed jobs or CronJobs need it: {', '.join(staying)}"
+
+
+def _timing(subject: Subject, declared: Declarations) -> tuple[object, ...]:
+    """A new schedule continues a removed one for which this is equal."""
+    return subject.job, declared[subject].get("Expression"), declared[subject].get("TimeZone")
+
+
+def _viewer(client: Client) -> Rights:
+    """How the service redacts jobs for this caller. Refuses one for whom hidden jobs would look like new ones."""
+    caller = client.request("GET", "/whoami").body
+    if not caller["Internal"] or caller.get("Jobs"):
+        advice = "set SLIMJOBS_TOKEN to a token with the role admin or read for all jobs, or use --against"
+        raise CommandError(ExitCode.USAGE, f"the service does not show all jobs to this caller; {advice}")
+    return ADMINISTRATOR if caller.get("Role", Role.ADMIN) == Role.ADMIN else EXTERNAL

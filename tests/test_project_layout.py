@@ -85,8 +85,11 @@ def test_wheel_has_all_packages_and_runs(tmp_path: Path) -> None:
     (wheel,) = tmp_path.glob("slimjobs-*.whl")
     unpacked = tmp_path / "unpacked"
     zipfile.ZipFile(wheel).extractall(unpacked)
-    assert sorted(path.name for path in (unpacked / "slimjobs").iterdir()) == sorted(["__main__.py", "client", *ROOTS])
+    assert sorted(path.name for path in (unpacked / "slimjobs").iterdir()) == sorted(
+        ["__main__.py", "client", "testing", *ROOTS]
+    )
     assert (unpacked / "slimjobs" / "client" / "py.typed").is_file()
+    assert (unpacked / "slimjobs" / "testing" / "py.typed").is_file()
     static = Path("slimjobs/http/dashboard/static")
     shipped, written = (
         {path.relative_to(root) for path in (root / static).rglob("*")} for root in (unpacked, REPOSITORY / "http")
@@ -115,7 +118,7 @@ def test_no_file_names_a_registry_or_local_path() -> None:
 
 def test_source_has_no_import_cycle() -> None:
     # The graph also has the imports inside functions and under TYPE_CHECKING.
-    graph = grimp.build_graph(*(f"slimjobs.{name}" for name in (*ROOTS, "client")), cache_dir=None)
+    graph = grimp.build_graph(*(f"slimjobs.{name}" for name in (*ROOTS, "client", "testing")), cache_dir=None)
     imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
     order = list(graphlib.TopologicalSorter(imports).static_order())  # raises CycleError, which names the modules
     assert order.index("slimjobs.core.ports") < order.index("slimjobs.deploy.entry")

@@ -70,6 +70,7 @@ SECTIONS: Final = {
         LazyCommand("check", "cli.check:check_configuration", "Check a jobs configuration."),
         LazyCommand("diff", "cli.diff:diff", "Show what a jobs configuration would change."),
         LazyCommand("schema", "cli.schema:print_schema", "Print the JSON Schema of the configuration, for editors."),
+        LazyCommand("simulate", "cli.simulate:simulate", "Run a configuration's schedules in virtual time."),
         LazyCommand("backup", "cli.backups:back_up", "Back up schedules."),
         LazyCommand("restore", "cli.backups:restore_backup", "Restore schedules from a backup."),
     ],

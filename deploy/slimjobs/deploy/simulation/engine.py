@@ -1,0 +1,90 @@
+"""A whole simulation: its node, what surrounds the node, and what a user can make happen."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from random import Random
+from typing import Final
+
+from slimjobs.core.configuration.jobs import Configuration
+from slimjobs.core.configuration.nearest import nearest
+from slimjobs.core.configuration.settings import Settings
+from slimjobs.deploy.simulation.disk import VirtualDirectory
+from slimjobs.deploy.simulation.messages import Behaviour, SentNotification, SimulationError
+from slimjobs.deploy.simulation.node import Surroundings, VirtualNode
+from slimjobs.deploy.simulation.receiver import NotificationReceiver
+from slimjobs.deploy.simulation.runner import VirtualRunner
+from slimjobs.deploy.simulation.timeline import MILLISECOND, Timeline
+from slimjobs.eventlog.events.names import job_name
+from slimjobs.projections.state import DEFAULT_DEFINITION
+
+FIRST_MS, LAST_MS = 946_684_800_000, 7_258_118_400_000
+_YEARS: Final = "the years 2000 to 2199"
+
+
+class SimulationEngine:
+    """Keeps its files in `directory`. Call `configure` first, and `close` last. All methods raise `SimulationError`."""
+
+    def __init__(self, directory: Path, settings: Settings, start_ms: int, seed: int, horizon_seconds: int = 0) -> None:
+        check_time(start_ms)
+        self._timeline = timeline = Timeline(start_ms * MILLISECOND)
+        self.world = Surroundings(
+            settings=settings,
+            timeline=timeline,
+            random=Random(seed),
+            files=VirtualDirectory(directory, timeline),
+            runner=VirtualRunner(timeline, settings, seed),
+            receiver=NotificationReceiver(settings.public_url),
+            horizon_seconds=horizon_seconds,
+        )
+        self.node = VirtualNode(self.world)
+        self._configuration = Configuration({})
+
+    async def configure(self, configuration: Configuration) -> None:
+        await self.node.configure(configuration)
+        self._configuration = configuration
+
+    def set_behaviour(self, job: str, behaviour: Behaviour) -> None:
+        self.world.runner.set_behaviour(known_job(self._configuration, job), behaviour)
+
+    async def advance(self, duration_ms: int) -> None:
+        """Move the time, and do all that is due until then, including at its end."""
+        check_time(end_ms := self._timeline.now_ms + duration_ms)
+        await self.node.run_until(end_ms, lambda: self._timeline.now_ms >= end_ms)
+
+    async def outage(self, duration_ms: int) -> None:
+        """Kill the node, and start another on its directory after this time."""
+        check_time(self._timeline.now_ms + duration_ms)
+        await self.notifications()
+        self.node.kill()
+        self.world.runner.on_node_killed()
+        self._timeline.run_for(duration_ms * MILLISECOND)
+        self.world.runner.on_node_started()
+        self.node = VirtualNode(self.world)
+        await self.node.configure(self._configuration)
+
+    async def notifications(self) -> list[SentNotification]:
+        return await self.world.receiver.received(self.node.history)
+
+    def close(self) -> None:
+        self.node.kill()
+
+
+def check_time(at_ms: int) -> None:
+    """Raises `SimulationError` for a time that cannot be simulated."""
+    if not FIRST_MS <= at_ms < LAST_MS:
+        raise SimulationError(f"a simulation must stay within {_YEARS}")
+
+
+def known_job(configuration: Configuration, given: str) -> str:
+    """The name as the service writes it. Raises `SimulationError` if it is probably misspelt.
+
+    A configuration that declares `Default` is meant to run jobs of any name.
+    """
+    name, names = job_name(given), sorted({*configuration.definitions, *configuration.schedules} - {DEFAULT_DEFINITION})
+    if name is not None and (name in names or not configuration.default_is_built_in):
+        return name
+    similar = nearest(given, names)
+    raise SimulationError(
+        f"the configuration has no job {given!r}" + (f"; did you mean '{similar}'?" if similar else "")
+    )

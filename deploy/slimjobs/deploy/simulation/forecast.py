@@ -1,0 +1,224 @@
+"""Simulates a period in which only schedules trigger runs, and reports what happened. Times are Unix ms."""
+
+from __future__ import annotations
+
+import dataclasses
+import sys
+from collections import Counter, defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final, NamedTuple
+
+import msgspec
+
+from slimjobs.core.audit.what_if.figures import JobFigures, PeriodMeter
+from slimjobs.core.configuration.jobs import Configuration
+from slimjobs.core.configuration.settings import Settings
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.core.node.history.api import HistoryQueries, HistoryService
+from slimjobs.core.node.history.rendering import HistoryRunJson
+from slimjobs.deploy.simulation.engine import SimulationEngine, check_time
+from slimjobs.deploy.simulation.findings import Finding, Findings, RunTimes
+from slimjobs.deploy.simulation.messages import Behaviour, SimulationError
+from slimjobs.eventlog.events.record import decode_record
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
+from slimjobs.eventlog.events.runs import CANCELLED, RunEnqueued, parse_run_id
+from slimjobs.eventlog.raft.types import Entry, EntryKind
+from slimjobs.projections.history.statistics import DAY_MS
+from slimjobs.projections.history.views import HistoryResult, HistoryStatus, RunFilter
+from slimjobs.projections.queues.pools import pool_names
+from slimjobs.projections.state import State
+from slimjobs.projections.views import WhyKind
+
+MAX_RUNS: Final = 100_000
+PAGE_ROWS: Final = 1000
+
+IDLE, RUNNING, WAITING, FAILED = MARKS = ".", "#", "~", "x"
+"""The marks of a timeline. A step in which several apply gets the last of them."""
+
+
+class Scenario(NamedTuple):
+    """What to simulate. `period` has every millisecond from its start to its end, and `steps` divides timelines."""
+
+    configuration: Configuration
+    settings: Settings
+    behaviours: Mapping[str, Behaviour]
+    period: range
+    steps: int
+
+
+class LongestWait(msgspec.Struct, frozen=True, rename="pascal"):
+    """When the run with the longest wait became due, and what held it back for most of that time."""
+
+    since: int
+    kind: WhyKind
+    detail: str
+
+
+class JobForecast(msgspec.Struct, frozen=True, rename="pascal"):
+    """`timeline` has one of the `MARKS` for each step. `failed` does not count cancelled runs."""
+
+    job: str
+    runs: int
+    succeeded: int
+    failed: int
+    attempts: int
+    figures: JobFigures
+    longest_wait: LongestWait | None
+    timeline: str
+
+
+class PoolForecast(msgspec.Struct, frozen=True, rename="pascal"):
+    """`slots` is None for a pool without a limit."""
+
+    name: str
+    slots: int | None
+    peak: int
+
+
+class Forecast(msgspec.Struct, frozen=True):
+    """Jobs to which nothing happened are left out."""
+
+    seed: int
+    findings: list[Finding]
+    jobs: list[JobForecast]
+    pools: list[PoolForecast]
+
+
+class _Observer:
+    """Follows the log of a simulation from its current state on."""
+
+    def __init__(self, state: State, configuration: Configuration, report: Callable[[int], None]) -> None:
+        self.meter = PeriodMeter(state, (*configuration.definitions, *configuration.schedules))
+        self.findings = Findings()
+        self.pool_peaks = Counter[str]()
+        self._state, self._report = state, report
+        self._runs = 0
+
+    def read(self, entries: Sequence[Entry]) -> None:
+        for record in (decode_record(each.payload) for each in entries if each.kind is EntryKind.RECORD):
+            self.meter.read(record.events, record.at)
+            self.findings.read_record(record)
+            self._runs += sum(type(event) is RunEnqueued for event in record.events)
+        _check_size(self._runs)
+        self.pool_peaks |= Counter(self._state.pool_use)
+        self._report(self._state.at)
+
+
+async def forecast(scenario: Scenario, seed: int, report: Callable[[int], None]) -> Forecast:
+    """Simulate the period. `report` gets the time that it has reached. Raises `SimulationError`."""
+    period = scenario.period
+    check_time(period[-1])
+    # The report is read from the history, so that must keep the whole period.
+    settings = dataclasses.replace(
+        scenario.settings, retention_days=len(period) / DAY_MS + 30, retention_bytes=sys.maxsize
+    )
+    with (
+        TemporaryDirectory(prefix="slimjobs-simulation-") as directory,
+        closing(SimulationEngine(Path(directory), settings, period.start, seed)) as engine,
+    ):
+        await engine.configure(scenario.configuration)
+        for job, behaviour in scenario.behaviours.items():
+            engine.world.runner.set_behaviour(job, behaviour)
+        state = engine.node.state
+        _check_size(_scheduled_runs(state, period))
+        observer = _Observer(state, scenario.configuration, report)
+        engine.world.on_entries = observer.read
+        await engine.advance(period[-1] - period.start)
+        jobs = await _job_forecasts(engine, observer, scenario)
+    pools = [PoolForecast(name, state.pools.slots.get(name), observer.pool_peaks[name]) for name in pool_names(state)]
+    return Forecast(seed, observer.findings.in_order(), jobs, pools)
+
+
+def _scheduled_runs(state: State, period: range) -> int:
+    timetables = TimetableCache()
+    active = (each for each in state.schedules.by_id.values() if not each.is_paused and each.next_due in period)
+    return sum(timetables(each.plan).count(each.next_due, period[-1]) for each in active)
+
+
+def _check_size(runs: int) -> None:
+    if runs > MAX_RUNS:
+        raise SimulationError(f"the period has at least {runs:,} runs, and the limit is {MAX_RUNS:,}; shorten it")
+
+
+async def _job_forecasts(engine: SimulationEngine, observer: _Observer, scenario: Scenario) -> list[JobForecast]:
+    history, meter, period = engine.node.history, observer.meter, scenario.period
+    runs_by_job, figures = await _read_runs(history, meter.name_of), meter.figures(period[-1])
+    attempts = Counter(meter.name_of(each.job) for each in engine.world.runner.attempts)
+    jobs = []
+    for job in sorted({*runs_by_job, *figures}):
+        runs = runs_by_job.get(job, [])
+        observer.findings.read_runs(job, runs, period)
+        jobs.append(
+            JobForecast(
+                job=job,
+                runs=len(runs),
+                succeeded=sum(run.status is HistoryStatus.SUCCEEDED for run in runs),
+                failed=sum(map(_has_failed, runs)),
+                attempts=attempts[job],
+                figures=figures.get(job, JobFigures()),
+                longest_wait=await _longest_wait(history, runs, period[-1]),
+                timeline=_timeline(runs, period, scenario.steps),
+            )
+        )
+    return jobs
+
+
+def _has_failed(run: RunTimes) -> bool:
+    return run.status is HistoryStatus.FAILED and run.reason != CANCELLED
+
+
+async def _read_runs(history: HistoryService, name_of: Callable[[str], str]) -> dict[str, list[RunTimes]]:
+    """All runs by job, oldest first."""
+
+    def read_page(queries: HistoryQueries, before: int | None) -> HistoryResult[list[HistoryRunJson]]:
+        return queries.runs(RunFilter(), PAGE_ROWS, before)
+
+    runs, before = defaultdict[str, list[RunTimes]](list), None
+    while True:
+        page = await history.read(partial(read_page, before=before), viewer=ADMINISTRATOR)
+        for row in page.value:
+            due_at = max(row.in_queue_timestamp, row.not_before_timestamp or 0)
+            started_at, finished_at = (None if at < 0 else at for at in (row.start_timestamp, row.finish_timestamp))
+            runs[name_of(row.job)].append(RunTimes(row.id, row.status, row.reason, due_at, started_at, finished_at))
+        if (before := page.next) is None:
+            return {job: newest_first[::-1] for job, newest_first in runs.items()}
+
+
+async def _longest_wait(history: HistoryService, runs: Sequence[RunTimes], end: int) -> LongestWait | None:
+    """As in `JobFigures`, a run that is still queued counts, and one that ended in its queue does not."""
+    counted = (run for run in runs if run.started_at or not run.finished_at)
+    run = max(counted, key=lambda run: (run.started_at or end) - run.due_at, default=None)
+    if run is None or (run.started_at or end) <= run.due_at or (run_id := parse_run_id(run.id)) is None:
+        return None
+    detail = (await history.read(lambda queries: queries.run(run_id), viewer=ADMINISTRATOR)).value
+    totals = Counter[tuple[WhyKind, str]]()
+    for wait in () if detail is None else detail.waits:
+        totals[wait.kind, wait.detail] += max(0, (end if wait.until < 0 else wait.until) - max(wait.since, run.due_at))
+    # The runs ahead of it are only a symptom of what holds those back.
+    cause = max(+totals, key=lambda cause: (cause[0] is not WhyKind.AHEAD, totals[cause]), default=None)
+    return None if cause is None else LongestWait(run.due_at, *cause)
+
+
+def _timeline(runs: Sequence[RunTimes], period: range, steps: int) -> str:
+    marks = [IDLE] * steps
+
+    def mark(symbol: str, since: int, until: int) -> None:
+        if since < until:
+            first, last = (
+                min(steps - 1, (at - period.start) * steps // (len(period) - 1)) for at in (since, until - 1)
+            )
+            marks[first : last + 1] = symbol * (last + 1 - first)
+
+    for run in runs:
+        if run.started_at:
+            mark(RUNNING, run.started_at, max(run.finished_at or period.stop, run.started_at + 1))
+    for run in runs:
+        mark(WAITING, run.due_at, run.left_queue_at or period.stop)
+    for run in runs:
+        if run.finished_at and _has_failed(run):
+            mark(FAILED, run.finished_at, run.finished_at + 1)
+    return "".join(marks)

@@ -1,0 +1,111 @@
+"""What `slimjobs.testing` and its child process send each other, as one line of JSON each. Times are Unix ms.
+
+Users' processes import this module, so it must not import the server.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Any
+
+import msgspec
+
+
+class SimulationError(Exception):
+    """A simulation cannot do what was asked. The message says why."""
+
+
+class Attempt(msgspec.Struct, frozen=True):
+    """An attempt that the simulation executed."""
+
+    job: str
+    run_id: str
+    number: int
+    """Counts the attempts of the run from 1."""
+    args: tuple[str, ...]
+    started_at: datetime
+    finished_at: datetime | None = None
+    exit_code: int | None = None
+    """None while it runs, and if an outage killed it."""
+
+
+class SentNotification(msgspec.Struct, frozen=True):
+    """A request that a webhook would have received."""
+
+    webhook: str
+    job: str
+    at: datetime
+    body: dict[str, Any]
+    """The JSON in the webhook's format."""
+
+
+class Behaviour(msgspec.Struct, frozen=True):
+    """What the attempts of a job do."""
+
+    min_ms: int = 1000
+    max_ms: int = 1000
+    exit_codes: tuple[int, ...] = (0,)
+    """One for each attempt, across the job's runs. The last repeats."""
+    output: bytes = b""
+    result: bytes = b""
+
+
+class GivenConfiguration(msgspec.Struct, frozen=True):
+    """A path, or else JSON."""
+
+    path: bytes | None = None
+    text: str = ""
+
+
+class Open(msgspec.Struct, frozen=True):
+    """The first call. It returns the URL."""
+
+    configuration: GivenConfiguration
+    settings: dict[str, str]
+    token_lines: list[str]
+    start_ms: int
+    seed: int
+    horizon_seconds: int
+
+
+class SetBehaviour(msgspec.Struct, frozen=True, tag=True):
+    job: str
+    behaviour: Behaviour
+
+
+class Advance(msgspec.Struct, frozen=True, tag=True):
+    duration_ms: int
+
+
+class Outage(msgspec.Struct, frozen=True, tag=True):
+    duration_ms: int
+
+
+class Reload(msgspec.Struct, frozen=True, tag=True):
+    configuration: GivenConfiguration
+
+
+class LoseResponses(msgspec.Struct, frozen=True, tag=True):
+    count: int
+
+
+class ReadClock(msgspec.Struct, frozen=True, tag=True):
+    pass
+
+
+class ListAttempts(msgspec.Struct, frozen=True, tag=True):
+    pass
+
+
+class ListNotifications(msgspec.Struct, frozen=True, tag=True):
+    pass
+
+
+Call = SetBehaviour | Advance | Outage | Reload | LoseResponses | ReadClock | ListAttempts | ListNotifications
+
+
+class CallResult(msgspec.Struct, frozen=True):
+    """The value of a call, or the message of its `SimulationError`."""
+
+    value: Any = None
+    error: str | None = None

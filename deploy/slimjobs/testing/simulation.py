@@ -1,0 +1,153 @@
+"""`Simulation`: what a test can do with a simulated service."""
+
+from __future__ import annotations
+
+import math
+import os
+import secrets
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
+from typing import Final, Self
+
+import msgspec
+
+from slimjobs.client import Client, Connector
+from slimjobs.client.results import EPOCH
+from slimjobs.client.values import Seconds
+from slimjobs.deploy.simulation import messages
+from slimjobs.testing import arguments
+from slimjobs.testing.child import ChildProcess
+
+ConfigurationLike = str | os.PathLike[str] | Mapping[str, object]
+
+DEFAULT_START: Final = "2030-01-01T00:00Z"
+"""A fixed time, so that a test does not depend on the day on which it runs."""
+
+_CLIENT_TIMEOUT: Final = timedelta(hours=1)
+"""A wait for a run takes as long as simulating all that happens before its change."""
+
+
+class Simulation:
+    """A service of one node in virtual time. Use it in a `with` statement, or call `close`.
+
+    Args:
+        configuration: The path of a file or folder, or the configuration as a mapping.
+        start: A `datetime` with a time zone, or a text in ISO 8601.
+        seed: Decides the ids of runs, and the durations that are drawn.
+        settings: By the names of their variables, such as `SlimFaas__BackoffSeconds`. The environment is not read.
+        tokens: The role of each named token, optionally followed by jobs: `{"shop": "trigger invoice-*"}`.
+        horizon: How far a request that waits for a run may move the time before it fails.
+
+    A duration is a `timedelta` or a number of seconds. Every method raises `SimulationError`.
+    """
+
+    url: str
+    """The REST API, on loopback."""
+
+    client: Client
+    """An administrator's client. Its relative times count from the virtual time."""
+
+    tokens: Mapping[str, str]
+    """The bearer token of each name in `tokens`."""
+
+    def __init__(
+        self,
+        configuration: ConfigurationLike,
+        *,
+        start: datetime | str = DEFAULT_START,
+        seed: int = 0,
+        settings: Mapping[str, str | float] | None = None,
+        tokens: Mapping[str, str] | None = None,
+        horizon: Seconds = timedelta(days=7),
+    ) -> None:
+        roles, own_token = arguments.texts("tokens", tokens), secrets.token_hex(32)
+        self.tokens = {name: secrets.token_hex(32) for name in roles}
+        token_lines = [f"{name}:{self.tokens[name]} {role}" for name, role in roles.items()]
+        opening = messages.Open(
+            configuration=arguments.configuration(configuration),
+            settings=arguments.texts("settings", settings),
+            token_lines=[*token_lines, f"simulation:{own_token}"],
+            start_ms=arguments.instant_ms("start", start),
+            seed=arguments.natural_number("seed", seed),
+            horizon_seconds=math.ceil(arguments.duration_ms("horizon", horizon) / 1000),
+        )
+        self._child = child = ChildProcess()
+        try:
+            self.url = child.call(opening)
+        except BaseException:
+            self.close()
+            raise
+        self.client = Client(
+            self.url,
+            connector=Connector(own_token),
+            timeout=_CLIENT_TIMEOUT,
+            clock=lambda: _read_clock(child),
+            on_retry=lambda _: child.call(messages.ReadClock()),  # raises if the simulation has ended
+        )
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """End the service, and remove its files. It may be called again."""
+        self._child.close()
+
+    @property
+    def now(self) -> datetime:
+        """The virtual time, in UTC."""
+        return _read_clock(self._child)
+
+    @property
+    def attempts(self) -> list[messages.Attempt]:
+        """All attempts that have started, oldest first."""
+        return msgspec.convert(self._child.call(messages.ListAttempts()), list[messages.Attempt])
+
+    @property
+    def notifications(self) -> list[messages.SentNotification]:
+        """All that the webhooks would have received, oldest first."""
+        return msgspec.convert(self._child.call(messages.ListNotifications()), list[messages.SentNotification])
+
+    def job(
+        self,
+        name: str,
+        *,
+        takes: Seconds | tuple[Seconds, Seconds] = 1,
+        exit_codes: Sequence[int] = (0,),
+        output: str | bytes = "",
+        result: str | bytes = "",
+    ) -> None:
+        """Set what the attempts of a job do from now on. This replaces all of an earlier call.
+
+        `takes` is a duration, or the shortest and the longest. `exit_codes` has one code for each attempt, across the
+        job's runs; the last repeats. `result` is kept if the job has `KeepResult`.
+        """
+        behaviour = messages.Behaviour(
+            *arguments.duration_range_ms("takes", takes),
+            exit_codes=arguments.exit_codes(exit_codes),
+            output=arguments.content("output", output),
+            result=arguments.content("result", result),
+        )
+        self._child.call(messages.SetBehaviour(str(name), behaviour))
+
+    def advance(self, duration: Seconds) -> None:
+        """Move the time forward. Returns when all is done that is due until then."""
+        self._child.call(messages.Advance(arguments.duration_ms("duration", duration)))
+
+    def reload(self, configuration: ConfigurationLike) -> None:
+        """Put another configuration in force. If it is invalid, the previous one stays."""
+        self._child.call(messages.Reload(arguments.configuration(configuration)))
+
+    def outage(self, duration: Seconds) -> None:
+        """Kill the node, move the time forward, and start the node again."""
+        self._child.call(messages.Outage(arguments.duration_ms("duration", duration)))
+
+    def lose_responses(self, count: int) -> None:
+        """Apply the next `count` commands, such as triggers, but respond to them with 504."""
+        self._child.call(messages.LoseResponses(arguments.natural_number("count", count)))
+
+
+def _read_clock(child: ChildProcess) -> datetime:
+    return EPOCH + timedelta(milliseconds=child.call(messages.ReadClock()))

@@ -1,29 +1,61 @@
-"""Finds out whether a run waited for a pool or for its concurrency key.
+"""Finds the periods in which a run waited for a pool or for its concurrency key.
 
-No event says that one is full. So its holders are counted at two moments: when the run began to wait, and just before
-it left its queue. A holder counts for the pool of the definition that accepted it.
+No event says that one is full, so its holders are counted from their admissions and ends. A run counts for the pool of
+the definition that accepted it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from functools import cache
-from typing import Final
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from heapq import nlargest
+from itertools import islice
+from typing import Final, NamedTuple
 
-from slimjobs.core.node.history.conditions import ALL_ROWS, Scope, of_runs
-from slimjobs.core.node.history.tables import LAST_SEQ, Tables
+from slimjobs.core.node.history.conditions import ALL_ROWS, LAST_MS, Conditions, Scope, of_runs
+from slimjobs.core.node.history.tables import EACH, Tables, json_array
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
-from slimjobs.eventlog.events.runs import RunAdmitted, run_id_text
-from slimjobs.projections.history.rows import POSITION_BITS, StoredRun, StoredTrigger
-from slimjobs.projections.history.views import HistoryWait, RunFilter
+from slimjobs.eventlog.events.runs import RunGone, run_id_text
+from slimjobs.projections.history.rows import StoredRun, StoredTrigger
+from slimjobs.projections.history.views import HistoryStatus, HistoryWait, RunFilter
 from slimjobs.projections.history.waiting import queue_exit
 from slimjobs.projections.queues.history import Changes, pool_row_name, pools_of
 from slimjobs.projections.runs.why import MAX_IDS, key_detail, pool_detail
 from slimjobs.projections.views import WhyKind
 
-MAX_HOLDERS: Final = 1000
-"""While more runs than this were active, a wait may stay unexplained."""
+MAX_HOLDERS: Final = 10_000
+"""After this many runs have held a slot of one limit, the rest of a wait stays unexplained."""
+
+MAX_PERIODS: Final = 20
+"""Of one limit, only the longest periods are listed."""
+
+MAX_DECODED_ROWS: Final = 200
+
+DELETION_MS: Final = 3_600_000
+"""A run that was deleted this long before a wait is taken to have freed its slot."""
+
+
+class _Limit(NamedTuple):
+    """Counts the runs of these `versions`, with this `key` if any. `sizes`: its slots from each time on."""
+
+    kind: WhyKind
+    name: str
+    versions: list[int]
+    sizes: Mapping[int, int]
+    key: str | None = None
+
+
+class _Holder(NamedTuple):
+    seq: int
+    since: int
+    until: int
+
+
+class _FullPeriod(NamedTuple):
+    since: int
+    until: int
+    slots: int
 
 
 def with_shared_waits(
@@ -34,53 +66,107 @@ def with_shared_waits(
     waits: list[HistoryWait],
     changes: Changes,
 ) -> list[HistoryWait]:
-    """Add the waits for pools and for the key. They replace that for the job's cap, unless this was reached too."""
-    sizes = {pool: changes(pool_row_name(WhyKind.POOL, pool)) for pool in pools_of(definition)}
+    """Add the waits for pools and for the key. If there are any, the job's cap too is blamed only while it was full."""
+    pools = {pool: found for pool in pools_of(definition) if (found := changes(pool_row_name(WhyKind.POOL, pool)))}
     key_cap = definition.number_parallel_per_key
     key = key_cap and _key_of(tables, *tables.runs([row.id]))  # after a delay, `row` has another `seq`
-    left_index, left_at = queue_exit(row) or (LAST_SEQ, -1)
+    left_index, left_at = queue_exit(row) or (None, -1)
     ready = [wait.until for wait in waits if wait.kind is WhyKind.DEPENDENCY]
-    if left_index == row.index or left_at in ready or not (any(sizes.values()) or key):
+    if left_index == row.index or left_at in ready or not (pools or key):
         return waits
-
-    @cache
-    def pools_of_version(number: int) -> tuple[str, ...]:
-        declared = tables.definition(number)
-        return (POOL_OF_ALL,) if declared is None else pools_of(declared.definition)
-
-    def wait_for(kind: WhyKind, detail: str, holders: list[StoredRun]) -> HistoryWait:
-        ids = [run_id_text(each.id) for each in holders if scope.includes_run(each)]
-        return HistoryWait(kind, f"{detail}.", tuple(ids[:MAX_IDS]), max([row.enqueued_at, *ready]), left_at, row.index)
-
-    found: dict[str | None, HistoryWait] = {}
-    was_at_cap = False
-    for index, at in [(row.index, row.enqueued_at), (left_index - 1, left_at)][bool(ready) :]:
-        active = list(_active_runs(tables, index, at))
-        own = [each for each in active if (each.queue or each.job) == (row.queue or row.job)]
-        was_at_cap |= len(own) >= definition.number_parallel_job
-        if key and key_cap and len(same := [each for each in own if _key_of(tables, each) == key]) >= key_cap:
-            found.setdefault(None, wait_for(WhyKind.KEY, key_detail(len(same), key_cap), same))
-        for pool, resized in sizes.items():
-            size = next((each.event.reason for each in reversed(resized) if each.seq >> POSITION_BITS <= index), "")
-            holders = [each for each in active if pool in pools_of_version(each.definition)]
-            if size and len(holders) >= int(size):
-                found.setdefault(pool, wait_for(WhyKind.POOL, pool_detail(pool, len(holders), int(size)), holders))
-    return [*(wait for wait in waits if wait.kind is not WhyKind.CAP or was_at_cap or not found), *found.values()]
+    since, queue = max([row.enqueued_at, *ready]), row.queue or row.job
+    usage = _SlotUsage(tables, scope, row.index, since, LAST_MS if left_at < 0 else left_at)
+    own, found_waits = usage.versions_by_queue.get(queue, []), list[HistoryWait]()
+    if key and key_cap:
+        found_waits += usage.waits(_Limit(WhyKind.KEY, queue, own, {since: key_cap}, key))
+    for pool, resized in pools.items():
+        sizes = {max(each.at, since): int(each.event.reason or 0) for each in resized}
+        found_waits += usage.waits(_Limit(WhyKind.POOL, pool, usage.versions_by_pool.get(pool, []), sizes))
+    if not found_waits:
+        return waits
+    at_cap = usage.waits(_Limit(WhyKind.CAP, queue, own, {since: definition.number_parallel_job}))
+    others = (wait for wait in waits if wait.kind is not WhyKind.CAP)
+    return [*others, *sorted((*at_cap, *found_waits), key=lambda wait: wait.since)]
 
 
 def _key_of(tables: Tables, row: StoredRun) -> str | None:
     return next((each.overrides.concurrency_key for each in tables.at(StoredTrigger, "triggers", [row.seq])), None)
 
 
-def _active_runs(tables: Tables, index: int, at: int) -> Iterator[StoredRun]:
-    """The runs that held a slot after the record at this index, at this time; with -1, those that hold one now."""
-    if at < 0:
-        source, parameters = "INDEXED BY runs_by_end WHERE ended_at IS NULL AND admitted_at IS NOT NULL", []
-    else:
-        where = of_runs(tables, ALL_ROWS, RunFilter(from_ms=at, to_ms=at + 1))
-        where.add("admitted_at <= ?", at)
-        source, parameters = f"NOT INDEXED WHERE {where.sql}", where.parameters
-    for row in tables.bodies(StoredRun, f"SELECT body FROM runs {source} LIMIT {MAX_HOLDERS}", parameters):
-        admitted = next((row.index + each.index for each in row.events if isinstance(each.event, RunAdmitted)), 0)
-        if admitted <= index and (row.ended_at < 0 or row.end_index > index):
-            yield row
+class _SlotUsage:
+    """The runs that held slots during a wait, which began at the log's `index`. `LAST_MS` stands for an open end."""
+
+    def __init__(self, tables: Tables, scope: Scope, index: int, since: int, until: int) -> None:
+        self._tables, self._scope, self._index, self._since, self._until = tables, scope, index, since, until
+        self.versions_by_queue: dict[str, list[int]] = {}
+        self.versions_by_pool: dict[str, list[int]] = {}
+        where = self._admitted(RunFilter(from_ms=since - DELETION_MS, to_ms=until))
+        select = f"SELECT DISTINCT definition FROM runs NOT INDEXED WHERE {where.sql}"
+        for (number,) in tables.tuples(tuple[int], "definition", select, where.parameters):
+            if (declared := tables.definition(number)) is not None:
+                self.versions_by_queue.setdefault(declared.name, []).append(number)
+            for pool in (POOL_OF_ALL,) if declared is None else pools_of(declared.definition):
+                self.versions_by_pool.setdefault(pool, []).append(number)
+
+    def waits(self, limit: _Limit) -> Iterator[HistoryWait]:
+        """A wait for each period in which the limit was reached, with the holders at its start."""
+        holders = self._holders(limit)
+        known_until = self._until if len(holders) < MAX_HOLDERS else max(each.since for each in holders)
+        holders += self._deleted_holders(limit)
+        holders.sort()
+        periods = _full_periods(holders, limit.sizes, self._since, known_until)
+        for since, until, slots in nlargest(MAX_PERIODS, periods, key=lambda each: each.until - each.since):
+            held = [each.seq for each in holders if each.since <= since < each.until]
+            rows = sorted(self._tables.at(StoredRun, "runs", held[:MAX_DECODED_ROWS]), key=lambda each: each.seq)
+            ids = tuple(run_id_text(each.id) for each in islice(filter(self._scope.includes_run, rows), MAX_IDS))
+            detail = f"{_detail(limit, len(held), slots)}."
+            yield HistoryWait(limit.kind, detail, ids, since, -1 if until == LAST_MS else until, self._index)
+
+    def _admitted(self, selected: RunFilter, versions: list[int] | None = None) -> Conditions:
+        where = of_runs(self._tables, ALL_ROWS, selected)
+        where.add("admitted_at < ?", self._until)
+        if versions is not None:
+            where.add(f"definition IN {EACH}", json_array(versions))
+        return where
+
+    def _holders(self, limit: _Limit) -> list[_Holder]:
+        selected = RunFilter(from_ms=self._since, to_ms=self._until, concurrency_key=limit.key)
+        where = self._admitted(selected, limit.versions)
+        select = f"""SELECT seq, admitted_at, coalesce(ended_at, {LAST_MS}) AS until FROM runs NOT INDEXED
+            WHERE {where.sql} ORDER BY admitted_at LIMIT {MAX_HOLDERS}"""
+        return self._tables.tuples(_Holder, "seq, admitted_at, until", select, where.parameters)
+
+    def _deleted_holders(self, limit: _Limit) -> Iterator[_Holder]:
+        """The time after their end for which deleted runs kept their slots."""
+        since, deleted = self._since - DELETION_MS, (HistoryStatus.DELETED,)
+        selected = RunFilter(statuses=deleted, from_ms=since, to_ms=self._until, concurrency_key=limit.key)
+        where = self._admitted(selected, limit.versions)
+        select = f"SELECT body FROM runs INDEXED BY runs_by_status WHERE {where.sql} ORDER BY seq DESC LIMIT ?"
+        for row in self._tables.bodies(StoredRun, select, (*where.parameters, MAX_DECODED_ROWS)):
+            gone_at = next((each.at for each in row.later_events() if isinstance(each.event, RunGone)), row.ended_at)
+            yield _Holder(row.seq, row.ended_at, LAST_MS if row.holds_slot else gone_at)
+
+
+def _full_periods(
+    holders: Sequence[_Holder], sizes: Mapping[int, int], since: int, until: int
+) -> Iterator[_FullPeriod]:
+    """The periods between two times in which the holders had all slots. A size of 0 is no limit."""
+    changes = Counter(max(each.since, since) for each in holders)
+    changes.subtract(max(each.until, since) for each in holders)
+    taken = slots = 0
+    period: _FullPeriod | None = None
+    for at in sorted(at for at in (*changes, *sizes.keys() - changes.keys()) if at < until):
+        taken, slots = taken + changes[at], sizes.get(at, slots)
+        if period is not None and (taken < slots or slots != period.slots):
+            yield period._replace(until=at)
+            period = None
+        if period is None and 0 < slots <= taken:
+            period = _FullPeriod(at, until, slots)
+    if period is not None:
+        yield period
+
+
+def _detail(limit: _Limit, taken: int, slots: int) -> str:
+    if limit.kind is WhyKind.CAP:
+        return f"{taken} of {slots} slots of '{limit.name}' are held"
+    return key_detail(taken, slots) if limit.kind is WhyKind.KEY else pool_detail(limit.name, taken, slots)

@@ -6,7 +6,9 @@ from itertools import count
 import msgspec
 import pytest
 
+from slimjobs.core.audit.archive.lines import decode_records, record_lines
 from slimjobs.core.audit.what_if.comparison import compare_period
+from slimjobs.core.audit.what_if.digests import accept_digests
 from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.definitions import decide_configuration
@@ -16,7 +18,7 @@ from slimjobs.core.node.configuration_task import proposal
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events import schedules as schedule_events
 from slimjobs.eventlog.events.cluster import Checkpoint, ClockReset, ClusterFounded, DependencyChanged, LevelRaised
-from slimjobs.eventlog.events.definitions import Overrides, Source
+from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Source
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.record import Record
@@ -391,3 +393,38 @@ def test_run_passed_over_by_a_new_leader_waits_as_recorded(obstacle):
     log.add(170, runs.RunSucceeded(A))
     assert waits(log.simulated(configuration))[2] == 60
     assert waits(log.simulated(cap(2, DependsOn=["db"])))[2] == (60 if obstacle == "pause" else 0)
+
+
+def simulated_from_archive(log, configuration, skipped_records=0):
+    """The simulated figures of the only job, from the log as an archive with digests has it."""
+    records = list(decode_records(line for each in log.records for line in record_lines(*each, b"digest key")))
+    state = State()
+    for index, record in records[:skipped_records]:
+        apply(state, index, b"", record)
+    prepared = accept_digests(state, records[skipped_records:], configuration)
+    [job] = compare_period(state, *prepared, Limits(), (0, ms(YEAR))).jobs
+    return job.simulated
+
+
+@pytest.mark.parametrize("skipped_records", [0, 2])
+@pytest.mark.parametrize(
+    ("change", "peak"),
+    [({}, 1), ({"Schedule": "1 * * * *"}, 1), ({"Args": ["other"]}, 1), ({"ConcurrencyKey": "other"}, 2)],
+)
+def test_declared_schedule_shares_its_key_with_archived_triggers(change, peak, skipped_records):
+    job = {"NumberParallelJob": 2, "NumberParallelPerKey": 1}
+    schedule = EVERY_MINUTE | {"ConcurrencyKey": "acme", "Environments": [{"Name": "A", "Value": "b"}]}
+    log = Log(configure({"job": [schedule]}, job=job))
+    log.add(50, log.enqueued(A, concurrency_key="acme"), runs.RunAdmitted(A))
+    log.add(70, runs.RunSucceeded(A))
+    simulated = simulated_from_archive(log, configure({"job": [schedule | change]}, job=job), skipped_records)
+    assert (simulated.admitted, simulated.peak_slots) == (2, peak)
+
+
+@pytest.mark.parametrize(("variable", "declared"), [("TRACEPARENT", False), ("OF_THE_SCHEDULE", True)])
+def test_run_of_a_role_is_not_refused_for_variables_that_it_did_not_choose(variable, declared):
+    log = Log(configuration := cap(1, AllowedOverrides=["ConcurrencyKey"]))
+    variables = (EnvironmentVariable(variable, f"00-{'a' * 32}-{'b' * 16}-01"),)
+    enqueued = log.enqueued(A, concurrency_key="acme", environments=variables)
+    log.add(1, msgspec.structs.replace(enqueued, owner="ci", declared=declared), runs.RunAdmitted(A))
+    assert simulated_from_archive(log, configuration).admitted == 1

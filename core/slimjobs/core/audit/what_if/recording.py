@@ -154,6 +154,7 @@ class Recording:
     `last_index`, `until_ms`: where the period ends. `figures`: what was recorded in it. `watched_from`: the index from
     which the log tells a dependency's readiness. `reconfigured_at`, `reset_at`: the indices and times of such changes.
     `observed_again`: the indices from which a dependency no longer made the leader pass over a run.
+    `configured_plans`: by job, all schedules that a recorded configuration has declared.
     """
 
     def __init__(self, state: State, defined: Iterable[str], to_ms: int) -> None:
@@ -165,7 +166,11 @@ class Recording:
         self._medians: dict[str, int] = {}
         self._definitions = {number: version.definition for number, version in state.versions.items()}
         self._sources = {name: state.versions[number].source for name, number in state.current.items()}
-        self._declared = {key for key, each in state.schedules.by_id.items() if each.source is Source.CONFIGURATION}
+        self.configured_plans = defaultdict[str, dict[schedules.ScheduleId, schedules.Plan]](dict)
+        for each in state.schedules.by_id.values():
+            if each.source is Source.CONFIGURATION:
+                self.configured_plans[each.job][each.schedule] = each.plan
+        self._declared = {key for plans in self.configured_plans.values() for key in plans}
         self._observed_in: dict[str, int] = {}
         self._unobserved: set[str] = set()
         self._last_change = 0, ""
@@ -407,9 +412,10 @@ class Recording:
                     self.watched_from.setdefault(dependency, index)
             case cluster.DefinitionRemoved(name):
                 is_configured = self._sources.pop(name) is Source.CONFIGURATION
-            case schedules.ScheduleAdded(schedule, _, Source.CONFIGURATION):
+            case schedules.ScheduleAdded(schedule, job, Source.CONFIGURATION, plan):
                 is_configured = True
                 self._declared.add(schedule)
+                self.configured_plans[job][schedule] = plan
             case schedules.ScheduleRemoved(schedule) if schedule in self._declared:
                 is_configured = True
                 self._declared.remove(schedule)

@@ -20,6 +20,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.audit.what_if import recording as what_if_recording
+from slimjobs.core.audit.what_if.digests import with_recorded_keys
 from slimjobs.core.audit.what_if.figures import PeriodMeter
 from slimjobs.core.decide import commands
 from slimjobs.core.decide.decision import Decision, Limits
@@ -392,6 +393,7 @@ class WhatIfSimulation:
             event.overrides,
             event.path,
             scheduled_at=event.scheduled_at,
+            declared=event.declared,
             items=tuple(commands.ItemRequest(each.job, each.overrides) for each in items),
             owner=event.owner if event.overrides.concurrency_key else "",
         )
@@ -428,7 +430,8 @@ class WhatIfSimulation:
         self.assumed_ready = sorted(name for name in names if watched_from.get(name, _NEVER) > state.index)
         self._apply([cluster_events.DependencyChanged(name, True) for name in self.assumed_ready])
         command = commands.Configure(definitions, given.schedules, pools=given.pools)
-        self._apply(decide_configuration(state, command, self._timetables, state.at).events)
+        events = decide_configuration(state, command, self._timetables, state.at).events
+        self._apply(list(with_recorded_keys(events, given.schedules, self._recording.configured_plans)))
 
     def _declare(self, event: cluster_events.DefinitionDeclared | cluster_events.DefinitionRemoved) -> None:
         """Follow the CronJobs. The given configuration replaces every recorded one, and wins over a CronJob."""

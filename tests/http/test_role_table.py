@@ -1,4 +1,4 @@
-"""Every route with every role, for a job inside and outside the role's patterns.
+"""Every route with every role, of a token and of a proxy's user, for a job inside and outside the role's patterns.
 
 The requests are derived from the table of routes. `ALLOWED` states the rights a second time, so a new route fails here
 until somebody has decided who may use it.
@@ -114,11 +114,13 @@ def test_every_route_declares_the_right_of_the_table():
 @pytest.mark.parametrize(
     "role", [each if each is Role.OPERATE else pytest.param(each, marks=pytest.mark.slow) for each in Role]
 )
-async def test_role_gets_exactly_its_routes_and_jobs(role, tmp_path, orchestrator):
+@pytest.mark.parametrize("caller", ["token", pytest.param("user", marks=pytest.mark.slow)])
+async def test_role_gets_exactly_its_routes_and_jobs(role, caller, tmp_path, orchestrator):
     async with (
         node_with_history(tmp_path / "data", DEFINITIONS.items(), orchestrator) as node,
         signed_in(node, tmp_path) as clients,
     ):
+        clients = clients.users if caller == "user" else clients
         requests = Requests(clients, orchestrator)
         for job in (INSIDE, *OUTSIDE):
             await requests.run(job, "Failed")

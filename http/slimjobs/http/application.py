@@ -6,7 +6,7 @@ Triggers are the hot path, and Quart would cost more than all their other work. 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 from urllib.parse import parse_qs
 
@@ -23,7 +23,6 @@ from hypercorn.typing import (
 )
 
 from slimjobs.core.addresses import host_of
-from slimjobs.core.decide.errors import Forbidden
 from slimjobs.core.machine.memory_gauge import REQUEST_REFUSED
 from slimjobs.core.node.backups.api import BackupService
 from slimjobs.core.node.service import NodeService
@@ -34,10 +33,11 @@ from slimjobs.http.framework import BODY_SECONDS, REQUEST_CONTEXT, QuartApp
 from slimjobs.http.metrics.process import EXTERNAL_REQUESTS, MEMORY, ProcessMetrics
 from slimjobs.http.middleware.cors import apply_cors
 from slimjobs.http.middleware.negotiation import reject_encoded
+from slimjobs.http.middleware.proxies import HiddenProxyDetector, with_prefix
 from slimjobs.http.middleware.request_log import RequestLog
 from slimjobs.http.middleware.tracing import REQUEST_ID, trace_of
 from slimjobs.http.middleware.trust import TrustPolicy
-from slimjobs.http.problems import DETAILS, plain_problem, refusal_response, too_large
+from slimjobs.http.problems import DETAILS, plain_problem, revoked, too_large
 from slimjobs.http.responses import Header, HttpResponse
 from slimjobs.http.routes import triggers
 from slimjobs.http.routes.dashboard import FILES_PREFIX
@@ -53,6 +53,10 @@ PROBES: Final = frozenset({"/health", "/ready"})
 # The dashboard loads dozens of files at once and fails without any one of them, so they have their own rate limit.
 FILES_PER_SECOND, FILES_BURST = 50, 500
 
+# The status does not become 401: the token may be meant for a gateway, and public jobs need none. A response with any
+# status may have this header (RFC 9110 §11.6.1).
+_TOKEN_REFUSED: Final = (b"www-authenticate", b'Bearer error="invalid_token"')
+
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
 
 Headers = dict[bytes, bytes]
@@ -66,6 +70,7 @@ def create_app(
     authenticator: Authenticator | None = None,
     awaits_pods: Callable[[], bool] = lambda: False,
     backups: BackupService | None = None,
+    hidden_proxy: HiddenProxyDetector | None = None,
 ) -> ASGIFramework:
     """The REST API of a node, as an ASGI application for `server.serve`.
 
@@ -75,7 +80,7 @@ def create_app(
     api = ApiContext(service, settings, trio.Event() if stop is None else stop, metrics or ProcessMetrics())
     api.awaits_pods, api.backups = awaits_pods, backups or api.backups
     api.openapi_document = _openapi_document
-    return Application(api, authenticator or NullAuthenticator())
+    return Application(api, authenticator or NullAuthenticator(), hidden_proxy or HiddenProxyDetector())
 
 
 def _openapi_document() -> bytes:
@@ -87,7 +92,8 @@ def _openapi_document() -> bytes:
 class Application:
     """The ASGI application."""
 
-    def __init__(self, api: ApiContext, authenticator: Authenticator) -> None:
+    def __init__(self, api: ApiContext, authenticator: Authenticator, hidden_proxy: HiddenProxyDetector) -> None:
+        self._hidden_proxy = hidden_proxy
         self._api = api
         self._framework = QuartApp(api)
         self._request_log = RequestLog()
@@ -101,6 +107,7 @@ class Application:
             settings.user_header,
             settings.access_tokens,
             settings.internal_role,
+            settings.groups_header,
         )
         budget_bytes = max(BODY_BUDGET_BYTES, self._framework.max_body_bytes)
         memory = api.metrics.memory
@@ -122,23 +129,23 @@ class Application:
         peer = scope["client"][0] if scope["client"] else ""
         local = scope["server"][0] if scope["server"] else ""
         caller = await self._trust.classify(peer, headers, local, scope["scheme"])
-        cors_headers: Sequence[Header] = ()
+        if caller.trusted_by_default and scope["path"] not in PROBES:
+            self._hidden_proxy.inspect(scope["http_version"], headers)
+        added: list[Header] = [_TOKEN_REFUSED] if caller.token_refused else []
         if origins := self._api.settings.cors_origins:
             caller, cors_headers = apply_cors(origins, caller, scope["method"], headers)
+            added += cors_headers
         client = scope.get("state", {}).get(CLIENT_STREAM)
         context = RequestContext(caller, scope["path"], trace_of(headers), client.has_left if client else bool)
-        responder = _Responder(send, self._api, context, cors_headers)
-        tokens, token = self._api.settings.access_tokens, context.caller.token
+        responder = _Responder(send, self._api, context, added, self._trust.prefix(peer, headers))
         try:
-            if tokens is None or token is None or scope["method"] != "GET":  # a command must get its response
+            if caller.credential is None or scope["method"] != "GET":  # a command must get its response
                 await self._dispatch(scope, headers, context, receive, responder)
             else:
-                with tokens.until_revoked(token) as revocation:
+                with self._api.until_revoked(caller) as revocation:
                     await self._dispatch(scope, headers, context, receive, responder)
                 if revocation.cancelled_caught and not responder.status:
-                    await responder.send_response(
-                        refusal_response(Forbidden("The token was revoked or changed."), context.path)
-                    )
+                    await responder.send_response(revoked(context.path))
         finally:
             route, seconds = route_of(scope["method"], context.path), trio.current_time() - started
             self._api.metrics.count_response(route, scope["method"], responder.status, seconds)
@@ -242,11 +249,12 @@ class _Responder:
     """Sends a response, and keeps its status, its log index and an error's body for the request log."""
 
     def __init__(
-        self, send: ASGISendCallable, api: ApiContext, context: RequestContext, added: Sequence[Header]
+        self, send: ASGISendCallable, api: ApiContext, context: RequestContext, added: Sequence[Header], prefix: bytes
     ) -> None:
         self._send = send
         self._api = api
         self._headers = (REQUEST_ID, context.trace.request.encode()), *added
+        self._prefix = prefix
         self.status = 0
         self.index = 0
         self.problem = b""
@@ -256,7 +264,7 @@ class _Responder:
         self.status, newest = response.status, self._api.newest_index
         self.index = newest if response.index is None else response.index
         self.problem = response.body if response.status >= 400 else b""
-        headers = [*response.header_list(newest), *self._headers]
+        headers = self._complete(response.header_list(newest))
         await self._send({"type": "http.response.start", "status": response.status, "headers": headers})
         await self._send({"type": "http.response.body", "body": response.body, "more_body": False})
 
@@ -264,10 +272,13 @@ class _Responder:
         """Send a part of a response that comes from the framework."""
         if event["type"] == "http.response.start":
             self.status, self.index = event["status"], self._api.newest_index
-            event = {**event, "headers": [*event["headers"], *self._headers]}
+            event = {**event, "headers": self._complete(event["headers"])}
         elif event["type"] == "http.response.body" and self.status >= 400 and not self.problem:
             self.problem = event["body"]
         await self._send(event)
+
+    def _complete(self, headers: Iterable[Header]) -> list[Header]:
+        return [*(with_prefix(headers, self._prefix) if self._prefix else headers), *self._headers]
 
 
 class _WholeBody:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import AbstractContextManager, asynccontextmanager
 from itertools import product
 from typing import TYPE_CHECKING, Final, TypeVar
 
@@ -29,6 +29,7 @@ from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
 from slimjobs.eventlog.events.roles import Right, Rights, Role
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.metrics.process import ProcessMetrics
+from slimjobs.http.middleware.read_log import ReadLog
 from slimjobs.http.middleware.tracing import Trace
 from slimjobs.http.middleware.trust import Caller, Network
 from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response
@@ -52,7 +53,7 @@ _T = TypeVar("_T")
 class ApiSettings(msgspec.Struct, frozen=True):
     """The settings that the REST API uses."""
 
-    trusted_networks: tuple[Network, ...] = ()
+    trusted_networks: tuple[Network, ...] | None = ()  # None: the default, loopback
     trusted_proxies: tuple[Network, ...] = ()
     names: frozenset[str] = frozenset()
     max_body_bytes: int = 256 * 1024
@@ -62,6 +63,7 @@ class ApiSettings(msgspec.Struct, frozen=True):
     connections: ConnectionLimits = ConnectionLimits()
     local_token: str | None = None
     user_header: str | None = None
+    groups_header: str | None = None
     access_tokens: AccessTokens | None = None
     service_account_tokens: bool = False
     cors_origins: tuple[str, ...] = ()
@@ -88,6 +90,7 @@ def api_settings(
         ),
         local_token=local_token,
         user_header=settings.trusted_proxy_user_header,
+        groups_header=settings.trusted_proxy_groups_header,
         access_tokens=access_tokens,
         internal_role=settings.internal_role,
         cors_origins=settings.cors_allow_origin,
@@ -160,6 +163,7 @@ class ApiContext:
         self.settings = settings
         self.metrics = metrics
         self.reads = SharedReads(service, metrics.memory, 0 if settings.has_virtual_time else CACHE_BYTES)
+        self.read_log = ReadLog()
         self._stop = stop
         self.awaits_pods: Callable[[], bool] = lambda: False
         self.backups: BackupService = NoBackups()
@@ -215,6 +219,17 @@ class ApiContext:
             if reply is not None and not isinstance(reply.value, RunDetail):
                 return reply
         return await self.view(msgspec.structs.replace(query, wait_seconds=0.0), stale)
+
+    def is_revoked(self, caller: Caller) -> bool:
+        """Whether the token file no longer gives the caller the rights with which its request began."""
+        tokens = self.settings.access_tokens
+        return tokens is not None and caller.credential is not None and tokens.is_revoked(caller.credential)
+
+    def until_revoked(self, caller: Caller) -> AbstractContextManager[trio.CancelScope]:
+        """A scope that is cancelled once the caller `is_revoked`."""
+        if (tokens := self.settings.access_tokens) is None or caller.credential is None:
+            return trio.CancelScope()
+        return tokens.until_revoked(caller.credential)
 
     @property
     def is_stopping(self) -> bool:

@@ -141,14 +141,9 @@ def with_reason(response: HttpResponse | StreamingResponse, reason: str) -> Http
     return msgspec.structs.replace(response, body=json_body(document))
 
 
-def with_token_error(response: HttpResponse | StreamingResponse, reason: str) -> HttpResponse | StreamingResponse:
-    """The response for a caller that is external although it sent a token. A 403 gets the reason in its `detail`.
-
-    The status does not become 401: the token may be meant for a gateway, and public jobs need none.
-    """
-    response = with_reason(response, reason)
-    challenge = (b"www-authenticate", b'Bearer error="invalid_token"')  # any status may have it (RFC 9110 §11.6.1)
-    return msgspec.structs.replace(response, headers=(*response.headers, challenge))
+def revoked(instance: str) -> HttpResponse:
+    """The 403 for a caller that has lost its rights during its request."""
+    return refusal_response(errors.Forbidden("The token was revoked or changed."), instance)
 
 
 def unknown_outcome(detail: str, parent_path: str, resource: RunId, instance: str) -> HttpResponse:

@@ -43,7 +43,8 @@ def test_defaults_on_a_laptop() -> None:
         log_format=LogFormat.CONSOLE,
         trusted_proxies=(),
         trusted_proxy_user_header=None,
-        trusted_networks=(ip_network("127.0.0.0/8"), ip_network("::1/128")),
+        trusted_proxy_groups_header=None,
+        trusted_networks=None,
         host_names=(),
         cors_allow_origin=(),
         job_default_time_zone="UTC",
@@ -264,3 +265,16 @@ def test_only_docker_in_a_container_listens_everywhere_and_trusts_nobody() -> No
     for other in (settings(container), settings(SlimFaas__Orchestrator="Docker")):
         assert (other.http_host, other.trusted_networks) == ("127.0.0.1", settings().trusted_networks)
     assert settings(container).orchestrator is OrchestratorKind.PROCESS
+
+
+@pytest.mark.parametrize("text", ["none", "None", " "])
+def test_no_network_can_be_trusted(text):
+    assert settings(SlimFaas__TrustedNetworks=text).trusted_networks == ()
+
+
+def test_groups_header_names_the_settings_that_it_needs():
+    assert list(
+        read_result(SlimFaas__TrustedProxyGroupsHeader="X-Groups", SlimFaas__TrustedProxies="::1").problems
+    ) == [
+        "SlimFaas__TrustedProxyGroupsHeader also needs SlimFaas__TrustedProxyUserHeader and SlimFaas__AccessTokenFile"
+    ]

@@ -5,6 +5,7 @@ import secrets
 import pytest
 import trio
 import trio.testing
+from structlog.testing import capture_logs
 
 from slimjobs.core.node.access_tokens import MAX_FILE_BYTES, MAX_PROBLEMS, POLL_SECONDS, AccessTokens
 from slimjobs.eventlog.events.roles import Grant, Rights, Role
@@ -49,8 +50,15 @@ def test_file_may_have_comments_and_several_tokens_of_a_name(file):
         ("bob:" + "x" * 40, "easy to guess"),
         ("bob:" + "0123456789abcdef" * 2, "easy to guess"),
         (f"bob:{FIRST}", "an earlier line has the same token"),
+        (f"proxy {FIRST}", "an earlier line has the same token"),
+        (f"PROXY {SECOND} admin", "only a token"),
+        (f"proxy {SECOND[:31]}", "32 to 512 characters"),
+        ("user bob", "must be a role"),
+        ("group Domain Admins read", "double quotes"),
+        ("group a,b read", "no comma"),
+        ('group "" read', "1 to 256"),
     ],
-    ids=range(17),
+    ids=range(24),
 )
 def test_wrong_line_is_named_but_not_quoted(file, line, error):
     file.write_text(f"# team\nalice:{FIRST}\n{line}\n")
@@ -61,7 +69,7 @@ def test_wrong_line_is_named_but_not_quoted(file, line, error):
     assert not any(part[:5] in problem.replace(str(file), "") for part in line.split(":") if part)
     assert name_of(tokens, FIRST) == "alice"
     assert name_of(tokens, SECOND) is None
-    assert name_of(tokens, line.rpartition(":")[2]) == ("alice" if FIRST in line else None)
+    assert name_of(tokens, line.rpartition(":")[2].removeprefix("proxy ")) == ("alice" if FIRST in line else None)
 
 
 @pytest.mark.parametrize(
@@ -104,3 +112,66 @@ async def test_broken_reload_still_revokes(file, mock_clock, nursery):
     assert await reloaded() == (1, None, None)
     file.write_text(f"alice:{FIRST}")
     assert await reloaded() == (0, "alice", None)
+
+
+@pytest.mark.parametrize("end", ["\nread", "\r\n\n# note\n  Trigger a # why: b", " operate\ndeploy-*"])
+def test_slipped_role_or_jobs_disable_the_token(file, end):
+    file.write_text(f"alice:{FIRST}\nci:{SECOND}{end}\n")
+    tokens = AccessTokens(file)
+    assert (name_of(tokens, FIRST), name_of(tokens, SECOND)) == ("alice", None)
+    assert "line 2" in tokens.problems[0]
+    assert "slipped" in tokens.problems[0]
+
+
+@pytest.mark.parametrize("name", ["user", "group", "proxy", "read"])
+def test_token_may_be_named_like_a_keyword(file, name):
+    file.write_text(f"{name}:{FIRST}\n{name}  : {SECOND} read")
+    tokens = AccessTokens(file)
+    assert (tokens.problems, name_of(tokens, FIRST), name_of(tokens, SECOND)) == ((), name, name)
+
+
+def test_second_role_is_a_job_and_gets_a_warning(file):
+    file.write_text(f"ci:{FIRST} read trigger")
+    with capture_logs() as messages:
+        tokens = AccessTokens(file)
+    assert (tokens.problems, tokens.find(FIRST.encode()).rights.grant.jobs) == ((), ("trigger",))
+    assert [(each["line"], "'trigger'" in each["reason"]) for each in messages] == [(1, True)]
+
+
+@pytest.mark.parametrize(
+    ("user", "groups", "role"),
+    [
+        ("zoë", "org:ops", "read"),
+        ("Zoë", "", None),
+        ("carol", "Domain Admins, org:ops", "operate"),
+        ("carol", "x,Domain Admins", "admin"),
+        ("org:ops", "zoë", None),
+        ("mistyped", "Domain Admins", None),
+        ("carol", "slipped,Domain Admins", None),
+        ("", "Domain Admins", None),
+        ("carol, zoë", "Domain Admins", None),
+    ],
+)
+def test_first_matching_line_decides_even_if_invalid(file, user, groups, role):
+    lines = "user zoë read", "user mistyped raed", "group slipped read\na-*", "group org:ops operate"
+    file.write_text("\n".join((*lines, 'group "Domain Admins" admin', f"proxy {FIRST}")), "utf-8")
+    assert AccessTokens(file).find_user(FIRST.encode(), user.encode(), groups.encode()).rights.role == role
+
+
+async def test_changed_roles_are_logged(file, mock_clock, nursery):
+    same = f"proxy {FIRST}\ngroup staff read\n"
+    file.write_text(f"{same}ci:{SECOND}\ngroup ops read")
+    tokens, (send, reports) = AccessTokens(file), trio.open_memory_channel(9)
+    nursery.start_soon(tokens.reload_forever, send.send_nowait)
+    await trio.testing.wait_all_tasks_blocked()
+    file.write_text(f"{same}group ops operate a-*\nuser {SECOND}")
+    with capture_logs() as messages:
+        mock_clock.jump(POLL_SECONDS)
+        await reports.receive()
+        for groups in (b"staff", b"staff", b"ops"):
+            tokens.find_user(FIRST.encode(), b"bob", groups)
+    assert [(each["kind"], each["name"], each["before"], each["after"]) for each in messages[1:]] == [
+        ("token", "ci", "admin", "none"),
+        ("group", "ops", "read", "operate a-*"),
+        ("user", "bob", "read", "operate a-*"),
+    ]

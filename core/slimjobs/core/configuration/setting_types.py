@@ -22,6 +22,9 @@ Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 MAX_INTEGER: Final = 2**53
 
+UNSET: Final = "\0"
+"""A default that differs from every value, since no variable or flag can contain it."""
+
 
 @dataclass(frozen=True)
 class SettingType(Generic[T]):
@@ -152,6 +155,8 @@ def _time_zone(text: str) -> str:
 
 
 def _networks(text: str) -> tuple[Network, ...]:
+    if text.lower() == "none":
+        return ()
     return tuple(ipaddress.ip_network(item.strip()) for item in text.split(",") if item.strip())
 
 
@@ -215,7 +220,9 @@ ANY_TEXT: Final = SettingType("any text", str)
 BOOLEAN: Final = SettingType("true or false", _boolean)
 PATH: Final = SettingType("a path", _path)
 TIME_ZONE: Final = SettingType("an IANA time zone such as Europe/Paris", _time_zone)
-NETWORKS: Final = SettingType("networks such as 10.0.0.0/8,fd00::/8 (no bits set beyond the mask)", _networks)
+NETWORKS: Final = SettingType("networks such as 10.0.0.0/8,fd00::/8 (no bits set beyond the mask), or none", _networks)
+# Not `optional`: a value of blanks means no network.
+TRUSTED_NETWORKS: Final = SettingType(NETWORKS.description, lambda text: None if text == UNSET else _networks(text))
 DOMAINS: Final = SettingType("domains such as jobs.example.com,jobs.example.org (no ports)", _domains)
 ORIGINS: Final = SettingType("origins such as https://app.example.com,http://localhost:3000, or *", _origins)
 HOST: Final = SettingType("an address or host name of this machine, or * for all its addresses", _host)
@@ -228,6 +235,6 @@ LABEL_VALUE: Final = matching(
 )
 NAME: Final = matching(NODE_NAME, "the name of a node: letters, digits, '-', '.' and '_'")
 USER_HEADER: Final = matching(
-    r"(?i)(?!(proxy-)?authorization$|cookie$)[a-z0-9_-]{1,100}",
+    r"(?i)(?!(proxy-)?authorization$|cookie$|x-slimfaas-proxy-token$)[a-z0-9_-]{1,100}",
     "the name of a header without credentials, such as X-Forwarded-User",
 )

@@ -186,7 +186,13 @@ class Settings:
         "SlimFaas__TrustedProxyUserHeader",
         kinds.optional(kinds.USER_HEADER),
         "",
-        "header in which trusted proxies name the user, for the log",
+        "header in which trusted proxies name the user",
+    )
+    trusted_proxy_groups_header: str | None = setting(
+        "SlimFaas__TrustedProxyGroupsHeader",
+        kinds.optional(kinds.USER_HEADER),
+        "",
+        "header in which they list the user's groups; the token file then decides the role of every request from them",
     )
     access_token_file: Path | None = setting(
         "SlimFaas__AccessTokenFile",
@@ -200,12 +206,13 @@ class Settings:
         "admin",
         "role of callers that are trusted by their address or service account",
     )
-    trusted_networks: tuple[Network, ...] = setting(
+    # None is the default trust in loopback. Unlike a listed network, it ends at any sign of a proxy.
+    trusted_networks: tuple[Network, ...] | None = setting(
         "SlimFaas__TrustedNetworks",
-        kinds.NETWORKS,
+        kinds.TRUSTED_NETWORKS,
         EnvironmentDefault(
             "none for Kubernetes, and for Docker inside a container; else loopback",
-            _by_reach("127.0.0.0/8,::1/128", ""),
+            _by_reach(kinds.UNSET, "none"),
         ),
         "networks of internal callers, besides the namespace's pods",
     )
@@ -524,6 +531,13 @@ def conflicts(settings: Settings) -> Iterator[str]:
         yield "SlimFaas__JobsConfiguration and SlimFaas__JobsConfigurationFile are both set; set only one"
     if (settings.http_tls_certificate is None) != (settings.http_tls_key is None):
         yield "SlimFaas__HttpTlsCertificate and SlimFaas__HttpTlsKey belong together; set both or neither"
+    for_roles = {
+        "SlimFaas__TrustedProxies": settings.trusted_proxies,
+        "SlimFaas__TrustedProxyUserHeader": settings.trusted_proxy_user_header,
+        "SlimFaas__AccessTokenFile": settings.access_token_file,
+    }
+    if settings.trusted_proxy_groups_header and (missing := [key for key, value in for_roles.items() if not value]):
+        yield f"SlimFaas__TrustedProxyGroupsHeader also needs {' and '.join(missing)}"
     tls: Sequence[Path | None] = (settings.tls_certificate, settings.tls_key, settings.tls_authority)
     if any(tls) and not all(tls):
         yield "SlimData__TlsCertificate, SlimData__TlsKey and SlimData__TlsAuthority belong together; set all or none"

@@ -103,7 +103,7 @@ class WebhooksLoaded(msgspec.Struct, frozen=True):
     rate_limited: frozenset[str] = frozenset()
 
 
-ProblemSource = Literal["configuration", "access tokens", "backups"]
+ProblemSource = Literal["configuration", "access tokens", "proxy", "backups"]
 
 
 class ProblemsReported(msgspec.Struct, frozen=True):

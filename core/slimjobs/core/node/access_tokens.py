@@ -1,13 +1,10 @@
-"""Named access tokens: the file of `SlimFaas__AccessTokenFile`, with one `name:token [role [job ...]]` per line.
-
-No error quotes the file, since any part of a wrong line may be a secret. Only digests of the tokens are kept.
-"""
+"""The named tokens and the roles of a proxy's users that are in force: `token_file` as it was last read."""
 
 from __future__ import annotations
 
 import hashlib
 import os
-import re
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -16,34 +13,28 @@ from typing import Final, NamedTuple, NoReturn
 import structlog
 import trio
 
-from slimjobs.core.json.characters import visible
+from slimjobs.core.node.token_file import LineKind, RoleLine, TokenFile, proxy_name
 from slimjobs.core.text_files import TextFileError, read_text_file
-from slimjobs.eventlog.events.names import MAX_JOB_NAME
-from slimjobs.eventlog.events.roles import ADMINISTRATOR, Grant, Rights, Role
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, USER_OWNER, Grant, Rights, Role
 
 SETTING: Final = "SlimFaas__AccessTokenFile"
 POLL_SECONDS: Final = 1.0
 MAX_FILE_BYTES: Final = 64 * 1024
 MAX_PROBLEMS: Final = 10
-MAX_PATTERNS: Final = 100
-MIN_CHARACTERS, MAX_CHARACTERS = 32, 512
-MIN_DISTINCT_CHARACTERS: Final = 8
-"""32 random hexadecimal digits have fewer with a probability of 4 in 100 million."""
-
-_NAME: Final = re.compile(rb"[A-Za-z0-9][A-Za-z0-9._@+-]{0,63}")
-_PATTERN: Final = re.compile(rb"[a-z0-9*][a-z0-9._*-]{0,%d}" % (MAX_JOB_NAME - 1))
-_ROLES: Final = {role.encode(): role for role in Role}
-_TOKEN: Final = re.compile(rb"[A-Za-z0-9._~+/-]+=*")  # what a header can carry (RFC 6750 §2.1)
+MAX_REMEMBERED_USERS: Final = 1000
+NO_ROLE: Final = "none"
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.configuration")
 
 
-class NamedToken(NamedTuple):
-    """A token that is in force. One name may have several."""
+class Credential(NamedTuple):
+    """What a caller has signed in with: a named token, or the proxy's word for a user."""
 
     name: str
-    digest: bytes
-    rights: Rights
+    owner: str  # see `roles`; it differs between a token and a user of one name
+    rights: Rights  # EXTERNAL for a user whom no line gives a role
+    digest: bytes  # of the named token, or of the proxy's
+    groups: bytes | None = None  # the proxy's header; None for a named token
 
 
 class AccessTokens:
@@ -56,21 +47,45 @@ class AccessTokens:
     def __init__(self, file: Path) -> None:
         self._file = file
         self._key = os.urandom(32)
-        self._by_digest: dict[bytes, NamedToken] = {}
-        self._in_use: dict[trio.CancelScope, NamedToken] = {}
+        self._lines = TokenFile(b"", self._digest)
+        self._in_use: dict[trio.CancelScope, Credential] = {}
+        self._user_roles: dict[str, str] = {}  # at each user's last request, least recent first
         self._version: bytes | None = None
         self.problems: tuple[str, ...] = ()
         self._update(self._read())
 
-    def find(self, token: bytes) -> NamedToken | None:
-        """The entry of a token. Only keyed digests are compared, so the time that this takes reveals no token."""
-        return self._by_digest.get(self._digest(token))
+    @property
+    def token_names(self) -> frozenset[str]:
+        return frozenset(line.name for line in self._lines.tokens.values())
+
+    @property
+    def has_proxy_lines(self) -> bool:
+        return bool(self._lines.proxy_tokens or self._lines.users_and_groups)
+
+    def find(self, token: bytes) -> Credential | None:
+        """The holder of a named token. Only keyed digests are compared, so the time that this takes reveals none."""
+        return self._holder(self._digest(token))
+
+    def find_user(self, proxy_token: bytes, user: bytes, groups: bytes) -> Credential | None:
+        """The user in a proxy's headers, with an empty name if they have no valid one. None if its token is wrong."""
+        found = self._user(self._digest(proxy_token), proxy_name(user) or "", groups)
+        if found is not None and found.name:
+            self._track_role(found)
+        return found
+
+    def is_revoked(self, credential: Credential) -> bool:
+        """Whether it is no longer accepted, or would get other rights now."""
+        if credential.groups is None:
+            return self._holder(credential.digest) != credential
+        return self._user(credential.digest, credential.name, credential.groups) != credential
 
     @contextmanager
-    def until_revoked(self, token: NamedToken) -> Iterator[trio.CancelScope]:
-        """Cancel the block when the token is revoked or gets other rights: a stream would keep the old ones."""
+    def until_revoked(self, credential: Credential) -> Iterator[trio.CancelScope]:
+        """Cancel the block once the credential `is_revoked`: a stream or a wait would keep the old rights."""
         with trio.CancelScope() as scope:
-            self._in_use[scope] = token
+            if self.is_revoked(credential):
+                scope.cancel()
+            self._in_use[scope] = credential
             try:
                 yield scope
             finally:
@@ -80,13 +95,39 @@ class AccessTokens:
         """Read the file every second, and report its problems whenever it has changed."""
         while True:
             await trio.sleep(POLL_SECONDS)
+            before = self._lines
             if not self._update(await trio.to_thread.run_sync(self._read, abandon_on_cancel=True)):
                 continue
-            _log.info("read the changed access tokens", tokens=len(self._by_digest), problems=len(self.problems))
+            _log.info("read the changed access tokens", tokens=len(self._lines.tokens), problems=len(self.problems))
             report(self.problems)
-            for scope, token in self._in_use.items():
-                if self._by_digest.get(token.digest) != token:
+            old, new = _roles_by_name(before), _roles_by_name(self._lines)
+            for key in old | new:
+                _log_if_changed(*key, old.get(key, NO_ROLE), new.get(key, NO_ROLE))
+            for scope, credential in self._in_use.items():
+                if self.is_revoked(credential):
                     scope.cancel()
+
+    def _holder(self, digest: bytes) -> Credential | None:
+        line = self._lines.tokens.get(digest)
+        return None if line is None else Credential(line.name, line.name, _rights(line, line.name), digest)
+
+    def _user(self, digest: bytes, name: str, groups: bytes) -> Credential | None:
+        if digest not in self._lines.proxy_tokens:
+            return None
+        member_of = {proxy_name(each.strip()) for each in groups.split(b",")}
+        owner = USER_OWNER.format(name)
+        for line in self._lines.users_and_groups if name else ():
+            if line.name == name if line.kind is LineKind.USER else line.name in member_of:
+                return Credential(name, owner, _rights(line, owner), digest, groups)
+        return Credential(name, owner, EXTERNAL, digest, groups)
+
+    def _track_role(self, user: Credential) -> None:
+        """Log a change since the user's last request. Joining a group changes the role, but not the file."""
+        role = _role_text(user.rights)
+        _log_if_changed(LineKind.USER, user.name, self._user_roles.pop(user.name, role), role)
+        self._user_roles[user.name] = role
+        if len(self._user_roles) > MAX_REMEMBERED_USERS:
+            del self._user_roles[next(iter(self._user_roles))]
 
     def _digest(self, secret: bytes) -> bytes:
         return hashlib.blake2b(secret, key=self._key, digest_size=32).digest()
@@ -103,59 +144,42 @@ class AccessTokens:
         version = content.encode() if isinstance(content, str) else self._digest(content)
         if version == self._version:
             return False
-        self._version, self._by_digest = version, {}
+        self._version = version
+        self._lines = TokenFile(b"" if isinstance(content, str) else content, self._digest)
         if isinstance(content, str):
             self.problems = (f"{SETTING}: {self._file} {content}; no named token is accepted",)
             return True
-        problems = []
-        for number, line in enumerate(content.splitlines(), start=1):
-            if not line.strip() or line.lstrip().startswith(b"#"):
-                continue
-            name, colon, rest = (part.strip() for part in line.partition(b":"))
-            token, *rights = rest.split() or [b""]
-            role, *patterns = [each.lower() for each in rights] or [b"admin"]
-            digest = self._digest(token)
-            error = _line_error(name, token) if colon else "expected a name, a colon and a token"
-            error = error or _role_error(role, patterns)
-            if error or digest in self._by_digest:
-                error = _stray_character(line) or error or "an earlier line has the same token"
-                problems.append(f"{SETTING}: line {number} of {self._file} is not accepted: {error}")
-            else:
-                jobs = () if b"*" in patterns else tuple(each.decode() for each in patterns)
-                given = ADMINISTRATOR if role == b"admin" else Rights(False, Grant(_ROLES[role], name.decode(), jobs))
-                self._by_digest[digest] = NamedToken(name.decode(), digest, given)
+        for number, warning in self._lines.warnings.items():
+            _log.warning("check this line of the token file", file=str(self._file), line=number, reason=warning)
+        problems = [
+            f"{SETTING}: line {number} of {self._file} is not accepted: {error}"
+            for number, error in self._lines.errors.items()
+        ]
         if len(problems) > MAX_PROBLEMS:
             problems[MAX_PROBLEMS:] = [f"{SETTING}: {len(problems) - MAX_PROBLEMS} further lines are not accepted"]
         self.problems = tuple(problems)
         return True
 
 
-def _stray_character(line: bytes) -> str:
-    """Names an invisible or look-alike character in a line. Valid tokens are ASCII, so this reveals no secret."""
-    stray = [each for each in line.decode(errors="replace") if not each.isascii() and visible(each) != each]
-    return f"it contains {visible(stray[0])}" if stray else ""
+def _rights(line: RoleLine, owner: str) -> Rights:
+    if line.role is None:
+        return EXTERNAL
+    return ADMINISTRATOR if line.role is Role.ADMIN else Rights(False, Grant(line.role, owner, line.jobs))
 
 
-def _line_error(name: bytes, token: bytes) -> str:
-    if not _NAME.fullmatch(name):
-        return "the name must have 1 to 64 letters, digits and '._@+-', and begin with a letter or digit"
-    if not MIN_CHARACTERS <= len(token) <= MAX_CHARACTERS:
-        return f"the token must have {MIN_CHARACTERS} to {MAX_CHARACTERS} characters; use 'openssl rand -hex 32'"
-    if not _TOKEN.fullmatch(token):
-        return "the token may contain only letters, digits and '._~+/-', and '=' at its end"
-    if len(set(token)) < MIN_DISTINCT_CHARACTERS or token[:16] in token[1:]:
-        return "the token repeats itself, so it is easy to guess; use 'openssl rand -hex 32'"
-    return ""
+def _role_text(rights: Rights) -> str:
+    return " ".join((rights.role or NO_ROLE, *(rights.grant.jobs if rights.grant else ())))
 
 
-def _role_error(role: bytes, patterns: list[bytes]) -> str:
-    if role not in _ROLES:
-        return f"the word after the token must be a role: {', '.join(Role)}"
-    if patterns and _ROLES[role] in (Role.ADMIN, Role.BACKUP):
-        return f"the role '{_ROLES[role]}' cannot be limited to some jobs"
-    if len(patterns) > MAX_PATTERNS:
-        return f"a token may have at most {MAX_PATTERNS} job patterns"
-    for number, pattern in enumerate(patterns, start=1):
-        if not _PATTERN.fullmatch(pattern):
-            return f"job pattern {number} must be a job's name, with '*' for any characters; separate them by spaces"
-    return ""
+def _roles_by_name(lines: TokenFile) -> dict[tuple[LineKind, str], str]:
+    """The roles that the valid lines of each name give."""
+    roles = defaultdict(set)
+    for line in (*lines.tokens.values(), *lines.users_and_groups):
+        if line.role is not None:
+            roles[line.kind, line.name].add(_role_text(_rights(line, line.name)))
+    return {key: "; ".join(sorted(texts)) for key, texts in roles.items()}
+
+
+def _log_if_changed(kind: LineKind, name: str, before: str, after: str) -> None:
+    if before != after:
+        _log.info("role changed", kind=kind.value, name=name, before=before, after=after)

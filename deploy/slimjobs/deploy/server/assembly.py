@@ -45,6 +45,7 @@ from slimjobs.eventlog.transport.transport import Transport
 from slimjobs.http.application import create_app
 from slimjobs.http.context import ApiSettings, api_settings
 from slimjobs.http.metrics.process import ProcessMetrics
+from slimjobs.http.middleware.proxies import HiddenProxyDetector
 from slimjobs.http.server import ServerCertificate, listen, port_of, serve
 
 if TYPE_CHECKING:
@@ -140,7 +141,9 @@ async def run_node(
             machine_options.limits, opened.syncs, backend.calls, settings.directory, volume, memory
         )
         awaits_pods = partial(_awaits_pods, opened, stateful_set if watches_peers else None, backend.authenticator)
-        app = create_app(node, api_options, closing, metrics, backend.authenticator, awaits_pods, backups)
+        hidden_proxy = HiddenProxyDetector()
+        nursery.start_soon(hidden_proxy.report_forever, partial(node.report_problems, "proxy"))
+        app = create_app(node, api_options, closing, metrics, backend.authenticator, awaits_pods, backups, hidden_proxy)
         await serve(app, listeners, api_options.connections, closing, metrics, certificate)
         nursery.cancel_scope.cancel()
     running.ended.set()
@@ -204,6 +207,8 @@ def _access_tokens(settings: Settings) -> AccessTokens | None:
     tokens = AccessTokens(settings.access_token_file)
     if tokens.problems:
         raise CommandError(ExitCode.USAGE, *tokens.problems)
+    if tokens.has_proxy_lines and settings.trusted_proxy_groups_header is None:
+        _log.warning("the token file's users and groups get no role without SlimFaas__TrustedProxyGroupsHeader")
     return tokens
 
 

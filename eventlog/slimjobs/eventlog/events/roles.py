@@ -24,6 +24,13 @@ NETWORK_OWNER: Final = "(network)"
 
 ACCOUNT_OWNER: Final = "(account {})"
 
+USER_OWNER: Final = "(user {})"
+"""A user whom an authenticating proxy has named."""
+
+
+def is_token_name(owner: str) -> bool:
+    return bool(owner) and not owner.startswith("(")
+
 
 class Role(enum.StrEnum):
     """What an internal caller may do."""

@@ -5,9 +5,13 @@ The first rule that applies decides:
     the request has the local token of this node's pod                                    ->  internal
     sent by a page of another origin                                                      ->  external
     the request has a named token                                                         ->  internal
+    proxies give roles, the peer is a trusted one, and it sends its token and a user
+    who has a role                                                                        ->  internal
+    proxies give roles, and the peer is a trusted one                                     ->  external
     the connection may be a sidecar's                                                     ->  only a token counts
     forwarded by something other than a trusted proxy                                     ->  external
     the caller's address belongs to a trusted pod or process                              ->  internal
+    only the default trusts the address, and a header mentions an unlisted proxy          ->  external
     the address is in a trusted network, and the Host header has a name of this service
     or one that nobody can register                                                       ->  internal
     the request has a service account's token                                             ->  internal
@@ -16,10 +20,10 @@ The first rule that applies decides:
 The caller's address is the peer's. Behind trusted proxies, it is the address that the outermost of them saw. In any
 doubt, the caller is external. The orchestrator's `Authenticator` knows the trusted addresses and tokens.
 
-An internal caller has the role of its named token. Without one, it has `SlimFaas__InternalRole`, or with the local
-token `admin`. `core.decide.access` decides which jobs and runs a caller may use.
+An internal caller has the role of its named token or its user. Otherwise it has `SlimFaas__InternalRole`, or with the
+local token `admin`. `core.decide.access` decides which jobs and runs a caller may use.
 
-The caller's pod, service account and user give no rights. They are recorded in the log, as the actor of its commands.
+The caller's pod, service account and user are recorded in the log, as the actor of its commands.
 """
 
 from __future__ import annotations
@@ -38,23 +42,18 @@ from slimjobs.core.addresses import IpAddress, parse_address
 from slimjobs.core.ports import UNKNOWN_IDENTITY, Authenticator, CallerIdentity
 from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
 from slimjobs.eventlog.events.roles import ACCOUNT_OWNER, ADMINISTRATOR, EXTERNAL, NETWORK_OWNER, Grant, Rights, Role
+from slimjobs.http.middleware import proxies
 from slimjobs.http.middleware.origins import is_cross_origin
 from slimjobs.http.middleware.sidecars import LOCAL_TOKEN_HEADER, may_be_sidecar
 
 if TYPE_CHECKING:
-    from slimjobs.core.node.access_tokens import AccessTokens, NamedToken
+    from slimjobs.core.node.access_tokens import AccessTokens, Credential
 
 Network = IPv4Network | IPv6Network
 Headers = Mapping[bytes, bytes]
 
-# Proxies name their client in these. From any peer but a trusted proxy, they only show that there is another client.
-FORWARDING_HEADERS: Final = (b"forwarded", b"x-forwarded-for", b"x-real-ip")
+_LOOPBACK: Final = (IPv4Network("127.0.0.0/8"), IPv6Network("::1/128"))
 
-_FORWARDED_PAIR: Final = re.compile(
-    r"""[ \t]*(?P<name>[!#$%&'*+.^_`|~0-9A-Za-z-]+)[ \t]*=[ \t]*"""
-    r"""(?:"(?P<quoted>(?:[^"\\]|\\.)*)"|(?P<token>[^;,"\s]*))[ \t]*(?P<end>[;,]|\Z)"""
-)
-_WITH_PORT: Final = re.compile(r"\[(?P<v6>[^\]]+)\](?::\w+)?|(?P<v4>[0-9.]+):\w+")
 # Nobody can register a domain under these: RFC 6761, RFC 8375, an ICANN resolution, and Kubernetes' own names.
 _RESERVED_SUFFIXES: Final = (".localhost", ".test", ".home.arpa", ".internal", ".svc", ".cluster.local")
 _NO_TOP_LEVEL: Final = re.compile(r"(?!xn--).*[0-9-]")
@@ -69,13 +68,19 @@ UNKNOWN_HOST: Final = "The host name of the request is not in SlimFaas__HostName
 UNKNOWN_PROXY: Final = "The request came through a proxy that is not in SlimFaas__TrustedProxies, or names no client."
 UNKNOWN_ADDRESS: Final = "The caller's address is neither a trusted pod's nor in SlimFaas__TrustedNetworks."
 SIDECAR: Final = "The request may have come through a mesh sidecar, so the caller's address does not count."
+NO_PROXY_TOKEN: Final = (
+    "The request comes from a proxy's address, but has no X-SlimFaas-Proxy-Token that matches a line 'proxy TOKEN' of "
+    "the token file."
+)
+NO_USER: Final = "The proxy did not name exactly one user in the header of SlimFaas__TrustedProxyUserHeader."
+UNKNOWN_USER: Final = "No line of the token file gives a role to this user, or to a group that the proxy named."
 UNKNOWN_TOKEN: Final = "The bearer token is not accepted: it is unknown, revoked or expired, or could not be reviewed."
 UNKNOWN_TOKEN_BEHIND_PROXY: Final = (
     "The bearer token is not accepted: it is unknown or revoked, or it is a service account's and came through a proxy "
     "that is not in SlimFaas__TrustedProxies."
 )
 _WITH_REFUSED_TOKEN: Final = {
-    **dict.fromkeys((UNKNOWN_HOST, UNKNOWN_ADDRESS, SIDECAR), UNKNOWN_TOKEN),
+    **dict.fromkeys((UNKNOWN_HOST, UNKNOWN_ADDRESS, SIDECAR, NO_PROXY_TOKEN, NO_USER), UNKNOWN_TOKEN),
     UNKNOWN_PROXY: UNKNOWN_TOKEN_BEHIND_PROXY,
 }
 
@@ -89,8 +94,9 @@ class Caller(msgspec.Struct, frozen=True):
 
     - `reason`: why it is external, as a sentence
     - `cross_origin`: a web page of another origin sent the request, or may have done so by DNS rebinding
-    - `token`: its named token
+    - `credential`: the named token or proxy's user that gives it its role
     - `token_refused`: it sent a bearer token that does not count
+    - `trusted_by_default`: its connection has a role only because `SlimFaas__TrustedNetworks` is not set
     """
 
     address: str
@@ -99,13 +105,14 @@ class Caller(msgspec.Struct, frozen=True):
     user: str = ""
     reason: str = ""
     cross_origin: bool = False
-    token: NamedToken | None = None
+    credential: Credential | None = None
     token_refused: bool = False
+    trusted_by_default: bool = False
 
     def actor(self, request_id: str) -> Actor:
         """The caller as the log records it."""
         kind = ActorKind.INTERNAL if self.rights.has_role else ActorKind.EXTERNAL
-        role = self.rights.role if self.rights.grant or self.token else None
+        role = self.rights.role if self.rights.grant or self.credential else None
         actor = Actor(kind, actor_text(self.address), request_id, user=self.user, role=role)
         if self.identity is UNKNOWN_IDENTITY:
             return actor
@@ -117,12 +124,13 @@ class TrustPolicy:
     """The rules that make a caller internal or external. `names` are domain names that lead to this service.
 
     `local_token` is None outside a pod, where there are no sidecars, and empty if it could not be stored.
-    `user_header` is the header in which trusted proxies name their user.
+    `user_header` is the header in which trusted proxies name their user. With a `groups_header`, they also give roles.
+    `trusted_networks` is None for the default, loopback.
     """
 
     def __init__(
         self,
-        trusted_networks: Sequence[Network],
+        trusted_networks: Sequence[Network] | None,
         trusted_proxies: Sequence[Network],
         authenticator: Authenticator,
         names: Collection[str] = (),
@@ -130,16 +138,19 @@ class TrustPolicy:
         user_header: str | None = None,
         access_tokens: AccessTokens | None = None,
         internal_role: Role = Role.ADMIN,
+        groups_header: str | None = None,
     ) -> None:
         self._internal_role = internal_role
         self._access_tokens = access_tokens
-        self._networks = trusted_networks
+        self._networks = _LOOPBACK if trusted_networks is None else trusted_networks
+        self._has_default_networks = trusted_networks is None
         self._proxies = trusted_proxies
         self._authenticator = authenticator
         self._names = names
         self._in_pod = local_token is not None
         self._local_token = (local_token or "").encode()
-        self._user_header = None if user_header is None else user_header.lower().encode()
+        self._user_header = (user_header or "").lower().encode()
+        self._groups_header = (groups_header or "").lower().encode()
         self._has_seen_sidecar = False
         # Most requests come from few addresses, so the result for each network address is cached.
         self._by_network = lru_cache(maxsize=1024)(self._classify_by_network)
@@ -160,26 +171,51 @@ class TrustPolicy:
         token = None if bearer is None or named is not None else bearer[1].decode()
         if self._local_token and hmac.compare_digest(headers.get(_LOCAL_TOKEN, b""), self._local_token):
             caller = Caller(self._by_network(peer).address, ADMINISTRATOR)
+        elif self._groups_header and self._is_proxy(peer):
+            caller = await self._by_connection(peer, local, headers, None, cross_origin)
+            if not cross_origin:
+                caller = self._as_proxy_user(caller, headers)
         else:
-            if self._in_pod and self._may_be_sidecar(peer, local):
-                caller = await self._behind_sidecar(self._by_network(peer).address, token, cross_origin)
-            else:
-                caller = await self._by_address(peer, headers, token, cross_origin)
-                pod = self._authenticator.workload_at(caller.address)
-                if pod is not UNKNOWN_IDENTITY and caller.identity is UNKNOWN_IDENTITY:
-                    caller = msgspec.structs.replace(caller, identity=pod)
-            if caller.rights.is_admin and self._internal_role is not Role.ADMIN:
-                caller = self._with_internal_role(caller)
-            if self._user_header is not None and self._user_header in headers and self._is_proxy(peer):
+            caller = await self._by_connection(peer, local, headers, token, cross_origin)
+            if self._user_header in headers and self._is_proxy(peer):
                 user = actor_text(headers[self._user_header].decode(errors="replace"))
                 caller = msgspec.structs.replace(caller, user=user)
         if named is not None:
-            return Caller(caller.address, named.rights, caller.identity, named.name, token=named)
+            return Caller(caller.address, named.rights, caller.identity, named.name, credential=named)
         # An internal pod's token is not reviewed, so it is not known to be wrong.
         if authorization[:7].lower() == b"bearer " and not (caller.rights.has_role and caller.identity.service_account):
             reason = _WITH_REFUSED_TOKEN.get(caller.reason, caller.reason)
             return msgspec.structs.replace(caller, reason=reason, token_refused=True)
         return caller
+
+    def prefix(self, peer: str, headers: Headers) -> bytes:
+        """The path under which a trusted proxy offers this service; otherwise empty."""
+        return proxies.forwarded_prefix(headers) if proxies.PREFIX_HEADER in headers and self._is_proxy(peer) else b""
+
+    async def _by_connection(
+        self, peer: str, local: str, headers: Headers, token: str | None, cross_origin: bool
+    ) -> Caller:
+        """The caller as its address and its service account's token show it."""
+        if self._in_pod and self._may_be_sidecar(peer, local):
+            caller = await self._behind_sidecar(self._by_network(peer).address, token, cross_origin)
+        else:
+            caller = await self._by_address(peer, headers, token, cross_origin)
+            pod = self._authenticator.workload_at(caller.address)
+            if pod is not UNKNOWN_IDENTITY and caller.identity is UNKNOWN_IDENTITY:
+                caller = msgspec.structs.replace(caller, identity=pod)
+        if caller.rights.is_admin and self._internal_role is not Role.ADMIN:
+            return self._with_internal_role(caller)
+        return caller
+
+    # Any local user can connect from a local proxy's address. Without the proxy's token, not even the name is believed.
+    def _as_proxy_user(self, caller: Caller, headers: Headers) -> Caller:
+        """The caller with the rights of the user whom the proxy names, instead of those of its address."""
+        sent = (headers.get(each, b"") for each in (proxies.PROXY_TOKEN_HEADER, self._user_header, self._groups_header))
+        user = None if self._access_tokens is None else self._access_tokens.find_user(*sent)
+        if user is not None and user.rights.has_role:
+            return Caller(caller.address, user.rights, caller.identity, user.name, credential=user)
+        name, reason = ("", NO_PROXY_TOKEN) if user is None else (user.name, UNKNOWN_USER if user.name else NO_USER)
+        return Caller(caller.address, EXTERNAL, caller.identity, name, reason, caller.cross_origin)
 
     def _with_internal_role(self, caller: Caller) -> Caller:
         """A caller that is trusted by its address or service account, limited to `SlimFaas__InternalRole`."""
@@ -188,17 +224,20 @@ class TrustPolicy:
         return msgspec.structs.replace(caller, rights=Rights(False, grant))
 
     async def _by_address(self, peer: str, headers: Headers, token: str | None, cross_origin: bool) -> Caller:
-        is_forwarded = any(name in headers for name in FORWARDING_HEADERS)
+        is_forwarded = any(name in headers for name in proxies.FORWARDING_HEADERS)
         client = self._forwarded_client(peer, headers) if is_forwarded else peer
         caller = self._by_network(client or peer)
         if cross_origin:
             return Caller(caller.address, EXTERNAL, reason=OTHER_ORIGIN, cross_origin=True)
         if client is None:
             return Caller(caller.address, EXTERNAL, reason=UNKNOWN_PROXY)
-        if self._authenticator.has_address(caller.address) or (
-            caller.rights.is_admin and self._is_safe_host(_host(headers))
-        ):
+        if self._authenticator.has_address(caller.address):
             return Caller(caller.address, ADMINISTRATOR)
+        if caller.rights.is_admin and self._is_safe_host(_host(headers)):
+            by_default = self._has_default_networks and not is_forwarded
+            if by_default and proxies.mentions_proxy(headers) and not self._is_proxy(peer):
+                return await self._by_token(Caller(caller.address, EXTERNAL, reason=UNKNOWN_PROXY), token)
+            return Caller(caller.address, ADMINISTRATOR, trusted_by_default=by_default)
         # A browser whose requests arrive from loopback or a trusted network can reach what the page's author cannot.
         # It sends `Sec-Fetch-Site` over HTTPS, where the certificate rules out DNS rebinding.
         may_be_rebinding = (
@@ -246,7 +285,7 @@ class TrustPolicy:
 
     def _forwarded_client(self, peer: str, headers: Headers) -> str | None:
         """The client's address as seen by the outermost trusted proxy; None if the peer is no trusted proxy."""
-        hops = _forwarded_for(headers)
+        hops = proxies.forwarded_for(headers)
         if not hops or not self._is_proxy(peer):
             return None
         for text in reversed(hops):
@@ -262,41 +301,9 @@ def _within(address: IpAddress, networks: Sequence[Network]) -> bool:
     return any(address in network for network in networks)
 
 
-def _forwarded_for(headers: Headers) -> Sequence[str]:
-    """The addresses that forwarding headers name, the client's first. Two kinds of header at once are ignored."""
-    standard, legacy = headers.get(b"forwarded"), headers.get(b"x-forwarded-for")
-    if legacy is not None and standard is None:
-        return [_without_port(hop.strip()) for hop in legacy.decode("latin-1").split(",")]
-    return _parse_forwarded(standard.decode("latin-1")) if standard is not None and legacy is None else []
-
-
-# A client can choose quoted parts of this header (`host`), so all of it is parsed by its grammar, or it is ignored.
-def _parse_forwarded(forwarded: str) -> Sequence[str]:
-    """The `for` of each element of `Forwarded` (RFC 7239 §4); empty for an element without one."""
-    nodes: list[str] = []
-    node, at = None, 0
-    while (pair := _FORWARDED_PAIR.match(forwarded, at)) is not None:
-        at = pair.end()
-        if pair["name"].lower() == "for":
-            if node is not None:
-                return []
-            node = _without_port(pair["quoted"] or pair["token"] or "")
-        if pair["end"] != ";":
-            nodes.append(node or "")
-            node = None
-        if not pair["end"]:
-            return nodes
-    return []
-
-
-def _without_port(node: str) -> str:
-    match = _WITH_PORT.fullmatch(node)
-    return (match["v6"] or match["v4"]) if match else node
-
-
 def _host(headers: Headers) -> str:
     """The host name that a request was sent to, without port; empty if absent or an IPv6 address."""
-    name = _without_port(headers.get(b"host", b"").decode("latin-1")).partition(":")[0]
+    name = proxies.without_port(headers.get(b"host", b"").decode("latin-1")).partition(":")[0]
     return name.lower().removesuffix(".")
 
 

@@ -90,7 +90,7 @@ TOKEN: Final[Schema] = {
     "scheme": "bearer",
     "description": "A named token of `SlimFaas__AccessTokenFile` makes its caller internal from anywhere, and so does "
     "on Kubernetes the token of a service account of the namespace with the audience `slimfaas`. Public jobs need no "
-    "token. With one that is not accepted, the caller is external, and responses have `WWW-Authenticate`.",
+    "token. One that is not accepted is ignored, and the response then has `WWW-Authenticate`.",
 }
 LINK_PARAMETERS: Final = {"name": "$request.path.name", "id": "$response.body#/Id"}
 

@@ -20,6 +20,7 @@ from slimjobs.eventlog.events.archives import ARCHIVE_ID, ArchiveAdvanced, Archi
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.http.middleware.read_log import LoggedRead
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
 from slimjobs.http.routes.bodies import Body
 from slimjobs.http.routes.declaration import READ, WRITE, RouteGroup, json_spec
@@ -66,6 +67,7 @@ group: Final = RouteGroup("archives", right=Right.BACKUP, external_error="Only i
     parameters=(FROM, ACCEPT_GAP),
     description="For `slimjobs archive`. `First` is greater than `from` if entries were dropped. As long as another "
     "node may have them, the response is 503 instead.",
+    logged_as=LoggedRead.RECORDS,
 )
 async def read_records(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     reply = api.observe(await api.service.query(ListRuns("", True, limit=1)))  # only for its read index

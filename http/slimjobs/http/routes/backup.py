@@ -8,6 +8,7 @@ from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.node.backups.api import BackupUnavailable
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.http.middleware.read_log import LoggedRead
 from slimjobs.http.problems import plain_problem
 from slimjobs.http.responses import HttpResponse, StreamingResponse
 from slimjobs.http.routes.declaration import READ, ResponseSpec, RouteGroup
@@ -29,6 +30,7 @@ group: Final = RouteGroup(
     refusals=(*READ, 503),
     description="For `slimjobs cluster backup`, which also verifies that the backup is complete. The response is 503 "
     "while this node sends another backup, or still copies history from its peers.",
+    logged_as=LoggedRead.BACKUP,
 )
 async def back_up(api: ApiContext, context: RequestContext, _: RouteArguments) -> HttpResponse | StreamingResponse:
     reply = api.observe(await api.service.query(ListRuns("", True, limit=1)))  # only for its read index

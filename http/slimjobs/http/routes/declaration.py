@@ -16,8 +16,9 @@ from slimjobs.http.context import ApiContext, ApiSettings, BadRequest, RequestCo
 from slimjobs.http.etags import unless_current, with_etag
 from slimjobs.http.middleware.negotiation import not_acceptable
 from slimjobs.http.middleware.origins import OPEN_TO_OTHER_ORIGINS
+from slimjobs.http.middleware.read_log import LoggedRead
 from slimjobs.http.middleware.trust import Caller
-from slimjobs.http.problems import history_problem, refusal_response, with_reason, with_token_error
+from slimjobs.http.problems import history_problem, refusal_response, revoked, with_reason
 from slimjobs.http.reads.sharing import Read
 from slimjobs.http.responses import JSON, NDJSON, NOT_MODIFIED, HttpResponse, StreamingResponse
 from slimjobs.http.routes.bodies import Body
@@ -87,6 +88,7 @@ class Route(msgspec.Struct, frozen=True):
     An internal caller needs the `right`, also to the job in the path.
     `external_error` is the text of the 403 that external callers get; empty if they may use the route.
     Equal requests of a `shared` route get one response (see `slimjobs.http.reads`), which has an `ETag`.
+    Each successful request of a route that is `logged_as` a read gets a log message.
     """
 
     handler: Handler
@@ -105,6 +107,7 @@ class Route(msgspec.Struct, frozen=True):
     external_error: str
     right: Right
     shared: bool
+    logged_as: LoggedRead | None
 
     def body_limit(self, settings: ApiSettings) -> int:
         """The largest request body that the route takes, in bytes."""
@@ -115,14 +118,15 @@ class Route(msgspec.Struct, frozen=True):
     ) -> HttpResponse | StreamingResponse:
         """Check a request against this declaration, and call the handler."""
         caller = context.caller
+        if api.is_revoked(caller):  # its body may have taken a while
+            return revoked(context.path)
         if caller.rights.grant is not None:
-            return await self._respond_to_role(api, context, request, caller.rights.grant)
-        response = await self._respond(api, context, request)
-        return (
-            with_token_error(response, caller.reason)
-            if caller.token_refused and not caller.rights.is_admin
-            else response
-        )
+            response = await self._respond_to_role(api, context, request, caller.rights.grant)
+        else:
+            response = await self._respond(api, context, request)
+        if self.logged_as is not None and self.logged_as.is_in(response):
+            api.read_log.write(self.logged_as, caller, context.path, context.trace.request)
+        return with_reason(response, caller.reason) if caller.token_refused and caller.reason else response
 
     async def _respond_to_role(
         self, api: ApiContext, context: RequestContext, request: RawRequest, grant: Grant
@@ -131,7 +135,7 @@ class Route(msgspec.Struct, frozen=True):
         if grant.has(self.right) and (job is None or grant.covers(job)):
             return await self._respond(api, msgspec.structs.replace(context, right=self.right), request)
         refusal = missing_right(grant, self.right, job or "")
-        if context.caller.token is not None or self.external_error:
+        if context.caller.credential is not None or self.external_error:
             return refusal_response(refusal, context.path)
         # A caller can leave out its token, but not its address. So it keeps what any external caller may do.
         external = msgspec.structs.replace(context, caller=msgspec.structs.replace(context.caller, rights=EXTERNAL))
@@ -227,6 +231,7 @@ class RouteGroup:
         description: str = "",
         ignores_query: bool = False,
         shared: bool = False,
+        logged_as: LoggedRead | None = None,
     ) -> Callable[[Handler], Handler]:
         """Declare the decorated function as the handler of an operation such as `GET /job/{name}`."""
         method, path = operation.split()
@@ -257,6 +262,7 @@ class RouteGroup:
                 external_error=external_error,
                 right=needed,
                 shared=shared,
+                logged_as=logged_as,
             )
             self.routes.append(route)
             return handler

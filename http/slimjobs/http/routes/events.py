@@ -242,8 +242,7 @@ async def read_events(
         first = page
     elif live and begin.index > reply.index + 1:
         await _reject_future_cursor(api, begin, query)
-    # X-Accel-Buffering is for proxies, some of which would buffer the stream.
-    headers: tuple[Header, ...] = ((b"cache-control", b"no-store"), (b"x-accel-buffering", b"no"))
+    headers: tuple[Header, ...] = ()
     if first is not None and first.complete_from is not None:
         headers += ((event_feed_cursor.COMPLETE_FROM.encode(), b"%d" % first.complete_from),)
     stream = EventStreamer(api, context, query, begin, end, limit, first, live=live)

@@ -21,6 +21,7 @@ from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import RunId, job_object_name, parse_run_id, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.http.middleware.read_log import LoggedRead
 from slimjobs.http.problems import PROBLEM_TYPES, plain_problem, problem, refusal_response
 from slimjobs.http.responses import JSON, HttpResponse, StreamingResponse, json_response
 from slimjobs.http.routes import examples, parameters, runs
@@ -182,6 +183,7 @@ def _list_response(description: str, items: object, example: msgspec.Struct, csv
     description="A run is in a period if the time from its trigger to its end overlaps it. External callers see only "
     "runs of public jobs, without `Caller`.",
     shared=True,
+    logged_as=LoggedRead.EXPORT,
 )
 async def search_runs(
     api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments
@@ -236,6 +238,7 @@ async def show_run(api: ApiContext, context: RequestContext, arguments: paramete
     ),
     refusals=(*REFUSALS, UnknownRun),
     parameters=(parameters.RUN, runs.FOLLOW, runs.TAIL, runs.ATTEMPT, parameters.STALE),
+    logged_as=LoggedRead.OUTPUT,
 )
 async def show_output(
     api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments
@@ -333,6 +336,7 @@ async def show_stats(api: ApiContext, context: RequestContext, arguments: parame
     parameters=(JOB_FILTER, KIND, FROM, TO, CALLER, *LIST_PARAMETERS),
     description="External callers see only changes of public jobs, without `Caller` and without values of variables.",
     shared=True,
+    logged_as=LoggedRead.EXPORT,
 )
 async def list_changes(
     api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments

@@ -63,4 +63,4 @@ async def show_caller(api: ApiContext, context: RequestContext, arguments: Route
         role=caller.rights.role,
         jobs=() if caller.rights.grant is None else caller.rights.grant.jobs,
     )
-    return json_response(200, shown, api.newest_index, ((b"cache-control", b"no-store"),))
+    return json_response(200, shown, api.newest_index)

@@ -65,7 +65,7 @@ async def show_log_index(
             api.index_waits[has_role] -= 1
     has_leader = not api.service.not_ready or await _reaches_leader(api)
     index = api.service.settled
-    return json_response(200, LogIndexJson(index, has_leader), index, ((b"cache-control", b"no-store"),))
+    return json_response(200, LogIndexJson(index, has_leader), index)
 
 
 # A lower index ends the wait too: the caller knows another node, or a log that was replaced by a restore.

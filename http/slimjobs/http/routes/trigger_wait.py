@@ -101,10 +101,13 @@ async def wait_for_end(
     api.waiting_triggers[caller.rights.has_role] += 1
     api.waiting_bytes[caller.rights.has_role] += charged_bytes
     try:
-        with trio.move_on_at(deadline + GRACE_SECONDS):
-            await api.unless_stopped(follow)
-        if needs_result:
-            known = await _with_result(api, context, run, known)
+        with api.until_revoked(caller):
+            with trio.move_on_at(deadline + GRACE_SECONDS):
+                await api.unless_stopped(follow)
+            if needs_result:
+                known = await _with_result(api, context, run, known)
+        if api.is_revoked(caller):
+            known = CreatedJson(known.id, warnings=("the wait has ended because the token was revoked or changed",))
     finally:
         api.waiting_triggers[caller.rights.has_role] -= 1
         api.waiting_bytes[caller.rights.has_role] -= charged_bytes

@@ -77,6 +77,7 @@ class KnownProblems:
         yield from self._member_problems()
         yield from self._reported.get("configuration", ())
         yield from self._reported.get("access tokens", ())
+        yield from self._reported.get("proxy", ())
         yield from self.of_disks
         yield from self._memory_problems()
         yield from self.stalled.problems(state)

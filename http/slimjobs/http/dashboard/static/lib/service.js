@@ -66,7 +66,7 @@ async function updateCaller() {
   isIdentifying = true;
   try {
     let caller = await identify(token);
-    if (caller.TokenRefused) {
+    if (token && caller.TokenRefused) {
       if (token === storedToken()) forgetToken();
       signals.dispatchEvent(new Event("expired"));
       caller = await identify(null);

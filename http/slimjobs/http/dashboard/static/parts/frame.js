@@ -40,6 +40,7 @@ function viewer() {
   if (!caller) return null;
   if (!caller.Internal)
     return [
+      caller.Name && h("span", { class: "viewer" }, caller.Name),
       h("span", { "data-tip": caller.Reason }, badge("Public jobs only")),
       caller.SignIn && button("Sign in", openSignIn, { kind: "small" }),
     ];

@@ -1,0 +1,62 @@
+"""A log message that names the caller of each read of output, export and backup. The event log has only changes."""
+
+from __future__ import annotations
+
+import enum
+from typing import Final
+
+import structlog
+
+from slimjobs.core.rate_limit import RateLimiter
+from slimjobs.eventlog.events.actors import actor_text
+from slimjobs.http.middleware.trust import Caller
+from slimjobs.http.responses import HttpResponse, StreamingResponse
+
+EXTERNAL_PER_SECOND: Final = 10.0
+EXTERNAL_BURST: Final = 200
+
+_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
+
+
+class LoggedRead(enum.StrEnum):
+    """What a route gives its caller."""
+
+    OUTPUT = "output"
+    EXPORT = "export"
+    BACKUP = "backup"
+    RECORDS = "records"
+
+    def is_in(self, response: HttpResponse | StreamingResponse) -> bool:
+        """Whether this response has it. An export is always a stream; its route also serves single pages."""
+        return isinstance(response, StreamingResponse) or (response.status == 200 and self is not LoggedRead.EXPORT)
+
+
+class ReadLog:
+    """Only external callers are rate-limited. A caller with a role must not be able to hide a read in a flood."""
+
+    def __init__(self) -> None:
+        self._external_rate = RateLimiter(EXTERNAL_PER_SECOND, EXTERNAL_BURST)
+        self._suppressed = 0
+
+    def write(self, what: LoggedRead, caller: Caller, path: str, request_id: str) -> None:
+        """Log a read before its response is sent, since a stream may last until the node is killed."""
+        fields: dict[str, object] = {
+            "user": caller.user,
+            "owner": caller.credential and caller.credential.owner,
+            "pod": caller.identity.pod,
+            "service_account": caller.identity.service_account,
+        }
+        if not caller.rights.has_role:
+            if not self._external_rate.try_acquire():
+                self._suppressed += 1
+                return
+            fields["suppressed"], self._suppressed = self._suppressed, 0
+        _log.info(
+            "read",
+            what=what.value,
+            path=actor_text(path),
+            request=request_id,
+            role=str(caller.rights.role or "external"),
+            address=caller.address,
+            **{name: value for name, value in fields.items() if value},
+        )

@@ -166,6 +166,7 @@ class ObservedResult(msgspec.Struct, frozen=True, gc=False):
 
 @added(2, "installation", "ended_at_ms")
 @added(3, "result")
+@added(4, "next_attempt_at_ms", optional=True)
 class ObservedJob(msgspec.Struct, frozen=True, gc=False):
     """An object as the orchestrator has it now. `ending`: its deletion was accepted, but it still exists.
 
@@ -193,6 +194,8 @@ class ObservedJob(msgspec.Struct, frozen=True, gc=False):
     installation: str = ""
     ended_at_ms: int | None = None
     result: ObservedResult | None = None
+    next_attempt_at_ms: int | None = None
+    """When the pause after a failed attempt ends. None outside such a pause, or if the orchestrator cannot tell."""
 
 
 class Listed(msgspec.Struct, frozen=True):
@@ -282,7 +285,7 @@ class ServiceVanished(msgspec.Struct, frozen=True, tag="ServiceVanished"):
 
 
 NOTE_SUFFIX: Final = " (no action needed)"
-"""Ends a warning about something harmless. It is listed, but the metric of problems does not count it."""
+"""Ends a harmless one of `FoundDefinition.problems`. The log stores it, so it must not be reworded."""
 
 
 @added(2, "is_suspended", "is_declared")

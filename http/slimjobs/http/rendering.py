@@ -170,9 +170,12 @@ class PoolJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 @schema_name("Status")
 class StatusJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """All jobs and pools. `HarmlessProblems` are those of the `Problems` that need no action, if there are any."""
+
     definitions: Sequence[DefinitionStatusJson]
     problems: Sequence[str]
     pools: Sequence[PoolJson] = ()
+    harmless_problems: Sequence[str] | msgspec.UnsetType = msgspec.UNSET
 
 
 @schema_name("Cluster")
@@ -225,6 +228,7 @@ def status_json(status: views.Status, viewer: Rights) -> StatusJson:
         [_definition_status(each, viewer) for each in status.definitions],
         status.problems if viewer.is_admin else (),
         [pool_json(each, viewer) for each in status.pools],
+        harmless_problems=(viewer.is_admin and status.harmless_problems) or msgspec.UNSET,
     )
 
 

@@ -102,13 +102,18 @@ class WhyKind(enum.StrEnum):
     KEY = "Key"
 
 
+@added(4, "next_attempt_timestamp", optional=True)
 class Why(msgspec.Struct, frozen=True, rename="pascal"):
-    """One reason. `Ids` are the runs that cause it, at most 10; `Since` is when it began, if known."""
+    """One reason. `Ids` are the runs that cause it, at most 10; `Since` is when it began, if known.
+
+    During the pause after a failed attempt, `NextAttemptTimestamp` is when the next one is due.
+    """
 
     kind: WhyKind
     detail: str
     since: int = -1
     ids: tuple[str, ...] = ()
+    next_attempt_timestamp: int | msgspec.UnsetType = msgspec.UNSET
 
 
 class RunEvent(msgspec.Struct, frozen=True, rename="pascal"):
@@ -252,12 +257,15 @@ class PoolStatus(msgspec.Struct, frozen=True):
 
 
 @added(3, "pools", optional=True)
+@added(4, "harmless_problems", optional=True)
 class Status(msgspec.Struct, frozen=True, tag="Status"):
     """All definitions that the caller may see, and the problems of the configuration as text."""
 
     definitions: tuple[DefinitionStatus, ...]
     problems: tuple[str, ...]
     pools: tuple[PoolStatus, ...] = ()
+    harmless_problems: tuple[str, ...] = ()
+    """Those of the `problems` that need no action."""
 
 
 @added(2)

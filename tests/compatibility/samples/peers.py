@@ -493,6 +493,10 @@ VIEWS = {
     "Measures/overdue": Gauges(
         (DefinitionGauges("fib", TALLY, last_success=AT, overdue=1),), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10
     ),
+    "Status/harmless": Status((), ("a",), harmless_problems=("a",)),
+    "RunDetail/next_attempt": RunDetail(
+        FAILED, "fib", "", "", Definition(), (), (Why(WhyKind.RETRY, "a", next_attempt_timestamp=AT),)
+    ),
     "Status/pools": Status((), (), pools=(POOL,)),
     "Measures/pools": Gauges(
         (DefinitionGauges("fib", TALLY, waiting_for_key=1),), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10, pools=(POOL,)
@@ -589,6 +593,7 @@ REFUSALS = {
     "DeclaredElsewhere": DeclaredElsewhere(job="fib", schedule=SCHEDULE, source=Source.CONFIGURATION),
     "QueueFull": QueueFull(detail="full", retry_after_seconds=7, limit=QueueLimit.BYTES),
     "QueueFull/memory": QueueFull(detail="short", memory=True),
+    "QueueFull/cause": QueueFull.of("full", "Wait."),
     "QueueFull/defaults": QueueFull(detail="full"),
     "QueueFull/definition_queued_jobs": QueueFull(detail="full", limit=QueueLimit.RUNS_OF_DEFINITION),
     "QueueFull/schedules": QueueFull(detail="full", limit=QueueLimit.SCHEDULES),

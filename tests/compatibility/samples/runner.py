@@ -208,6 +208,7 @@ REPLIES = {
     "Changed": Changed(SUSPENDED),
     "Changed/installation": Changed(ObservedJob(**IDENTITY, phase=Phase.FAILED, installation="blue", ended_at_ms=AT)),
     "Changed/warning": Changed(replace(FAILED, attempts=(ObservedAttempt(1, AT, warning="empty"),))),
+    "Changed/next_attempt": Changed(ObservedJob(**IDENTITY, phase=Phase.PENDING, next_attempt_at_ms=AT)),
     "Changed/result": Changed(replace(FAILED, result=ObservedResult(b"42", truncated=True))),
     "Vanished": Vanished(FAILED),
     "Unobserved": Unobserved("restarting"),

@@ -6,7 +6,7 @@ import pytest
 
 from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import Forbidden, Invalid, NotPossible
-from slimjobs.core.machine.inputs import DiscoveryObserved
+from slimjobs.core.machine.inputs import DiscoveryObserved, ProblemsReported
 from slimjobs.core.machine.leader.reconciler import lookup_in
 from slimjobs.core.machine.requests.queries import ListRuns, ShowGauges, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
@@ -111,6 +111,13 @@ def test_harmless_fields_raise_no_alert(parts, listed, counted):
     world.settle()
     assert len(world.request(ShowStatus(True)).problems) == listed
     assert world.request(ShowGauges(True)).problems == counted
+    assert len(world.request(ShowStatus(True)).harmless_problems) == listed - counted
+
+
+def test_quoted_text_does_not_make_a_problem_harmless():
+    world = new_world()
+    world.turn(ProblemsReported("configuration", ("cannot read jobs (no action needed)",)))
+    assert world.request(ShowGauges(True)).problems == 1
 
 
 def test_only_declared_overrides_expand():

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 import msgspec
 
+from slimjobs.core.machine.problems.severity import Problem
 from slimjobs.core.machine.requests.queries import ListRuns, ListSchedules, ShowRun, ShowStatus
 from slimjobs.core.machine.requests.reads import ReadContext, show_status
 from slimjobs.core.machine.requests.table import QUERIES
@@ -32,9 +33,9 @@ def test_private_name_is_hidden_in_shared_queue() -> None:
 def test_problems_are_computed_only_on_demand() -> None:
     log, calls = LogBuilder(), list[State]()
 
-    def problems(state: State) -> Sequence[str]:
+    def problems(state: State) -> Sequence[Problem]:
         calls.append(state)
-        return ("the disk is full",)
+        return (Problem("the disk is full"),)
 
     log.configure({"fib": FIB})
     run = log.enqueue("fib")

@@ -123,6 +123,7 @@ class QueueLimit(enum.StrEnum):
 
 
 @added(2, "memory", optional=True)
+@added(4, "cause", optional=True)
 class QueueFull(msgspec.Struct, frozen=True, tag="QueueFull"):
     """A limit on waiting runs or on schedules is reached, or else `memory` is short. The request may succeed later."""
 
@@ -130,6 +131,12 @@ class QueueFull(msgspec.Struct, frozen=True, tag="QueueFull"):
     retry_after_seconds: int = 5
     limit: QueueLimit = QueueLimit.RUNS
     memory: bool = False
+    cause: str = ""
+    """`detail` without its advice to the caller. Empty if they were not given separately."""
+
+    @classmethod
+    def of(cls, cause: str, advice: str, limit: QueueLimit = QueueLimit.RUNS, *, memory: bool = False) -> QueueFull:
+        return cls(f"{cause}. {advice}", limit=limit, memory=memory, cause=cause)
 
 
 @added(2, "definition", optional=True)
@@ -237,3 +244,8 @@ Refusal = (
     | EventsGone
     | NotPossible
 )
+
+
+def cause_of(refusal: Refusal) -> str:
+    """A refusal as the log records it for a run that nobody requested: without the advice to try again."""
+    return refusal.cause if isinstance(refusal, QueueFull) and refusal.cause else refusal.detail

@@ -230,7 +230,7 @@ class Machine:
         self._problems.wall_ms = now.wall_ms
         self._members.other_clusters.expire(now.wall_ms)
         self._problems.stalled.observe(self.state, now.wall_ms)
-        return self._problems.describe(self.state)
+        return tuple(each.text for each in self._problems.describe(self.state))
 
     @property
     def raft_status(self) -> RaftStatus:

@@ -101,7 +101,8 @@ class MemoryGauge:
         if not (short := self._short_nodes(_record_bytes(decision))):
             return None
         advice = "Try again later" if self._short_nodes() else "Split the request, or try again later"
-        return QueueFull(f"Memory is short on {', '.join(short)}; nothing was added. {advice}. {REMEDY}.", memory=True)
+        cause = f"Memory is short on {', '.join(short)}; nothing was added"
+        return QueueFull.of(cause, f"{advice}. {REMEDY}.", memory=True)
 
     def limits_for_ended_runs(self) -> Limits:
         """The limits for a run that ends now. While memory is short, it replaces an older one, as in a full list."""

@@ -18,7 +18,7 @@ import msgspec
 from slimjobs.core.configuration.follow_ups import visibility_error
 from slimjobs.core.decide.commands import RunRequest, Trigger
 from slimjobs.core.decide.decision import Decision
-from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.decide.errors import Refusal, cause_of
 from slimjobs.core.decide.runs.group_items import GroupItems
 from slimjobs.core.decide.runs.inheritance import inherit
 from slimjobs.core.decide.runs.trigger import enqueue_items
@@ -98,5 +98,4 @@ def _refusal(state: State, due: DueFollowUp, requests: tuple[RunRequest, ...], d
     if error := visibility_error(due.definition, due.target, state.versions[state.current[due.target]].definition):
         return error
     decision = decide(Trigger(requests, internal=True), due.definition.visibility is Visibility.PRIVATE)
-    # Keep only the first sentence. The rest advises a caller to try again, and a follow-up has no caller.
-    return "" if isinstance(decision, Decision) else decision.detail.partition(". ")[0]
+    return "" if isinstance(decision, Decision) else cause_of(decision)

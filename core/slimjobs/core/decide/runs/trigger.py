@@ -31,6 +31,8 @@ from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE
 from slimjobs.projections.runs.listing import oldest_tombstone
 from slimjobs.projections.state import DEFAULT_DEFINITION, State, Version, caller_bytes
 
+_TRY_LATER = "Nothing was enqueued; try again once some have started."
+
 ResolvedRequest = Sequence[tuple[RunRequest, Version]]
 """The requested runs, each with the version of the definition that applies to it."""
 
@@ -246,7 +248,7 @@ def over_limits(
         return too_many
     if len(state.queued) - len(leaving) + len(resolved) > limits.queued_jobs:
         usage = f"{shown_total(command.rights, len(state.queued))} runs are queued{_batch_note(len(resolved))}"
-        return errors.QueueFull(_limit_message(usage, limits.queued_jobs, "SlimFaas__MaxQueuedJobs"))
+        return _limit_reached(usage, limits.queued_jobs, "SlimFaas__MaxQueuedJobs", errors.QueueLimit.RUNS)
     size = groups = 0
     counts: dict[str, int] = {}
     new_lanes: dict[str, set[tuple[str, ...]]] = {}
@@ -260,24 +262,23 @@ def over_limits(
     if groups and len(state.groups) + groups > limits.groups:
         total = shown_total(command.rights, len(state.groups))
         usage = f"{total} groups are unfinished{_batch_note(groups)}; the limit is {limits.groups}"
-        return errors.QueueFull(f"{usage}. Nothing was enqueued; try again once some have ended.")
+        return errors.QueueFull.of(usage, "Nothing was enqueued; try again once some have ended.")
     for each in leaving:
         counts[state.versions[each.definition].name] -= 1
         size -= caller_bytes(each.overrides, each.path)
     if state.queued_bytes + size > limits.queued_bytes:
         total = shown_total(command.rights, state.queued_bytes, "too many")
         usage = f"The overrides and paths of the queued runs take {total} bytes"
-        return errors.QueueFull(
-            _limit_message(usage, limits.queued_bytes, "SlimFaas__MaxQueuedBytes"), limit=errors.QueueLimit.BYTES
-        )
+        return _limit_reached(usage, limits.queued_bytes, "SlimFaas__MaxQueuedBytes", errors.QueueLimit.BYTES)
     for name, count in counts.items():
         queue = state.queues[name]
         if queue.max_queued is not None and queue.order.length + count > queue.max_queued:
             if _is_hidden_item(state, command, name):
                 return _item_queue_full("MaxQueuedJobs of its definition")
             usage = f"{queue.order.length} runs are queued for '{name}'{_batch_note(count)}"
-            full = _limit_message(usage, queue.max_queued, "MaxQueuedJobs of its definition")
-            return errors.QueueFull(full, limit=errors.QueueLimit.RUNS_OF_DEFINITION)
+            return _limit_reached(
+                usage, queue.max_queued, "MaxQueuedJobs of its definition", errors.QueueLimit.RUNS_OF_DEFINITION
+            )
     for name, lanes in new_lanes.items():
         lanes.update(state.queues[name].lanes, state.queues[name].delayed_lanes, state.queues[name].held_lanes)
         if len(lanes) > MAX_LANES or sum(map(len, lanes)) > MAX_LANE_NAMES:
@@ -286,10 +287,8 @@ def over_limits(
             usage = (
                 f"The runs queued for '{name}' and the new ones have more than {MAX_LANES} different DependsOn lists"
             )
-            full = (
-                f"{usage}, or {MAX_LANE_NAMES} names in these. Nothing was enqueued; try again once some have started."
-            )
-            return errors.QueueFull(full, limit=errors.QueueLimit.RUNS_OF_DEFINITION)
+            full = f"{usage}, or {MAX_LANE_NAMES} names in these"
+            return errors.QueueFull.of(full, _TRY_LATER, errors.QueueLimit.RUNS_OF_DEFINITION)
     return None
 
 
@@ -307,7 +306,7 @@ def _is_hidden_item(state: State, command: Trigger, queue: str) -> bool:
 def _item_queue_full(cause: str) -> errors.QueueFull:
     full = f"The queue of a job in GroupOf has no room for the items ({cause})"
     advice = "Nothing was enqueued; use fewer items, or try again once some have started."
-    return errors.QueueFull(f"{full}. {advice}", limit=errors.QueueLimit.RUNS_OF_DEFINITION)
+    return errors.QueueFull.of(full, advice, errors.QueueLimit.RUNS_OF_DEFINITION)
 
 
 def _key_owner(resolved: ResolvedRequest) -> str:
@@ -320,8 +319,8 @@ def _batch_note(count: int) -> str:
     return f", and this request would add {count}" if count > 1 else ""
 
 
-def _limit_message(usage: str, limit: int, setting: str) -> str:
-    return f"{usage}; the limit is {limit} ({setting}). Nothing was enqueued; try again once some have started."
+def _limit_reached(usage: str, limit: int, setting: str, kind: errors.QueueLimit) -> errors.QueueFull:
+    return errors.QueueFull.of(f"{usage}; the limit is {limit} ({setting})", _TRY_LATER, kind)
 
 
 # The urgent runs of a batch are enqueued first, in the order in which they will start. The sort is stable.

@@ -1,4 +1,4 @@
-"""Describes the known problems. Internal callers see them with the status of the definitions."""
+"""Describes the known problems. Administrators see them with the status of the definitions."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from slimjobs.core.decide.archives import archive_problems
 from slimjobs.core.decide.clock import time_ahead
 from slimjobs.core.decide.runs.idempotency import key_problems
 from slimjobs.core.machine.inputs import Now, ProblemSource, ProblemsReported, WebhooksLoaded
+from slimjobs.core.machine.problems.severity import Problem, cron_job_problem
 from slimjobs.core.machine.problems.stalled_work import StalledWork
 from slimjobs.core.machine.problems.unknown_authors import UnknownAuthors
 from slimjobs.core.machine.problems.webhooks import webhook_problems
@@ -67,11 +68,12 @@ class KnownProblems:
         self._is_log_ahead = time_ahead(state, now.wall_ms) is not None
         return self._is_log_ahead and not was_ahead
 
-    def describe(self, state: State) -> tuple[str, ...]:
+    def describe(self, state: State) -> tuple[Problem, ...]:
         """All problems of this node, and those that are in the log."""
-        return tuple(self._all(state))
+        of_cron_jobs = (cron_job_problem(name, each) for name, texts in sorted(state.refused.items()) for each in texts)
+        return (*map(Problem, self._of_service(state)), *of_cron_jobs, *map(Problem, _orchestrator_failures(state)))
 
-    def _all(self, state: State) -> Iterator[str]:
+    def _of_service(self, state: State) -> Iterator[str]:
         if reason := self._unavailable_reason():
             yield f"No run is accepted or started: {reason}"
         yield from self._member_problems()
@@ -98,16 +100,15 @@ class KnownProblems:
         yield from webhook_problems(state, self._webhooks_in_use(state), self.webhooks, self.wall_ms)
         for row in state.foreign_clusters or self.of_foreign_jobs:
             yield _describe_foreign_jobs(row, self._shared_runner)
-        for name, problems in sorted(state.refused.items()):
-            yield from (f"CronJob '{name}': {problem}" for problem in problems)
-        for resource, condition in sorted(state.conditions.items()):
-            if condition.detail:
-                failure = (
-                    "A write to the orchestrator has been failing"
-                    if resource == EFFECTS
-                    else f"{resource} cannot be read"
-                )
-                yield f"{failure} since {_format_time(condition.since)}: {condition.detail}"
+
+
+def _orchestrator_failures(state: State) -> Iterator[str]:
+    for resource, condition in sorted(state.conditions.items()):
+        if condition.detail:
+            failure = (
+                "A write to the orchestrator has been failing" if resource == EFFECTS else f"{resource} cannot be read"
+            )
+            yield f"{failure} since {_format_time(condition.since)}: {condition.detail}"
 
 
 def _describe_foreign_jobs(row: ForeignCluster, shared_runner: str) -> str:

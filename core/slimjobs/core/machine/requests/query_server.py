@@ -21,7 +21,7 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
-from slimjobs.projections.runs.listing import status_of
+from slimjobs.projections.runs.listing import or_unset, status_of
 from slimjobs.projections.views import RunDetail, RunStatus, Why, WhyKind
 
 _FINAL = frozenset({RunStatus.SUCCEEDED, RunStatus.FAILED})
@@ -114,7 +114,9 @@ class QueryServer:
         for each, ids in runs:
             error, since_ms = self._supervisor.error(each)
             if error:
-                yield Why(WhyKind.RETRY, error, since_ms, ids)
+                job = self._supervisor.cache.get(each).job
+                due_at_ms = job.next_attempt_at_ms if job is not None and job.detail == error else None
+                yield Why(WhyKind.RETRY, error, since_ms, ids, or_unset(due_at_ms))
 
     def notify_waiters(self, changed_runs: Collection[RunId], dependencies_seen: Collection[str], now: Now) -> None:
         """Respond to the long polls whose run has changed its status, or whose time is over."""

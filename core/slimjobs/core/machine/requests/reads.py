@@ -12,8 +12,8 @@ from slimjobs.core.decide import access
 from slimjobs.core.decide.errors import FieldError, Invalid, Refusal, UnknownRun, UnknownSchedule
 from slimjobs.core.decide.runs.deletion import unknown_run
 from slimjobs.core.decide.runs.trigger import undefined_name
+from slimjobs.core.machine.problems.severity import Problem
 from slimjobs.core.machine.requests import queries
-from slimjobs.core.ports import NOTE_SUFFIX
 from slimjobs.eventlog.events.names import is_basic_name
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import parse_run_id
@@ -43,7 +43,7 @@ class ReadContext(msgspec.Struct, frozen=True):
     state: State
     observed: Collection[str]
     """The dependencies whose readiness is up to date."""
-    problems: Callable[[State], Sequence[str]]
+    problems: Callable[[State], Sequence[Problem]]
     """Describes the known problems. Called only for queries that show them, as it looks at every schedule."""
     now_ms: int
     """Estimates count from this time, or from the log's time if it is 0."""
@@ -97,12 +97,14 @@ def show_status(query: queries.ShowStatus, ctx: ReadContext) -> Status:
     pools = _pools(state, caller, with_holders=True)
     if not caller.is_admin:
         return Status(tuple(_status_without_hidden_runs(state, caller, each) for each in shown), (), pools)
-    return Status(shown, tuple(ctx.problems(state)), pools)
+    problems = ctx.problems(state)
+    harmless = tuple(each.text for each in problems if each.is_harmless)
+    return Status(shown, tuple(each.text for each in problems), pools, harmless_problems=harmless)
 
 
 def show_gauges(query: queries.ShowGauges, ctx: ReadContext) -> Gauges:
     state, caller = ctx.state, query.rights
-    count = sum(not problem.endswith(NOTE_SUFFIX) for problem in ctx.problems(state))
+    count = sum(not problem.is_harmless for problem in ctx.problems(state))
     gauges = gauges_of(state, viewer=caller, problems=count)
     gauges = msgspec.structs.replace(gauges, pools=_pools(state, caller, with_holders=False))
     if (grant := caller.grant) is None or not grant.jobs:

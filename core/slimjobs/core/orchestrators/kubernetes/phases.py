@@ -58,6 +58,7 @@ class PhaseStatus(msgspec.Struct, frozen=True, gc=False):
     phase: Phase
     reason: str = ""
     detail: str = ""
+    next_attempt_at_ms: int | None = None
 
 
 class Owner(msgspec.Struct, frozen=True, gc=False):
@@ -209,6 +210,7 @@ def observed(
         installation=owner.installation,
         ended_at_ms=job.ended_at_ms if job is not None else None,
         result=max(pods, key=lambda pod: pod.attempts.created_at_ms).result if has_result else None,
+        next_attempt_at_ms=status.next_attempt_at_ms,
     )
 
 
@@ -250,7 +252,9 @@ def _backoff_status(last: ObservedAttempt, failures: int, job: JobSummary) -> Ph
     counted = job.pods.ended if job.has_failure_policy else failures  # the Job's counters lag behind its pods
     if counted > job.retries or last.exit_code == 0:
         return PENDING  # the Job is about to report its end
-    return PhaseStatus(Phase.PENDING, "BackOff", describe_backoff(last, backoff(failures, FIRST_BACKOFF_SECONDS)))
+    seconds = backoff(failures, FIRST_BACKOFF_SECONDS)
+    due_at_ms = None if last.ended_at_ms is None else last.ended_at_ms + round(seconds * 1000)
+    return PhaseStatus(Phase.PENDING, "BackOff", describe_backoff(last, seconds), due_at_ms)
 
 
 # Before Kubernetes 1.31, a Job says `Failed` while its pods are still terminating. So a running pod takes precedence.

@@ -298,6 +298,7 @@ def observed(run: RunObject) -> ObservedJob:
         detail=run.detail,
         ttl_seconds=run.ttl_seconds,
         result=None if run.stage in ACTIVE else run.result,
+        next_attempt_at_ms=run.next_attempt_at_ms if run.stage is Stage.BACKING_OFF else None,
     )
 
 

@@ -173,6 +173,8 @@ class JobRun(JsonView):
     follow_ups = _list("FollowUps", FollowUpRun)
     result = _optional_text("Result")
     result_truncated = _Field("ResultTruncated", bool)
+    result_masked = _Field("ResultMasked", bool)
+    warnings = _texts("Warnings")
     definition = _object("Definition")
 
     @property

@@ -61,7 +61,8 @@ def read_run(
     if needs_result and may_have_result and state.result is None:
         with suppress(NotFound):
             if (past := read(history_path)).result is not None:
-                return JobRun({**state.raw, "Result": past.result, "ResultTruncated": past.result_truncated})
+                result = {key: value for key, value in past.raw.items() if key.startswith("Result")}
+                return JobRun({**state.raw, **result})
     return state
 
 

@@ -85,6 +85,8 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
     parameters: Mapping[str, str | None] | msgspec.UnsetType = msgspec.UNSET
     result: str | msgspec.UnsetType = msgspec.UNSET
     result_truncated: bool | msgspec.UnsetType = msgspec.UNSET
+    result_masked: bool | msgspec.UnsetType = msgspec.UNSET
+    warnings: Sequence[str] | msgspec.UnsetType = msgspec.UNSET
     group: str | msgspec.UnsetType = msgspec.UNSET
     progress: views.Progress | msgspec.UnsetType = msgspec.UNSET
     requeues: int | msgspec.UnsetType = msgspec.UNSET
@@ -217,6 +219,7 @@ def run_json(detail: views.RunDetail, viewer: Rights) -> RunJson:
             if viewer.is_admin or event.type not in _FOLLOW_UP_TYPES
         ],
         why=[msgspec.structs.replace(why, detail=wait_detail(why.kind, why.detail, viewer)) for why in detail.why],
+        warnings=detail.warnings if detail.warnings and viewer.is_admin else msgspec.UNSET,
         parent=detail.parent if viewer.is_admin else "",
         follow_ups=detail.follow_ups if viewer.is_admin else (),
     )

@@ -136,6 +136,7 @@ class FollowUp(msgspec.Struct, frozen=True, rename="pascal"):
 
 @added(2, "parent", "follow_ups", optional=True)
 @added(3, "parameters", optional=True)
+@added(4, "warnings", optional=True)
 class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
     """The details of one run. `definition` is the effective one. `uid` is empty until the run is bound."""
 
@@ -149,6 +150,7 @@ class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
     parent: str = ""
     follow_ups: tuple[FollowUp, ...] = ()
     parameters: tuple[tuple[str, str], ...] = ()
+    warnings: tuple[str, ...] = ()  # of its attempts
 
 
 class ScheduleRow(msgspec.Struct, frozen=True):

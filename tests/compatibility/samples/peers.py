@@ -464,6 +464,7 @@ VIEWS = {
         ),
     ),
     "RunDetail/stopping": RunDetail(FAILED, "fib", "", "uid", DEFINITION, (), (Why(WhyKind.STOPPING, "cancelled"),)),
+    "RunDetail/warnings": RunDetail(FAILED, "fib", "", "uid", DEFINITION, (), (), warnings=("empty",)),
     "RunDetail/follow-ups": RunDetail(
         FAILED,
         "fib",

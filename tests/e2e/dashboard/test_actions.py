@@ -394,6 +394,20 @@ def test_markup_stays_text(page, served):
     expect(page.get_by_role("log")).to_have_text(MARKUP)
 
 
+def test_masked_result_and_warning_are_shown(page, tmp_path):
+    (tmp_path / "pw").write_text("hunter2 ")
+    login = {
+        "Command": ["/bin/sh", "-c", "echo $PW > $SLIMFAAS_RESULT_FILE"],
+        "Environments": [{"name": "PW", "valueFrom": {"file": str(tmp_path / "pw")}}],
+        "KeepResult": True,
+    }
+    with node(tmp_path / "data", {"login": login}) as own:
+        visit(page, f"{own.url}/#/login/{ended(own, 'login')}")
+        expect(card(page, "Result")).to_contain_text("Masked")
+        expect(page.get_by_role("main")).to_contain_text("Warning: the secret file of PW has white space")
+        page.goto("about:blank")
+
+
 def test_result_is_shown_and_a_literal_value_takes_a_click(page, served):
     visit(page, f"{served.url}/#/answer/{ended(served, 'answer')}")
     expect(card(page, "Result")).to_contain_text(MARKUP)

@@ -51,6 +51,14 @@ def result_lines(run: JobRun) -> list[str]:
     return [f"{label} {lines[0]}"] if len(lines) == 1 else [label, *(f"| {line}" for line in lines)]
 
 
+def report_warnings(run: JobRun) -> None:
+    """Print the warnings of a run's attempts on stderr, and say if its result is not what the job wrote."""
+    for warning in run.warnings:
+        print_stderr(printable(f"slimjobs: {run.ref}: {warning}"))
+    if run.result_masked:
+        print_stderr(f"slimjobs: {run.ref}: its result is masked: *** stands for the value of a secret")
+
+
 def report_status(name: str, run: JobRun) -> None:
     """Say on stderr where a run stands; while it waits, with the reason."""
     text = f"queued, number {run.position}" if run.position else run.status.lower()

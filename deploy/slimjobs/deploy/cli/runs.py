@@ -151,6 +151,7 @@ def print_run(detail: Row, as_json: bool) -> None:
         click.echo(json.dumps(detail))
         return
     run = JobRun(detail)
+    run_text.report_warnings(run)
     in_words = run_text.is_for_terminal()
     print_line(f"{run.ref if in_words else detail['Name']}  {run_text.outcome_text(run)}")
     print_line(f"  {truncate(run_text.command_text(run.definition or detail))}")

@@ -17,7 +17,14 @@ from slimjobs.deploy.cli.client import command_error, connect, print_warnings
 from slimjobs.deploy.cli.group_progress import ProgressBar, report_failed_items
 from slimjobs.deploy.cli.items_file import Item, read_items
 from slimjobs.deploy.cli.output import write_output
-from slimjobs.deploy.cli.run_text import command_text, exit_text, outcome_text, report_status, result_lines
+from slimjobs.deploy.cli.run_text import (
+    command_text,
+    exit_text,
+    outcome_text,
+    report_status,
+    report_warnings,
+    result_lines,
+)
 from slimjobs.deploy.cli.tables import local_time, print_line, truncate
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import clear_progress, discard_output, print_stderr, printable
@@ -239,6 +246,7 @@ def wait_for_run(client: Client, run: RunRef, *, logs: bool) -> JobRun:
                 discard_output()
         ended = client.wait(run, on_status=on_status, on_progress=ProgressBar().show)
         _report_earlier_tries(client, run, ended)
+        report_warnings(ended)
         return ended
     except KeyboardInterrupt:
         raise CommandError(ExitCode.INTERRUPTED, f"{run} continues; `slimjobs cancel {run}` stops it") from None

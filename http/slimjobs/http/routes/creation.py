@@ -37,6 +37,7 @@ class CreatedJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=Tr
     warnings: tuple[str, ...] | None = None
     result: str | None = None
     result_truncated: bool | None = None
+    result_masked: bool | None = None
     requeued_as: Id | None = None
 
 

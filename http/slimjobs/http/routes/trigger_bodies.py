@@ -99,13 +99,13 @@ class Batch(msgspec.Struct, frozen=True):
     lines: tuple[int, ...] | None
 
 
-def read_trigger(body: bytes) -> tuple[Overrides, tuple[ItemRequest, ...]]:
-    """Read the overrides and the items of one trigger; an empty body has none. Raises BadBody."""
+def read_trigger(body: bytes) -> tuple[Overrides, tuple[ItemRequest, ...] | None]:
+    """Read the overrides and the items of one trigger; None stands for `"Items": null`. Raises BadBody."""
     document = BodyDocument()
     fields = JsonObject(bodies.root_object(document, body), TRIGGER_BODY.keys)
     overrides, items = read_overrides(fields), _ITEMS.value_in(fields) or ()
     bodies.raise_errors(document, [overrides, *items])
-    return overrides, items
+    return overrides, None if _ITEMS.key in fields.members and not items else items
 
 
 def read_batch(body: bytes) -> Batch:

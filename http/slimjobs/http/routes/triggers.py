@@ -232,24 +232,33 @@ async def _send_single(
     """
     job = arguments[JOB]
 
-    async def submit(command: Trigger | Invalid) -> tuple[Reply, RunId, tuple[str, ...]] | HttpResponse:
+    async def submit(
+        command: Trigger | Invalid, has_null_items: bool
+    ) -> tuple[Reply, RunId, tuple[str, ...]] | HttpResponse:
         if isinstance(command, Invalid):
             return await api.forbidden(job, context) or refusal_response(command, context.path)
         [requested], reply = command.runs, await send(command)
-        is_accepted = isinstance(reply.value, RunsAccepted | DryRun)
-        return reply, requested.run, run_warnings(api, context, [(job, requested.overrides)]) if is_accepted else ()
+        if not isinstance(reply.value, RunsAccepted | DryRun):
+            return reply, requested.run, ()
+        warnings = run_warnings(api, context, [(job, requested.overrides)])
+        if has_null_items and takes_items(api, context, job):  # Go and SQL write an empty list like that
+            warnings += (f"{job}: Items is null, which is not an empty list: each job of the group runs once",)
+        return reply, requested.run, warnings
 
     if len(arguments.request.body) <= _LONG_GROUP_BYTES or not takes_items(api, context, job):
-        return await submit(_read_single(api, context, arguments))
+        return await submit(*_read_single(api, context, arguments))
 
     async def submit_large() -> tuple[Reply, RunId, tuple[str, ...]] | HttpResponse:
-        return await submit(await trio.to_thread.run_sync(_read_single, api, context, arguments))
+        return await submit(*await trio.to_thread.run_sync(_read_single, api, context, arguments))
 
     return await one_at_a_time(api, context, submit_large)
 
 
-def _read_single(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> Trigger | Invalid:
-    """The command for one run, carrying any errors found so far. `Invalid` if the body is not even a JSON object."""
+def _read_single(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> tuple[Trigger | Invalid, bool]:
+    """The command for one run, carrying any errors found so far, and whether its `Items` are null.
+
+    The command is `Invalid` if the body is not even a JSON object.
+    """
     job, path, key, body = arguments[JOB], arguments[REST_OF_PATH], arguments[KEY], arguments.request.body
     problems = [*_path_problems(path), *key_problems(key)]
     overrides: object
@@ -260,14 +269,15 @@ def _read_single(api: ApiContext, context: RequestContext, arguments: RouteArgum
         items = tuple(each for each in readable if isinstance(each, ItemRequest))
         problems += error.problems
     if not isinstance(overrides, Overrides):
-        return Invalid(tuple(problems))
+        return Invalid(tuple(problems)), False
+    has_null_items, items = items is None, items or ()
     [run] = api.service.new_run_ids(1)
     content = [NamedTrigger(job, overrides), *items]
     digests = None if problems else idempotency_key(key, f"/job/{job}/{path}", context, content)
     if items and (variables := within_size_limit(context.trace.variables, len(items))):
         items = tuple(ItemRequest(each.job, with_trace(each.overrides, variables)) for each in items)
     requested = RunRequest(run, job, with_trace(overrides, context.trace.variables), path, items=items)
-    return Trigger((requested,), key=digests, problems=tuple(problems), **context.rights.as_fields())
+    return Trigger((requested,), key=digests, problems=tuple(problems), **context.rights.as_fields()), has_null_items
 
 
 # A batch of ten thousand runs costs each node some 100 ms, and the one that reads it twice that. A dozen of them at

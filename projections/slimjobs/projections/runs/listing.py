@@ -293,7 +293,14 @@ def detail_of_run(state: State, run: runs.RunId, observed: Collection[str], now_
         parent=parent_of(state.cluster, run, found.job, found.overrides),
         parameters=tuple(parameter_values(definition, found.overrides).items()),
         follow_ups=follow_ups_of(each.event for each in found.events),
+        warnings=attempt_warnings(each.event for each in found.events),
     )
+
+
+def attempt_warnings(events: Iterable[Event]) -> tuple[str, ...]:
+    """The warnings of a run's attempts, each once. They name mounts and variables, so only administrators see them."""
+    ends = (each for each in events if type(each) is runs.AttemptEnded)
+    return tuple(dict.fromkeys(line for each in ends for line in each.warning.splitlines()))
 
 
 def _event_view(event: LoggedEvent) -> RunEvent:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Any, Final
 
+from msgspec import UNSET
 from msgspec.structs import asdict, replace
 
 from slimjobs.core.configuration.rendering import render_definition
@@ -32,6 +33,7 @@ from slimjobs.projections.history.views import ChangeTopic, HistoryOutput, Histo
 from slimjobs.projections.queues.history import with_restrictions
 from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.runs.follow_ups import follow_ups_of
+from slimjobs.projections.runs.listing import attempt_warnings
 from slimjobs.projections.runs.why import MAX_IDS
 
 MAX_DEPENDENCY_CHANGES: Final = 200
@@ -66,6 +68,7 @@ def run_detail(
     return rendering.HistoryRunDetailJson(
         **asdict(summary),
         **result_fields(tables, row),
+        warnings=(attempt_warnings(each.event for each in events) if viewer.is_admin else ()) or UNSET,
         path=trigger.path,
         definition=None if definition is None else render_definition(definition, viewer),
         events=[rendering.event_json(each, viewer) for each in events],
@@ -83,8 +86,15 @@ def result_fields(tables: Tables, row: StoredRun) -> dict[str, Any]:
     """See `HistoryQueries.result`."""
     select = "SELECT body FROM outputs WHERE seq = ? AND attempt = ?"
     for kept in tables.bodies(HistoryOutput, select, (row.seq, RESULT_ATTEMPT)):
-        return {"result": kept.output.decode(errors="replace"), "result_truncated": kept.truncated}
+        # Masking is inferred, so that the results of earlier releases and runners are marked too.
+        masked = {"result_masked": True} if b"***" in kept.output and _may_have_secrets(tables, row) else {}
+        return {"result": kept.output.decode(errors="replace"), "result_truncated": kept.truncated, **masked}
     return {}
+
+
+def _may_have_secrets(tables: Tables, row: StoredRun) -> bool:
+    declared = tables.definition(row.definition)
+    return declared is None or any(each.file for each in declared.definition.environments)
 
 
 def _events(

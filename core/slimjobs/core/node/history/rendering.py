@@ -128,6 +128,7 @@ class HistoryRunDetailJson(HistoryRunJson, frozen=True, kw_only=True):
     """A run with its events and attempts. `Definition` is as in `Run`, null if unknown. `WaitMilliseconds` is its time
     in the queue, -1 while it is still there. `LogEvents` are its events with all their fields, as in `/events`.
     `Retries` are the last 100 runs that repeat it, oldest first. `Result` is what a job with `KeepResult` returned.
+    With `ResultMasked`, `***` in it stands for a secret. `Warnings` are about the secrets and mounts of its attempts.
     """
 
     path: str
@@ -143,6 +144,8 @@ class HistoryRunDetailJson(HistoryRunJson, frozen=True, kw_only=True):
     follow_ups: Sequence[FollowUp] = ()
     result: str | msgspec.UnsetType = msgspec.UNSET
     result_truncated: bool | msgspec.UnsetType = msgspec.UNSET
+    result_masked: bool | msgspec.UnsetType = msgspec.UNSET
+    warnings: Sequence[str] | msgspec.UnsetType = msgspec.UNSET
 
 
 class PercentilesJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):

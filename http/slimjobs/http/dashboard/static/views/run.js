@@ -187,7 +187,11 @@ function runFacts(run) {
 }
 
 const resultCard = (run) =>
-  card("Result", run.ResultTruncated && badge("Truncated"), h("pre", { class: "result", tabindex: 0 }, run.Result));
+  card(
+    "Result",
+    [run.ResultTruncated && badge("Truncated"), run.ResultMasked && badge("Masked")],
+    h("pre", { class: "result", tabindex: 0 }, run.Result),
+  );
 
 function keepingAdvice(run) {
   const seconds = run.Definition?.TtlSecondsAfterFinished;
@@ -289,6 +293,7 @@ export function runView(query, job, id) {
       ),
       run.live?.Why.length > 0 && whyNotice(run),
       outcomeNotice(run),
+      run.Warnings?.map((warning) => notice(warning, "waiting", `Warning: ${warning}`)),
       withAside(
         [
           run.Progress && progressCard(run),

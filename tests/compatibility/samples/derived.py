@@ -12,7 +12,7 @@ from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
-from slimjobs.eventlog.events.runs import ids_of_batch, pack_ids
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES, ids_of_batch, pack_ids
 from slimjobs.http.context import ApiContext, ApiSettings, RequestContext
 from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.middleware.tracing import trace_of
@@ -37,6 +37,9 @@ PLAN_JSON = b"""
 
 class RecordingService:
     """Keeps the last command, and refuses it."""
+
+    def new_run_ids(self, count):
+        return ids_of_batch(bytes(RUN_ID_BYTES), count)
 
     async def command(self, command, actor=None):
         self.last = command

@@ -1,5 +1,7 @@
 """`Requeue` and early starts on one machine. `check_log` also checks that each failure is requeued once."""
 
+from functools import partial
+
 import pytest
 from msgspec.structs import replace
 
@@ -15,6 +17,7 @@ from slimjobs.eventlog.events.queues import QueuePaused, QueueResumed
 from slimjobs.eventlog.events.roles import Grant, Role
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan, ScheduleId
 from slimjobs.projections.fold import apply_events, begin_record
+from slimjobs.projections.runs import tables
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.state import unpack_queued
 from slimjobs.projections.views import RunStatus
@@ -223,3 +226,20 @@ def test_replacement_of_a_try_keeps_its_own_delay():
     fail(world)
     world.request(keyed(2, "admin", not_before=(due := world.machine.state.at + DAY_MS)))
     assert [each.row.not_before_timestamp for each in fail(world)] == [due]
+
+
+@pytest.mark.parametrize("is_running", [False, True])
+@pytest.mark.parametrize("kind", [commands.CancelRun, partial(commands.DeleteRun, "fib")], ids=["cancel", "delete"])
+def test_stopping_a_forgotten_run_ends_its_try(kind, is_running, monkeypatch):
+    monkeypatch.setattr(tables, "TOMBSTONES_KEPT", 1)
+    world = running(ttl_seconds_after_finished=0)
+    fail(world)
+    world.pass_time(60 * SECOND)
+    fail(world)
+    world.pass_time((80 if is_running else 20) * SECOND)
+    state = world.machine.state
+    assert (state.run_state(run_of(1)), len(state.active), len(state.queued)) == (None, is_running, not is_running)
+    assert world.request(kind(run_of(1), False, grant=Grant(Role.OPERATE, "ci", ("mend",)))).detail
+    assert world.request(kind(run_of(1), True)) == commands.Deleted(promised=True)
+    assert world.request(kind(run_of(1), True, repeated=True)) == commands.Deleted(promised=True)
+    assert (fail(world), state.active, state.queues["mend"].counters.accepted) == ([], {}, 0)

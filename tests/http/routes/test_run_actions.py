@@ -11,12 +11,13 @@ import trio
 
 from slimjobs.core.decide.commands import Configure, DeclaredDefinition, EndRuns, Trigger
 from slimjobs.core.decide.errors import SELECTION_OUTDATED, DiskFull, OutcomeUnknown
+from slimjobs.core.decide.runs import stopping
 from slimjobs.core.node import selection
 from slimjobs.core.node.history.api import NoHistory
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
-from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.eventlog.events.runs import parse_run_id, split_ids
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.routes import run_actions
 from slimjobs.projections.history.views import HistoryStatus, RunFilter
@@ -270,7 +271,7 @@ async def test_bulk_for_runs_that_never_started_spares_others(client):
 
 @pytest.mark.parametrize(("action", "status"), [("cancel", "Failed"), ("delete", "Deleted")])
 async def test_bulk_admits_none_of_its_own_runs(client, monkeypatch, action, status):
-    monkeypatch.setattr(run_actions, "MAX_RUNS_TO_END", 2)
+    monkeypatch.setattr(stopping, "MAX_RUNS_TO_END", 2)
     first, *queued = await queue(client, 7)
     await in_status(client, first, "Running")
     spared = await trigger(client, body={"Args": ["x"]})
@@ -282,7 +283,7 @@ async def test_bulk_admits_none_of_its_own_runs(client, monkeypatch, action, sta
 
 @pytest.mark.parametrize(("refusal", "status"), [(OutcomeUnknown(), 504), (DiskFull(), 507)])
 async def test_interrupted_bulk_reports_count(node, client, monkeypatch, refusal, status):
-    monkeypatch.setattr(run_actions, "MAX_RUNS_TO_END", 2)
+    monkeypatch.setattr(stopping, "MAX_RUNS_TO_END", 2)
     await queue(client, 6)
     real, batches = node.command, []
 
@@ -297,7 +298,7 @@ async def test_interrupted_bulk_reports_count(node, client, monkeypatch, refusal
 
 
 async def test_bulk_continues_after_caller_hangs_up(node, client, monkeypatch):
-    monkeypatch.setattr(run_actions, "MAX_RUNS_TO_END", 1)
+    monkeypatch.setattr(stopping, "MAX_RUNS_TO_END", 1)
     *_, last = await queue(client, 30)
     real, begun = node.command, trio.Event()
 
@@ -471,5 +472,5 @@ async def test_state_selects_the_same_runs_as_history(node, client, orchestrator
         lambda history: [history.listed_ids(where, 100).value for where in filters], viewer=ADMINISTRATOR
     )
     for where, ids in zip(filters, expected, strict=True):
-        selected = (await node.select_runs(where, 100, ADMINISTRATOR)).ids
-        assert sorted(run_actions._unpacked(selected)) == sorted(run_actions._unpacked(ids)), where
+        selected = (await node.select_runs(where, 100, ADMINISTRATOR)).selection.runs
+        assert sorted(split_ids(selected)) == sorted(split_ids(ids)), where

@@ -29,6 +29,8 @@ class AuditChecker:
         self._requires_actors = False
         self._requests: dict[tuple[type, run_events.RunId], set[str]] = {}
         self._count = 0
+        self._next_tries: dict[run_events.RunId, run_events.RunId] = {}
+        self._of_one_run: set[str] = set()
         self._ended: set[tuple[run_events.RunId, int]] = set()
         self._kept: set[tuple[run_events.RunId, int]] = set()
         self._stopping: set[run_events.RunId] = set()
@@ -53,7 +55,18 @@ class AuditChecker:
                 expected = []
         for each in expected:
             self._requests.setdefault(each, set()).add(actor.request_id)
+        if isinstance(command, DeleteRun | CancelRun):
+            self._of_one_run.add(actor.request_id)
+            self._pass_to_tries(command.run)
         return actor
+
+    def _pass_to_tries(self, run: run_events.RunId) -> None:
+        """A request to stop one run also counts for its tries. That of a bulk action does not."""
+        if (next_try := self._next_tries.get(run)) is not None:
+            for kind in (run_events.RunDeleted, run_events.RunStopping):
+                if requests := self._requests.get((kind, run), set()) & self._of_one_run:
+                    self._requests.setdefault((kind, next_try), set()).update(requests)
+            self._pass_to_tries(next_try)
 
     def read(self, record: Record) -> None:
         """Check a committed record."""
@@ -98,6 +111,9 @@ class AuditChecker:
                     self._kept.add((run, attempt))
                     assert output == (b"" if error else output_of(run, attempt)), f"{event} has other output"
                     self._output_owed.get(run, set()).discard(attempt)
+            if type(event) is run_events.RunFailed and event.requeued_as is not None:
+                self._next_tries[event.run] = event.requeued_as
+                self._pass_to_tries(event.run)
             if type(event) is run_events.RunDeleted:
                 self._output_owed.pop(event.run, None)
 

@@ -147,6 +147,8 @@ class ClientChecker:
 
     def _check_outcome(self, caller: WaitingCaller, response: Response) -> None:
         log = self._consistency.log_checker
+        if isinstance(caller.message, commands.CancelRun | commands.DeleteRun):
+            self._check_tries(caller.message.run, response)
         match caller.message, response.value:
             case commands.Trigger(runs), commands.RunsAccepted(accepted):
                 self._accepted([each.run for each in runs], accepted, runs[0].job)
@@ -166,6 +168,7 @@ class ClientChecker:
                 self._refuse([run])
             case commands.CancelRun(run), commands.Deleted(promised):
                 self._checked.count(Invariant.CANCELLED)
+                run = log.requeues.tries_from(run)[-1]
                 assert run in log.cancelled, "a cancellation is acknowledged that is not in the log"
                 if promised:
                     self._orchestrator.forbidden.add(run)
@@ -187,6 +190,16 @@ class ClientChecker:
                 self._deletions[run] -= 1
                 assert self._deletions[run] or run not in self._consistency.deleted, "deleted, but reported as unknown"
                 assert self._consistency.status_at(run, response.index) is None, f"{response} about a run that is there"
+
+    def _check_tries(self, run: RunId, response: Response) -> None:
+        """Whether a run was stopped, has ended or is unknown: no try of it goes on after that response."""
+        if not isinstance(response.value, commands.Deleted | errors.WrongState | errors.UnknownRun):
+            return
+        log = self._consistency.log_checker
+        last = log.requeues.tries_from(run)[-1]
+        if last != run and self._consistency.enqueued[run] <= response.index:
+            self._checked.count(Invariant.STOPPED)
+            assert last in log.outcomes or last in log.cancelled, f"the try {last.hex()} goes on after {response}"
 
     def _accepted(self, requested: list[RunId], accepted: tuple[RunId, ...], job: str) -> None:
         for run in accepted:
@@ -230,7 +243,9 @@ class ClientChecker:
                 self._enqueue_key(event.run)
             elif isinstance(event, RunDeleted):
                 replaced = record.cause.startswith(causes.SCHEDULE_PREFIX)  # `ScheduleChecker` checks these
-                if record.cause == causes.GROUP:  # the request to delete a group counts for its items
+                # The request to delete a group counts for its items, and that to delete a run for its tries.
+                earlier = self._consistency.log_checker.requeues.tries_up_to(event.run)[:-1]
+                if record.cause == causes.GROUP or any(map(self._deletions.get, earlier)):
                     self._deletions[event.run] = self._deletions.get(event.run, 0) + 1
                 assert replaced or self._deletions.get(event.run), f"{event.run.hex()} is deleted without a request"
                 self.deletion_requested.add(event.run)

@@ -12,6 +12,7 @@ class Invariant(enum.StrEnum):
     ONE_END = "an acknowledged trigger stays in the log and ends exactly once"
     ONE_RELEASE = "at most one object of a run is released, none after its deletion was acknowledged"
     CANCELLED = "an acknowledged cancellation is in the log, the run ends as cancelled, and nothing of it starts"
+    STOPPED = "stopping a run ends its tries, and a bulk action stops a group before its items"
     CAP = "no run is admitted above the cap, and only runs with a slot execute"
     FIFO = "among due runs with the same dependencies, the highest priority is admitted first, then the earliest"
     NOT_EARLY = "no run becomes due or is admitted before its NotBefore"

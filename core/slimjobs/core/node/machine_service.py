@@ -88,9 +88,11 @@ class MachineService(ABC):
         assert self._feed is not None, "the node is not running yet"
         return await self._feed.records(first, committed, accept_gap=accept_gap)
 
-    async def select_runs(self, where: RunFilter, limit: int, caller: Rights) -> SelectedRuns | Refusal:
+    async def select_runs(
+        self, where: RunFilter, limit: int, caller: Rights, among: bytearray | None = None
+    ) -> SelectedRuns | Refusal:
         """See `NodeService`."""
-        return await select_runs(self._machine, self.read_index, where, limit, caller)
+        return await select_runs(self._machine, self.read_index, where, limit, caller, among)
 
     def queue_position(self, run: RunId) -> int:
         """See `NodeService`."""

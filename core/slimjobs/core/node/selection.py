@@ -11,9 +11,8 @@ from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, Refusal
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.node.service import SelectedRuns
 from slimjobs.eventlog.events.roles import Rights
-from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 from slimjobs.projections.history.views import RunFilter
-from slimjobs.projections.runs.selection import candidates, matches
+from slimjobs.projections.runs.selection import Selection, candidates, groups_first, matches
 
 RUNS_PER_TURN: Final = 500
 """After so many runs, a few milliseconds of work, other tasks get their turn."""
@@ -25,17 +24,16 @@ async def select_runs(
     where: RunFilter,
     limit: int,
     caller: Rights,
+    among: bytearray | None,
 ) -> SelectedRuns | Refusal:
     """See `NodeService.select_runs`."""
     if isinstance(refusal := await read_index(), Refusal):
         return refusal
-    state, selected = machine.state, bytearray()
-    ids = candidates(state, where)
-    for number, start in enumerate(range(0, len(ids), RUN_ID_BYTES), 1):
-        run = RunId(bytes(ids[start : start + RUN_ID_BYTES]))
+    state, selected = machine.state, Selection()
+    for number, run in enumerate(groups_first(state, candidates(state, where) if among is None else among), 1):
         if matches(state, run, where, caller):
-            selected += run
-        if len(selected) > limit * RUN_ID_BYTES:
+            selected.add(state, run)
+        if len(selected) > limit:
             return Invalid((FieldError("", f"More than {limit} runs match; nothing was done. Narrow the filter."),))
         if number % RUNS_PER_TURN == 0:
             await trio.lowlevel.checkpoint()

@@ -19,6 +19,7 @@ from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.history.views import RunFilter
+from slimjobs.projections.runs.selection import Selection
 from slimjobs.projections.state import Version
 
 
@@ -30,9 +31,9 @@ class Reply(msgspec.Struct, frozen=True):
 
 
 class SelectedRuns(msgspec.Struct, frozen=True):
-    """The concatenated ids of some runs, and a log index up to which they reflect everything."""
+    """The runs that match a filter, and the log index that confirms them."""
 
-    ids: bytearray
+    selection: Selection
     index: int
 
 
@@ -65,9 +66,12 @@ class NodeService(Protocol):
         limit. Dropped entries are skipped if the gap is accepted, or if no other node has them.
         """
 
-    async def select_runs(self, where: RunFilter, limit: int, caller: Rights) -> SelectedRuns | Refusal:
+    async def select_runs(
+        self, where: RunFilter, limit: int, caller: Rights, among: bytearray | None = None
+    ) -> SelectedRuns | Refusal:
         """The matching runs that have not expired, from this node's state. It is refused if there are more than
-        `limit`. The filter must have neither `caller` nor `schedule`, which only the history knows.
+        `limit`. The filter must have neither `caller` nor `schedule`, which only the history knows. For those, pass
+        the concatenated ids that it has found as `among`.
         """
 
     def queue_position(self, run: RunId) -> int:

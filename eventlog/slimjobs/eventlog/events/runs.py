@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import base64
 import re
+from collections.abc import Iterator
 from typing import Final, NewType
 
 import msgspec
@@ -70,7 +71,12 @@ def unpack_ids(packed: bytes) -> list[RunId]:
     """The ids that `pack_ids` has packed."""
     if len(packed) == RUN_ID_BYTES + 4:
         return ids_of_batch(packed[:RUN_ID_BYTES], int.from_bytes(packed[RUN_ID_BYTES:]))
-    return [RunId(packed[at : at + RUN_ID_BYTES]) for at in range(0, len(packed), RUN_ID_BYTES)]
+    return list(split_ids(packed))
+
+
+def split_ids(ids: bytes | bytearray) -> Iterator[RunId]:
+    """The ids in a concatenation."""
+    return (RunId(bytes(ids[at : at + RUN_ID_BYTES])) for at in range(0, len(ids), RUN_ID_BYTES))
 
 
 def job_object_name(job: str, run: RunId) -> str:

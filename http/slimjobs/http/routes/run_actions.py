@@ -7,9 +7,8 @@ work when a full disk stops the history. They go in batches, between which other
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from functools import partial
-from itertools import islice
 from typing import Final
 
 import msgspec
@@ -17,11 +16,9 @@ import trio
 
 from slimjobs.core.decide import errors
 from slimjobs.core.decide.commands import (
-    MAX_RUNS_TO_END,
     CancelRun,
     DelayEnded,
     Deleted,
-    EndRuns,
     IdempotencyKey,
     RunsAccepted,
     RunsEnded,
@@ -30,10 +27,11 @@ from slimjobs.core.decide.commands import (
 )
 from slimjobs.core.decide.runs.cancellation import CANCEL_RULE
 from slimjobs.core.decide.runs.delays import START_RULE
+from slimjobs.core.decide.runs.stopping import BulkEnding
 from slimjobs.core.node.history.api import HistoryTooLarge, HistoryUnavailable
 from slimjobs.core.node.service import Reply, SelectedRuns
 from slimjobs.eventlog.events.roles import Right
-from slimjobs.eventlog.events.runs import CANCELLED, RUN_ID_BYTES, RunId, parse_run_id
+from slimjobs.eventlog.events.runs import CANCELLED, RunId, parse_run_id
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, BadRequest, RequestContext, acquire_slot
 from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response, unknown_outcome
@@ -55,6 +53,7 @@ from slimjobs.http.routes.history_lists import start_headers
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
 from slimjobs.http.routes.parameters import KEY, RUN, RouteArguments, bad_request, switch
 from slimjobs.http.routes.retry_requests import RETRY_BYTES, retry_requests
+from slimjobs.http.routes.runs import stop_run
 from slimjobs.http.routes.trigger_bodies import MAX_BATCH
 from slimjobs.http.routes.triggers import QUEUE_TIMEOUT_SECONDS, one_at_a_time
 from slimjobs.projections.history import views
@@ -159,13 +158,13 @@ async def _retry(
     refusals=(*WRITE, errors.UnknownRun, errors.WrongState, errors.NotPossible, 503),
     parameters=(RUN,),
     description="The run ends as `Failed` with the reason `Cancelled`. For an external caller, a run of a private job "
-    "does not exist.",
+    "does not exist. If the run was requeued, its unfinished try is cancelled.",
 )
 async def cancel_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     if (run := parse_run_id(arguments[RUN])) is None:
         return invalid_id(arguments[RUN], context)
     _check_request(arguments)
-    reply = await api.command(CancelRun(run, **context.rights.as_fields()), context)
+    reply = await stop_run(api, context, CancelRun(run, **context.rights.as_fields()))
     if isinstance(reply.value, Deleted):
         return json_response(200 if reply.value.promised else 202, CreatedJson(arguments[RUN]), reply.index)
     unknown = "The run may or may not have been cancelled. Cancel it again."
@@ -333,10 +332,7 @@ async def delete_runs(api: ApiContext, context: RequestContext, arguments: Route
 async def _end_runs(
     api: ApiContext, context: RequestContext, arguments: RouteArguments, *, delete: bool
 ) -> HttpResponse:
-    """Cancel or delete the runs that match now.
-
-    Runs that hold a slot are ended last. Otherwise their slots would go to queued runs that are about to be ended.
-    """
+    """Cancel or delete the runs that match now."""
     _check_request(arguments)
     if (refusal := await check_filters(api, context, arguments, arguments[CALLER], stale=False)) is not None:
         return refusal
@@ -352,21 +348,19 @@ async def _end_runs(
         if not isinstance(found, SelectedRuns):
             return api.refusal(Reply(Index(api.newest_index), found), context)
         if arguments[DRY_RUN]:
-            return json_response(200, CountJson(len(found.ids) // RUN_ID_BYTES), found.index)
-        count, index, holders, rest = 0, found.index, bytearray(), tuple[RunId, ...]()
-        for ids, keep_slots in ((found.ids, True), (holders, False)):
-            selected = _unpacked(ids)
-            while batch := rest + tuple(islice(selected, MAX_RUNS_TO_END - len(rest))):
-                reply = None
-                # Shielded, so that a caller who hangs up does not leave the request half done.
-                with trio.move_on_after(BATCH_SECONDS, shield=True):
-                    reply = await api.unless_stopped(partial(api.command, EndRuns(batch, delete, keep_slots), context))
-                reply = reply or Reply(Index(index), errors.OutcomeUnknown())
-                if not isinstance(reply.value, RunsEnded):
-                    return _interrupted(api, context, reply, count, "deleted" if delete else "cancelled")
-                count, index, rest = count + reply.value.count, reply.index, reply.value.rest
-                holders += b"".join(reply.value.holders)
-    return json_response(200, CountJson(count), index)
+            return json_response(200, CountJson(len(found.selection)), found.index)
+        ending, index = BulkEnding(found.selection, delete=delete), found.index
+        for command in ending.commands():
+            reply = None
+            # Shielded, so that a caller who hangs up does not leave the request half done.
+            with trio.move_on_after(BATCH_SECONDS, shield=True):
+                reply = await api.unless_stopped(partial(api.command, command, context))
+            reply = reply or Reply(Index(index), errors.OutcomeUnknown())
+            if not isinstance(reply.value, RunsEnded):
+                return _interrupted(api, context, reply, ending.count, "deleted" if delete else "cancelled")
+            ending.confirm(reply.value)
+            index = reply.index
+    return json_response(200, CountJson(ending.count), index)
 
 
 async def _select_to_end(
@@ -380,20 +374,7 @@ async def _select_to_end(
     except HistoryUnavailable as error:
         advice = "Only the filters 'caller' and 'schedule' need the history: the request works without them."
         raise HistoryUnavailable(f"{str(error).removesuffix('.')}. {advice}") from error
-    if context.rights.sees_all_jobs:
-        return SelectedRuns(found.value, found.index)
-    # The state decides which of these the role may end: a group may have items of other jobs.
-    ids, allowed = _unpacked(found.value), bytearray()
-    while batch := tuple(islice(ids, MAX_RUNS_TO_END)):
-        selected = await api.service.select_runs(views.RunFilter(ids=batch), MAX_SELECTED, context.rights)
-        if not isinstance(selected, SelectedRuns):
-            return selected
-        allowed += selected.ids
-    return SelectedRuns(allowed, found.index)
-
-
-def _unpacked(ids: bytearray) -> Iterator[RunId]:
-    return (RunId(bytes(ids[at : at + RUN_ID_BYTES])) for at in range(0, len(ids), RUN_ID_BYTES))
+    return await api.service.select_runs(views.RunFilter(), MAX_SELECTED, context.rights, among=found.value)
 
 
 def _interrupted(api: ApiContext, context: RequestContext, reply: Reply, count: int, done: str) -> HttpResponse:

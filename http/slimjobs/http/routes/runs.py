@@ -12,7 +12,7 @@ from urllib.parse import urlencode
 import msgspec
 import trio
 
-from slimjobs.core.decide.commands import Deleted, DeleteRun
+from slimjobs.core.decide.commands import CancelRun, Deleted, DeleteRun
 from slimjobs.core.decide.errors import OutcomeUnknown, UnknownRun
 from slimjobs.core.json.tree import printable
 from slimjobs.core.machine.requests.queries import ListRuns, ShowRun, ShowStatus
@@ -146,12 +146,13 @@ async def show_run(api: ApiContext, context: RequestContext, arguments: paramete
     right=Right.OPERATE,
     refusals=(*WRITE, UnknownRun),
     parameters=(parameters.JOB, parameters.RUN),
+    description="If the run was requeued, its unfinished try is deleted too, even after the run has expired.",
 )
 async def delete_run(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
     job, run = arguments[parameters.JOB], parse_run_id(arguments[parameters.RUN])
     if run is None:
         return await _invalid_id(api, context, job, arguments[parameters.RUN])
-    reply = await api.command(DeleteRun(job, run, **context.rights.as_fields()), context)
+    reply = await stop_run(api, context, DeleteRun(job, run, **context.rights.as_fields()))
     if isinstance(reply.value, Deleted):
         return json_response(200 if reply.value.promised else 202, {"Id": run_id_text(run)}, reply.index)
     if isinstance(reply.value, OutcomeUnknown):
@@ -309,6 +310,21 @@ async def _invalid_id(
     """The 404 for an invalid id, as for an unknown one; a caller that may not see the job gets its 403."""
     detail = f"No run '{printable(text)}' of job '{job}' exists: an id has 16 characters of a-z and 2-7."
     return await api.forbidden(job, context, stale) or problem(PROBLEM_TYPES[UnknownRun], detail, context.path, {})
+
+
+async def stop_run(api: ApiContext, context: RequestContext, command: CancelRun | DeleteRun) -> Reply:
+    """Cancel or delete a run with its tries.
+
+    The leader derives the ids of tries from that of the cluster, which a recovery changes. So only the history leads
+    from an expired run of the former cluster to its try.
+    """
+    reply = await api.command(command, context)
+    if isinstance(reply.value, UnknownRun):
+        last = await _from_history(api, context, lambda history: history.last_try(command.run))
+        if last is not None and last.id != command.run and last.ended_at < 0:
+            of_try = await api.command(msgspec.structs.replace(command, run=last.id), context)
+            return reply if isinstance(of_try.value, UnknownRun) else of_try
+    return reply
 
 
 async def _refusal(api: ApiContext, reply: Reply, context: RequestContext) -> HttpResponse:

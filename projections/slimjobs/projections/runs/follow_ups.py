@@ -29,6 +29,11 @@ def follow_up_id(cluster: str, parent: run_events.RunId, target: str) -> run_eve
     return run_events.RunId(hashlib.blake2b(content, digest_size=run_events.RUN_ID_BYTES, person=b"follow-up").digest())
 
 
+def next_try_id(cluster: str, failed: run_events.RunId) -> run_events.RunId:
+    """The id under which this cluster requeues a run."""
+    return follow_up_id(cluster, failed, target="")
+
+
 def parent_of(cluster: str, run: run_events.RunId, job: str, overrides: Overrides) -> str:
     """The id of a follow-up's parent; empty for other runs. A caller can set the variable, but not the matching id."""
     text = next((each.value for each in overrides.environments or () if each.name == PARENT_VARIABLE), None) or ""

@@ -2,14 +2,41 @@
 
 from __future__ import annotations
 
-from itertools import chain
+from collections.abc import Iterator
+from itertools import chain, filterfalse
 
 from slimjobs.eventlog.events.roles import Rights
-from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, split_ids
 from slimjobs.projections.history.views import HistoryStatus, RunFilter
 from slimjobs.projections.runs.visibility import covers_items
 from slimjobs.projections.state import Run, State, queued_events, queued_numbers, unpack_queued
 from slimjobs.projections.views import RunStatus
+
+
+class Selection:
+    """The runs of a bulk action, as concatenated ids. Add them in the order of `groups_first`."""
+
+    def __init__(self) -> None:
+        self.items = bytearray()
+        """The unfinished items of the selected groups."""
+        self.runs = bytearray()
+        """All others."""
+        self._groups: set[RunId] = set()
+
+    def __len__(self) -> int:
+        return (len(self.runs) + len(self.items)) // RUN_ID_BYTES
+
+    def add(self, state: State, run: RunId) -> None:
+        if run in state.groups:
+            self._groups.add(run)
+        unfinished = _as_run(state, run) if self._groups and run not in state.finished else None
+        (self.items if unfinished is not None and unfinished.group in self._groups else self.runs).extend(run)
+
+
+def groups_first(state: State, ids: bytearray) -> Iterator[RunId]:
+    """These concatenated ids, beginning with those of unfinished groups."""
+    groups = dict.fromkeys(filter(state.groups.__contains__, split_ids(ids))) if state.groups else {}
+    return chain(groups, filterfalse(groups.__contains__, split_ids(ids)))
 
 
 def needs_history(where: RunFilter) -> bool:

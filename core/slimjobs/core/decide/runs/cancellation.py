@@ -18,10 +18,10 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import Refusal, UnknownRun, WrongState
 from slimjobs.core.decide.runs.deletion import may_have_objects
 from slimjobs.core.decide.runs.eviction import with_cancellation_evictions
+from slimjobs.core.decide.runs.stopping import run_to_stop, was_ended
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunFailed, RunId, RunStopping, run_id_text
-from slimjobs.projections.runs.listing import tombstone_of
 from slimjobs.projections.state import Run, State, queued_numbers
 
 CANCEL_RULE: Final = "only a run that has not ended can be cancelled"
@@ -32,10 +32,10 @@ MAX_BYTES_TO_END: Final = 256 * 1024
 
 
 def decide_cancellation(state: State, command: CancelRun, limits: Limits) -> Decision | Refusal:
-    """Cancel a run. `promised` is false while the orchestrator has yet to stop its object."""
-    run, job = command.run, state.job_of(command.run)
-    if job is None or not access.may_use_run(state, command.rights, Right.TRIGGER, run):
-        return UnknownRun("", run)
+    """Cancel a run or its next try. `promised` is false while the orchestrator has yet to stop its object."""
+    run = run_to_stop(state, command)
+    if state.job_of(run) is None or not access.may_use_run(state, command.rights, Right.TRIGGER, run):
+        return UnknownRun("", command.run)
     known = state.active_or_finished(run)
     if known is not None and run not in state.active:
         if command.repeated and known.reason == CANCELLED:
@@ -67,17 +67,9 @@ def decide_ending(state: State, command: EndRuns, limits: Limits) -> Decision:
         elif command.delete and run in state.finished:
             runs.append(run)
         elif command.repeated:
-            done += _was_ended(state, run, command.delete)
+            done += was_ended(state, run, deleted=command.delete)
     events = tuple(map(RunDeleted, runs)) if command.delete else _cancel(state, runs, limits)
     return Decision(RunsEnded(len(runs) + done, tuple(holders), tuple(rest)), events)
-
-
-def _was_ended(state: State, run: RunId, deleted: bool) -> bool:
-    """Whether an earlier delivery of the same command may have cancelled or deleted this run."""
-    if (ended := state.active_or_finished(run)) is not None:
-        return ended.reason == CANCELLED
-    tombstone = tombstone_of(state, run)
-    return tombstone is not None and tombstone.deleted == deleted
 
 
 def _cancel(state: State, runs: Sequence[RunId], limits: Limits) -> tuple[Event, ...]:

@@ -1,4 +1,4 @@
-"""Deletes a run, in any state."""
+"""Deletes a run in any state, together with its unfinished try."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from slimjobs.core.decide import access
 from slimjobs.core.decide.commands import Deleted, DeleteRun
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import Refusal, UnknownRun
+from slimjobs.core.decide.runs.stopping import run_to_stop
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import RunDeleted, RunId
 from slimjobs.projections.runs.listing import tombstone_of
@@ -18,17 +19,19 @@ def decide_deletion(state: State, command: DeleteRun) -> Decision | Refusal:
     """Delete a run. `promised` is false while its bound object has yet to be deleted by the orchestrator."""
     if (forbidden := access.forbid_job(state, command.rights, Right.OPERATE, command.job)) is not None:
         return forbidden
-    if not access.may_use_run(state, command.rights, Right.OPERATE, command.run):
+    run = run_to_stop(state, command)
+    if not access.may_use_run(state, command.rights, Right.OPERATE, run):
         return UnknownRun(command.job, command.run)
-    if state.job_of(command.run) != command.job:
+    if state.job_of(run) != command.job:
         # An earlier delivery of this command may have deleted the run, and its response was lost.
-        tombstone = tombstone_of(state, command.run) if command.repeated else None
+        tombstone = tombstone_of(state, run) if command.repeated else None
         if tombstone is not None and tombstone.job == command.job and tombstone.deleted:
-            return Decision(Deleted(promised=command.run not in state.deleted))
+            return Decision(Deleted(promised=run not in state.deleted))
         return unknown_run(state, command.job, command.run)
-    if (forbidden := access.forbid_ending_items(state, command.rights, command.run)) is not None:
+    if (forbidden := access.forbid_ending_items(state, command.rights, run)) is not None:
         return forbidden
-    return Decision(Deleted(promised=not may_have_objects(state, command.run)), (RunDeleted(command.run),))
+    deleted = (command.run, run) if run != command.run and command.run in state.finished else (run,)
+    return Decision(Deleted(promised=not may_have_objects(state, run)), tuple(map(RunDeleted, deleted)))
 
 
 def may_have_objects(state: State, run: RunId) -> bool:

@@ -23,7 +23,7 @@ from slimjobs.core.retries import ONLY_ATTEMPT_FAILED
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.definitions import Requeue
 from slimjobs.eventlog.events.record import Event
-from slimjobs.projections.runs.follow_ups import follow_up_id
+from slimjobs.projections.runs.follow_ups import next_try_id
 from slimjobs.projections.runs.listing import last_exit_code
 from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
 
@@ -76,7 +76,7 @@ def _describe_try(detail: str, policy: Requeue, requeues: int, *, is_excepted: b
 def _next_try(state: State, run: Run, policy: Requeue, wall_ms: int) -> runs.RunEnqueued:
     enqueued = run.events[0].event
     assert type(enqueued) is runs.RunEnqueued
-    new = follow_up_id(state.cluster, run.run, target="")
+    new = next_try_id(state.cluster, run.run)
     not_before = wall_ms + delay_ms(policy, enqueued.requeues, new)
     return replace(
         enqueued,

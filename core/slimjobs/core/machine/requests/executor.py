@@ -8,6 +8,7 @@ from slimjobs.core.decide.commands import CancelRun, Command, Deleted, DeleteRun
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import DiskFull, OutcomeUnknown, Refusal
 from slimjobs.core.decide.runs.dry_run import dry_run_of
+from slimjobs.core.decide.runs.stopping import run_to_stop
 from slimjobs.core.decide.table import COMMANDS, DecisionContext, LeaderContext
 from slimjobs.core.machine.cluster.level_gate import LevelGate
 from slimjobs.core.machine.cluster.members import Members
@@ -100,8 +101,8 @@ class CommandExecutor:
             self._outbox.respond(request.token, journal.committed, decision.result)
         elif decision.events:
             return self._append(request, message, decision, now)
-        elif decision.result == _DELETION_UNCONFIRMED:
-            self._wait_for_deletion(request, command, journal.seal())
+        elif (stopping := self._unconfirmed_stop(command, decision)) is not None:
+            self._wait_for_deletion(request, stopping, journal.seal())
         else:
             self._hold(request, decision.result)
         return True
@@ -125,6 +126,7 @@ class CommandExecutor:
     def _append(self, request: PendingRequest, message: CommandRequest, decision: Decision, now: Now) -> bool:
         command = message.command
         new_work, actors = COMMANDS[type(command)].is_new_work, _actors_of(message)
+        stopping = self._unconfirmed_stop(command, decision)  # the events may remove the link to it
         position = self._journal.append(decision.events, message.cause, now.wall_ms, new_work=new_work, actors=actors)
         if position is None and self._may_wait_for_disk(request, now):
             self._waiting_for_disk = request.token
@@ -134,8 +136,8 @@ class CommandExecutor:
             return True
         if type(command) is Trigger:
             self._retries.add(command, position.index)
-        if type(decision.result) is Deleted and not decision.result.promised:
-            self._wait_for_deletion(request, command, position.index)
+        if stopping is not None:
+            self._wait_for_deletion(request, stopping, position.index)
         else:
             self._responses.hold_until_committed(request, position.index, position.term, decision.result)
         return True
@@ -149,10 +151,16 @@ class CommandExecutor:
     def _hold(self, request: PendingRequest, value: Value) -> None:
         self._responses.hold_read(request, self._journal.seal(), value)
 
-    def _wait_for_deletion(self, request: PendingRequest, command: Command, index: Index) -> None:
+    def _unconfirmed_stop(self, command: Command, decision: Decision) -> RunId | None:
+        """The run that the orchestrator must agree to stop before the caller gets this result."""
+        if decision.result != _DELETION_UNCONFIRMED:
+            return None
         assert isinstance(command, DeleteRun | CancelRun), "no other command has the result `Deleted`"
+        return run_to_stop(self._journal.state, command)
+
+    def _wait_for_deletion(self, request: PendingRequest, run: RunId, index: Index) -> None:
         wait = _DeletionWait(request, index, self._journal.term)
-        self.deletion_waits.add(request.token, command.run, request.until_ns, wait)
+        self.deletion_waits.add(request.token, run, request.until_ns, wait)
 
     def complete_deletions(self, now: Now) -> None:
         """Respond to the deletions that the orchestrator has accepted, or that have timed out."""

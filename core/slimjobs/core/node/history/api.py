@@ -68,6 +68,9 @@ class HistoryQueries(Protocol):
     def row(self, run: RunId) -> views.HistoryResult[StoredRun | None]:
         """One run as it is stored. Nothing in it is redacted."""
 
+    def last_try(self, run: RunId) -> StoredRun | None:
+        """The `row` of the last automatic try of a run, which may be the run itself."""
+
     def listed_ids(self, where: views.RunFilter, limit: int) -> views.HistoryResult[bytearray]:
         """The concatenated ids of the runs that have not expired, oldest first. Raises `HistoryTooLarge`."""
 

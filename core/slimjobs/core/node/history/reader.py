@@ -197,6 +197,14 @@ class HistoryReader:
     # Selections for cancelling, deleting and retrying ---------------------------------------------------------------
 
     @_query
+    def last_try(self, run: RunId) -> history_rows.StoredRun | None:
+        """See `HistoryQueries`."""
+        row = self._find(run)
+        while row is not None and row.failure is not None and row.failure.requeued_as is not None:
+            row = self._find(row.failure.requeued_as)
+        return row
+
+    @_query
     def listed_ids(self, where: views.RunFilter, limit: int) -> views.HistoryResult[bytearray]:
         """See `HistoryQueries`."""
         if where.caller is not None or where.schedule is not None:

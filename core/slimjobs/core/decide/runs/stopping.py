@@ -1,0 +1,89 @@
+"""What a cancellation or a deletion must reach, so that nothing of the stopped work starts later.
+
+- A request for one id also ends the unfinished try that has followed that run. A manual retry is not a try.
+- A bulk action ends exactly the runs that it selects, in an order in which ending one starts or fails no other.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice
+
+from slimjobs.core.configuration.job_fields import MAX_REQUEUES
+from slimjobs.core.decide.commands import MAX_RUNS_TO_END, CancelRun, DeleteRun, EndRuns, RunsEnded
+from slimjobs.eventlog.events.runs import CANCELLED, RunId, split_ids
+from slimjobs.projections.runs.follow_ups import next_try_id
+from slimjobs.projections.runs.listing import tombstone_of
+from slimjobs.projections.runs.selection import Selection
+from slimjobs.projections.state import State
+
+
+def run_to_stop(state: State, command: CancelRun | DeleteRun) -> RunId:
+    """The unfinished try of the command's run, or the one that its first delivery has ended. Otherwise that run."""
+    if _is_unfinished(state, command.run):
+        return command.run
+    last = _last_try(state, command.run, MAX_REQUEUES if command.repeated else _most_requeues(state))
+    if command.repeated and was_ended(state, last, deleted=type(command) is DeleteRun):
+        # A run that is still in the lists shows that no delivery has deleted anything.
+        return command.run if type(command) is DeleteRun and command.run in state.finished else last
+    return last if _is_unfinished(state, last) else command.run
+
+
+def was_ended(state: State, run: RunId, *, deleted: bool) -> bool:
+    """Whether an earlier delivery of the same command may have cancelled or deleted this run."""
+    if (ended := state.active_or_finished(run)) is not None:
+        return ended.reason == CANCELLED and not deleted
+    tombstone = tombstone_of(state, run)
+    return tombstone is not None and tombstone.deleted == deleted
+
+
+def _is_unfinished(state: State, run: RunId) -> bool:
+    return run in state.active or run in state.queued
+
+
+def _most_requeues(state: State) -> int:
+    """How many tries may precede an unfinished one. This keeps the search for an unknown id short."""
+    policies = (version.definition.requeue for version in state.versions.values() if version.runs)
+    return max((policy.times for policy in policies if policy is not None), default=0)
+
+
+def _last_try(state: State, run: RunId, most_requeues: int) -> RunId:
+    """The last try of a run that the state knows. Ids follow from each other, so earlier ones may have expired."""
+    last = run
+    for _ in range(most_requeues):
+        listed = state.active_or_finished(run)
+        following = next_try_id(state.cluster, run) if listed is None else listed.requeued_as
+        if following is None or run in state.queued:
+            break
+        run = following
+        if state.run_state(run) is not None:
+            last = run
+    return last
+
+
+class BulkEnding:
+    """The commands that cancel or delete a selection, in three passes. `count` is the number of runs so far.
+
+    1. The runs without a slot, which would otherwise get the slots of the others.
+    2. The runs that hold a slot, beginning with groups.
+    3. The items of the selected groups. If they ended first, their group would fail and start its `OnFailure`.
+    """
+
+    def __init__(self, selection: Selection, *, delete: bool) -> None:
+        self.count = 0
+        self._selection, self._delete = selection, delete
+        self._result = RunsEnded(0)
+
+    def commands(self) -> Iterator[EndRuns]:
+        """Pass the result of each command to `confirm` before taking the next."""
+        holders, items = bytearray(), self._selection.items
+        for ids, keep_slots in ((self._selection.runs, True), (holders, False), (items, False)):
+            remaining = split_ids(ids)
+            while batch := self._result.rest + tuple(islice(remaining, MAX_RUNS_TO_END - len(self._result.rest))):
+                yield EndRuns(batch, self._delete, keep_slots)
+                holders += b"".join(self._result.holders)
+                # The leader ends the items of a stopped group too, and may have been faster.
+                self.count += len(batch) - len(self._result.rest) if ids is items else self._result.count
+
+    def confirm(self, result: RunsEnded) -> None:
+        self._result = result

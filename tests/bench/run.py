@@ -36,6 +36,7 @@ from tests.bench import (
     reads,
     scaling,
     side_by_side,
+    virtual_time,
     what_if,
 )
 from tests.bench.on_kubernetes import burst, finished_jobs, latency, sustained
@@ -54,6 +55,7 @@ PARTS: Final[Mapping[str, tuple[str, Callable[[], list[Row]]]]] = {
     "backup": ("A full backup", full_backup.main),
     "archive": ("Archives of 100,000 and 1,000,000 runs", archive.main),
     "what-if": ("A month under another configuration", what_if.main),
+    "virtual-time": ("Simulations in virtual time", virtual_time.main),
     "dashboard": ("The dashboard, with 50,000 queued runs and a million in the history", dashboard.main),
     "catching-up": ("An empty node behind a log of a million records", catch_up.main),
     "reads": (reads.COSTS_TITLE, reads.costs),

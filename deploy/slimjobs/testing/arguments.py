@@ -80,6 +80,15 @@ def texts(name: str, value: object) -> dict[str, str]:
     return {str(key): str(each) for key, each in (value or {}).items()}
 
 
+def roles(value: object) -> dict[str, str]:
+    """The role and the jobs of each token, on one line. In a token file, an empty role would make an administrator."""
+    found = {name: " ".join(role.split()) for name, role in texts("tokens", value).items()}
+    for name, role in found.items():
+        if not role:
+            raise SimulationError(f"the token {name!r} needs a role, such as 'trigger'")
+    return found
+
+
 def _json(name: str, value: object) -> str:
     try:
         return json.dumps(to_json(name, value))

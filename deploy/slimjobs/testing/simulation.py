@@ -60,7 +60,7 @@ class Simulation:
         tokens: Mapping[str, str] | None = None,
         horizon: Seconds = timedelta(days=7),
     ) -> None:
-        roles, own_token = arguments.texts("tokens", tokens), secrets.token_hex(32)
+        roles, own_token = arguments.roles(tokens), secrets.token_hex(32)
         self.tokens = {name: secrets.token_hex(32) for name in roles}
         token_lines = [f"{name}:{self.tokens[name]} {role}" for name, role in roles.items()]
         opening = messages.Open(

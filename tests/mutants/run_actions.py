@@ -31,9 +31,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "retry-makes-external-overrides-trusted",
-        "projections/runs/history.py",
-        "original is not None and original.trusted",
-        "True",
+        "projections/history/merging.py",
+        "row.trusted |= original.trusted",
+        "row.trusted = True",
         ("http/routes/test_run_actions.py::test_retries_give_external_text_no_internal_rights",),
     ),
 )

@@ -13,26 +13,30 @@ REMOVAL_LISTED_MS: Final = 3_600_000
 """A pause ends with the last run of a removed job. It is still listed for this long after the removal."""
 
 
-def void_pauses(state: State, now_ms: int) -> Iterator[str]:
-    """The pauses and limits whose job or pool is no longer declared under that name."""
-    pauses = state.restrictions.pauses
-    recent = {name for name, at in state.removed_while_restricted.items() if now_ms - at < REMOVAL_LISTED_MS}
-    for name in sorted({*recent, *pauses}):
-        if name in pauses and name in state.queues and name not in state.current:
-            yield (
-                f"Job '{name}' is paused, but no longer defined. If it was renamed, pause the new name. Its remaining "
-                f"runs wait until you cancel them or use 'slimjobs queue resume {name}'"
-            )
-        elif name in recent and not (name in state.current and state.is_restricted(name)):
+def void_pauses(state: State) -> list[str]:
+    """The pauses whose job or pool is no longer declared under that name."""
+    jobs = (
+        f"Job '{name}' is paused, but no longer defined. If it was renamed, pause the new name. Its remaining runs "
+        f"wait until you cancel them or use 'slimjobs queue resume {name}'"
+        for name in sorted(state.restrictions.pauses)
+        if name in state.queues and name not in state.current
+    )
+    pools = (
+        f"The pool '{pool}' is paused, but no longer declared. If it was renamed, pause the new name. End the old "
+        f"pause with 'slimjobs pool resume {pool}'"
+        for pool in sorted(state.pools.pauses.keys() - state.declared_pools().keys() - {POOL_OF_ALL})
+    )
+    return [*jobs, *pools]
+
+
+def lost_restrictions(state: State, now_ms: int) -> Iterator[str]:
+    """The restricted jobs that were removed recently, unless they are in `void_pauses` or are back and restricted."""
+    for name, at in sorted(state.removed_while_restricted.items()):
+        remains = state.is_restricted(name) if name in state.current else name in state.restrictions.pauses
+        if now_ms - at < REMOVAL_LISTED_MS and not remains:
             yield (
                 f"Job '{name}' was removed while it had a pause, a limit or a paused schedule. If it was renamed or "
                 "added again, check whether you need to set that again"
-            )
-    for pool in sorted(state.pools.pauses):
-        if pool != POOL_OF_ALL and pool not in state.declared_pools():
-            yield (
-                f"The pool '{pool}' is paused, but no longer declared. If it was renamed, pause the new name. End the "
-                f"old pause with 'slimjobs pool resume {pool}'"
             )
 
 
@@ -44,7 +48,8 @@ def deadlocked_groups(state: State) -> list[str]:
     if not state.groups:
         return []
     mixed = {each.name for each in state.versions.values() if each.takes_pool_slot and each.runs}
-    stuck = {run for name in mixed for run in state.queues[name].unpooled if state.groups[run].is_open}
+    queues = (queue for queue in state.waiting_queues() if queue.name in mixed)
+    stuck = {run for queue in queues for run in queue.unpooled if state.groups[run].is_open}
     while len(stuck) > 1 and (free := {run for run in stuck if not _waits_for(state, run, stuck)}):
         stuck -= free
     return [

@@ -11,7 +11,7 @@ from slimjobs.core.decide import access
 from slimjobs.core.decide.commands import RunRequest
 from slimjobs.core.decide.runs.group_items import GroupItems
 from slimjobs.core.decide.runs.trigger import validate_runs
-from slimjobs.core.machine.problems.renames import deadlocked_groups, void_pauses
+from slimjobs.core.machine.problems.renames import deadlocked_groups, lost_restrictions, void_pauses
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.machine.state_cache import StateCache
 from slimjobs.eventlog.events.definitions import Source
@@ -46,6 +46,7 @@ class StalledWork:
         self._invalid: set[ScheduleId] = set()
         self._unready = StateCache(_unready_dependencies)
         self._full_queues = StateCache(_full_queues)
+        self._void_pauses = StateCache(void_pauses)
         self._deadlocked_groups = StateCache(deadlocked_groups)
         self._failed_schedules = StateCache(self._find_failed_schedules)
 
@@ -61,7 +62,8 @@ class StalledWork:
         yield from self._schedule_problems(state)
         yield from _capped(self._queue_problems(state), "queues are full")
         yield from _capped(self._dependency_problems(state), "dependencies are not ready")
-        yield from _capped(void_pauses(state, self._now_ms), "removed jobs or pools were paused")
+        yield from _capped(iter(self._void_pauses(state)), "removed jobs or pools are paused")
+        yield from lost_restrictions(state, self._now_ms)
         yield from _capped(iter(self._deadlocked_groups(state)), "groups wait for each other")
 
     def _queue_problems(self, state: State) -> Iterator[str]:

@@ -195,6 +195,12 @@ class JobRun(JsonView):
         return bool(self.raw.get("Retried") or self.raw.get("Retries"))
 
     @property
+    def logs_url(self) -> str | None:
+        """The link to its lines in the log store, if the service has `SlimFaas__LogsUrl`. Lists do not have it."""
+        url: str | None = self.raw.get("LogsUrl")
+        return url
+
+    @property
     def failure(self) -> str | None:
         """Why it failed, with the orchestrator's details if this view has them; None unless it failed."""
         details = [event["Detail"] for event in self.raw.get("Events", ()) if event["Type"] == "RunFailed"]

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 import msgspec
 import trio
 
+from slimjobs.core.configuration.logs_url import LogsUrl
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.configuration.stateful_set import parse_pod_name
 from slimjobs.core.decide import access
@@ -69,6 +70,7 @@ class ApiSettings(msgspec.Struct, frozen=True):
     cors_origins: tuple[str, ...] = ()
     orchestrator: OrchestratorKind | None = None
     internal_role: Role = Role.ADMIN
+    logs_url: LogsUrl | None = None
     has_virtual_time: bool = False
     """A real second may be a month for the service. So no response is cached, and only the service ends a wait."""
 
@@ -93,6 +95,7 @@ def api_settings(
         groups_header=settings.trusted_proxy_groups_header,
         access_tokens=access_tokens,
         internal_role=settings.internal_role,
+        logs_url=settings.logs_url,
         cors_origins=settings.cors_allow_origin,
         orchestrator=settings.orchestrator,
         service_account_tokens=settings.orchestrator is OrchestratorKind.KUBERNETES,

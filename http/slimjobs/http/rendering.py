@@ -94,6 +94,7 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
     replaced_by: str | msgspec.UnsetType = msgspec.UNSET
     concurrency_key: str | msgspec.UnsetType = msgspec.UNSET
     exit_code: int | msgspec.UnsetType = msgspec.UNSET
+    logs_url: str | msgspec.UnsetType = msgspec.UNSET
 
 
 @schema_name("Schedule")

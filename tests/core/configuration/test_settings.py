@@ -37,6 +37,7 @@ def test_defaults_on_a_laptop() -> None:
         http_tls_key=None,
         url_for_jobs=None,
         public_url=None,
+        logs_url=None,
         access_token_file=None,
         http_keep_alive_seconds=75,
         log_level=LogLevel.INFO,

@@ -13,6 +13,7 @@ from typing import Final, Generic, TypeVar
 import msgspec
 
 from slimjobs.core.configuration.cron import is_time_zone
+from slimjobs.core.configuration.logs_url import PLACEHOLDERS, LogsUrl
 from slimjobs.core.configuration.quantities import NANO, parse_quantity
 
 T = TypeVar("T")
@@ -237,4 +238,7 @@ NAME: Final = matching(NODE_NAME, "the name of a node: letters, digits, '-', '.'
 USER_HEADER: Final = matching(
     r"(?i)(?!(proxy-)?authorization$|cookie$|x-slimfaas-proxy-token$)[a-z0-9_-]{1,100}",
     "the name of a header without credentials, such as X-Forwarded-User",
+)
+LOGS_URL: Final = SettingType(
+    "an http or https URL without user, with any of " + ", ".join(f"{{{name}}}" for name in PLACEHOLDERS), LogsUrl.parse
 )

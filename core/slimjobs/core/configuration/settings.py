@@ -17,6 +17,7 @@ from typing import Any, Final
 from slimjobs.core.configuration import setting_types as kinds
 from slimjobs.core.configuration.earlier_variables import read_earlier_variables
 from slimjobs.core.configuration.host import Environment
+from slimjobs.core.configuration.logs_url import LogsUrl
 from slimjobs.core.configuration.nearest import nearest
 from slimjobs.core.configuration.setting_types import Network, Peer, RunnerAddress, SettingType, T
 from slimjobs.core.configuration.severity import InputWarning, strict_warning
@@ -163,6 +164,12 @@ class Settings:
         kinds.optional(kinds.BASE_URL),
         "",
         "the address at which people open the dashboard, for the links in notifications; empty: no links",
+    )
+    logs_url: LogsUrl | None = setting(
+        "SlimFaas__LogsUrl",
+        kinds.optional(kinds.LOGS_URL),
+        "",
+        "a template for the link from a run to your own log store; empty: no link",
     )
     http_keep_alive_seconds: int = setting(
         "SlimFaas__HttpKeepAliveSeconds",

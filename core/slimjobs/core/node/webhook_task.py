@@ -11,6 +11,7 @@ from slimjobs.core.configuration.webhooks import Webhook, WebhookFormat
 from slimjobs.core.machine.inputs import DeliveryEnded, WebhooksLoaded
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.configuration_source import ConfigurationSource
+from slimjobs.core.node.notification_links import NotificationLinks
 from slimjobs.core.node.program import Node
 
 if TYPE_CHECKING:
@@ -22,10 +23,10 @@ POLL_SECONDS: Final = 1.0
 class WebhookTask:
     """Every node has its own webhooks, since they are not in the log. Only the leader's are used."""
 
-    def __init__(self, node: Node, source: ConfigurationSource, public_url: str | None) -> None:
+    def __init__(self, node: Node, source: ConfigurationSource, links: NotificationLinks) -> None:
         self._node = node
         self._source = source
-        self._public_url = public_url
+        self._links = links
         self._sender: WebhookSender | None = None
         self._loaded: Mapping[str, Webhook] | None = None
         self._reported: WebhooksLoaded | None = None
@@ -61,7 +62,7 @@ class WebhookTask:
             if webhooks and self._sender is None:
                 from slimjobs.core.node.notifications.sender import WebhookSender  # most nodes never need it
 
-                self._sender = WebhookSender(self._node.history, self._public_url)
+                self._sender = WebhookSender(self._node.history, self._links)
             problems = () if self._sender is None else await self._sender.reload(webhooks)
             self._loaded = webhooks
             if (loaded := webhooks_loaded(webhooks, problems)) != self._reported:

@@ -25,6 +25,7 @@ from slimjobs.core.node.declared_services import Declaration
 from slimjobs.core.node.full_backup import FullBackups
 from slimjobs.core.node.history.backfill import Backfill
 from slimjobs.core.node.history.live import LiveHistory
+from slimjobs.core.node.notification_links import NotificationLinks
 from slimjobs.core.node.problem_log import log_problems_forever
 from slimjobs.core.node.program import Node
 from slimjobs.core.node.startup import OpenedNode, open_machine
@@ -127,7 +128,9 @@ async def run_node(
             transport = create_transport(node, settings, backend.authenticator if watches_peers else None)
             await nursery.start(transport.run, peer_listeners)
             _start_peer_tasks(nursery, node, opened.machine, history, transport, stateful_set)
-        await _start_node(nursery, node, history, WebhookTask(node, source, settings.public_url))
+        await _start_node(
+            nursery, node, history, WebhookTask(node, source, NotificationLinks(settings.public_url, settings.logs_url))
+        )
         _start_periodic_tasks(
             nursery, node, settings, source=source, declaration=declaration, folder=folder, tokens=tokens
         )

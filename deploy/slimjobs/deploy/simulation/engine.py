@@ -9,6 +9,7 @@ from typing import Final
 from slimjobs.core.configuration.jobs import Configuration
 from slimjobs.core.configuration.nearest import nearest
 from slimjobs.core.configuration.settings import Settings
+from slimjobs.core.node.notification_links import NotificationLinks
 from slimjobs.deploy.simulation.disk import VirtualDirectory
 from slimjobs.deploy.simulation.messages import Behaviour, SentNotification, SimulationError
 from slimjobs.deploy.simulation.node import Surroundings, VirtualNode
@@ -34,7 +35,7 @@ class SimulationEngine:
             random=Random(seed),
             files=VirtualDirectory(directory, timeline),
             runner=VirtualRunner(timeline, settings, seed),
-            receiver=NotificationReceiver(settings.public_url),
+            receiver=NotificationReceiver(NotificationLinks(settings.public_url, settings.logs_url)),
             horizon_seconds=horizon_seconds,
         )
         self.node = VirtualNode(self.world)

@@ -12,6 +12,7 @@ from slimjobs.core.configuration.webhooks import Webhook, WebhookFormat
 from slimjobs.core.machine.inputs import DeliveryEnded
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.history.api import HistoryService
+from slimjobs.core.node.notification_links import NotificationLinks
 from slimjobs.core.node.notifications.messages import message_body
 from slimjobs.core.node.notifications.sender import kept_output
 from slimjobs.deploy.simulation.messages import SentNotification
@@ -21,9 +22,9 @@ from slimjobs.deploy.simulation.runner import utc
 class NotificationReceiver:
     """A body may quote output, which takes a query of the history. So it is written later, by `received`."""
 
-    def __init__(self, public_url: str | None) -> None:
+    def __init__(self, links: NotificationLinks) -> None:
         self.webhooks: Mapping[str, Webhook] = {}
-        self._public_url = public_url
+        self._links = links
         self._accepted: deque[tuple[StartDelivery, WebhookFormat, int]] = deque()
         self._received: list[SentNotification] = []
         self._lock = trio.Lock()
@@ -45,5 +46,5 @@ class NotificationReceiver:
         self, history: HistoryService, delivery: StartDelivery, kind: WebhookFormat, at_ms: int
     ) -> SentNotification:
         notification = delivery.notification
-        body = message_body(notification, kind, self._public_url, await kept_output(history, notification))
+        body = message_body(notification, kind, self._links, await kept_output(history, notification))
         return SentNotification(delivery.webhook, notification.job, utc(at_ms), msgspec.json.decode(body))

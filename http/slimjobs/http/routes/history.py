@@ -27,6 +27,7 @@ from slimjobs.http.responses import JSON, HttpResponse, StreamingResponse, json_
 from slimjobs.http.routes import examples, parameters, runs
 from slimjobs.http.routes.declaration import JSON_TYPE, NDJSON_TYPE, READ, ResponseSpec, RouteGroup
 from slimjobs.http.routes.history_lists import CSV_TYPE, LIST_PARAMETERS, HistoryList, start_headers
+from slimjobs.http.routes.run_links import with_logs_url
 from slimjobs.projections.history import views
 
 MAX_TEXT_CHARACTERS: Final = 1000
@@ -223,7 +224,7 @@ async def show_run(api: ApiContext, context: RequestContext, arguments: paramete
     detail, run = _with_position(api, found.value), parse_run_id(found.value.id)
     if run and detail.position_in_queue > 0 and (start := api.service.estimated_start(run)) is not None:
         detail = msgspec.structs.replace(detail, estimated_start_timestamp=start)
-    return json_response(200, detail, found.index, start_headers(found.start))
+    return json_response(200, with_logs_url(api, detail, context.rights), found.index, start_headers(found.start))
 
 
 @group.add(

@@ -32,6 +32,7 @@ from slimjobs.http.responses import Header, HttpResponse, StreamingResponse, jso
 from slimjobs.http.routes import examples, parameters
 from slimjobs.http.routes.creation import CreatedJson
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, TEXT, WRITE, Media, ResponseSpec, RouteGroup, json_spec
+from slimjobs.http.routes.run_links import with_logs_url
 from slimjobs.http.routes.run_results import read_result
 from slimjobs.projections.history.rows import StoredRun
 from slimjobs.projections.runs.listing import MAX_STATUS_ROWS
@@ -130,7 +131,7 @@ async def show_run(api: ApiContext, context: RequestContext, arguments: paramete
     reply = api.observe(await api.wait_for_change(query, stale))
     if not isinstance(reply.value, RunDetail):
         return await _refusal(api, reply, context)
-    shown = run_json(reply.value, context.rights)
+    shown = with_logs_url(api, run_json(reply.value, context.rights), context.rights)
     may_have_result = reply.value.definition.keep_result and shown.finish_timestamp >= 0
     if may_have_result and (result := await read_result(api, context, run, stale=stale)):
         shown = msgspec.structs.replace(shown, **result)

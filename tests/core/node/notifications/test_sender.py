@@ -14,6 +14,7 @@ from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.configuration.webhooks import WebhookFormat
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.history.api import NoHistory
+from slimjobs.core.node.notification_links import NotificationLinks
 from slimjobs.core.node.notifications import connection
 from slimjobs.core.node.notifications import sender as sender_module
 from slimjobs.core.node.notifications.messages import MAX_OUTPUT_CHARACTERS, message_body
@@ -37,7 +38,7 @@ SKIPPED = Notification(
 
 class Sender(WebhookSender):
     def __init__(self):
-        super().__init__(NoHistory(), public_url=None)
+        super().__init__(NoHistory(), NotificationLinks())
 
     async def configure(self, **webhook):
         return await self.configure_all({"ops": webhook})
@@ -300,7 +301,10 @@ async def test_request_is_sent_without_the_history(sender, server):
     ],
 )
 def test_message_links_to_its_page(notification, kind, page, start):
-    standard, slack = (json.loads(message_body(notification, each, "https://a/jobs/", None)) for each in WebhookFormat)
+    standard, slack = (
+        json.loads(message_body(notification, each, NotificationLinks("https://a/jobs/"), None))
+        for each in WebhookFormat
+    )
     sentence, link = slack["text"].split("\n")
     assert standard["type"] == kind
     assert standard["data"]["Url"] == link == f"https://a/jobs/#/backup{page}"
@@ -318,4 +322,7 @@ def test_message_links_to_its_page(notification, kind, page, start):
     ids=["empty", "lines", "markup", "long"],
 )
 def test_output_is_short_plain_text(output, lines):
-    assert json.loads(message_body(WITH_OUTPUT, WebhookFormat.SLACK, None, output))["text"].split("\n")[1:] == lines
+    assert (
+        json.loads(message_body(WITH_OUTPUT, WebhookFormat.SLACK, NotificationLinks(), output))["text"].split("\n")[1:]
+        == lines
+    )

@@ -146,6 +146,7 @@ class HistoryRunDetailJson(HistoryRunJson, frozen=True, kw_only=True):
     result_truncated: bool | msgspec.UnsetType = msgspec.UNSET
     result_masked: bool | msgspec.UnsetType = msgspec.UNSET
     warnings: Sequence[str] | msgspec.UnsetType = msgspec.UNSET
+    logs_url: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class PercentilesJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):

@@ -12,12 +12,13 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.webhooks import WebhookFormat
+from slimjobs.core.node.notification_links import NotificationLinks
 from slimjobs.core.retries import describe_attempt
 from slimjobs.eventlog.events.definitions import NotifyOutcome
 from slimjobs.eventlog.events.notifications import JobOverdue, NotificationId
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
-from slimjobs.projections.notifications.tables import Notification, RunEnding, SkippedInstants
+from slimjobs.projections.notifications.tables import Notification, SkippedInstants
 
 _TYPES: Final = {
     NotifyOutcome.FAILED: "run.failed",
@@ -41,19 +42,21 @@ MAX_OUTPUT_CHARACTERS: Final = 3000
 
 
 def message_body(
-    notification: Notification, kind: WebhookFormat, public_url: str | None, output: bytes | None
+    notification: Notification, kind: WebhookFormat, links: NotificationLinks, output: bytes | None
 ) -> bytes:
     """The JSON to post. `output` is what was kept of the run's last attempt, if anything."""
-    link = _link(notification, public_url) if public_url else None
+    link, logs = links.dashboard(notification), links.log_store(notification)
     lines = None if output is None else _last_lines(output, notification.output_lines)
     if kind is WebhookFormat.SLACK:
-        text = "\n".join(filter(None, (_sentence(notification), link, lines)))
+        text = "\n".join(filter(None, (_sentence(notification), link, logs and f"Logs: {logs}", lines)))
         return msgspec.json.encode({"text": text.translate(_SLACK_ESCAPES), "mrkdwn": False})
     data = _data(notification)
     if notification.outcome in _STATUSES:
         data["Outcome"] = notification.outcome
     if link:
         data["Url"] = link
+    if logs:
+        data["LogsUrl"] = logs
     if notification.output_lines:
         data["Output"] = lines
     timestamp = _time(notification.at, "milliseconds")
@@ -69,14 +72,6 @@ def message_headers(key: NotificationId, body: bytes, secrets: Sequence[bytes], 
         signatures = (f"v1,{b64encode(hmac.digest(secret, signed, 'sha256')).decode()}" for secret in secrets)
         headers.append(("webhook-signature", " ".join(signatures)))
     return headers
-
-
-def _link(notification: Notification, public_url: str) -> str:
-    """The dashboard's page of the run, schedule or job."""
-    details, job_page = notification.details, f"{public_url.rstrip('/')}/#/{notification.job}"
-    if isinstance(details, SkippedInstants):
-        return f"{job_page}/schedules/{schedule_id_text(details.schedule)}"
-    return f"{job_page}/{run_id_text(details.run)}" if isinstance(details, RunEnding) else job_page
 
 
 def _last_lines(output: bytes, count: int) -> str:

@@ -15,6 +15,7 @@ from slimjobs.core.configuration.webhooks import Webhook
 from slimjobs.core.machine.inputs import DeliveryEnded
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.history.api import HistoryError, HistoryService
+from slimjobs.core.node.notification_links import NotificationLinks
 from slimjobs.core.node.notifications.connection import CONNECTION_ERRORS, ReceiverConnection, connect, describe_failure
 from slimjobs.core.node.notifications.endpoints import Endpoint, WebhookError, load_endpoint
 from slimjobs.core.node.notifications.messages import message_body, message_headers
@@ -41,9 +42,9 @@ class WebhookSender:
     pending, so that they reach the next URL of their webhook.
     """
 
-    def __init__(self, history: HistoryService, public_url: str | None) -> None:
+    def __init__(self, history: HistoryService, links: NotificationLinks) -> None:
         self._history = history
-        self._public_url = public_url
+        self._links = links
         self._reading = trio.Lock()
         self._endpoints: dict[str, Endpoint | str] = {}
         self._gone: set[Endpoint] = set()
@@ -99,7 +100,7 @@ class WebhookSender:
 
     async def _post(self, endpoint: Endpoint, started: StartDelivery) -> h11.Response:
         notification = started.notification
-        body = message_body(notification, endpoint.format, self._public_url, await self._output(notification))
+        body = message_body(notification, endpoint.format, self._links, await self._output(notification))
         headers = message_headers(started.id, body, endpoint.keys, int(time.time()))
         deadline = trio.current_time() + TIMEOUT_SECONDS
 

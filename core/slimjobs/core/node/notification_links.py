@@ -1,0 +1,33 @@
+"""The links in a notification. It is outside `notifications`, which a node without webhooks does not import."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from slimjobs.core.configuration.logs_url import LogsUrl
+from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.schedules import schedule_id_text
+from slimjobs.projections.notifications.tables import Notification, RunEnding, SkippedInstants
+
+
+class NotificationLinks(NamedTuple):
+    """Makes them from the settings `PublicUrl` and `LogsUrl`. Without its setting, a link is None."""
+
+    public_url: str | None = None
+    logs_url: LogsUrl | None = None
+
+    def dashboard(self, notification: Notification) -> str | None:
+        """The page of the run, schedule or job."""
+        if not self.public_url:
+            return None
+        details, job_page = notification.details, f"{self.public_url.rstrip('/')}/#/{notification.job}"
+        if isinstance(details, SkippedInstants):
+            return f"{job_page}/schedules/{schedule_id_text(details.schedule)}"
+        return f"{job_page}/{run_id_text(details.run)}" if isinstance(details, RunEnding) else job_page
+
+    def log_store(self, notification: Notification) -> str | None:
+        """The lines of the run, if it had an attempt."""
+        ending = notification.details
+        if self.logs_url is None or not isinstance(ending, RunEnding) or not ending.attempts:
+            return None
+        return self.logs_url.for_run(notification.job, ending.run, ending.admitted_at, notification.at)

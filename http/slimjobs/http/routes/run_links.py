@@ -1,0 +1,27 @@
+"""Adds the link to the log store to a run."""
+
+from __future__ import annotations
+
+from typing import TypeVar
+
+import msgspec
+
+from slimjobs.core.node.history.rendering import HistoryRunDetailJson
+from slimjobs.eventlog.events.roles import Rights
+from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.http.context import ApiContext
+from slimjobs.http.rendering import RunJson
+from slimjobs.projections.history.statistics import HOUR_MS
+
+_Run = TypeVar("_Run", RunJson, HistoryRunDetailJson)
+
+
+def with_logs_url(api: ApiContext, shown: _Run, viewer: Rights) -> _Run:
+    """The run with its `LogsUrl`, if it had an attempt. External callers do not learn where the log store is."""
+    template = api.settings.logs_url
+    if template is None or not viewer.has_role or not shown.attempts or (run := parse_run_id(shown.id)) is None:
+        return shown
+    # The range of an unfinished run ends at a full hour in the future, so that its response keeps its ETag.
+    until = shown.finish_timestamp if shown.finish_timestamp >= 0 else (api.service.wall_ms // HOUR_MS + 2) * HOUR_MS
+    since = max(shown.start_timestamp, shown.in_queue_timestamp)
+    return msgspec.structs.replace(shown, logs_url=template.for_run(shown.job, run, since, until))

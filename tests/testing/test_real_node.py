@@ -7,9 +7,14 @@ these processes in the order in which the simulated attempts ended. Everything e
 import json
 from datetime import timedelta
 
+import msgspec
 import pytest
-import yaml
 
+from slimjobs.client.transport import INDEX_HEADER
+from slimjobs.core.configuration.jobs import read_texts
+from slimjobs.core.configuration.rendering import render_definition
+from slimjobs.core.configuration.texts import ConfigurationText
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.testing import Simulation
 from tests.support.documents import REPOSITORY
 from tests.support.nodes import node
@@ -34,9 +39,13 @@ RECIPES = {
 
 def sections_of(recipe, folder):
     """The recipe's jobs and pools. Their names begin with its own, so that one node can run all recipes."""
-    files, jobs = [yaml.safe_load(text) for text in RECIPES[recipe]], {}
-    for name, given in (each for file in files for each in file.get("Configurations", {}).items()):
-        job = {key: value for key, value in given.items() if key not in OUTSIDE}
+    configuration = read_texts([ConfigurationText(text, may_be_yaml=True) for text in RECIPES[recipe]]).configuration
+    jobs = {}
+    for name in sorted(configuration.definitions.keys() - {"default"}):
+        given = json.loads(msgspec.json.encode(render_definition(configuration.definitions[name], ADMINISTRATOR)))
+        job = {key: value for key, value in given.items() if key not in OUTSIDE and value not in (None, [])}
+        if "Requeue" in job:
+            del job["BackoffLimit"]
         for key in job.keys() & {"GroupOf", "OnSuccess", "OnFailure"}:
             job[key] = [f"{recipe}.{each}" for each in job[key]]
         if job.get("Pool"):
@@ -44,7 +53,7 @@ def sections_of(recipe, folder):
         if "GroupOf" not in job:
             job["Command"] = ["sh", "-c", SCRIPT, str(folder)]
         jobs[f"{recipe}.{name}"] = job
-    return jobs, {f"{recipe}.{name}": pool for file in files for name, pool in file.get("Pools", {}).items()}
+    return jobs, {f"{recipe}.{name}": {"Slots": slots} for name, slots in configuration.pools.items()}
 
 
 @pytest.fixture(scope="module")
@@ -69,7 +78,7 @@ def services(tmp_path_factory, folder):
 
 def trigger_all(client, jobs):
     """Trigger each job three times. Returns a function that reads the events since."""
-    start = int(client.request("GET", "/pools").headers["x-slimfaas-index"]) + 1
+    start = int(client.request("GET", "/pools").headers[INDEX_HEADER.lower()]) + 1
     for _ in range(3):
         for name, job in jobs.items():
             required = {key: "1" for key, each in job.get("Parameters", {}).items() if each.get("Required")}

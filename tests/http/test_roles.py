@@ -63,6 +63,15 @@ async def ids(client, target):
     return [run["Id"] for run in (await client.get(target)).json]
 
 
+@pytest.mark.parametrize("target", ["/job/open/{}", "/runs/{}", "/events?from=1", "/changes", "/jobs/status"])
+async def test_reason_of_a_pause_is_shown_to_roles_only(clients, target):
+    assert (await clients.operate_all.post("/queues/open/pause", {"Reason": "disk swap"})).status == 200
+    target = target.format(await trigger(clients.admin, "open"))
+    assert b"disk swap" in (await clients.operate_all.get(target)).body
+    external = await clients.proxy.get(target)
+    assert (external.status, b"disk swap" in external.body) == (200, False)
+
+
 async def test_whoami_and_the_actor_have_the_role(clients):
     shown = (await clients.trigger.get("/whoami")).json
     assert (shown["Internal"], shown["Role"], shown["Jobs"]) == (True, "trigger", ["deploy-*", "smoke"])

@@ -49,14 +49,13 @@ function paused(job) {
 }
 
 /** @param {(job: string) => object[]} recentOf the latest ended runs of a job */
-export function problemList({ Definitions: jobs, Problems: problems, Pools: pools = [] }, recentOf) {
+export function problemList(state, recentOf) {
+  const { Definitions: jobs, Problems: problems, Pools: pools = [], HarmlessProblems: harmless = [] } = state;
   const members = service.cluster?.Leader ? service.cluster.Members : [];
   const failures = jobs.map((job) => failing(job, recentOf(job.Name))).filter(Boolean);
   const items = [
     ...members.filter(isUnreachable).map(({ Name }) => item(`node ${Name}`, "bad", `The node ${Name} is unreachable.`)),
-    ...problems.map((text) =>
-      item(text, text.endsWith("(no action needed)") ? "waiting" : "bad", withLocalTimes(text)),
-    ),
+    ...problems.map((text) => item(text, harmless.includes(text) ? "waiting" : "bad", withLocalTimes(text))),
     ...pools.map((pool) => pool.Pause && item(`pool ${pool.Name}`, "waiting", describePoolPause(pool))),
     ...jobs.map(notPulling),
     ...failures.toSorted((one, other) => other.isLast - one.isLast).map(({ element }) => element),

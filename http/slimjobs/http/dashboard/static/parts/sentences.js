@@ -117,19 +117,6 @@ const SENTENCES = {
   BackupRestored: (event) => `A backup with ${count(event.Schedules, "schedule")} was restored`,
 };
 
-/** The `Events` of a run have their fields in one text, `Detail`. */
-const DETAILS = {
-  AttemptStarted: /^attempt (?<Attempt>\d+)/,
-  AttemptEnded: /^attempt (?<Attempt>\d+)(, exit code (?<ExitCode>-?\d+))?(, (?<Reason>.*))?/s,
-  RunStopping: /^(?<Reason>\w*)(: (?<Detail>.*))?/s,
-  RunFailed: /^(?<Reason>\w*)(: replaced by the run (?<ReplacedBy>\w+)|: (?<Detail>.*))?/s,
-  GroupEnded: /^(?<Succeeded>\d+) of (?<Items>\d+)/,
-  FollowUpEnqueued: /^(?<Target>[^/]*)/,
-  FollowUpDropped: /^(?<Target>[^:]*)(: (?<Detail>.*))?/s,
-  NotificationDelivered: /^(?<Webhook>.*)/s,
-  NotificationGivenUp: /^(?<Webhook>[^:]*)(: (?<Error>.*))?/s,
-};
-
 /** An event of `GET /events`. During an upgrade, a newer node may send a type that has no sentence here. */
 export function eventSentence(event) {
   const text = SENTENCES[event.Type]?.(event).replace(/\.?$/, ".") ?? event.Type;
@@ -138,7 +125,3 @@ export function eventSentence(event) {
     event.Actor && quiet(`By ${callerName(event.Actor)}`),
   ]);
 }
-
-/** One of the `Events` of a run. */
-export const runEventSentence = (event) =>
-  eventSentence({ ...event, ...DETAILS[event.Type]?.exec(event.Detail)?.groups, Actor: event.Caller });

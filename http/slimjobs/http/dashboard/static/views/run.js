@@ -14,7 +14,7 @@ import { failedItemsCard, loadFailedItems, progressCard } from "../parts/groups.
 import { OutputReader, TAIL_LINES } from "../parts/output.js";
 import { parameterValues } from "../parts/parameters.js";
 import { isDelayed, ranFor, successorBadge, waitedFor } from "../parts/runs.js";
-import { runEventSentence } from "../parts/sentences.js";
+import { eventSentence } from "../parts/sentences.js";
 import { perform } from "../parts/toasts.js";
 import {
   ago,
@@ -91,16 +91,11 @@ function controls(run) {
 
 const isStopping = (run) => Boolean(run.live?.Why.some((why) => why.Kind === "Stopping"));
 
-/** A reason to wait. The service names the whole pause after a failed attempt; this shows what is left of it. */
-function whyText(run, { Kind: kind, Detail: detail }) {
-  const [, failure, attempt, seconds] = detail.match(/^(attempt (\d+): .*); retrying in ([\d.]+) s$/s) ?? [];
-  if (kind !== "Retry" || !failure) return withLocalTimes(detail);
-  const endedAt =
-    run.AttemptList.find((each) => each.Number === Number(attempt) && each.FinishTimestamp >= 0)?.FinishTimestamp ??
-    run.live.Events.findLast((event) => event.Type === "AttemptEnded")?.At;
-  if (endedAt === undefined) return detail;
-  const left = endedAt + seconds * SECOND - now();
-  return `${failure}; ${left < SECOND ? "the next attempt is due" : `retrying in ${elapsed(left)}`}`;
+/** A reason to wait. The service names the whole pause after a failed attempt; this adds what is left of it. */
+function whyText({ Detail: detail, NextAttemptTimestamp: dueAt }) {
+  if (dueAt === undefined) return withLocalTimes(detail);
+  const left = dueAt - now();
+  return `${detail} (${left < SECOND ? "the next attempt is due" : `${elapsed(left)} left`})`;
 }
 
 function whyTitle(run) {
@@ -111,7 +106,7 @@ function whyTitle(run) {
 
 function whyNotice(run) {
   const reasons = run.live.Why.map((why) =>
-    h("li", null, joined([whyText(run, why), ...why.Ids.map((id) => runLink(null, id))])),
+    h("li", null, joined([whyText(why), ...why.Ids.map((id) => runLink(null, id))])),
   );
   const estimate = run.live.EstimatedStartTimestamp;
   return notice(
@@ -122,17 +117,18 @@ function whyNotice(run) {
   );
 }
 
-/** The service puts the name of the reason before the text. */
-function causeFirst(detail) {
-  const [, reason, first, rest] = detail.match(/^(\w+): (.)(.*)$/s) ?? [];
-  return reason ? [first.toUpperCase() + rest, " ", quiet(`(${reason})`)] : detail;
+/** The cause of a failure, and then the name of its reason. Only the history has them as separate fields. */
+function causeFirst(run) {
+  const failure = run.LogEvents.findLast((each) => each.Type === "RunFailed");
+  const cause = failure?.ReplacedBy ? `replaced by the run ${failure.ReplacedBy}` : failure?.Detail;
+  return cause ? [cause[0].toUpperCase() + cause.slice(1), " ", quiet(`(${failure.Reason})`)] : null;
 }
 
 function outcomeNotice(run) {
   const event = (type) => run.Events.findLast((each) => each.Type === type);
   const [failure, deletion] = [event("RunFailed"), event("RunDeleted")];
   return [
-    failure && notice("failure", statusOf(run) === "Failed" ? "bad" : "neutral", causeFirst(failure.Detail)),
+    failure && notice("failure", statusOf(run) === "Failed" ? "bad" : "neutral", causeFirst(run) ?? failure.Detail),
     run.Status === "ImagePullBackOff" && notice("image", "bad", event("ImageNotPulled")?.Detail ?? run.Reason),
     deletion &&
       notice(
@@ -183,6 +179,7 @@ function runFacts(run) {
     ["Waited", waitedFor(run)],
     ["Ran", ranFor(run)],
     ["Exit code", run.ExitCode],
+    ["Log store", run.LogsUrl && h("a", { href: run.LogsUrl, target: "_blank", rel: "noreferrer" }, "Open the logs")],
   ]);
 }
 
@@ -205,13 +202,19 @@ function keepingAdvice(run) {
   ];
 }
 
+/** The state has an event's fields only as one text. */
+const eventSummary = (event) => [event.Type, event.Detail].filter(Boolean).join(": ");
+
+/** `LogEvents` has the fields of `Events`. The latter names a caller only where the event was requested. */
+const fullEvents = (run) => run.LogEvents.map((event, at) => ({ ...event, Actor: run.Events[at].Caller }));
+
 const eventsTable = (run) =>
   table(
     [
       { title: "Time", kind: "plain", cell: (event) => time(event.At) },
-      { title: "Event", kind: "text plain wide", cell: runEventSentence },
+      { title: "Event", kind: "text plain wide", cell: run.isFromState ? eventSummary : eventSentence },
     ],
-    run.Events,
+    run.isFromState ? run.Events : fullEvents(run),
     (event) => event.Index,
     "No events.",
   );

@@ -2,6 +2,8 @@
 
 import base64
 import json
+import time
+from datetime import datetime
 from unittest.mock import AsyncMock
 
 import msgspec
@@ -13,6 +15,7 @@ from slimjobs.core.orchestrators.containers import attempts, creation, executor
 from slimjobs.core.orchestrators.containers.engine import Engine, EngineError
 from slimjobs.core.orchestrators.process import RunnerSettings
 from slimjobs.core.orchestrators.process import runner as process_runner
+from slimjobs.core.output_port import OutputBytes, OutputQuery, OutputSelection
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Resources
 from tests.core.orchestrators.process.support.world import QUICK, until
 from tests.core.orchestrators.support import contract
@@ -140,6 +143,33 @@ async def test_bursts_of_output_are_followed_without_loss(world):
     job = await world.reached(await world.start(shell(script)), ports.Phase.RUNNING)
     output = await world.output(job, follow=True)
     assert output.split(b"\n") == [*(b"%d" % number for number in range(1, 15001)), b""]
+
+
+WIDE_LINES = "seq {} {} | sed s/$/$(printf %01000d 0)/"
+
+
+async def test_twenty_megabytes_are_complete_and_have_the_engines_times(world):
+    job = await world.run(shell(f"{WIDE_LINES.format(1, 10000)}; sleep 1; {WIDE_LINES.format(10001, 20000)}"))
+    query = OutputQuery(job.name, job.uid, selection=OutputSelection(timestamps=True))
+    words = b"".join([chunk async for chunk in OutputBytes(world.runner.read_output(query))]).decode().split()
+    assert [int(line[:-1000]) for line in words[1::2]] == list(range(1, 20001))
+    first, last = (datetime.fromisoformat(words[at]).timestamp() for at in (0, -2))
+    assert job.attempts[0].started_at_ms // 1000 <= first < last <= time.time()
+
+
+async def test_log_that_the_engine_drops_while_no_runner_watches_is_reported(engine, tmp_path, monkeypatch):
+    monkeypatch.setattr(creation, "_log_config", lambda _: {"Type": "json-file", "Config": {"max-size": "1m"}})
+    script = f"go() {{ {WIDE_LINES.format(1, 2500)}; echo end; exit; }}; trap go USR1; echo ready; sleep 600 & wait"
+    async with open_world(engine, tmp_path) as world:
+        job = await world.reached(await world.start(shell(script)), ports.Phase.RUNNING)
+        await world.has_written(job, b"ready\n")
+    engine.call("POST", f"/containers/{job.name}-1/kill?signal=SIGUSR1")
+    engine.call("POST", f"/containers/{job.name}-1/wait")
+    async with open_world(engine, tmp_path) as world:
+        output = await world.output(await world.ended(job))
+        assert (await anext(world.runner.read_output(OutputQuery(job.name, job.uid)))).gap.cause == "engine"
+    assert output.startswith(b"ready\nslimjobs: output may be missing here")
+    assert output.endswith(b"0\nend\n")
 
 
 async def test_secret_is_masked_in_output_and_result_after_adoption_and_rotation(engine, tmp_path):

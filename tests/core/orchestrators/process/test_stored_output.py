@@ -1,0 +1,218 @@
+"""The output of expired objects is stored within its limits, and survives a crash at any step."""
+
+import itertools
+import os
+import random
+import shutil
+import sqlite3
+import sys
+from contextlib import closing
+
+import pytest
+from msgspec.structs import replace
+
+from slimjobs.core import ports
+from slimjobs.core.orchestrators.process.guard import TimedOutput
+from slimjobs.core.orchestrators.process.outputs import store
+from slimjobs.core.orchestrators.process.outputs.directory import DAY_MS, RESERVE_BYTES, STORE_NAME, Outputs, times_path
+from slimjobs.core.orchestrators.process.outputs.reading import OutputReader
+from slimjobs.core.orchestrators.process.states import Program, RunObject
+from slimjobs.core.output_port import OutputBytes, OutputQuery, OutputSelection
+from slimjobs.eventlog.storage.files import Volume
+from tests.core.orchestrators.process.support.world import QUICK, script_job
+
+MIB = 2**20
+
+
+def noise(size):
+    return random.Random(size).randbytes(size)
+
+
+class Disk:
+    """A runner's outputs, on a volume of which others take `foreign` bytes."""
+
+    def __init__(self, path, max_stored=1024 * MIB, total=10_000 * MIB, uids=()):
+        self.path, self.total, self.foreign, self.now = path, total, 0, 1000
+        self.outputs = Outputs(path, 4 * MIB, max_stored, self.volume, lambda: self.now)
+        self.outputs.prepare(uids)
+        self._numbers = itertools.count()
+
+    def used(self):
+        return sum(store.allocated_bytes(each) for each in self.path.rglob("*") if each.is_file())
+
+    def volume(self):
+        return Volume(self.total, max(0, self.total - self.foreign - self.used()))
+
+    def ended(self, text, job="job", days=7):
+        run = RunObject(
+            f"{job}-slimfaas-job-a", f"uid{next(self._numbers)}", "", b"", "", Program((), store_output_days=days)
+        )
+        path = self.outputs.path(run.uid, 1)
+        with closing(TimedOutput(bytes(path), bytes(times_path(path)), 4 * MIB)) as output:
+            output.write(text, self.now)
+        return replace(run, attempts=(ports.ObservedAttempt(1, 0),), ended_at_ms=self.now, ttl_seconds=60)
+
+    def expired(self, *arguments, **options):
+        self.outputs.retire(run := self.ended(*arguments, **options), [1])
+        self.upkeep()
+        return run
+
+    def upkeep(self, *objects):
+        list(self.outputs.upkeep(objects))
+
+    def reader(self, run, tail=None, timestamps=False):
+        query = OutputQuery("", "", 1, tail, selection=OutputSelection(timestamps=timestamps))
+        return OutputReader(self.outputs.open(run.uid, 1), query)
+
+    def read(self, run, **options):
+        try:
+            return b"".join(part.content for part in iter(self.reader(run, **options).next, None))
+        except ports.OutputMissing:
+            return None
+
+
+@pytest.mark.parametrize("lines", [0, 1, 3000, 60_000])
+def test_stored_output_reads_like_the_live_one(tmp_path, lines):
+    def views():
+        return [disk.read(run), disk.read(run, tail=2), disk.read(run, timestamps=True), disk.reader(run).summary]
+
+    disk = Disk(tmp_path)
+    run = disk.ended(b"".join(b"%79d\n" % number for number in range(lines)))
+    live = views()
+    disk.outputs.retire(run, [1])
+    assert views() == live
+    disk.upkeep()
+    assert views() == live
+    assert not os.listdir(tmp_path / "outputs")
+    assert disk.used() < MIB / 2
+    assert (tmp_path / STORE_NAME).stat().st_mode & 0o777 == 0o600
+
+
+def test_each_output_goes_after_its_days(tmp_path):
+    disk = Disk(tmp_path)
+    runs = [disk.expired(b"a", days=days) for days in (2, 1, 0)]
+    for expected in ([b"a", b"a", None], [b"a", None, None], [None] * 3):
+        disk.upkeep()
+        assert [disk.read(run) for run in runs] == expected
+        disk.now += DAY_MS
+    assert disk.used() == 0
+
+
+@pytest.mark.parametrize("limits", [{"max_stored": MIB}, {"total": 4 * MIB}])
+def test_chatty_job_loses_its_oldest_and_a_nightly_one_nothing(tmp_path, limits):
+    disk = Disk(tmp_path, **limits)
+    nightly = disk.expired(noise(300_000), "nightly")
+    chatty = [disk.expired(noise(100_000), "chatty") for _ in range(12)]
+    assert disk.used() <= MIB
+    assert disk.read(nightly) == noise(300_000)
+    assert [disk.read(run) for run in chatty] == [None] * 6 + [noise(100_000)] * 6
+
+
+def test_output_too_large_for_the_store_keeps_its_ends(tmp_path):
+    disk, text = Disk(tmp_path, MIB), noise(2 * MIB)
+    run = disk.expired(text)
+    gap = disk.reader(run).summary.gap
+    head, tail = disk.read(run).split(gap.marker)
+    assert (head, tail) == (text[: len(head)], text[len(head) + gap.size :])
+    assert min(len(head), len(tail)) > MIB / 8
+    assert gap.cause == "SlimFaas__MaxStoredOutputBytes"
+
+
+def test_output_gives_up_as_much_space_as_is_lacking(tmp_path):
+    disk = Disk(tmp_path)
+    runs = [disk.expired(noise(MIB)) for _ in range(3)]
+    disk.foreign = disk.volume().free - RESERVE_BYTES + MIB // 2
+    disk.upkeep()
+    assert [disk.read(run) is not None for run in runs] == [False, True, True]
+
+    large, small = disk.ended(bytes(3 * MIB), "other", days=0), disk.ended(b"small")
+    disk.upkeep(large, small)
+    assert disk.read(large) == bytes(3 * MIB)
+    assert disk.volume().free >= RESERVE_BYTES
+
+    disk.foreign = disk.total
+    disk.upkeep(large, small)
+    assert [disk.read(run) for run in (*runs, large, small)] == [None] * 4 + [b"small"]
+
+
+@pytest.mark.slow
+def test_crash_at_any_call_of_the_system_loses_nothing(tmp_path):
+    """A copy of the directory has what `kill -9` would leave at that moment."""
+    disk, copies = Disk(tmp_path / "runner"), []
+    older, run = disk.expired(b"older\n"), disk.ended(noise(400_000))
+    expected = disk.read(run, timestamps=True)
+
+    def copy_directory(frame, event, function):
+        if event == "c_return" and function.__name__ in ("rename", "unlink", "execute", "commit", "stat"):
+            copies.append((shutil.copytree(disk.path, tmp_path / str(len(copies))), uids))
+
+    sys.setprofile(copy_directory)
+    try:
+        uids = [run.uid]
+        disk.outputs.retire(run, [1])
+        uids = []
+        disk.upkeep()
+    finally:
+        sys.setprofile(None)
+    assert any((path / f"{STORE_NAME}-journal").exists() for path, _ in copies)
+    for path, uids in copies:
+        restarted = Disk(path, uids=uids)
+        restarted.upkeep()
+        assert (restarted.read(older), restarted.read(run, timestamps=True)) == (b"older\n", expected)
+        assert not os.listdir(path / "outputs")
+
+
+def test_damaged_store_is_set_aside_and_a_newer_one_left_alone(tmp_path):
+    (tmp_path / STORE_NAME).write_bytes(noise(8192))
+    disk = Disk(tmp_path)
+    disk.outputs.retire(run := disk.ended(b"a"), [1])
+    with pytest.raises(OSError, match="not a database"):
+        disk.upkeep()
+    disk.upkeep()
+    assert (disk.read(run), (tmp_path / "stored-output.damaged").exists()) == (b"a", True)
+    with closing(sqlite3.connect(tmp_path / STORE_NAME)) as newer:
+        newer.execute("PRAGMA user_version = 2")
+    with pytest.raises(OSError, match="format 2 is newer"):
+        Disk(tmp_path, max_stored=0).upkeep()
+    assert disk.read(run) == b"a"
+
+
+def test_deletion_breaks_off_a_read(tmp_path):
+    disk = Disk(tmp_path)
+    reader = disk.reader(run := disk.expired(noise(MIB)))
+    reader.next()
+    disk.outputs.delete(run.uid, ())
+    assert noise(MIB)[1000:1100] not in (tmp_path / STORE_NAME).read_bytes()
+    with pytest.raises(OSError, match="removed during the read"):
+        reader.next()
+
+
+async def stored(world, job, attempt=1):
+    query = OutputQuery(job.name, job.uid, attempt, selection=OutputSelection(stored=True))
+    try:
+        return b"".join([chunk async for chunk in OutputBytes(world.runner.read_output(query))])
+    except ports.OutputMissing:
+        return None
+
+
+async def test_expiry_stores_and_deletion_does_not(open_world, tmp_path):
+    async with open_world(tmp_path) as world:
+        jobs = [await world.run(replace(script_job("echo a"), store_output_days=1)) for _ in range(3)]
+        collected, surplus, deleted = jobs
+        await world.expire(collected, 0)
+        await world.runner.carry_out(ports.Delete(surplus.run, surplus.name, surplus.uid, has_expired=True))
+        await world.delete(deleted)
+        await world.wait_for(lambda: not world.jobs)
+    async with open_world(tmp_path) as world:
+        assert [await stored(world, job) for job in jobs] == [b"a\n", b"a\n", None]
+        await world.delete(collected)  # a deletion that lost the race with the TTL
+        await world.runner.delete_output(surplus.uid)
+        assert [await stored(world, job) for job in jobs] == [None] * 3
+
+
+async def test_attempts_that_the_object_has_forgotten_are_stored(open_world, tmp_path):
+    async with open_world(tmp_path, replace(QUICK, backoff_seconds=0)) as world:
+        job = await world.run(replace(script_job("echo a; false", backoff_limit=10), store_output_days=1))
+        assert (job.attempts[0].number, await stored(world, job)) == (2, b"a\n")
+        await world.delete(job)
+        assert await stored(world, job) is None

@@ -28,7 +28,7 @@ ALLOWED = {
     "trigger operate": """triggerRun triggerRunWithPath triggerRunWithPathOfTwo triggerRuns dryRun dryRunWithPath
         cancelRun""",
     "operate": """deleteRun retryRun retryRuns cancelRuns deleteRuns pauseQueue resumeQueue limitQueue removeQueueLimit
-        addSchedule removeSchedule pauseSchedule resumeSchedule runSchedule startRun""",
+        addSchedule removeSchedule pauseSchedule resumeSchedule runSchedule startRun deleteOutput""",
     "backup": "readRecords reportArchive backUpCluster",
     "": "forgetArchive showCluster transferLeadership removeMember restoreSchedules resetClock pausePool resumePool",
 }
@@ -81,6 +81,9 @@ class Requests:
             values["id"] = await self.schedule(job)
         elif route.name == "startRun":
             values["id"] = await trigger(self.clients.admin, job, {"NotBefore": int(time.time() + 3600) * 1000})
+        elif route.name == "deleteOutput":
+            values["id"] = await self.run(job, "Failed")
+            await self.clients.admin.delete(f"/job/{job}/{values['id']}")
         elif RUN in route.parameters:
             values["id"] = await self.run(job, "Failed" if route.name == "retryRun" else "Running")
         if "time" in query:

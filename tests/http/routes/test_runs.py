@@ -26,8 +26,8 @@ from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import MAX_CONCURRENT_VIEWS, ApiSettings, api_settings
 from slimjobs.http.framework import BODY_SECONDS
 from slimjobs.http.problems import PROBLEM_TYPES
+from slimjobs.http.routes.output_responses import IDLE_SECONDS
 from slimjobs.http.routes.parameters import MAX_UNKNOWN
-from slimjobs.http.routes.runs import IDLE_SECONDS
 from slimjobs.http.routes.trigger_bodies import MAX_BATCH
 from slimjobs.http.server import ConnectionLimits
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES
@@ -706,7 +706,7 @@ async def test_lost_output_is_aborted_and_logged(service: MemoryService, interna
         async with await internal_client.connect() as stream:
             await stream.send_all(f"GET {location}/logs?follow=true HTTP/1.1\r\nhost: x\r\n\r\n".encode())
             assert (await until_closed(stream)).endswith(b"\r\n\r\n4\r\none\n\r\n")
-    [line] = [line for line in logged if line["event"] != "request"]
+    [_who_read, line] = [line for line in logged if line["event"] != "request"]
     assert (line["event"], line["log_level"]) == ("an output was cut off", "info")
     assert line["reason"] == "the runner closed the connection"
 

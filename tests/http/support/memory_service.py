@@ -17,6 +17,7 @@ from slimjobs.core.node.event_feed.cursor import Cursor, EventPage, EventQuery, 
 from slimjobs.core.node.event_feed.records import RecordPage
 from slimjobs.core.node.history.api import NoHistory
 from slimjobs.core.node.service import Reply
+from slimjobs.core.output_port import output_port
 from slimjobs.core.ports import OutputMissing
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Source, Visibility
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
@@ -191,6 +192,10 @@ class MemoryService:
     async def records(self, first, committed, *, accept_gap):
         await trio.lowlevel.checkpoint()
         return RecordPage("5d41402abc4b2a76", 2, committed, first, first, [])
+
+    @property
+    def outputs(self):
+        return output_port(self)
 
     def output(
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import math
 import secrets
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Protocol
 
@@ -29,6 +29,7 @@ from slimjobs.core.node.machine_service import MachineService, MakeRequest, Snap
 from slimjobs.core.node.memory_budget import MemoryBudget
 from slimjobs.core.node.orchestrator_tasks import OrchestratorTasks
 from slimjobs.core.node.service import Reply
+from slimjobs.core.output_port import OutputPort, output_port
 from slimjobs.core.ports import Discovery, Orchestrator
 from slimjobs.core.supervisor.output_reads import ReadOutput
 from slimjobs.eventlog.storage.errors import StorageError
@@ -116,11 +117,10 @@ class Node(MachineService):
 
     # Service --------------------------------------------------------------------------------------------------------
 
-    def output(
-        self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
-    ) -> AsyncIterator[bytes]:
+    @property
+    def outputs(self) -> OutputPort:
         """See `NodeService`."""
-        return self._orchestrator.output(name, uid, attempt, tail_lines, follow)
+        return output_port(self._orchestrator)
 
     async def _request(self, make_request: MakeRequest) -> Reply:
         token = self._new_token()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
 from typing import Protocol
 
 import msgspec
@@ -14,6 +13,7 @@ from slimjobs.core.machine.requests.queries import Query, View
 from slimjobs.core.node.event_feed.cursor import Cursor, EventPage, EventQuery
 from slimjobs.core.node.event_feed.records import RecordPage
 from slimjobs.core.node.history.api import HistoryService
+from slimjobs.core.output_port import OutputPort
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
@@ -51,10 +51,9 @@ class NodeService(Protocol):
     async def read_index(self) -> int | Refusal:
         """Wait until this node's state has all that the cluster has acknowledged, and return its index."""
 
-    def output(
-        self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
-    ) -> AsyncIterator[bytes]:
-        """The output of an attempt of a bound run, as the orchestrator keeps it. Raises `OutputMissing`."""
+    @property
+    def outputs(self) -> OutputPort:
+        """The output of runs, as the orchestrator has it."""
 
     async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone:
         """The next events from a cursor on, all committed and in the order of the log. Waits for them without a limit.

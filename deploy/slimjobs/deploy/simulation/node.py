@@ -6,7 +6,7 @@ and the result does not depend on how often callers poll.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from random import Random
 
@@ -28,7 +28,7 @@ from slimjobs.core.node.output_tail import output_read
 from slimjobs.core.node.service import Reply
 from slimjobs.core.node.startup import OpenedNode, machine_from_log
 from slimjobs.core.node.webhook_task import webhooks_loaded
-from slimjobs.core.output_port import OutputBytes, OutputQuery
+from slimjobs.core.output_port import OutputPort
 from slimjobs.core.supervisor.output_reads import OutputRead, ReadOutput
 from slimjobs.deploy.server.node_settings import machine_settings, storage_options
 from slimjobs.deploy.simulation.disk import OnDemandHistory, VirtualDirectory
@@ -145,11 +145,10 @@ class VirtualNode(MachineService):
         horizon = f"The wait has reached the simulation's horizon at {utc(self.wall_ms):%Y-%m-%dT%H:%M:%SZ}"
         return Reply(reply.index, NotPossible(f"{horizon}, and the run is still {run.row.status}.{why}"))
 
-    def output(
-        self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
-    ) -> AsyncIterator[bytes]:
+    @property
+    def outputs(self) -> OutputPort:
         """See `NodeService`."""
-        return OutputBytes(self._world.runner.outputs.read_output(OutputQuery(name, uid, attempt, tail_lines, follow)))
+        return self._world.runner.outputs
 
     async def _request(self, make_request: MakeRequest) -> Reply:
         token = self._new_token()

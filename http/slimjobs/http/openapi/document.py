@@ -24,6 +24,7 @@ from slimjobs.http.openapi.refusals import SCHEMAS, name_of, response_of, status
 from slimjobs.http.openapi.schemas import schemas_of
 from slimjobs.http.responses import json_body
 from slimjobs.http.routes.declaration import WITH_BODY, Media, RefusalKind, ResponseSpec, Route
+from slimjobs.http.routes.output_responses import HAS_TIMES, LEFT_OUT, LEFT_OUT_BY
 from slimjobs.http.routes.parameters import Parameter, Schema
 from slimjobs.http.routes.table import ROUTES, TAGS
 
@@ -66,11 +67,23 @@ HEADERS: Final[Mapping[str, Schema]] = {
         "schema": {"const": "true"},
     },
     OUTPUT_SOURCE: {
-        "description": "Whether the output comes from the pod or process, or was kept after its failure.",
-        "schema": {"enum": ["live", "kept"]},
+        "description": "Whether the output is that of the pod or process, stored by the runner, or its kept end.",
+        "schema": {"enum": ["live", "stored", "kept"]},
     },
-    OUTPUT_ATTEMPT: {"description": "The attempt that a kept output belongs to.", "schema": {"type": "integer"}},
+    OUTPUT_ATTEMPT: {"description": "The attempt of a stored or kept output.", "schema": {"type": "integer"}},
     OUTPUT_TRUNCATED: {"description": "Present if a kept output lacks its beginning.", "schema": {"const": "true"}},
+    LEFT_OUT: {
+        "description": "How many bytes the whole output lacks so far, or `unknown`.",
+        "schema": {"type": "string"},
+    },
+    LEFT_OUT_BY: {
+        "description": "The setting or key that limited it, or `disk` or `engine`.",
+        "schema": {"type": "string"},
+    },
+    HAS_TIMES: {
+        "description": "With `timestamps`: whether this output has times.",
+        "schema": {"enum": ["true", "false"]},
+    },
     "Location": {"description": "The path of the new or affected resource.", "schema": {"type": "string"}},
     "Retry-After": {"description": "Seconds to wait before trying again.", "schema": {"type": "integer"}},
     "Link": {"description": "The next page (RFC 8288), if there is one.", "schema": {"type": "string"}},
@@ -104,6 +117,9 @@ OPTIONAL_HEADERS: Final = frozenset(
         HISTORY_PARTIAL,
         OUTPUT_ATTEMPT,
         OUTPUT_TRUNCATED,
+        LEFT_OUT,
+        LEFT_OUT_BY,
+        HAS_TIMES,
     }
 )
 

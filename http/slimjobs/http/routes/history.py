@@ -1,4 +1,4 @@
-"""The routes of the history: runs and their output after they expired, statistics, and changes.
+"""The routes of the history: runs after they expired, statistics, and changes.
 
 The history store decides what a caller sees. `Route.respond` turns its errors into responses.
 """
@@ -16,15 +16,14 @@ from slimjobs.core.json.tree import printable
 from slimjobs.core.node.history import filters, rendering
 from slimjobs.core.node.history.api import HistoryQueries
 from slimjobs.core.node.history.csv_export import change_csv, run_csv
-from slimjobs.core.ports import OutputMissing, OutputUnavailable
 from slimjobs.eventlog.events.roles import Right
-from slimjobs.eventlog.events.runs import RunId, job_object_name, parse_run_id, run_id_text
+from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.middleware.read_log import LoggedRead
-from slimjobs.http.problems import PROBLEM_TYPES, plain_problem, problem, refusal_response
+from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response
 from slimjobs.http.responses import JSON, HttpResponse, StreamingResponse, json_response
-from slimjobs.http.routes import examples, parameters, runs
+from slimjobs.http.routes import examples, parameters
 from slimjobs.http.routes.declaration import JSON_TYPE, NDJSON_TYPE, READ, ResponseSpec, RouteGroup
 from slimjobs.http.routes.history_lists import CSV_TYPE, LIST_PARAMETERS, HistoryList, start_headers
 from slimjobs.http.routes.run_links import with_logs_url
@@ -218,72 +217,13 @@ async def search_runs(
     shared=True,
 )
 async def show_run(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
-    found = await _find_run(api, context, arguments, lambda history, run: history.run(run))
+    found = await find_run(api, context, arguments, lambda history, run: history.run(run))
     if isinstance(found, HttpResponse):
         return found
     detail, run = _with_position(api, found.value), parse_run_id(found.value.id)
     if run and detail.position_in_queue > 0 and (start := api.service.estimated_start(run)) is not None:
         detail = msgspec.structs.replace(detail, estimated_start_timestamp=start)
     return json_response(200, with_logs_url(api, detail, context.rights), found.index, start_headers(found.start))
-
-
-@group.add(
-    "GET /runs/{id}/logs",
-    "showKeptOutput",
-    "Show the output of a live or expired run",
-    ResponseSpec(
-        200,
-        "The live output while it exists, otherwise the kept end of the output of an attempt.",
-        runs.OUTPUT,
-        (*START_HEADERS, rendering.OUTPUT_SOURCE, rendering.OUTPUT_ATTEMPT, rendering.OUTPUT_TRUNCATED),
-    ),
-    refusals=(*REFUSALS, UnknownRun),
-    parameters=(parameters.RUN, runs.FOLLOW, runs.TAIL, runs.ATTEMPT, parameters.STALE),
-    logged_as=LoggedRead.OUTPUT,
-)
-async def show_output(
-    api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments
-) -> HttpResponse | StreamingResponse:
-    found = await _find_run(api, context, arguments, lambda history, run: history.row(run))
-    if isinstance(found, HttpResponse):
-        return found
-    run, uid, attempt, headers = found.value, found.value.uid, arguments[runs.ATTEMPT], start_headers(found.start)
-    missing = None
-    if run.is_group:
-        return runs.no_output_of_group(run_id_text(run.id), context)
-    if run.listed and uid:
-        try:
-            chunks = await runs.live_output(api, arguments, job_object_name(run.job, run.id), uid)
-            return StreamingResponse(
-                chunks,
-                runs.PLAIN_TEXT,
-                (*headers, runs.NO_SNIFFING, (rendering.OUTPUT_SOURCE.encode(), b"live")),
-                found.index,
-            )
-        except OutputMissing as error:
-            missing = error
-    result = await api.read_history(context, lambda history: history.output(run.id, attempt), stale=True)
-    kept = result.value
-    # While the live output only cannot be reached, an earlier attempt must not stand in for the latest.
-    is_other_attempt = (
-        isinstance(missing, OutputUnavailable) and kept is not None and kept.attempt != (attempt or run.attempts)
-    )
-    if kept is not None and not kept.error and not is_other_attempt:
-        headers += (
-            runs.NO_SNIFFING,
-            (rendering.OUTPUT_SOURCE.encode(), b"kept"),
-            (rendering.OUTPUT_ATTEMPT.encode(), b"%d" % kept.attempt),
-        )
-        if kept.truncated:
-            headers += ((rendering.OUTPUT_TRUNCATED.encode(), b"true"),)
-        return HttpResponse(
-            200, rendering.last_lines(kept.output, arguments[runs.TAIL]), runs.PLAIN_TEXT, headers, result.index
-        )
-    if missing is not None:
-        response = runs.output_problem(missing, context)
-    else:
-        response = plain_problem(404, rendering.why_no_output(run, attempt, kept, context.rights), context.path)
-    return msgspec.structs.replace(response, headers=(*response.headers, *headers), index=result.index)
 
 
 @group.add(
@@ -411,7 +351,7 @@ def _with_position(api: ApiContext, shown: _Run) -> _Run:
     return shown
 
 
-async def _find_run(
+async def find_run(
     api: ApiContext,
     context: RequestContext,
     arguments: parameters.RouteArguments,

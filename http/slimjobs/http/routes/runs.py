@@ -1,10 +1,9 @@
-"""The routes of existing runs: list, show, delete, output."""
+"""The routes of existing runs: list, show and delete."""
 
 from __future__ import annotations
 
-import math
 import re
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final, TypeVar
 from urllib.parse import urlencode
@@ -16,22 +15,18 @@ from slimjobs.core.decide.commands import CancelRun, Deleted, DeleteRun
 from slimjobs.core.decide.errors import OutcomeUnknown, UnknownRun
 from slimjobs.core.json.tree import printable
 from slimjobs.core.machine.requests.queries import ListRuns, ShowRun, ShowStatus
-from slimjobs.core.node.event_feed.redaction import redacted
 from slimjobs.core.node.history.api import HistoryError, HistoryQueries
-from slimjobs.core.node.history.rendering import OUTPUT_SOURCE, last_lines
 from slimjobs.core.node.service import Reply
-from slimjobs.core.ports import OutputMissing, OutputUnavailable
 from slimjobs.eventlog.events.names import job_name
-from slimjobs.eventlog.events.record import TYPE_NAMES
-from slimjobs.eventlog.events.roles import Right, Rights
-from slimjobs.eventlog.events.runs import CANCELLED, RunFailed, job_object_name, parse_run_id, run_id_text
+from slimjobs.eventlog.events.roles import Right
+from slimjobs.eventlog.events.runs import job_object_name, parse_run_id, run_id_text
 from slimjobs.http.context import ApiContext, RequestContext
-from slimjobs.http.problems import PROBLEM_TYPES, plain_problem, problem, unknown_outcome
+from slimjobs.http.problems import PROBLEM_TYPES, problem, unknown_outcome
 from slimjobs.http.rendering import StatusJson, row_json, run_json, status_json
-from slimjobs.http.responses import Header, HttpResponse, StreamingResponse, json_response
+from slimjobs.http.responses import Header, HttpResponse, json_response
 from slimjobs.http.routes import examples, parameters
 from slimjobs.http.routes.creation import CreatedJson
-from slimjobs.http.routes.declaration import JSON_TYPE, READ, TEXT, WRITE, Media, ResponseSpec, RouteGroup, json_spec
+from slimjobs.http.routes.declaration import JSON_TYPE, READ, WRITE, ResponseSpec, RouteGroup, json_spec
 from slimjobs.http.routes.run_links import with_logs_url
 from slimjobs.http.routes.run_results import read_result
 from slimjobs.projections.history.rows import StoredRun
@@ -40,9 +35,6 @@ from slimjobs.projections.views import DefinitionStatus, RunDetail, RunPage, Run
 
 MAX_WAIT_SECONDS: Final = 60.0
 MAX_ROWS: Final = 1000
-
-IDLE_SECONDS: Final = 1.0
-"""How long to wait for the first followed output before sending the head anyway, since proxies time out."""
 
 HISTORY_SECONDS: Final = 1.0
 """How long these routes wait for an addition from the history. They respond without it if it is slow or unavailable."""
@@ -64,9 +56,6 @@ WAIT: Final[parameters.Parameter[float]] = parameters.Parameter(
     default=0.0,
     expected=f"a number of seconds from 0 to {MAX_WAIT_SECONDS:g}",
 )
-FOLLOW: Final = parameters.switch("follow", "Stream new output until the attempt ends.")
-TAIL: Final = parameters.integer("tail", 0, 1_000_000, None, 100, "Only this many of the last lines.")
-ATTEMPT: Final = parameters.integer("attempt", 1, 1_000_000, None, 1, "Number of the attempt; the latest by default.")
 ROWS: Final = parameters.integer(
     "rows", 0, MAX_STATUS_ROWS, MAX_STATUS_ROWS, 5, "The most runs in each `Queue` and `Active`."
 )
@@ -75,8 +64,6 @@ DEFINITIONS: Final = parameters.integer(
     "limit", 1, MAX_ROWS, None, 100, "Maximum number of definitions, by default all; `Link` has the next page."
 )
 
-OUTPUT: Final[Media] = {TEXT: ({"type": "string", "description": "The output of the run, byte for byte."}, "one\n")}
-PLAIN_TEXT: Final = b"text/plain; charset=utf-8"
 NO_SNIFFING: Final[Header] = (b"x-content-type-options", b"nosniff")
 """Output can be anything, so browsers must not interpret it as a page."""
 
@@ -126,11 +113,11 @@ async def list_runs(api: ApiContext, context: RequestContext, arguments: paramet
 async def show_run(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
     job, run, stale = arguments[parameters.JOB], parse_run_id(arguments[parameters.RUN]), arguments[parameters.STALE]
     if run is None:
-        return await _invalid_id(api, context, job, arguments[parameters.RUN], stale)
+        return await invalid_id(api, context, job, arguments[parameters.RUN], stale)
     query = ShowRun(job, run, wait_seconds=arguments[WAIT], **context.rights.as_fields())
     reply = api.observe(await api.wait_for_change(query, stale))
     if not isinstance(reply.value, RunDetail):
-        return await _refusal(api, reply, context)
+        return await run_refusal(api, reply, context)
     shown = with_logs_url(api, run_json(reply.value, context.rights), context.rights)
     may_have_result = reply.value.definition.keep_result and shown.finish_timestamp >= 0
     if may_have_result and (result := await read_result(api, context, run, stale=stale)):
@@ -152,7 +139,7 @@ async def show_run(api: ApiContext, context: RequestContext, arguments: paramete
 async def delete_run(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
     job, run = arguments[parameters.JOB], parse_run_id(arguments[parameters.RUN])
     if run is None:
-        return await _invalid_id(api, context, job, arguments[parameters.RUN])
+        return await invalid_id(api, context, job, arguments[parameters.RUN])
     reply = await stop_run(api, context, DeleteRun(job, run, **context.rights.as_fields()))
     if isinstance(reply.value, Deleted):
         return json_response(200 if reply.value.promised else 202, {"Id": run_id_text(run)}, reply.index)
@@ -161,92 +148,7 @@ async def delete_run(api: ApiContext, context: RequestContext, arguments: parame
             "The run may or may not have been deleted. Delete it again: if it was, the response is 404 and says so."
         )
         return msgspec.structs.replace(unknown_outcome(detail, f"/job/{job}", run, context.path), index=reply.index)
-    return await _refusal(api, reply, context)
-
-
-@group.add(
-    "GET /job/{name}/{id}/logs",
-    "showOutput",
-    "Show the output of a run",
-    ResponseSpec(200, "The raw output, with `follow` until the attempt ends.", OUTPUT, (OUTPUT_SOURCE,)),
-    refusals=(*READ, UnknownRun, 503),
-    parameters=(parameters.JOB, parameters.RUN, FOLLOW, TAIL, ATTEMPT, parameters.STALE),
-    description="If a followed output breaks off without its last chunk, it is incomplete: the node stopped, or the "
-    "source of the output is unavailable.",
-)
-async def run_output(
-    api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments
-) -> HttpResponse | StreamingResponse:
-    job, run, stale = arguments[parameters.JOB], parse_run_id(arguments[parameters.RUN]), arguments[parameters.STALE]
-    if run is None:
-        return await _invalid_id(api, context, job, arguments[parameters.RUN], stale)
-    reply = await api.view(ShowRun(job, run, **context.rights.as_fields()), stale)
-    if not isinstance(reply.value, RunDetail):
-        return await _refusal(api, reply, context)
-    if reply.value.row.progress:
-        return no_output_of_group(reply.value.row.id, context)
-    if not reply.value.uid:
-        detail = _no_output_reason(reply.value, context.rights)
-        return msgspec.structs.replace(plain_problem(404, detail, context.path), index=reply.index)
-    try:
-        chunks = await live_output(api, arguments, reply.value.row.name, reply.value.uid)
-    except OutputMissing as missing:
-        kept = await _from_history(api, context, lambda history: history.output(run, arguments[ATTEMPT]).value)
-        row = reply.value.row
-        # Kubernetes cannot stop a pod without deleting it.
-        if row.reason == CANCELLED and kept and not kept.error and kept.attempt == (arguments[ATTEMPT] or row.attempts):
-            headers = (NO_SNIFFING, (OUTPUT_SOURCE.encode(), b"kept"))
-            return HttpResponse(200, last_lines(kept.output, arguments[TAIL]), PLAIN_TEXT, headers, reply.index)
-        advice = (
-            f" The end of attempt {kept.attempt} is kept at /runs/{arguments[parameters.RUN]}/logs."
-            if kept and not kept.error
-            else ""
-        )
-        return msgspec.structs.replace(output_problem(missing, context, advice), index=reply.index)
-    return StreamingResponse(chunks, PLAIN_TEXT, (NO_SNIFFING, (OUTPUT_SOURCE.encode(), b"live")), reply.index)
-
-
-async def live_output(
-    api: ApiContext, arguments: parameters.RouteArguments, name: str, uid: str
-) -> AsyncGenerator[bytes, None]:
-    """The output of a run's object, as `FOLLOW`, `TAIL` and `ATTEMPT` select it. Raises OutputMissing."""
-    first, follow = b"", arguments[FOLLOW] and arguments.request.method != "HEAD"
-    chunks = api.service.output(name, uid, arguments[ATTEMPT], arguments[TAIL], follow)
-    with trio.move_on_after(IDLE_SECONDS if follow else math.inf):
-        first = await anext(chunks, b"")
-    return _chain(first, chunks)
-
-
-def no_output_of_group(run: str, context: RequestContext) -> HttpResponse:
-    return plain_problem(404, f"A group has no output, but its items do: see GET /runs?group={run}.", context.path)
-
-
-def output_problem(missing: OutputMissing, context: RequestContext, advice: str = "") -> HttpResponse:
-    """The 404 for an output that does not exist, or the 503 for one that cannot be reached."""
-    cause = redacted(str(missing), context.rights)
-    if isinstance(missing, OutputUnavailable):
-        return plain_problem(
-            503, f"The output cannot be read now: {cause}.{advice}", context.path, ((b"retry-after", b"1"),)
-        )
-    return plain_problem(404, f"{cause.removesuffix('.')}.{advice}" if advice else cause, context.path)
-
-
-async def _chain(first: bytes, rest: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
-    """All chunks of an output. Always closes the source."""
-    try:
-        yield first
-        async for chunk in rest:
-            yield chunk
-    finally:
-        if isinstance(rest, AsyncGenerator):
-            await rest.aclose()
-
-
-def _no_output_reason(detail: RunDetail, viewer: Rights) -> str:
-    if detail.row.finish_timestamp < 0:
-        return f"The run is {detail.row.status} and has not written anything yet."
-    cause = next((each.detail for each in reversed(detail.events) if each.type == TYPE_NAMES[RunFailed]), "")
-    return f"The run never started, so it has written nothing: {redacted(cause, viewer)}"
+    return await run_refusal(api, reply, context)
 
 
 @group.add(
@@ -280,7 +182,7 @@ async def show_status(api: ApiContext, context: RequestContext, arguments: param
     page = reply.value.definitions[:limit]
     names = [each.name for each in page]
     # The state forgets a run at the end of its TTL, the history does not.
-    last_ended = await _from_history(api, context, lambda history: history.last_ended(names).value) or {}
+    last_ended = await from_history(api, context, lambda history: history.last_ended(names).value) or {}
     definitions = tuple(_with_last_ended(each, last_ended.get(each.name)) for each in page)
     status = msgspec.structs.replace(reply.value, definitions=definitions)
     link = next_link("/jobs/status", arguments, names[-1] if len(page) < len(reply.value.definitions) else None)
@@ -305,7 +207,7 @@ def next_link(path: str, arguments: parameters.RouteArguments, cursor: str | Non
     return ((b"link", f'<{path}?{query}>; rel="next"'.encode()),)
 
 
-async def _invalid_id(
+async def invalid_id(
     api: ApiContext, context: RequestContext, job: str, text: str, stale: bool = False
 ) -> HttpResponse:
     """The 404 for an invalid id, as for an unknown one; a caller that may not see the job gets its 403."""
@@ -321,20 +223,20 @@ async def stop_run(api: ApiContext, context: RequestContext, command: CancelRun 
     """
     reply = await api.command(command, context)
     if isinstance(reply.value, UnknownRun):
-        last = await _from_history(api, context, lambda history: history.last_try(command.run))
+        last = await from_history(api, context, lambda history: history.last_try(command.run))
         if last is not None and last.id != command.run and last.ended_at < 0:
             of_try = await api.command(msgspec.structs.replace(command, run=last.id), context)
             return reply if isinstance(of_try.value, UnknownRun) else of_try
     return reply
 
 
-async def _refusal(api: ApiContext, reply: Reply, context: RequestContext) -> HttpResponse:
+async def run_refusal(api: ApiContext, reply: Reply, context: RequestContext) -> HttpResponse:
     """The response to a refused request about a run. The 404 for an expired run points to its history."""
     if isinstance(unknown := reply.value, UnknownRun):
         past = (
             None
             if unknown.history
-            else await _from_history(api, context, lambda history: history.row(unknown.run).value)
+            else await from_history(api, context, lambda history: history.row(unknown.run).value)
         )
         if unknown.history or (past is not None and past.job == unknown.job):
             path = f"/runs/{run_id_text(unknown.run)}"
@@ -348,7 +250,7 @@ async def _refusal(api: ApiContext, reply: Reply, context: RequestContext) -> Ht
     return api.refusal(reply, context)
 
 
-async def _from_history(api: ApiContext, context: RequestContext, query: Callable[[HistoryQueries], _T]) -> _T | None:
+async def from_history(api: ApiContext, context: RequestContext, query: Callable[[HistoryQueries], _T]) -> _T | None:
     """The result of a stale history query; None if it fails or times out."""
     with trio.move_on_after(HISTORY_SECONDS), suppress(HistoryError):
         return await api.read_history(context, query, stale=True, wait=False)

@@ -16,6 +16,7 @@ from slimjobs.http.routes import (
     identity,
     log_index,
     node,
+    output,
     overview,
     pools,
     queues,
@@ -32,6 +33,7 @@ ROUTES: Final = tuple(
     for module in (
         triggers,
         runs,
+        output,
         slimfaas_status,
         run_actions,
         queues,
@@ -50,7 +52,7 @@ ROUTES: Final = tuple(
         dashboard,
     )
     for route in module.group.routes
-) + tuple(run_actions.bulk_group.routes)
+) + tuple(output.history_group.routes + run_actions.bulk_group.routes)
 
 TAGS: Final[Mapping[str, str]] = {
     "runs": "Each trigger of a job creates a run.",

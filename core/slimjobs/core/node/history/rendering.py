@@ -392,11 +392,12 @@ def why_no_output(
     if offline:
         return (
             "The log keeps only the end of a failed attempt's output (KeepFailedOutputBytes), and has none here. "
-            "Until the run expires, ask the service with --url."
+            "For live and stored output, ask the service with --url."
         )
     return (
-        "The output is gone. Only the end of a failed attempt's output is kept (KeepFailedOutputBytes), "
-        "unless the job has KeepSucceededOutputBytes."
+        "The output is gone. A runner stores it for internal callers until it is deleted, within StoreOutputDays, "
+        "SlimFaas__MaxStoredOutputBytes and its free disk space. Beyond that, only the end of a failed attempt's "
+        "output is kept (KeepFailedOutputBytes), unless the job has KeepSucceededOutputBytes."
     )
 
 

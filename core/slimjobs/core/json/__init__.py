@@ -2,5 +2,6 @@
 
 Code that reads the `tree` can therefore report every error in a document, each with its location. `strict` parses
 request bodies. `relaxed` parses files that people edit, like the configuration, and `yaml_document` builds the same
-tree from YAML. `characters` decodes the bytes, and `comments` removes comments. This package is pure.
+tree from YAML. `characters` decodes the bytes, and `comments` removes comments. `credentials` keeps secrets out of
+errors. This package is pure.
 """

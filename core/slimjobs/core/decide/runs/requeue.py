@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Decision, Limits
-from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.decide.errors import Refusal, cause_of
 from slimjobs.core.decide.runs.trigger import over_limits
 from slimjobs.core.retries import ONLY_ATTEMPT_FAILED
 from slimjobs.eventlog.events import runs
@@ -114,8 +114,7 @@ def _refusal(state: State, next_try: runs.RunEnqueued, limiter: Limiter, wall_ms
             or accepted
         )
     )
-    # The sentences after the first advise a caller.
-    return "" if isinstance(decision, Decision) else decision.detail.partition(". ")[0]
+    return "" if isinstance(decision, Decision) else cause_of(decision)
 
 
 def end_wrong_delays(state: State, wall_ms: int) -> Iterator[runs.RunDue]:

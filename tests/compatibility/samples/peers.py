@@ -284,6 +284,12 @@ REQUESTS = {
     "EndRuns": EndRuns((RUN,), delete=True, keep_slots=True, repeated=True),
     "Trigger/retry": Trigger((RunRequest(RUN, "fib", retry_of=RUN, untrusted=True),), internal=True),
     "Trigger/selected": Trigger((RunRequest(RUN, "fib", retry_of=RUN),), internal=True, selected_at=9),
+    "Trigger/repaired": Trigger(
+        (RunRequest(RUN, "all", retry_of=RUN, is_repaired=True),),
+        internal=True,
+        key=IdempotencyKey(b"k" * 16, b"b" * 16, skipped=(2, 1)),
+        first_runs=RUN,
+    ),
     "Trigger/items": Trigger((RunRequest(RUN, "all", items=(ItemRequest("fib", Overrides(("1",)), RUN),)),), True),
     "Configure/group": Configure({"all": DeclaredDefinition(Definition(group_of=("fib",)), Source.CONFIGURATION)}),
     "ResetClock": ResetClock(),
@@ -323,6 +329,7 @@ REQUESTS = {
 
 RESULTS = {
     "Accepted": RunsAccepted(runs=(RUN, OTHER_RUN), replayed=True),
+    "Accepted/skipped": RunsAccepted(runs=(RUN,), replayed=True, skipped=(2, 1)),
     "Accepted/defaults": RunsAccepted(runs=(RUN,)),
     "Deleted": Deleted(True),
     "ScheduleMade": ScheduleCreated(schedule=SCHEDULE, replayed=True),

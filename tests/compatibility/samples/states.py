@@ -302,6 +302,7 @@ SMALL_LOGS = {
         [RunEnqueued(run(1), "fib", 2, Overrides(concurrency_key="a"), debounce_until=0), RunAdmitted(run(1))],
         [RunEnqueued(run(2), "fib", 2, Overrides(concurrency_key="a"), debounce_until=0)],
     ],
+    "skipped-runs": [*FOUNDING, [LevelRaised(4)], [KeyUsed(b"k" * 16, b"b" * 16, RUN, "fib", skipped=(2, 1))]],
     "empty": [],
     "founded": FOUNDING,
     "every-table": EVERY_TABLE,

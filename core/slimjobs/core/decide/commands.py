@@ -64,6 +64,7 @@ class ItemRequest(msgspec.Struct, frozen=True, array_like=True, gc=False):
 @added(2, "scheduled_at", "declared", optional=True)
 @added(3, "owner", name="roles")
 @added(3, "items")
+@added(4, "is_repaired", name="retrying a group whose items were all repaired")
 class RunRequest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """One run of a trigger. `job` is a valid name; `pointer` is its JSON pointer in the body ("" or "/3").
 
@@ -82,12 +83,15 @@ class RunRequest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     declared: bool = False
     owner: str = ""
     items: tuple[ItemRequest, ...] = ()
+    is_repaired: bool = False
+    """It retries a group that has no work left. So it gets no items, and succeeds when it is admitted."""
 
 
 DIGEST_BYTES: Final = 16
 
 
 @added(2, "is_short_lived", optional=True)
+@added(4, "skipped", optional=True)
 class IdempotencyKey(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Digests (`DIGEST_BYTES` each) of the key with its scope, and of the parsed body that came with it.
 
@@ -97,16 +101,19 @@ class IdempotencyKey(msgspec.Struct, frozen=True, array_like=True, gc=False):
     key: bytes
     body: bytes
     is_short_lived: bool = False
+    skipped: tuple[int, ...] = ()
+    """See `KeyUsed`."""
 
 
 @added(3, "selected_at", optional=True)
 @added(3, "grant", name="roles")
+@added(4, "first_runs", optional=True)
 class Trigger(CarriesRights, Command, frozen=True, tag="Trigger"):
     """Enqueue these runs, all or none. A single trigger over HTTP is a batch of one.
 
     `problems` are the errors in the request's body. If there are any, the leader adds its own and refuses the trigger.
-    With `selected_at`, the trigger is refused with `SELECTION_OUTDATED` if a run that it
-    repeats may have got another retry after this log index.
+    With `selected_at`, the trigger is refused with `SELECTION_OUTDATED` if work that it repeats may have got another
+    retry after this log index.
     """
 
     runs: tuple[RunRequest, ...]
@@ -116,6 +123,8 @@ class Trigger(CarriesRights, Command, frozen=True, tag="Trigger"):
     repeated: bool = False
     selected_at: int | None = None
     grant: Grant | None = None
+    first_runs: bytes = b""
+    """The concatenated ids with which the work that it repeats began, where these differ from `retry_of`."""
 
     def job_names(self) -> Iterable[str]:
         return (each.job for each in self.runs)
@@ -314,11 +323,14 @@ class UpdateArchive(Privileged, Command, frozen=True, tag="UpdateArchive"):
     change: ArchiveAdvanced | ArchiveForgotten
 
 
+@added(4, "skipped", optional=True)
 class RunsAccepted(Result, frozen=True, tag="Accepted"):
     """The runs are in the log, in the order of the request. `replayed`: by an earlier request with the same key."""
 
     runs: tuple[RunId, ...]
     replayed: bool = False
+    skipped: tuple[int, ...] = ()
+    """If it is replayed, what the key has remembered (see `KeyUsed`)."""
 
 
 class Deleted(Result, frozen=True, tag="Deleted"):

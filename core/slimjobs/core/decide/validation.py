@@ -43,6 +43,8 @@ def validate_trigger(command: commands.Trigger) -> str:
             return error
     if len(runs) > 1 and len({each.run for each in runs}) < len(runs):
         return "a trigger with a duplicate run id"
+    if len(command.first_runs) % RUN_ID_BYTES:
+        return "a trigger with an invalid id of a first run"
     return _validate_key(command.key)
 
 
@@ -98,6 +100,8 @@ def validate_plan(plan: Plan) -> str:
 
 
 def _validate_key(key: commands.IdempotencyKey | None) -> str:
+    if key is not None and key.skipped and not (len(key.skipped) == 2 and all(0 <= n < 1 << 32 for n in key.skipped)):
+        return "an idempotency key with invalid counts"
     well_formed = key is None or len(key.key) == len(key.body) == commands.DIGEST_BYTES
     return "" if well_formed else "an idempotency key of the wrong length"
 

@@ -320,8 +320,9 @@ class RunsExpired(msgspec.Struct, frozen=True, array_like=True, tag=30, gc=False
     runs: tuple[RunId, ...]
 
 
-@event("KeyUsed", archive="key:digest body:digest runs>RunKeyed job lifetime_ms")
+@event("KeyUsed", archive="key:digest body:digest runs>RunKeyed job lifetime_ms skipped")
 @added(2, "definition", "lifetime_ms")
+@added(4, "skipped", optional=True)
 class KeyUsed(msgspec.Struct, frozen=True, array_like=True, tag=31, gc=False):
     """An idempotency key was used. A repeated request gets the same runs in its response.
 
@@ -334,6 +335,8 @@ class KeyUsed(msgspec.Struct, frozen=True, array_like=True, tag=31, gc=False):
     runs: bytes
     definition: str = ""
     lifetime_ms: int = DEFAULT_KEY_LIFETIME_MS
+    skipped: tuple[int, ...] = ()
+    """For a bulk retry, how many retried and how many cancelled runs it left out. Otherwise empty."""
 
 
 AnyRunEvent = (

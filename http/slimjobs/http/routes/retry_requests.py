@@ -1,4 +1,4 @@
-"""Builds the requests that repeat runs of the history. A group is repeated with its items that did not succeed."""
+"""Sends the trigger that repeats a selection of runs from the history."""
 
 from __future__ import annotations
 
@@ -7,11 +7,14 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.decide.commands import ItemRequest, RunRequest
-from slimjobs.core.decide.errors import NotPossible
+from slimjobs.core.decide import errors
+from slimjobs.core.decide.commands import IdempotencyKey, Trigger
 from slimjobs.core.decide.runs.group_items import MAX_ITEMS
+from slimjobs.core.decide.runs.retries import ItemsToRetry, retry_trigger
 from slimjobs.core.node.history.api import HistoryTooLarge, HistoryUnavailable
-from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.core.node.service import Reply
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.projections.history import views
 
@@ -19,27 +22,40 @@ RETRY_BYTES: Final = 800
 """The memory that a bulk retry takes for each run with short overrides."""
 
 
-async def retry_requests(
-    api: ApiContext, context: RequestContext, sources: Sequence[views.RetrySource], *, in_bulk: bool
-) -> tuple[RunRequest, ...] | NotPossible:
-    """A request with a new id for each of these ended runs. Raises `HistoryError`."""
+async def send_retry(
+    api: ApiContext,
+    context: RequestContext,
+    found: views.HistoryResult[views.RetrySelection],
+    skips: views.RetrySkips,
+    key: IdempotencyKey | None,
+) -> Reply:
+    """Retry the runs that were found. After `SELECTION_OUTDATED`, select again. Raises `HistoryError`."""
+    sources = found.value.sources
     groups = [each for each in sources if each.is_group]
-    items = await _failed_items(api, context, groups) if groups else {}
-    for each in groups:
-        if each.id not in items or len(items[each.id]) != each.failed_items:
-            return NotPossible(
-                f"The group {run_id_text(each.id)} cannot be retried: some of its items are still ending, or the "
-                "history no longer has them. Nothing was done."
-            )
-    return tuple(
-        _retry_request(source, new, f"/{run_id_text(source.id)}" if in_bulk else "", items.get(source.id, ()))
-        for source, new in zip(sources, api.service.new_run_ids(len(sources)), strict=True)
+    items = await _failed_items(api, context, groups, skips) if groups else {}
+    trigger = retry_trigger(
+        sources, items, api.service.new_run_ids(len(sources)), context.rights, in_bulk=skips.by_group
     )
+    if isinstance(trigger, errors.NotPossible):
+        return await replay_or_refuse(api, context, key, trigger)
+    selected_at = found.index if (skips.retried and sources) or (skips.done_items and groups) else None
+    return await api.command(msgspec.structs.replace(trigger, key=key, selected_at=selected_at), context)
+
+
+async def replay_or_refuse(
+    api: ApiContext, context: RequestContext, key: IdempotencyKey | None, refusal: errors.Refusal
+) -> Reply:
+    """The refusal, unless a request with this key has succeeded. That request may be its very cause."""
+    if key is None:
+        return Reply(Index(api.newest_index), refusal)
+    problems = (errors.FieldError("", refusal.detail),)
+    reply = await api.command(Trigger((), key=key, problems=problems, **context.rights.as_fields()), context)
+    return Reply(reply.index, refusal) if isinstance(reply.value, errors.Invalid) else reply
 
 
 async def _failed_items(
-    api: ApiContext, context: RequestContext, groups: Sequence[views.RetrySource]
-) -> dict[RunId, tuple[ItemRequest, ...]]:
+    api: ApiContext, context: RequestContext, groups: Sequence[views.RetrySource], skips: views.RetrySkips
+) -> dict[RunId, ItemsToRetry]:
     count = sum(each.failed_items or 0 for each in groups)
     if count > MAX_ITEMS:
         raise HistoryTooLarge(
@@ -48,21 +64,6 @@ async def _failed_items(
     if not api.metrics.memory.allows(count * RETRY_BYTES):
         raise HistoryUnavailable("This node is short of memory for so many items; nothing was done. Try again later.")
     ids = [each.id for each in groups if each.failed_items]
-    return await api.read_history(context, lambda history: history.items_to_retry(ids, api.settings.max_batch_bytes))
-
-
-def _retry_request(source: views.RetrySource, new: RunId, pointer: str, items: tuple[ItemRequest, ...]) -> RunRequest:
-    overrides = msgspec.structs.replace(source.overrides, not_before=None)
-    return RunRequest(
-        new,
-        source.job,
-        overrides,
-        source.path,
-        pointer,
-        retry_of=source.id,
-        untrusted=not source.trusted,
-        scheduled_at=source.instant if source.instant >= 0 else None,
-        declared=source.declared,
-        owner=source.owner,
-        items=items,
+    return await api.read_history(
+        context, lambda history: history.items_to_retry(ids, skips, api.settings.max_batch_bytes)
     )

@@ -23,10 +23,10 @@ from slimjobs.core.decide.commands import (
     RunsAccepted,
     RunsEnded,
     StartRun,
-    Trigger,
 )
 from slimjobs.core.decide.runs.cancellation import CANCEL_RULE
 from slimjobs.core.decide.runs.delays import START_RULE
+from slimjobs.core.decide.runs.retries import REPAIRED_LEVEL, refuse_group_retry
 from slimjobs.core.decide.runs.stopping import BulkEnding
 from slimjobs.core.node.history.api import HistoryTooLarge, HistoryUnavailable
 from slimjobs.core.node.service import Reply, SelectedRuns
@@ -52,7 +52,7 @@ from slimjobs.http.routes.history import (
 from slimjobs.http.routes.history_lists import start_headers
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
 from slimjobs.http.routes.parameters import KEY, RUN, RouteArguments, bad_request, switch
-from slimjobs.http.routes.retry_requests import RETRY_BYTES, retry_requests
+from slimjobs.http.routes.retry_requests import RETRY_BYTES, replay_or_refuse, send_retry
 from slimjobs.http.routes.runs import stop_run
 from slimjobs.http.routes.trigger_bodies import MAX_BATCH
 from slimjobs.http.routes.triggers import QUEUE_TIMEOUT_SECONDS, one_at_a_time
@@ -63,7 +63,7 @@ MAX_SELECTED: Final = 200_000
 """The most runs that one request cancels or deletes. Selecting one takes about 25 bytes."""
 
 MAX_SELECTIONS: Final = 5
-"""How often a bulk retry selects its runs, if other requests keep retrying some of them first."""
+"""How often a retry selects its runs, if other requests keep retrying some of them first."""
 
 BATCH_SECONDS: Final = 10.0
 """The timeout for one batch of cancellations or deletions. A working node answers every command sooner."""
@@ -79,7 +79,7 @@ INCLUDE_RETRIED: Final = switch("includeRetried", "Also retry unsuccessful runs 
 class CountJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The number of runs that an action was applied to, or in a dry run would be.
 
-    A retry also counts the matching runs that it left out, unless its response is replayed.
+    A retry also counts the matching runs that it left out.
     """
 
     count: int
@@ -107,41 +107,52 @@ bulk_group: Final = RouteGroup(
     parameters=(RUN, KEY),
     description="The new run has the same overrides and path, without `NotBefore`, and today's definition. An external "
     "caller may retry only runs that were triggered externally. "
-    "A group is repeated with its items that did not succeed.",
+    "A group is repeated with its items that have not succeeded, in it or in a retry. It is refused while a "
+    "retry of it or of an item is unfinished, and after a retry of it has succeeded.",
 )
 async def retry_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     run, caller = parse_run_id(arguments[RUN]), context.caller
     if run is None:
         return invalid_id(arguments[RUN], context)
     _check_request(arguments, arguments[KEY])
-    source = await _find(api, context, run)
-    if isinstance(source, HttpResponse):
-        return source
+    found = await _find(api, context, run)
+    if isinstance(found, HttpResponse):
+        return found
+    [source] = found.value.sources
     if source.status not in ENDED:
         rule = "only a run that has ended can be retried"
         return refusal_response(errors.WrongState(run, source.status, source.reason, rule), context.path)
     if not (caller.rights.has_role or source.external):
         refusal = errors.Forbidden("External callers may retry only runs that were triggered externally.")
         return refusal_response(refusal, context.path)
-    if source.failed_items == 0:
-        rule = "all its items succeeded, and the retry of a group repeats only the others"
-        return refusal_response(errors.WrongState(run, source.status, source.reason, rule), context.path)
     key = idempotency_key(arguments[KEY], f"/runs/{arguments[RUN]}/retry", context, None)
     if not source.is_group:
-        return await _retry(api, context, source, key)
-    return await one_at_a_time(api, context, partial(_retry, api, context, source, key))
+        return _retried(api, context, source, await send_retry(api, context, found, views.RetrySkips(), key))
+    return await one_at_a_time(api, context, partial(_retry_group, api, context, run, key))
 
 
-async def _retry(
-    api: ApiContext, context: RequestContext, source: views.RetrySource, key: IdempotencyKey | None
+async def _retry_group(
+    api: ApiContext, context: RequestContext, run: RunId, key: IdempotencyKey | None
 ) -> HttpResponse:
-    requests = await retry_requests(api, context, [source], in_bulk=False)
-    if isinstance(requests, errors.NotPossible):
-        return refusal_response(requests, context.path)
-    reply = await api.command(Trigger(requests, key=key, **context.rights.as_fields()), context)
+    for _ in range(MAX_SELECTIONS):
+        if isinstance(found := await _find(api, context, run), HttpResponse):
+            return found
+        [source] = found.value.sources
+        if (refusal := refuse_group_retry(source)) is not None:
+            reply = await replay_or_refuse(api, context, key, refusal)
+        else:
+            reply = await send_retry(api, context, found, views.RetrySkips(done_items=True), key)
+        if reply.value != errors.SELECTION_OUTDATED:
+            break
+    return _retried(api, context, source, reply)
+
+
+def _retried(api: ApiContext, context: RequestContext, source: views.RetrySource, reply: Reply) -> HttpResponse:
     if isinstance(reply.value, RunsAccepted):
         return created(202, f"/job/{source.job}", reply.value.runs[0], reply.value.replayed, reply.index)
-    return not_created(api, context, _explained(reply, context), f"/job/{source.job}", requests[0].run)
+    if isinstance(reply.value, errors.OutcomeUnknown) and reply.value.runs:
+        return not_created(api, context, reply, f"/job/{source.job}", reply.value.runs[0])
+    return api.refusal(_explained(reply, context), context)
 
 
 @group.add(
@@ -199,9 +210,9 @@ async def _not_done(
     if isinstance(reply.value, errors.OutcomeUnknown):
         return msgspec.structs.replace(unknown_outcome(if_unknown, "/runs", run, context.path), index=reply.index)
     if isinstance(reply.value, errors.UnknownRun):  # it may have expired, and still be in the history
-        past = await _find(api, context, run)
-        if isinstance(past, HttpResponse):
-            return past
+        if isinstance(found := await _find(api, context, run), HttpResponse):
+            return found
+        [past] = found.value.sources
         reply = Reply(reply.index, errors.WrongState(run, past.status, past.reason, rule))
     return api.refusal(reply, context)
 
@@ -219,7 +230,8 @@ async def _not_done(
     refusals=(*ENQUEUE, 503),
     parameters=(*RUN_FILTERS, INCLUDE_RETRIED, DRY_RUN, KEY),
     description=f"{_FILTERED} It leaves out unsuccessful runs that have a retry, unless `includeRetried=true`, and "
-    "cancelled runs, unless `reason=Cancelled`. Runs that are named by `id` are always taken. "
+    "cancelled runs, unless `reason=Cancelled`. Runs that are named by `id` are always taken, except groups "
+    "whose work is done or under way. "
     f"At most {MAX_BATCH} runs. The `pointer` of an error begins with the id of its run.",
 )
 async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
@@ -227,9 +239,13 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
     if (refusal := await check_filters(api, context, arguments, arguments[CALLER], stale=False)) is not None:
         return refusal
     requested, include_retried = _required_filter(arguments), arguments[INCLUDE_RETRIED]
-    skips = views.RetrySkips(retried=not include_retried, cancelled=requested.reason != CANCELLED, by_group=True)
-    if requested.ids:
-        skips = views.RetrySkips(by_group=True)
+    skips = views.RetrySkips(
+        retried=not include_retried and not requested.ids,
+        cancelled=requested.reason != CANCELLED and not requested.ids,
+        by_group=True,
+        done_items=not include_retried,
+        repaired_groups=api.service.event_level < REPAIRED_LEVEL,
+    )
     # Without the switch, a key has the digest that release 0.2.0.dev0 gave it.
     content = (_for_digest(requested), INCLUDE_RETRIED.name) if include_retried else _for_digest(requested)
     key = None if arguments[DRY_RUN] else idempotency_key(arguments[KEY], "/runs/retry", context, content)
@@ -245,8 +261,9 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
                 reply, counts, start = await _select_and_retry(api, context, requested, skips, key)
     if not isinstance(reply.value, RunsAccepted):
         return api.refusal(_explained(reply, context), context)
-    if reply.value.replayed:  # the key does not remember what was left out
-        return json_response(200, CountJson(len(reply.value.runs)), reply.index, replayed(True) + start_headers(start))
+    if reply.value.replayed:
+        first_counts = CountJson(len(reply.value.runs), *reply.value.skipped)
+        return json_response(200, first_counts, reply.index, replayed(True) + start_headers(start))
     return json_response(200, _retry_count_json(counts), reply.index, start_headers(start))
 
 
@@ -265,23 +282,19 @@ async def _select_and_retry(
     key: IdempotencyKey | None,
 ) -> tuple[Reply, views.RetryCounts, views.HistoryStart]:
     """Retry the runs that match now. Also returns which periods the history lacks. Raises `HistoryError`."""
-    trigger_of = partial(Trigger, key=key, **context.rights.as_fields())
     try:
         found = await _select_to_retry(api, context, requested, skips)
-        requests = await retry_requests(api, context, found.value.sources, in_bulk=True)
+        counts = found.value.counts
+        if key is not None:
+            key = msgspec.structs.replace(key, skipped=(counts.retried, counts.cancelled))
+        elif not found.value.sources:
+            return Reply(Index(found.index), RunsAccepted(())), counts, found.start
+        return await send_retry(api, context, found, skips, key), counts, found.start
     except HistoryTooLarge as error:
         if key is None:
             raise
-        # If this key succeeded while fewer runs matched, the leader replays that result. Otherwise it gives the error.
-        reply = await api.command(trigger_of((), problems=(errors.FieldError("", str(error)),)), context)
+        reply = await replay_or_refuse(api, context, key, errors.Invalid((errors.FieldError("", str(error)),)))
         return reply, views.RetryCounts(), views.HistoryStart()
-    selection = found.value
-    if not (selection.sources or key):
-        return Reply(Index(found.index), RunsAccepted(())), selection.counts, found.start
-    if isinstance(requests, errors.NotPossible):
-        return Reply(Index(found.index), requests), selection.counts, found.start
-    trigger = trigger_of(requests, selected_at=found.index if skips.retried and requests else None)
-    return await api.command(trigger, context), selection.counts, found.start
 
 
 async def _select_to_retry(
@@ -414,13 +427,15 @@ def _narrowed(where: views.RunFilter, allowed: Collection[views.HistoryStatus]) 
     return msgspec.structs.replace(where, statuses=statuses) if statuses else None
 
 
-async def _find(api: ApiContext, context: RequestContext, run: RunId) -> views.RetrySource | HttpResponse:
-    """A run of the history, or the 404."""
+async def _find(
+    api: ApiContext, context: RequestContext, run: RunId
+) -> views.HistoryResult[views.RetrySelection] | HttpResponse:
+    """The selection of one run of the history, or the 404."""
     found = await api.read_history(
         context,
         lambda history: history.retry_sources(views.RunFilter(ids=(run,)), views.RetrySkips(), 1, 0),
     )
-    return found.value.sources[0] if found.value.sources else no_such_run(run, found.start, found.index, context)
+    return found if found.value.sources else no_such_run(run, found.start, found.index, context)
 
 
 def _explained(reply: Reply, context: RequestContext) -> Reply:

@@ -118,6 +118,17 @@ class RunFilter(msgspec.Struct, frozen=True):
     group: RunId | None = None
 
 
+class WorkState(enum.IntEnum):
+    """What the other tries and retries of an unsuccessful run have made of its work. The highest value counts."""
+
+    UNDONE = 0
+    FAILED_AGAIN = 1
+    UNKNOWN = 2
+    """A later one ended in a gap of the history, and may have succeeded."""
+    DONE = 3
+    UNDER_WAY = 4
+
+
 class RetrySource(msgspec.Struct, frozen=True, gc=False):
     """What a retry needs of a run. `external`: an external caller is known to have triggered it.
 
@@ -138,6 +149,10 @@ class RetrySource(msgspec.Struct, frozen=True, gc=False):
     owner: str = ""
     is_group: bool = False
     failed_items: int | None = None
+    first_run: RunId | None = None
+    """The run with which its work began, if that is another."""
+    group_state: WorkState = WorkState.UNDONE
+    """For a group, the state of its work and that of its items."""
 
 
 class RetrySkips(msgspec.Struct, frozen=True):
@@ -149,6 +164,10 @@ class RetrySkips(msgspec.Struct, frozen=True):
     retried: bool = False
     cancelled: bool = False
     by_group: bool = False
+    done_items: bool = False
+    """Items whose work has succeeded since, and groups whose work has succeeded or is partly under way."""
+    repaired_groups: bool = False
+    """Groups of which `done_items` leaves nothing."""
 
 
 class RetryCounts(msgspec.Struct, frozen=True):

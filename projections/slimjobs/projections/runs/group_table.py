@@ -62,7 +62,9 @@ class Groups(dict[RunId, Group]):
         del self[run], self.ending[run]
 
     def update_ending(self, run: RunId) -> None:
-        if self[run].is_stopping or not self[run].has_items:
+        """A group that never had items is the retry of a repaired one. It ends only after its admission."""
+        group = self[run]
+        if group.is_stopping or (not group.has_items and (group.total > 0 or group.is_open)):
             self.ending[run] = None
         else:
             self.ending.pop(run, None)

@@ -33,6 +33,7 @@ def set_open(state: State, run: RunId, is_open: bool) -> None:
     group = state.groups[run]
     if group.is_open != is_open:
         group.is_open = is_open
+        state.groups.update_ending(run)
         for item in group.queued_items(state.queued):
             set_held(state, item, not is_open)
 

@@ -21,7 +21,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.eventlog.events.levels import added
-from slimjobs.eventlog.events.runs import DEFAULT_KEY_LIFETIME_MS, KeyUsed
+from slimjobs.eventlog.events.runs import DEFAULT_KEY_LIFETIME_MS, RUN_ID_BYTES, KeyUsed
 
 _DIGEST: Final = 16
 _CHUNK_ROWS: Final = 256
@@ -31,16 +31,22 @@ _BUCKETS: Final = 1024
 _ENTRY: Final = struct.Struct("<HI")
 """An entry of the index: 16 bits of the key's hash, and the chunk's number times 256 plus the row."""
 
+_SKIPPED: Final = struct.Struct("<II")
+"""`KeyUsed.skipped`, after the runs of a row. Those leave 0 or 4 bytes beyond whole ids, so the length reveals it."""
+
 _NEVER: Final = 1 << 63
 _LEVEL_1: Final = ("", DEFAULT_KEY_LIFETIME_MS)
 
 
+@added(4, "skipped")
 class Key(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """An idempotency key in use: the time, the digest of the request's body, and the resulting runs (`pack_ids`)."""
 
     at: int
     body: bytes
     runs: bytes
+    skipped: tuple[int, ...] = ()
+    """See `KeyUsed`."""
 
 
 @added(2)
@@ -82,10 +88,13 @@ class _Chunk:
     def value(self, row: int) -> Key:
         end = self.starts[row + 1] if row + 1 < len(self.starts) else len(self.data)
         rest = bytes(self.data[self.starts[row] + _DIGEST : end])
-        return Key(self.at + self.delays[row], rest[:_DIGEST], rest[_DIGEST:])
+        at, body, runs = self.at + self.delays[row], rest[:_DIGEST], rest[_DIGEST:]
+        if len(runs) % RUN_ID_BYTES in (0, 4):
+            return Key(at, body, runs)
+        return Key(at, body, runs[: -_SKIPPED.size], _SKIPPED.unpack(runs[-_SKIPPED.size :]))
 
     def items(self) -> list[tuple[bytes, Key]]:
-        """The key and value of every row. Twice as fast as `key` and `value` for each."""
+        """The key and value of every row of event level 1. Twice as fast as `key` and `value` for each."""
         data, at, body, runs = bytes(self.data), self.at, _DIGEST, 2 * _DIGEST
         return [
             (data[start : start + body], Key(at + delay, data[start + body : start + runs], data[start + runs : end]))
@@ -183,7 +192,7 @@ class Keys:
         chunk = group.chunks[-1] if group.chunks and group.chunks[-1].has_capacity(at) else self._new_chunk(group, at)
         chunk.delays.append(at - chunk.at)
         chunk.starts.append(len(chunk.data))
-        chunk.data += used.key + used.body + used.runs
+        chunk.data += used.key + used.body + used.runs + (_SKIPPED.pack(*used.skipped) if used.skipped else b"")
         group.end += 1
         self._index_row(chunk, len(chunk.starts) - 1)
         self.next_expiry = min(self.next_expiry, at + used.lifetime_ms)

@@ -112,6 +112,7 @@ EVENTS: tuple[Event, ...] = (
     runs.RunsExpired((RUN, runs.RunId(b"9876543210"))),
     runs.KeyUsed(b"k" * 16, b"b" * 16, RUN),
     runs.KeyUsed(b"k" * 16, b"b" * 16, RUN, "fib", 60_000),
+    runs.KeyUsed(b"k" * 16, b"b" * 16, RUN, "fib", 60_000, skipped=(2, 1)),
     schedules.ScheduleAdded(SCHEDULE, "fib", Source.API, schedules.Plan("@daily", "UTC"), AT),
     schedules.ScheduleAdded(SCHEDULE, "fib", Source.CONFIGURATION, PLAN, -1, AT, AT, unfinished=(RUN,)),
     schedules.ScheduleRemoved(SCHEDULE, "fib"),

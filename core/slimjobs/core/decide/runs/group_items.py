@@ -61,8 +61,10 @@ class GroupItems:
         self._inherited_bytes = count = 0
         for group, version in resolved:
             if not version.definition.group_of:
-                if group.items:
+                if group.items or group.is_repaired:
                     self._report(f"{group.pointer}/Items", f"'{group.job}' is not a group: it has no GroupOf")
+            elif group.is_repaired:
+                self.by_group[group.run] = []
             elif (count := count + len(group.items or version.definition.group_of)) <= MAX_ITEMS:
                 self.by_group[group.run] = list(self._items_of(group, version))
         if count > MAX_ITEMS:

@@ -26,12 +26,17 @@ def previous_result(state: State, key: IdempotencyKey | None, at: int) -> bytes 
     return used.runs if used.body == key.body else KeyReused()
 
 
+def previously_skipped(state: State, key: IdempotencyKey | None, at: int) -> tuple[int, ...]:
+    """What the earlier request with this key left out (see `KeyUsed`)."""
+    return () if key is None or (used := state.keys.get(key.key, at)) is None else used.skipped
+
+
 def key_used(state: State, key: IdempotencyKey, runs: bytes, definition: str, limits: Limits) -> KeyUsed:
     """The event that records a new key and its result."""
     if state.level == FIRST_LEVEL:
         return KeyUsed(key.key, key.body, runs)
     lifetime_ms = SHORT_KEY_LIFETIME_MS if key.is_short_lived else limits.key_lifetime_ms
-    return KeyUsed(key.key, key.body, runs, definition, lifetime_ms)
+    return KeyUsed(key.key, key.body, runs, definition, lifetime_ms, key.skipped)
 
 
 def too_many_keys(state: State, definition: str, limits: Limits, wall_ms: int) -> TooManyKeys | None:

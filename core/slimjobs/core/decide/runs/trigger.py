@@ -18,7 +18,7 @@ from slimjobs.core.decide.error_list import ErrorList
 from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, check
 from slimjobs.core.decide.overrides.violations import is_nothing_to_run
 from slimjobs.core.decide.runs.group_items import GroupItems, forbid_items
-from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
+from slimjobs.core.decide.runs.idempotency import key_used, previous_result, previously_skipped, too_many_keys
 from slimjobs.core.decide.runs.replacement import with_replacements
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.names import BASIC_NAME_RULE, is_basic_name
@@ -78,7 +78,7 @@ def decide_trigger(
     if refused is not None:
         return refused
     items, problems, all_runs = None, command.problems, resolved
-    if any(requested.items or version.definition.group_of for requested, version in resolved):
+    if any(each.items or each.is_repaired or version.definition.group_of for each, version in resolved):
         items = GroupItems(state, resolved, names, is_trusted=is_trusted)
         # An invalid Name, or that of an item which is no object, is not also a missing one.
         unreadable = {each.pointer + name for each in problems for name in ("", "/Name")}
@@ -131,7 +131,8 @@ def previous_outcome(state: State, command: Trigger, at: int) -> Decision | erro
     if previous is not None:
         if isinstance(previous, errors.KeyReused):
             return previous
-        return Decision(RunsAccepted(tuple(unpack_ids(previous)), replayed=True))
+        skipped = previously_skipped(state, command.key, at)
+        return Decision(RunsAccepted(tuple(unpack_ids(previous)), replayed=True, skipped=skipped))
     for requested in command.runs:
         if state.run_state(requested.run) is not None:
             return Decision(RunsAccepted(tuple([requested.run for requested in command.runs])))

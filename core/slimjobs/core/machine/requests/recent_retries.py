@@ -1,19 +1,20 @@
-"""Keeps two requests from retrying the same run because each read the history before the other's retry.
+"""Keeps two requests from retrying the same work because each read the history before the other's retry.
 
-A bulk retry selects its runs from the history of its node, and names the log index that this reflected. The leader
-remembers the retries that it has accepted. It refuses the request if one of its runs was retried after that index, and
-the node selects again. It also refuses if it cannot tell, because the index lies before its election or before the
-retries that it still remembers. So none of this needs to be stored.
+A retry of a group or of many runs selects from the history of its node, and names the log index that this reflected.
+The leader remembers the retries that it has accepted. It refuses the request if some of its work was retried after that
+index, and the node selects again. It also refuses if it cannot tell, because the index lies before its election or
+before the retries that it still remembers. So none of this needs to be stored.
 """
 
 from __future__ import annotations
 
 from array import array
 from bisect import bisect_right
+from collections.abc import Iterator
 from typing import Final
 
 from slimjobs.core.decide.commands import Trigger
-from slimjobs.eventlog.events.runs import RUN_ID_BYTES
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, split_ids
 
 RETRIES_KEPT: Final = 10_000
 
@@ -32,10 +33,9 @@ class RecentRetries:
 
     def add(self, trigger: Trigger, index: int) -> None:
         """Remember the retries among the runs of a trigger that was accepted at this index."""
-        for requested in trigger.runs:
-            if requested.retry_of is not None:
-                self._indexes.append(index)
-                self._originals += requested.retry_of
+        for run in _repeated_runs(trigger):
+            self._indexes.append(index)
+            self._originals += run
         if (excess := len(self._indexes) - RETRIES_KEPT) > 0:
             self._known_after = self._indexes[excess - 1]
             del self._indexes[:excess], self._originals[: excess * RUN_ID_BYTES]
@@ -47,5 +47,14 @@ class RecentRetries:
         if trigger.selected_at < self._known_after:
             return True
         later = bytes(self._originals[bisect_right(self._indexes, trigger.selected_at) * RUN_ID_BYTES :])
-        retried = {later[at : at + RUN_ID_BYTES] for at in range(0, len(later), RUN_ID_BYTES)}
-        return any(requested.retry_of in retried for requested in trigger.runs)
+        return not set(split_ids(later)).isdisjoint(_repeated_runs(trigger))
+
+
+def _repeated_runs(trigger: Trigger) -> Iterator[RunId]:
+    """Two retries of one piece of work have one of these in common: at least its first run."""
+    for requested in trigger.runs:
+        if requested.retry_of is not None:
+            yield requested.retry_of
+            yield from (item.retry_of for item in requested.items if item.retry_of is not None)
+    if trigger.first_runs:
+        yield from split_ids(trigger.first_runs)

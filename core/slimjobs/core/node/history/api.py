@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Callable, Iterable
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
-from slimjobs.core.decide.commands import ItemRequest
 from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.decide.runs.retries import ItemsToRetry
 from slimjobs.core.node.history.rendering import ChangeJson, HistoryRunDetailJson, HistoryRunJson, RecentJson, StatsJson
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
@@ -82,7 +82,7 @@ class HistoryQueries(Protocol):
     ) -> views.HistoryResult[views.RetrySelection]:
         """The runs to retry. Raises `HistoryTooLarge`, also if several have `max_bytes` of overrides and paths."""
 
-    def items_to_retry(self, groups: list[RunId], max_bytes: int) -> dict[RunId, tuple[ItemRequest, ...]]:
+    def items_to_retry(self, groups: list[RunId], skips: views.RetrySkips, max_bytes: int) -> dict[RunId, ItemsToRetry]:
         """The items of each group that did not succeed, also hidden ones. Raises `HistoryTooLarge` for several."""
 
     def output(self, run: RunId, attempt: int | None = None) -> views.HistoryResult[views.HistoryOutput | None]:

@@ -9,24 +9,22 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 import msgspec
 
-from slimjobs.core.decide.commands import ItemRequest
-from slimjobs.core.node.history import api, overview, rendering
+from slimjobs.core.decide.runs.retries import ItemsToRetry
+from slimjobs.core.node.history import api, overview, rendering, retries
 from slimjobs.core.node.history import conditions as history_conditions
 from slimjobs.core.node.history.details import result_fields, run_detail
-from slimjobs.core.node.history.groups import add_group_rules, items_to_retry, progress_of, without_hidden_groups
-from slimjobs.core.node.history.schema import NOT_SUCCEEDED, is_damage
+from slimjobs.core.node.history.groups import progress_of, without_hidden_groups
+from slimjobs.core.node.history.schema import is_damage
 from slimjobs.core.node.history.tables import EACH, Tables, json_array, within
 from slimjobs.eventlog.events.definitions import Definition
-from slimjobs.eventlog.events.runs import CANCELLED, RunId
+from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history import rows as history_rows
 from slimjobs.projections.history import views
-from slimjobs.projections.runs.groups import final_progress
 from slimjobs.projections.views import Progress
 
 PAGE_BYTES: Final = 512 * 1024
 """A page ends with the row that reaches this size."""
 
-_HAS_RETRY: Final = "EXISTS (SELECT 1 FROM runs AS retry INDEXED BY runs_by_original WHERE retry.retry_of = runs.id)"
 STILL_COPYING: Final = (
     "This node is still copying history from other nodes, and the request may concern runs that it lacks; nothing was "
     "done. Try again when 'slimjobs cluster status' exits with 0, ask another node, or begin the period later."
@@ -140,7 +138,7 @@ class HistoryReader:
     def _runs_json(self, rows: list[history_rows.StoredRun]) -> list[rendering.HistoryRunJson]:
         seqs = [row.seq for row in rows]
         triggers = {each.seq: each for each in self.tables.at(history_rows.StoredTrigger, "triggers", seqs)}
-        select = f"SELECT seq FROM runs WHERE seq IN {EACH} AND {_HAS_RETRY}"
+        select = f"SELECT seq FROM runs WHERE seq IN {EACH} AND {retries.has_retry('runs')}"
         retried = set(self.tables.tuples(tuple[int], "seq", select, (json_array(seqs),)))
         return [
             rendering.run_json(
@@ -221,22 +219,7 @@ class HistoryReader:
     def retry_counts(self, where: views.RunFilter, skips: views.RetrySkips) -> views.HistoryResult[views.RetryCounts]:
         """See `HistoryQueries`."""
         self._require_rows(where)
-        return self._result(self._retry_counts(where, skips))
-
-    def _search_retries(
-        self, selected: views.RunFilter, skips: views.RetrySkips
-    ) -> tuple[str, history_conditions.Conditions]:
-        index, where = self._search(selected)
-        if skips.by_group:
-            add_group_rules(where, index, f"{_skip_reason(skips)} IS NULL")
-        return index, where
-
-    def _retry_counts(self, selected: views.RunFilter, skips: views.RetrySkips) -> views.RetryCounts:
-        index, where = self._search_retries(selected, skips)
-        select = f"SELECT {_skip_reason(skips)} AS skip FROM runs {index} WHERE {where.sql}"
-        sums = "total(skip IS NULL), total(skip = 'retried'), total(skip = 'cancelled')"
-        counts = self.tables.connection.execute(f"SELECT {sums} FROM ({select})", where.parameters).fetchone()
-        return views.RetryCounts(*map(int, counts))
+        return self._result(retries.RetryQuery(self.tables, *self._search(where), skips).counts())
 
     @_query
     def retry_sources(
@@ -245,8 +228,10 @@ class HistoryReader:
         """See `HistoryQueries`."""
         self._require_rows(where)
         sources: list[views.RetrySource] = []
-        size = 0
-        for seqs in self._matches(*self._search_retries(where, skips), f"{_skip_reason(skips)} IS NULL", limit, 100):
+        index, conditions = self._search(where)
+        query = retries.RetryQuery(self.tables, index, conditions, skips)
+        counts, size = query.counts(), 0
+        for seqs in self._matches(index, conditions, f"{query.skip_reason} IS NULL", limit, 100):
             size += self.tables.number(
                 f"SELECT sum(length(body)) FROM triggers WHERE seq IN {EACH}", (json_array(seqs),)
             )
@@ -255,15 +240,13 @@ class HistoryReader:
                     f"The overrides and paths of the matching runs have more than {max_bytes} bytes "
                     "(SlimFaas__MaxBatchBytes); nothing was done. Narrow the filter."
                 )
-            triggers = {each.seq: each for each in self.tables.at(history_rows.StoredTrigger, "triggers", seqs)}
-            for row in sorted(self.tables.at(history_rows.StoredRun, "runs", seqs), key=lambda row: row.seq):
-                sources.append(_retry_source(row, triggers.get(row.seq, history_rows.NO_TRIGGER)))
-        return self._result(views.RetrySelection(sources, self._retry_counts(where, skips)))
+            sources += retries.sources_at(self.tables, seqs)
+        return self._result(views.RetrySelection(sources, counts))
 
     @_query
-    def items_to_retry(self, groups: list[RunId], max_bytes: int) -> dict[RunId, tuple[ItemRequest, ...]]:
+    def items_to_retry(self, groups: list[RunId], skips: views.RetrySkips, max_bytes: int) -> dict[RunId, ItemsToRetry]:
         """See `HistoryQueries`."""
-        return items_to_retry(self.tables, groups, max_bytes)
+        return retries.items_to_retry(self.tables, groups, skips, max_bytes)
 
     # The end of the period does not matter: a run from before a gap may have ended, or been retried, within it.
     def _require_rows(self, selected: views.RunFilter) -> None:
@@ -355,30 +338,3 @@ class HistoryReader:
         rows = sorted(self.tables.at(history_rows.StoredChange, "changes", seqs), key=lambda row: -row.seq)
         changes = [rendering.change_json(row, viewer) for row in rows]
         return self._result(changes, seqs[-1] if has_more else None)
-
-
-def _retry_source(row: history_rows.StoredRun, trigger: history_rows.StoredTrigger) -> views.RetrySource:
-    progress = final_progress(each.event for each in row.events)
-    return views.RetrySource(
-        id=row.id,
-        job=row.job,
-        status=row.status,
-        reason=row.reason,
-        overrides=trigger.overrides,
-        path=trigger.path,
-        instant=row.instant,
-        external=row.is_external,
-        trusted=row.trusted,
-        declared=trigger.declared,
-        owner=row.owner,
-        is_group=row.is_group,
-        failed_items=None if progress is None else progress.failed,
-    )
-
-
-# A replaced run counts as retried: another run has its work, with newer input.
-def _skip_reason(skips: views.RetrySkips) -> str:
-    """SQL for why a retry leaves out a row of `runs`: 'cancelled', 'retried', or NULL if it takes it."""
-    return f"""CASE WHEN {skips.cancelled:d} AND reason = '{CANCELLED}' THEN 'cancelled'
-        WHEN {skips.retried:d} AND reason = '{CANCELLED}' AND is_replaced(body) THEN 'retried'
-        WHEN {skips.retried:d} AND {NOT_SUCCEEDED} AND {_HAS_RETRY} THEN 'retried' END"""

@@ -21,6 +21,7 @@ from slimjobs.eventlog.events.runs import CANCELLED
 from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE, TEMPORARY_SUFFIX, DirectoryOnDisk
 from slimjobs.projections.history.rows import StoredRun, StoredTrigger
 from slimjobs.projections.history.views import HistoryStatus
+from slimjobs.projections.runs.groups import final_progress
 
 STORE_NAME: Final = "history.sqlite"
 
@@ -137,6 +138,7 @@ def _connect(path: Path, option: str) -> sqlite3.Connection:
     try:
         connection.create_function("concurrency_key", 1, _concurrency_key, deterministic=True)
         connection.create_function("is_replaced", 1, _is_replaced, deterministic=True)
+        connection.create_function("is_empty_group", 1, _is_empty_group, deterministic=True)
         connection.executescript(f"PRAGMA cache_size = -{CACHE_KIB}; PRAGMA temp_store = MEMORY")
     except BaseException:
         connection.close()
@@ -151,6 +153,11 @@ def _concurrency_key(trigger: bytes) -> str | None:
 def _is_replaced(run: bytes) -> bool:
     failure = msgspec.msgpack.decode(run, type=StoredRun).failure
     return failure is not None and failure.replaced_by is not None
+
+
+def _is_empty_group(run: bytes) -> bool:
+    progress = final_progress(each.event for each in msgspec.msgpack.decode(run, type=StoredRun).events)
+    return progress is not None and progress.total == 0
 
 
 def is_damage(error: BaseException) -> bool:

@@ -26,7 +26,7 @@ export const loadFailedItems = ({ Id: group, Progress: progress }) =>
   progress?.Failed ? getJson("runs", { group, status: FAILED, limit: MAX_FAILED_SHOWN }) : null;
 
 function progressBar(progress) {
-  const percent = (items) => `${(100 * items) / progress.Total}%`;
+  const percent = (items) => `${(100 * items) / (progress.Total || 1)}%`;
   let before = 0;
   const bars = Object.entries(PARTS).map(([key, [tone]]) => {
     const x = percent(before);

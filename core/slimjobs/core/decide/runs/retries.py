@@ -1,0 +1,81 @@
+"""Builds the trigger that repeats ended runs. `slimjobs.core.node.history.retries` has the rule that selects them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.decide.commands import ItemRequest, RunRequest, Trigger
+from slimjobs.core.decide.errors import NotPossible, WrongState
+from slimjobs.eventlog.events.roles import Rights
+from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.projections.history.views import RetrySource, WorkState
+
+REPAIRED_LEVEL: Final = 4
+"""The event level that added `RunRequest.is_repaired`."""
+
+_GROUP_RULES: Final = {
+    WorkState.UNKNOWN: "the history lacks the outcome of a retry of it or of an item. To repeat all its failed items "
+    "anyway, use a bulk retry that includes retried runs",
+    WorkState.DONE: "a retry of it has succeeded already",
+    WorkState.UNDER_WAY: "a retry of it or of one of its items has not ended. Wait for that, or cancel it",
+}
+
+
+class ItemsToRetry(msgspec.Struct):
+    """The items of a group that did not succeed."""
+
+    requests: list[ItemRequest] = []
+    repaired: int = 0
+    """How many more there are, whose work a retry has done since."""
+    first_runs: bytearray = bytearray()
+    """See `Trigger.first_runs`."""
+
+
+def refuse_group_retry(source: RetrySource) -> WrongState | None:
+    """Why a group cannot be retried by its id. None if it can, or is no group."""
+    rule = _GROUP_RULES.get(source.group_state) if source.failed_items else None
+    if source.failed_items == 0:
+        rule = "all its items succeeded, and the retry of a group repeats only the others"
+    return None if rule is None else WrongState(source.id, source.status, source.reason, rule)
+
+
+def retry_trigger(
+    sources: Sequence[RetrySource],
+    items: Mapping[RunId, ItemsToRetry],
+    new_ids: Iterable[RunId],
+    caller: Rights,
+    *,
+    in_bulk: bool,
+) -> Trigger | NotPossible:
+    """The trigger for these runs, and the `items` of the groups among them."""
+    requests, first_runs, no_items = [], bytearray(), ItemsToRetry()
+    for source, new in zip(sources, new_ids, strict=True):
+        own = items.get(source.id, no_items)
+        if source.is_group and (own is no_items or len(own.requests) + own.repaired != source.failed_items):
+            return NotPossible(
+                f"The group {run_id_text(source.id)} cannot be retried: some of its items are still ending, or the "
+                "history no longer has them. Nothing was done."
+            )
+        requests.append(_request(source, new, f"/{run_id_text(source.id)}" if in_bulk else "", own))
+        first_runs += own.first_runs + (source.first_run or b"")
+    return Trigger(tuple(requests), first_runs=bytes(first_runs), **caller.as_fields())
+
+
+def _request(source: RetrySource, new: RunId, pointer: str, items: ItemsToRetry) -> RunRequest:
+    return RunRequest(
+        new,
+        source.job,
+        msgspec.structs.replace(source.overrides, not_before=None),
+        source.path,
+        pointer,
+        retry_of=source.id,
+        untrusted=not source.trusted,
+        scheduled_at=source.instant if source.instant >= 0 else None,
+        declared=source.declared,
+        owner=source.owner,
+        items=tuple(items.requests),
+        is_repaired=source.is_group and not items.requests,
+    )

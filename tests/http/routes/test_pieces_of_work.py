@@ -1,0 +1,240 @@
+"""Retries, cancellations and replacements of work that spans several runs, with a real log and a real history."""
+
+import json
+from ipaddress import ip_network
+
+import pytest
+
+from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.http.context import ApiSettings
+from tests.http.support.client import running
+from tests.http.support.live_node import node_with_history
+from tests.http.support.runs import in_status, trigger
+
+REQUEUE = {"Times": 3, "DelaySeconds": 600}
+JOBS = {
+    "letter": {"Image": "a", "NumberParallelJob": 4},
+    "letters": {"GroupOf": ["letter"], "OnSuccess": ["report"], "OnFailure": ["alarm"]},
+    "report": {"Image": "a"},
+    "alarm": {"Image": "a"},
+    "flaky": {"Image": "a", "Requeue": REQUEUE, "NumberParallelJob": 2},
+    "publish": {"Image": "a", "Requeue": REQUEUE, "ReplaceQueued": True, "NumberParallelJob": 2},
+}
+GROUP_RETRIES = ["/runs/{}/retry", "/runs/retry?status=Failed", "/runs/retry?id={}"]
+SETTINGS = ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),))
+KEY = {"idempotency-key": "once"}
+
+
+class Operator:
+    """Uses the node, and decides how its runs end."""
+
+    def __init__(self, node, client, orchestrator):
+        self.node, self.client, self.post, self._orchestrator = node, client, client.post, orchestrator
+
+    async def end(self, run, exit_code=0):
+        await in_status(self.client, run, "Running")
+        self._orchestrator.end(parse_run_id(run), exit_code)
+        return await in_status(self.client, run, "Failed" if exit_code else "Succeeded")
+
+    async def listed(self, query, key="Id"):
+        return [each[key] for each in reversed((await self.client.get(f"/runs?{query}")).json)]
+
+    async def unfinished(self, job="letter"):
+        return await self.listed(f"job={job}&status=Queued,Pending,Running", "Args")
+
+    async def retry(self, run, exit_code=None):
+        new = (await self.post(f"/runs/{run}/retry")).json["Id"]
+        if exit_code is not None:
+            await self.end(new, exit_code)
+        return new
+
+    async def count(self, query="status=Failed"):
+        """Retry in bulk. A dry run must predict the response."""
+        predicted = (await self.post(f"/runs/retry?{query}&dryRun=true")).json
+        assert (await self.post(f"/runs/retry?{query}")).json == predicted
+        return predicted["Count"]
+
+    async def fail_items(self, group):
+        items = await self.listed(f"group={group}")
+        for item in items:
+            await self.end(item, 1)
+        await in_status(self.client, group, "Failed")
+        return group, *items
+
+    async def failed_group(self, *names):
+        return await self.fail_items(await trigger(self.client, "letters", {"Items": [{"Args": [n]} for n in names]}))
+
+    async def tries(self):
+        """Two failed tries, and one that waits."""
+        first = await trigger(self.client, "flaky")
+        second = (await self.end(first, 1))["RequeuedAs"]
+        await self.post(f"/runs/{second}/start")
+        return first, second, (await self.end(second, 1))["RequeuedAs"]
+
+    async def stop(self, action, run):
+        return await (
+            self.client.delete(f"/job/flaky/{run}") if action == "delete" else self.post(f"/runs/{run}/cancel")
+        )
+
+
+@pytest.fixture
+async def operator(tmp_path, orchestrator):
+    definitions = read_configuration(json.dumps({"Configurations": JOBS})).configuration.definitions
+    async with (
+        node_with_history(tmp_path / "data", definitions.items(), orchestrator) as node,
+        running(node, SETTINGS) as client,
+    ):
+        yield Operator(node, client, orchestrator)
+
+
+@pytest.mark.parametrize("target", GROUP_RETRIES)
+async def test_group_retry_repeats_only_undone_items(operator, target):
+    group, ann, bob = await operator.failed_group("ann", "bob")
+    await operator.retry(await operator.retry(ann, 1), 0)
+    await operator.retry(bob, 1)
+    for _ in range(2):
+        await operator.post(target.format(group))
+        assert await operator.unfinished() == [["bob"]]
+        assert len(await operator.unfinished("letters")) == 1
+
+
+@pytest.mark.parametrize("target", GROUP_RETRIES)
+async def test_repaired_group_succeeds_once(operator, target):
+    group, ann = await operator.failed_group("ann")
+    await operator.retry(ann, 0)
+    first = await operator.post(target.format(group), headers=KEY)
+    _, retry = await operator.listed("job=letters")
+    assert (await in_status(operator.client, retry, "Succeeded"))["Progress"]["Total"] == 0
+    assert (await operator.post(target.format(group), headers=KEY)).json == first.json
+    for run in (group, retry):
+        assert (await operator.post(f"/runs/{run}/retry", headers={"idempotency-key": "new"})).status == 409
+    assert await operator.count("job=letters") == await operator.count(f"id={group}") == 0
+    assert [len(await operator.listed(f"job={job}")) for job in ("letter", "report")] == [2, 1]
+
+
+async def test_repaired_group_respects_a_pause(operator):
+    group, ann = await operator.failed_group("ann")
+    await operator.retry(ann, 0)
+    await operator.post("/queues/letters/pause")
+    cancelled = await operator.retry(group)
+    assert (await operator.post(f"/runs/{group}/retry")).status == 409
+    assert (await operator.post(f"/runs/{cancelled}/cancel")).status == 200
+    await in_status(operator.client, cancelled, "Failed")
+    retry = await operator.retry(group)
+    await operator.post("/queues/letters/resume")
+    await in_status(operator.client, retry, "Succeeded")
+
+
+async def test_group_retry_waits_for_the_retry_of_an_item(operator):
+    group, ann, _ = await operator.failed_group("ann", "bob")
+    await operator.retry(ann)
+    refused = await operator.post(f"/runs/{group}/retry")
+    assert (refused.status, "has not ended" in refused.json["detail"]) == (409, True)
+    assert await operator.count("job=letters") == await operator.count(f"id={group}") == 0
+
+
+async def test_explicit_retries_repeat_done_work(operator):
+    _, ann = await operator.failed_group("ann")
+    await operator.retry(ann, 0)
+    await operator.retry(ann)
+    assert await operator.count("job=letters&includeRetried=true") == 1
+    assert await operator.unfinished() == [["ann"]] * 2
+
+
+async def test_group_and_its_retry_are_one_piece_of_work(operator):
+    group, _ = await operator.failed_group("ann")
+    retry, item = await operator.fail_items(await operator.retry(group))
+    assert await operator.count(f"id={group},{retry},{item}") == 1
+    assert await operator.unfinished() == [["ann"]]
+
+
+@pytest.mark.parametrize(("other", "count"), [(0, 0), (None, 0), (1, 1)])
+async def test_bulk_retry_sees_the_other_retries_of_a_run(operator, other, count):
+    run = await trigger(operator.client, "letter")
+    await operator.end(run, 1)
+    await operator.retry(run, other)
+    await operator.retry(run, 1)
+    assert await operator.count() == count
+
+
+async def test_repeating_a_success_is_new_work(operator):
+    run = await trigger(operator.client, "letter")
+    await operator.end(run)
+    await operator.retry(run, 1)
+    assert await operator.count() == 1
+
+
+@pytest.mark.parametrize(
+    ("target", "rival"),
+    [
+        *zip(GROUP_RETRIES, ["retry of the item", "item", "group"], strict=True),
+        ("/runs/retry?job=letter", "group"),
+        ("/runs/retry?job=letter", "item"),
+    ],
+)
+async def test_retry_that_races_with_the_selection_is_noticed(operator, monkeypatch, target, rival):
+    group, ann = await operator.failed_group("ann")
+    runs = {"group": group, "item": ann, "retry of the item": await operator.retry(ann, 1)}
+    command = operator.node.command
+
+    async def overtaken(*arguments, **keywords):
+        monkeypatch.undo()
+        assert (await other.post(f"/runs/{runs[rival]}/retry")).status == 202
+        return await command(*arguments, **keywords)
+
+    monkeypatch.setattr(operator.node, "command", overtaken)
+    async with running(operator.node, SETTINGS) as other:  # one server handles one group at a time
+        response = await operator.post(target.format(group))
+    assert response.status == 409 or response.json["Count"] == 0
+    assert await operator.unfinished() == [["ann"]]
+
+
+async def test_replayed_bulk_retry_has_the_first_counts(operator):
+    _, ann, _ = await operator.failed_group("ann", "bob")
+    await operator.post(f"/runs/{(cancelled := await operator.retry(ann))}/cancel")
+    await in_status(operator.client, cancelled, "Failed")
+    for _ in range(2):
+        response = await operator.post("/runs/retry?job=letter", headers=KEY)
+        assert response.json == {"Count": 1, "SkippedRetried": 1, "SkippedCancelled": 1}
+
+
+@pytest.mark.parametrize("is_listed", [True, False])
+@pytest.mark.parametrize(("action", "status", "again"), [("cancel", "Failed", 409), ("delete", "Deleted", 404)])
+async def test_stopping_a_run_ends_its_tries_but_no_retry(operator, action, status, again, is_listed):
+    first, second, third = await operator.tries()
+    manual = await operator.retry(first)
+    if not is_listed:
+        assert (await operator.post(f"/runs/delete?id={first},{second}")).json["Count"] == 2
+    assert (await operator.client.delete(f"/job/letter/{first}")).status == 404
+    assert await operator.listed("status=Queued") == [third]
+    assert (await operator.stop(action, first)).json == {"Id": first}
+    assert await operator.listed(f"id={third}", "Status") == [status]
+    assert (await operator.stop(action, first)).status == again
+    await operator.end(manual)
+
+
+@pytest.mark.parametrize("query", ["status=Queued,Pending,Running", "caller=Internal"])
+@pytest.mark.parametrize(("action", "status", "reason"), [("cancel", "Failed", "Cancelled"), ("delete", "Deleted", "")])
+async def test_bulk_action_stops_the_groups_that_it_selects(operator, query, action, status, reason):
+    await operator.post("/queues/letter/pause")
+    groups = [await trigger(operator.client, "letters", {"Items": [{}] * count}) for count in (260, 2)]
+    for dry_run in ("true", "false"):
+        assert (await operator.post(f"/runs/{action}?{query}&dryRun={dry_run}")).json == {"Count": 264}
+    assert await operator.unfinished() == await operator.listed("job=alarm") == []
+    assert [(await in_status(operator.client, each, status))["Reason"] for each in groups] == [reason] * 2
+    assert await operator.count() == 0
+
+
+@pytest.mark.parametrize("is_active", [False, True])
+async def test_newest_trigger_of_a_key_has_the_last_word(operator, is_active):
+    old = await trigger(operator.client, "publish", {"Args": ["v1"], "ConcurrencyKey": "page"})
+    if not is_active:
+        old = (await operator.end(old, 1))["RequeuedAs"]
+    new = await trigger(operator.client, "publish", {"Args": ["v2"], "ConcurrencyKey": "page"})
+    await operator.end(new)
+    if is_active:
+        await operator.end(old, 1)
+    assert await operator.unfinished("publish") == []
+    assert await operator.listed(f"id={old}", "ReplacedBy") == [new]
+    assert await operator.count() == 0

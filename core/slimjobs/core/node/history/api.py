@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import AsyncGenerator, Callable, Iterable
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
@@ -78,11 +79,21 @@ class HistoryQueries(Protocol):
         """The counts that `retry_sources` would return, without reading the runs."""
 
     def retry_sources(
-        self, where: views.RunFilter, skips: views.RetrySkips, limit: int, max_bytes: int
+        self,
+        where: views.RunFilter,
+        skips: views.RetrySkips,
+        limit: int,
+        max_bytes: int,
+        memory_bytes: float = math.inf,
     ) -> views.HistoryResult[views.RetrySelection]:
-        """The runs to retry. Raises `HistoryTooLarge`, also if several have `max_bytes` of overrides and paths."""
+        """The runs to retry. Raises `HistoryTooLarge`, also if several have `max_bytes` of overrides and paths.
 
-    def items_to_retry(self, groups: list[RunId], skips: views.RetrySkips, max_bytes: int) -> dict[RunId, ItemsToRetry]:
+        Raises `HistoryUnavailable` if these take more than `memory_bytes` when decoded, as does `items_to_retry`.
+        """
+
+    def items_to_retry(
+        self, groups: list[RunId], skips: views.RetrySkips, max_bytes: int, memory_bytes: float = math.inf
+    ) -> dict[RunId, ItemsToRetry]:
         """The items of each group that did not succeed, also hidden ones. Raises `HistoryTooLarge` for several."""
 
     def output(self, run: RunId, attempt: int | None = None) -> views.HistoryResult[views.HistoryOutput | None]:

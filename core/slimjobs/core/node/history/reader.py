@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial, wraps
@@ -16,6 +17,7 @@ from slimjobs.core.node.history.details import result_fields, run_detail
 from slimjobs.core.node.history.groups import progress_of, without_hidden_groups
 from slimjobs.core.node.history.schema import is_damage
 from slimjobs.core.node.history.tables import EACH, Tables, json_array, within
+from slimjobs.core.node.history.triggers import TooManyValues, TriggerReader
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history import rows as history_rows
@@ -24,6 +26,9 @@ from slimjobs.projections.views import Progress
 
 PAGE_BYTES: Final = 512 * 1024
 """A page ends with the row that reaches this size."""
+
+PAGE_MEMORY_BYTES: Final = 3 << 20
+"""A page of runs is shortened further if their decoded overrides take more."""
 
 STILL_COPYING: Final = (
     "This node is still copying history from other nodes, and the request may concern runs that it lacks; nothing was "
@@ -125,7 +130,11 @@ class HistoryReader:
         index, conditions = self._search(where, before)
         seqs, has_more = self._page(f"SELECT seq, {size} AS size FROM runs {index}", conditions, limit)
         rows = sorted(self.tables.at(history_rows.StoredRun, "runs", seqs), key=lambda row: -row.seq)
-        return self._result(self._runs_json(rows), seqs[-1] if has_more else None)
+        while True:
+            try:
+                return self._result(self._runs_json(rows), rows[-1].seq if has_more else None)
+            except TooManyValues:
+                rows, has_more = rows[: len(rows) // 2], True
 
     def _definition(self, number: int) -> Definition | None:
         if number not in self._definitions:
@@ -137,7 +146,7 @@ class HistoryReader:
 
     def _runs_json(self, rows: list[history_rows.StoredRun]) -> list[rendering.HistoryRunJson]:
         seqs = [row.seq for row in rows]
-        triggers = {each.seq: each for each in self.tables.at(history_rows.StoredTrigger, "triggers", seqs)}
+        triggers = TriggerReader(self.tables, PAGE_MEMORY_BYTES).read(seqs)
         select = f"SELECT seq FROM runs WHERE seq IN {EACH} AND {retries.has_retry('runs')}"
         retried = set(self.tables.tuples(tuple[int], "seq", select, (json_array(seqs),)))
         return [
@@ -223,14 +232,19 @@ class HistoryReader:
 
     @_query
     def retry_sources(
-        self, where: views.RunFilter, skips: views.RetrySkips, limit: int, max_bytes: int
+        self,
+        where: views.RunFilter,
+        skips: views.RetrySkips,
+        limit: int,
+        max_bytes: int,
+        memory_bytes: float = math.inf,
     ) -> views.HistoryResult[views.RetrySelection]:
         """See `HistoryQueries`."""
         self._require_rows(where)
         sources: list[views.RetrySource] = []
         index, conditions = self._search(where)
         query = retries.RetryQuery(self.tables, index, conditions, skips)
-        counts, size = query.counts(), 0
+        counts, size, triggers = query.counts(), 0, TriggerReader(self.tables, memory_bytes)
         for seqs in self._matches(index, conditions, f"{query.skip_reason} IS NULL", limit, 100):
             size += self.tables.number(
                 f"SELECT sum(length(body)) FROM triggers WHERE seq IN {EACH}", (json_array(seqs),)
@@ -240,13 +254,15 @@ class HistoryReader:
                     f"The overrides and paths of the matching runs have more than {max_bytes} bytes "
                     "(SlimFaas__MaxBatchBytes); nothing was done. Narrow the filter."
                 )
-            sources += retries.sources_at(self.tables, seqs)
+            sources += retries.sources_at(self.tables, triggers, seqs)
         return self._result(views.RetrySelection(sources, counts))
 
     @_query
-    def items_to_retry(self, groups: list[RunId], skips: views.RetrySkips, max_bytes: int) -> dict[RunId, ItemsToRetry]:
+    def items_to_retry(
+        self, groups: list[RunId], skips: views.RetrySkips, max_bytes: int, memory_bytes: float = math.inf
+    ) -> dict[RunId, ItemsToRetry]:
         """See `HistoryQueries`."""
-        return retries.items_to_retry(self.tables, groups, skips, max_bytes)
+        return retries.items_to_retry(self.tables, TriggerReader(self.tables, memory_bytes), groups, skips, max_bytes)
 
     # The end of the period does not matter: a run from before a gap may have ended, or been retried, within it.
     def _require_rows(self, selected: views.RunFilter) -> None:

@@ -19,6 +19,7 @@ from slimjobs.core.node.history.conditions import Conditions
 from slimjobs.core.node.history.groups import ITEMS
 from slimjobs.core.node.history.schema import NOT_SUCCEEDED, STATUS_CODES
 from slimjobs.core.node.history.tables import EACH, Tables, Value, json_array
+from slimjobs.core.node.history.triggers import TriggerReader
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections.history.rows import NO_TRIGGER, OUTCOME_UNKNOWN, StoredRun, StoredTrigger
@@ -142,11 +143,11 @@ class RetryQuery:
         self._where.add("(typeof(schedule) != 'text' OR schedule NOT IN (SELECT hex(id) FROM taken_groups))")
 
 
-def sources_at(tables: Tables, seqs: list[int]) -> Iterator[RetrySource]:
+def sources_at(tables: Tables, triggers: TriggerReader, seqs: list[int]) -> Iterator[RetrySource]:
     """What a retry needs of the rows with these values of `seq`, oldest first."""
     select = f"""SELECT seq, {_first_run("runs")} AS first_run,
         CASE WHEN {_HAS_ITEMS} THEN {_GROUP_STATE} ELSE {WorkState.UNDONE} END AS state FROM runs WHERE seq IN {EACH}"""
-    for row, trigger, first_run, state in _rows(tables, select, json_array(seqs)):
+    for row, trigger, first_run, state in _rows(tables, triggers, select, json_array(seqs)):
         progress = final_progress(each.event for each in row.events)
         yield RetrySource(
             id=row.id,
@@ -167,7 +168,9 @@ def sources_at(tables: Tables, seqs: list[int]) -> Iterator[RetrySource]:
         )
 
 
-def items_to_retry(tables: Tables, groups: list[RunId], skips: RetrySkips, max_bytes: int) -> dict[RunId, ItemsToRetry]:
+def items_to_retry(
+    tables: Tables, triggers: TriggerReader, groups: list[RunId], skips: RetrySkips, max_bytes: int
+) -> dict[RunId, ItemsToRetry]:
     """See `HistoryQueries`."""
     select = f"SELECT sum(length(body)) FROM triggers WHERE seq IN (SELECT seq FROM {_failed_items('?')})"
     if len(groups) > 1 and sum(tables.number(select, (each,)) for each in groups) > max_bytes:
@@ -175,14 +178,14 @@ def items_to_retry(tables: Tables, groups: list[RunId], skips: RetrySkips, max_b
             f"The overrides of the items of the matching groups have more than {max_bytes} bytes "
             "(SlimFaas__MaxBatchBytes); nothing was done. Narrow the filter."
         )
-    return {group: _items_of(tables, group, skips) for group in groups}
+    return {group: _items_of(tables, triggers, group, skips) for group in groups}
 
 
-def _items_of(tables: Tables, group: RunId, skips: RetrySkips) -> ItemsToRetry:
+def _items_of(tables: Tables, triggers: TriggerReader, group: RunId, skips: RetrySkips) -> ItemsToRetry:
     select = f"""SELECT seq, {_first_run("item")} AS first_run, {_work_state("item")} AS state
         FROM {_failed_items("?")} AND seq > ? ORDER BY seq LIMIT {_PAGE_ROWS}"""
     items, after = ItemsToRetry(), -1
-    while page := list(_rows(tables, select, group, after)):
+    while page := list(_rows(tables, triggers, select, group, after)):
         for row, trigger, first_run, state in page:
             if skips.done_items and state is WorkState.DONE:
                 items.repaired += 1
@@ -194,12 +197,12 @@ def _items_of(tables: Tables, group: RunId, skips: RetrySkips) -> ItemsToRetry:
 
 
 def _rows(
-    tables: Tables, select: str, *parameters: Value
+    tables: Tables, triggers: TriggerReader, select: str, *parameters: Value
 ) -> Iterator[tuple[StoredRun, StoredTrigger, RunId | None, WorkState]]:
     """Read the runs of a SELECT of `seq`, `first_run` and `state`, in order. A first run itself has None."""
     found = sorted(tables.tuples(tuple[int, str, WorkState], "seq, hex(first_run), state", select, parameters))
     rows = {each.seq: each for each in tables.at(StoredRun, "runs", (seq for seq, _, _ in found))}
-    triggers = {each.seq: each for each in tables.at(StoredTrigger, "triggers", rows)}
+    by_seq = triggers.read(rows)
     for seq, digits, state in found:
         first_run = RunId(bytes.fromhex(digits))
-        yield rows[seq], triggers.get(seq, NO_TRIGGER), None if first_run == rows[seq].id else first_run, state
+        yield rows[seq], by_seq.get(seq, NO_TRIGGER), None if first_run == rows[seq].id else first_run, state

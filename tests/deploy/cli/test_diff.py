@@ -106,7 +106,8 @@ def test_jobs_of_cron_jobs_and_keys_of_other_versions():
 
     class Service(MockHandler):
         def do_GET(self):
-            self.respond(200, responses[self.path.partition("?")[0]], {"Content-Type": "application/json"})
+            headers = {"Content-Type": "application/json", "X-SlimFaas-Index": "1"}
+            self.respond(200, responses[self.path.partition("?")[0]], headers)
 
     with MockServer(Service).running() as server:
         rest = NOT_STORED + "not compared: NewKey, which only the service's newer version knows\n"

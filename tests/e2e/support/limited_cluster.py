@@ -23,7 +23,7 @@ TRANSFER_SECONDS = 5
 class LimitedCluster:
     """The nodes and their control groups, by name."""
 
-    def __init__(self, plane, directory, limit_mib, stack, configuration=CONFIGURATION):
+    def __init__(self, plane, directory, limit_mib, stack, configuration=CONFIGURATION, **settings):
         self._plane, self._directory, self._stack = plane, directory, stack
         self.groups = {name: stack.enter_context(memory_group(limit_mib)) for name in NAMES}
         tls = stack.enter_context(Authority.temporary()).files(*NAMES)
@@ -40,6 +40,7 @@ class LimitedCluster:
             "SlimData__SnapshotIntervalEntries": str(SNAPSHOT_ENTRIES),
             "SlimData__BackupIntervalSeconds": "10",
             "SlimData__ElectionMilliseconds": "5000",  # the control plane keeps the processors busy
+            **settings,
         }
         self.nodes, self.leader = {}, LEADER
         self.start(*NAMES)

@@ -55,10 +55,10 @@ async def test_waits_name_the_holders_that_the_caller_may_see(clients, orchestra
 
 async def test_pools_are_listed_and_measured(clients):
     runs = [await trigger(clients.admin, job, KEY) for job in ("payroll", "deploy-web", "deploy-web")]
-    pool = {"Name": "database", "Slots": 2, "Occupied": 2, "Queued": 1, "Pause": None}
+    pool = {"Name": "database", "Slots": 2, "Occupied": 2, "Queued": 1, "Pause": None, "Removed": False}
     everything, database, _ = (await clients.admin.get("/pools")).json
     assert (everything["Name"], everything["Slots"], everything["Occupied"]) == ("all", None, 2)
-    assert database == pool | {"Removed": False, "Jobs": ["deploy-web", "payroll"], "Holders": runs[:2]}
+    assert database == pool | {"Jobs": ["deploy-web", "payroll"], "Holders": runs[:2]}
     own = {"Occupied": 1, "Jobs": ["deploy-web"], "Holders": runs[1:2]}
     assert (await clients.read.get("/pools")).json[1:] == [pool | own]
     assert (await clients.external.get("/pools")).status == 403

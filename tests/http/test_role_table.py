@@ -30,7 +30,8 @@ ALLOWED = {
     "operate": """deleteRun retryRun retryRuns cancelRuns deleteRuns pauseQueue resumeQueue limitQueue removeQueueLimit
         addSchedule removeSchedule pauseSchedule resumeSchedule runSchedule startRun deleteOutput""",
     "backup": "readRecords reportArchive backUpCluster",
-    "": "forgetArchive showCluster transferLeadership removeMember restoreSchedules resetClock pausePool resumePool",
+    "": """forgetArchive showCluster transferLeadership removeMember restoreSchedules resetClock pausePool resumePool
+        listSchedulesOfOwner""",
 }
 """The operations that these roles may use, besides `admin`."""
 

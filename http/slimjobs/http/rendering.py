@@ -100,7 +100,10 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
 @schema_name("Schedule")
 @with_fields((field.name, rendered_type(field) | None, None) for field in SCHEDULE_OVERRIDE_FIELDS)
 class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
-    """One schedule: its settings and when it fires. Without overrides, `Args` is null and the others are omitted."""
+    """One schedule: its settings and when it fires. Without overrides, `Args` is null and the others are omitted.
+
+    Administrators get `Owner`, the caller that added it: the name of a token, or a text such as `(user NAME)`.
+    """
 
     id: str
     name: str
@@ -113,6 +116,7 @@ class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=T
     concurrency_policy: ConcurrencyPolicy
     starting_deadline_seconds: int
     args: Sequence[str] | None
+    owner: str = ""
 
 
 @schema_name("QueuePause")
@@ -262,6 +266,7 @@ def schedule_json(row: views.ScheduleRow, viewer: Rights) -> ScheduleJson:
         concurrency_policy=plan.concurrency,
         starting_deadline_seconds=plan.starting_deadline_seconds,
         args=overrides.pop("args", None),
+        owner=row.added_by if viewer.is_admin else "",
         **overrides,
     )
 

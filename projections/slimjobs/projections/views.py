@@ -153,6 +153,7 @@ class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
     warnings: tuple[str, ...] = ()  # of its attempts
 
 
+@added(4, "added_by", optional=True)
 class ScheduleRow(msgspec.Struct, frozen=True):
     """A schedule in a list. `next_due` is when it fires next, or would if it were not paused."""
 
@@ -163,6 +164,7 @@ class ScheduleRow(msgspec.Struct, frozen=True):
     next_due: int
     last_fired: int
     paused: bool
+    added_by: str = ""
 
 
 class ScheduleList(msgspec.Struct, frozen=True, tag="ScheduleList"):

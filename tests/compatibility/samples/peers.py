@@ -512,6 +512,7 @@ VIEWS = {
     "RunDetail/pools": RunDetail(FAILED, "fib", "", "", POOLED, (), (Why(WhyKind.POOL, "a"), Why(WhyKind.KEY, "b"))),
     "Status/oldest": Status((DefinitionStatus("fib", Source.API, DEFINITION, 1, 0, (), (), first_queued_at=AT),), ()),
     "ScheduleList": ScheduleList((SCHEDULE_ROW,)),
+    "ScheduleList/added-by": ScheduleList((msgspec.structs.replace(SCHEDULE_ROW, added_by="ci"),)),
     "FireList": FireList(
         fires=(fire(FireOutcome.FIRED), fire(FireOutcome.LATE), fire(FireOutcome.REPLACED), fire(FireOutcome.SKIPPED)),
         kept_from=AT,
@@ -626,6 +627,10 @@ WITH_GRANT = (
 REQUESTS |= {
     **{f"{label}/grant": msgspec.structs.replace(REQUESTS[label], internal=False, grant=GRANT) for label in WITH_GRANT},
     "Trigger/owner": Trigger((RunRequest(RUN, "fib", owner="ci"),), internal=True),
+    "AddSchedule/administrator": msgspec.structs.replace(REQUESTS["AddSchedule"], administrator="alice"),
+    "RestoreBackup/administrator": RestoreBackup(
+        Backup("c1", 9, AT, (BackupSchedule(SCHEDULE, "fib", PLAN, AT, administrator="alice"),))
+    ),
     "RestoreBackup/owner": RestoreBackup(
         Backup("c1", 9, AT, (BackupSchedule(SCHEDULE, "fib", PLAN, AT, owner="ops"),))
     ),

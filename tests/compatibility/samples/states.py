@@ -277,6 +277,11 @@ SMALL_LOGS = {
         [PoolRetired("db"), DefinitionRemoved("fib")],
     ],
     "recovered": [*FOUNDING, [LevelRaised(4)], [ClusterFounded("successor")]],
+    "administrator": [
+        *FOUNDING,
+        [LevelRaised(4)],
+        [ScheduleAdded(schedule(1), "fib", Source.API, DAILY, AT, administrator="alice")],
+    ],
     "foreign-jobs": FOREIGN_JOBS,
     "archive": [*FOUNDING, [ArchiveAdvanced("9f86d081884c7d65", 3, 1, 2)]],
     "history-dropped": [*FOUNDING, [HistoryDropped("node-1", 1, DropReason.AGE)]],

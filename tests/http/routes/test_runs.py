@@ -846,10 +846,9 @@ def test_api_settings_follow_node_settings() -> None:
     environment = {"SlimFaas__Orchestrator": "Process", "SlimFaas__MaxConnections": "500"}
     settings = read_settings(environment, {}, Environment("host")).settings
     assert settings is not None
-    loopback = (ip_network("127.0.0.0/8"), ip_network("::1/128"))
     connections = ConnectionLimits(total=500)
     expected = ApiSettings(
-        trusted_networks=loopback,
+        trusted_networks=None,
         names=frozenset({"host"}),
         connections=connections,
         orchestrator=settings.orchestrator,

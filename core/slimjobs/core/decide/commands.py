@@ -211,8 +211,9 @@ class Configure(Privileged, Command, frozen=True, tag="Configure"):
 
 
 @added(3, "grant", name="roles")
+@added(4, "administrator", optional=True)
 class AddSchedule(CarriesRights, Command, frozen=True, tag="AddSchedule"):
-    """Add a schedule to a job. `problems`: see `Trigger`."""
+    """Add a schedule to a job. `problems`: see `Trigger`. `administrator`: see `ScheduleAdded`."""
 
     schedule: ScheduleId
     job: str
@@ -223,6 +224,7 @@ class AddSchedule(CarriesRights, Command, frozen=True, tag="AddSchedule"):
     paused: bool = False
     repeated: bool = False
     grant: Grant | None = None
+    administrator: str = ""
 
 
 @added(3, "grant", name="roles")

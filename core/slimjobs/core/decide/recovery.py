@@ -100,5 +100,12 @@ def _past_instants(schedule: Schedule, calendar: Calendar, at: int) -> Iterator[
         # The old cluster may have made up for the blocked instant. Adding the schedule again clears that instant.
         progress = schedule.last_fired, schedule.paused_since, tuple(schedule.unfinished), schedule.author
         yield ScheduleAdded(
-            schedule.schedule, schedule.job, schedule.source, schedule.plan, due, *progress, schedule.owner
+            schedule.schedule,
+            schedule.job,
+            schedule.source,
+            schedule.plan,
+            due,
+            *progress,
+            schedule.owner,
+            schedule.administrator,
         )

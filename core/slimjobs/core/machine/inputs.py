@@ -103,6 +103,12 @@ class WebhooksLoaded(msgspec.Struct, frozen=True):
     rate_limited: frozenset[str] = frozenset()
 
 
+class TokensLoaded(msgspec.Struct, frozen=True):
+    """The names of this node's tokens. None while their file has errors, which may hide some."""
+
+    names: frozenset[str] | None
+
+
 ProblemSource = Literal["configuration", "access tokens", "proxy", "backups"]
 
 
@@ -155,6 +161,7 @@ Input = (
     | OutputRead
     | DeliveryEnded
     | WebhooksLoaded
+    | TokensLoaded
     | ProblemsReported
     | HistoryReport
     | MemoryMeasured

@@ -68,6 +68,7 @@ class InputRouter:
 
         # Webhooks
         on(inputs.DeliveryEnded, parts.leader.notifier.on_ended)
+        on(inputs.TokensLoaded, parts.problems.on_tokens_loaded)
         on(inputs.WebhooksLoaded, parts.problems.on_webhooks_loaded)
 
         # The disk

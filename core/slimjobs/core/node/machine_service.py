@@ -144,6 +144,11 @@ class MachineService(ABC):
         """Report the condition of this node's history store. Queries and the leader's view of the cluster show it."""
         self._post(report)
 
+    def report_tokens(self, names: frozenset[str], problems: tuple[str, ...]) -> None:
+        """Report the names in the token file, and its problems."""
+        self._post(machine_inputs.TokensLoaded(None if problems else names))
+        self.report_problems("access tokens", problems)
+
     def report_webhooks(self, loaded: machine_inputs.WebhooksLoaded) -> None:
         """Report which webhooks this node has, and what is wrong with them. Queries show it."""
         self._post(loaded)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+import sys
 from collections.abc import Iterator, Sequence
 from typing import Final
 
 import click
 
+from slimjobs.client import Client, RequestRefused, ServerTooOld
 from slimjobs.client.json_reader import JsonReader
 from slimjobs.client.transport import quote_segment, with_query
 from slimjobs.deploy.cli import options
@@ -15,6 +17,7 @@ from slimjobs.deploy.cli.client import Row, connect, print_warnings
 from slimjobs.deploy.cli.json_stream import print_array
 from slimjobs.deploy.cli.run_text import parameter_words
 from slimjobs.deploy.cli.tables import local_time, print_table
+from slimjobs.deploy.streams import print_stderr, printable
 
 COLUMNS: Final = ("SCHEDULE", "WHEN", "NEXT", "LAST", "FROM", "ARGS", "PRIORITY")
 
@@ -54,7 +57,9 @@ def _columns(row: Row) -> tuple[str, ...]:
     next_time = "paused" if row["Paused"] else local_time(row["NextExecutionTimestamp"], dated=True)
     last = local_time(row["LastExecutionTimestamp"], dated=True)
     arguments, priority = " ".join((*(row["Args"] or ()), *parameter_words(row))), str(row.get("Priority") or "")
-    return f"{row['Name']}/{row['Id']}", when, next_time, last, row["Source"], arguments, priority
+    # Scripts read the piped table, so only a terminal gets the owner.
+    source = f"{row['Source']}: {row['Owner']}" if "Owner" in row and sys.stdout.isatty() else row["Source"]
+    return f"{row['Name']}/{row['Id']}", when, next_time, last, source, arguments, priority
 
 
 # Unlike `run`, this rejects unknown options. A typo that became an argument would go unnoticed until the job fires.
@@ -149,11 +154,49 @@ def schedule_resume(schedule: str, url: str, as_json: bool) -> None:
 
 
 @schedules.command("remove")
-@click.argument("schedule", metavar="NAME/ID")
+@click.argument("schedule", metavar="[NAME/ID]", required=False)
+@click.option("--owner", help="Remove all schedules of the token with this name, or of '(user NAME)'.")
+@click.option("--dry-run", is_flag=True, help="With --owner, only list the schedules.")
 @options.client_options
-def schedule_remove(schedule: str, url: str, as_json: bool) -> None:
-    """Remove a schedule that was added with `add` or over HTTP."""
-    _change(url, schedule, "DELETE", "", "removed", as_json)
+def schedule_remove(schedule: str | None, owner: str | None, dry_run: bool, url: str, as_json: bool) -> None:
+    """Remove a schedule that was added with `add` or over HTTP.
+
+    Only administrators may use --owner. If it is interrupted, repeat it.
+    """
+    if schedule is not None and owner is None and not dry_run:
+        _change(url, schedule, "DELETE", "", "removed", as_json)
+        return
+    if schedule is not None or not owner:
+        raise click.UsageError("give either NAME/ID, or --owner with a name; --dry-run needs --owner")
+    client = connect(url)
+    found = _schedules_of_owner(client, owner)
+    rows = iter(found) if dry_run else (_remove(client, each) for each in found)
+    if as_json:
+        print_array(rows)
+    elif not found:
+        print_stderr(printable(f"no schedule has the owner '{owner}'; 'slimjobs schedule list' shows the owners"))
+    else:
+        for row in rows:
+            click.echo(f"{row['Name']}/{row['Id']} {'would be' if dry_run else 'is'} removed")
+
+
+def _schedules_of_owner(client: Client, owner: str) -> list[Row]:
+    try:
+        with client.transport.read_json(with_query("/job-schedules", {"owner": owner})) as reader:
+            return [{"Name": row["Name"], "Id": row["Id"]} for row in reader.values()]
+    except RequestRefused as refused:
+        if refused.status == 404:
+            raise ServerTooOld(client.url, "list the schedules of an owner") from None
+        raise
+
+
+def _remove(client: Client, row: Row) -> Row:
+    try:
+        client.request("DELETE", f"/job-schedules/{quote_segment(row['Name'])}/{row['Id']}")
+    except RequestRefused as refused:
+        if refused.status != 404:  # somebody else may have removed it meanwhile
+            raise
+    return row
 
 
 @schedules.command("audit")

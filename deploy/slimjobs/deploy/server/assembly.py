@@ -190,8 +190,9 @@ def _start_periodic_tasks(
     nursery.start_soon(propose_forever, node, source, declaration, settings.job_default_time_zone)
     if folder is not None:
         nursery.start_soon(back_up_forever, node, folder, settings.node_name, settings.backup_interval_seconds)
+    node.report_tokens(frozenset() if tokens is None else tokens.token_names, ())
     if tokens is not None:
-        nursery.start_soon(tokens.reload_forever, partial(node.report_problems, "access tokens"))
+        nursery.start_soon(tokens.reload_forever, lambda problems: node.report_tokens(tokens.token_names, problems))
     nursery.start_soon(log_problems_forever, node.problems)
 
 

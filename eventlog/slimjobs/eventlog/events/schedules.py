@@ -19,6 +19,7 @@ import msgspec
 from slimjobs.eventlog.events.declaration import event, event_part
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.levels import added
+from slimjobs.eventlog.events.roles import EXTERNAL_OWNER
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 
 ScheduleId = NewType("ScheduleId", bytes)
@@ -84,10 +85,12 @@ class Plan(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 @event(
     "ScheduleAdded",
-    archive="schedule job source plan next_due last_fired paused_since unfinished>RunUnfinished author owner",
+    archive="schedule job source plan next_due last_fired paused_since unfinished>RunUnfinished author owner "
+    "administrator",
 )
 @added(2, "author", optional=True)
 @added(3, "owner", name="roles")
+@added(4, "administrator", optional=True)
 class ScheduleAdded(msgspec.Struct, frozen=True, array_like=True, tag=40, gc=False):
     """A schedule is in force from here on.
 
@@ -95,6 +98,7 @@ class ScheduleAdded(msgspec.Struct, frozen=True, array_like=True, tag=40, gc=Fal
     is still due, when it last fired, since when it is paused, and which of its runs have not ended.
 
     `author` is None for a declared schedule, and for one that was added at event level 1. `owner`: see `roles`.
+    `administrator` names one that was signed in, in the same form. It is no `owner`, since an owner restricts the runs.
     """
 
     schedule: ScheduleId
@@ -107,6 +111,12 @@ class ScheduleAdded(msgspec.Struct, frozen=True, array_like=True, tag=40, gc=Fal
     unfinished: tuple[RunId, ...] = ()
     author: Author | None = None
     owner: str = ""
+    administrator: str = ""
+
+
+def added_by(author: Author | None, owner: str, administrator: str) -> str:
+    """Who added a schedule, in the form of an owner. Empty if it is declared, or if no name was recorded."""
+    return owner or administrator or (EXTERNAL_OWNER if author is Author.EXTERNAL else "")
 
 
 @event("ScheduleRemoved", archive="schedule job")

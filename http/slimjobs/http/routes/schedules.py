@@ -12,7 +12,7 @@ from slimjobs.core.configuration.job_warnings import step_warnings
 from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import DeclaredElsewhere, Invalid, KeyReused, QueueFull, TooManyKeys, UnknownSchedule
 from slimjobs.core.json.tree import printable
-from slimjobs.core.machine.requests.queries import ListFires, ListSchedules
+from slimjobs.core.machine.requests.queries import ListFires, ListSchedules, ShowBackup
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import parse_run_id
@@ -26,11 +26,25 @@ from slimjobs.http.routes.bodies import BadBody, problems_of_unexpected_body
 from slimjobs.http.routes.creation import REPLAYABLE, CreatedJson, created, not_created
 from slimjobs.http.routes.declaration import ENQUEUE, JSON_TYPE, READ, WRITE, ResponseSpec, RouteGroup, json_spec
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems
-from slimjobs.http.routes.parameters import ID, JOB, KEY, STALE, Id, RouteArguments, in_path, instant, integer
+from slimjobs.http.routes.parameters import (
+    ID,
+    JOB,
+    KEY,
+    STALE,
+    Id,
+    Parameter,
+    RouteArguments,
+    bad_request,
+    in_path,
+    instant,
+    integer,
+)
 from slimjobs.http.routes.query_warnings import query_warnings
 from slimjobs.http.routes.run_warnings import run_warnings
 from slimjobs.http.routes.schedule_body import SCHEDULE_BODY, SCHEDULE_KEYS, ParsedSchedule, read_schedule
 from slimjobs.http.routes.triggers import ENQUEUED
+from slimjobs.projections.schedules.backups import BackupView
+from slimjobs.projections.schedules.listing import schedules_added_by
 from slimjobs.projections.views import Fire, FireList, ScheduleList
 
 MAX_FIRES: Final = 1000
@@ -41,6 +55,9 @@ FROM: Final = integer("from", 0, MAX_MS, 0, 0, "Start of the period (Unix ms).")
 TO: Final = integer("to", 0, MAX_MS, MAX_MS, MAX_MS, "End of the period (Unix ms).")
 LIMIT: Final = integer("limit", 1, MAX_FIRES, MAX_FIRES, 10, "Maximum number, latest first.")
 FOR: Final = instant("for", "A past time at which the schedule skipped a run, to make up for. It needs `operate`.")
+OWNER: Final[Parameter[str]] = Parameter(
+    "owner", "query", {"type": "string", "minLength": 1}, "ci", "The `Owner` of the schedules.", str, "", required=True
+)
 
 _WHO_MAY: Final = (
     "External callers may not change a declared schedule. If the job has `AllowedOverrides`, they may change only "
@@ -95,6 +112,7 @@ async def add(api: ApiContext, context: RequestContext, arguments: RouteArgument
         return await api.forbidden(job, context) or refusal_response(Invalid(tuple(problems)), context.path)
     [new_id] = api.service.new_run_ids(1)
     digests = None if problems else idempotency_key(key, f"/job-schedules/{job}", context, parsed)
+    credential = context.caller.credential
     command = commands.AddSchedule(
         ScheduleId(new_id),
         job,
@@ -102,6 +120,7 @@ async def add(api: ApiContext, context: RequestContext, arguments: RouteArgument
         key=digests,
         problems=tuple(problems),
         paused=parsed.paused,
+        administrator=credential.owner if credential is not None and context.rights.is_admin else "",
         **context.rights.as_fields(),
     )
     reply = await api.command(command, context)
@@ -113,6 +132,27 @@ async def add(api: ApiContext, context: RequestContext, arguments: RouteArgument
         )
         return created(201, f"/job-schedules/{job}", reply.value.schedule, reply.value.replayed, reply.index, warnings)
     return not_created(api, context, reply, f"/job-schedules/{job}", new_id)
+
+
+@group.add(
+    "GET /job-schedules",
+    "listSchedulesOfOwner",
+    "List the schedules that one caller has added, to any job",
+    ResponseSpec(200, "The schedules, oldest first.", {JSON_TYPE: (Sequence[ScheduleJson], [examples.SCHEDULE])}),
+    right=Right.ADMIN,
+    refusals=READ,
+    parameters=(OWNER, STALE),
+)
+async def list_of_owner(
+    api: ApiContext, context: RequestContext, arguments: RouteArguments
+) -> HttpResponse | StreamingResponse:
+    if not arguments[OWNER]:
+        raise bad_request("the parameter 'owner' must not be empty")
+    reply = await api.view(ShowBackup(), arguments[STALE])
+    if not isinstance(reply.value, BackupView):
+        return api.refusal(reply, context)
+    rows = schedules_added_by(reply.value.backup, arguments[OWNER])
+    return json_array_response((schedule_json(row, context.rights) for row in rows), reply.index)
 
 
 @group.add(

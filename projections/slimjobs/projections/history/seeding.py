@@ -43,7 +43,14 @@ def rows_of_state(state: State, first_index: int) -> Iterator[NewRows]:
         yield rows
     for each in state.schedules.by_id.values():
         added = ScheduleAdded(
-            each.schedule, each.job, each.source, each.plan, each.next_due, author=each.author, owner=each.owner
+            each.schedule,
+            each.job,
+            each.source,
+            each.plan,
+            each.next_due,
+            author=each.author,
+            owner=each.owner,
+            administrator=each.administrator,
         )
         key = value_key(ChangeTopic.SCHEDULE, schedule_id_text(each.schedule))
         number = state.current.get(each.job, state.current.get(DEFAULT_DEFINITION))

@@ -12,7 +12,7 @@ import msgspec
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.queues import PoolPaused, QueueLimitChanged, QueuePaused
-from slimjobs.eventlog.events.schedules import Author, BackupExpected, BackupRestored, Plan, ScheduleId
+from slimjobs.eventlog.events.schedules import Author, BackupExpected, BackupRestored, Plan, ScheduleId, added_by
 from slimjobs.projections.queues.pools import pause_events
 from slimjobs.projections.queues.restrictions import event_of
 from slimjobs.projections.schedules.tables import Schedule
@@ -26,6 +26,7 @@ QueueRestriction = QueuePaused | QueueLimitChanged | PoolPaused
 
 @added(2, "author", optional=True)
 @added(3, "owner", name="roles")
+@added(4, "administrator", optional=True)
 class BackupSchedule(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A schedule and its progress (Unix ms; -1: never, or not paused). Instants before `next_due` are accounted for."""
 
@@ -37,6 +38,11 @@ class BackupSchedule(msgspec.Struct, frozen=True, array_like=True, gc=False):
     paused_since: int = -1
     author: Author | None = None
     owner: str = ""
+    administrator: str = ""
+
+    @property
+    def added_by(self) -> str:
+        return added_by(self.author, self.owner, self.administrator)
 
 
 @added(RESTRICTIONS_LEVEL, "restrictions", name="pauses and limits in a backup")
@@ -70,7 +76,9 @@ def backup_of(state: State) -> Backup:
 def _backup_schedule(schedule: Schedule) -> BackupSchedule:
     progress = schedule.next_due, schedule.last_fired, schedule.paused_since
     author = schedule.author if schedule.author is Author.EXTERNAL or schedule.owner else None
-    return BackupSchedule(schedule.schedule, schedule.job, schedule.plan, *progress, author, schedule.owner)
+    return BackupSchedule(
+        schedule.schedule, schedule.job, schedule.plan, *progress, author, schedule.owner, schedule.administrator
+    )
 
 
 def backup_view(state: State) -> BackupView:

@@ -28,6 +28,7 @@ def _added(state: State, event: schedules.ScheduleAdded) -> None:
         unfinished=list(event.unfinished),
         author=event.author,
         owner=event.owner,
+        administrator=event.administrator,
     )
     state.schedules.enter(schedule)
 

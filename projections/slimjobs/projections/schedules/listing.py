@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
+from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
+from slimjobs.projections.schedules.backups import Backup
 from slimjobs.projections.schedules.tables import LATE_MS, NEVER, ROWS_KEPT, SKIPS, LedgerOutcome, LedgerRow, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.views import Fire, FireList, FireOutcome, ScheduleList, ScheduleRow
@@ -28,7 +31,16 @@ def schedule_row(schedule: Schedule) -> ScheduleRow:
         NEVER if schedule.needs_retiming and schedule.is_paused else schedule.next_due,
         schedule.last_fired,
         schedule.is_paused,
+        schedule.added_by,
     )
+
+
+def schedules_added_by(backup: Backup, owner: str) -> Iterator[ScheduleRow]:
+    """The schedules of one caller. A backup has those of all jobs, including jobs that are no longer defined."""
+    for each in backup.schedules:
+        if each.added_by == owner:
+            progress = each.next_due, each.last_fired, each.paused_since != NEVER
+            yield ScheduleRow(schedule_id_text(each.schedule), each.job, Source.API, each.plan, *progress, owner)
 
 
 def fires_of(schedule: Schedule, from_ms: int, to_ms: int, limit: int) -> FireList:

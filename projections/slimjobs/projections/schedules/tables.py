@@ -71,11 +71,12 @@ _NO_OVERRIDES: Final = Overrides()
 @added(2, "author", optional=True)
 @added(2, "needs_retiming")
 @added(3, "owner", name="roles")
+@added(4, "administrator", optional=True)
 class Schedule(msgspec.Struct, array_like=True, gc=False):
     """A schedule in force. Times are Unix ms; -1: never, or not paused.
 
     `private`: the definition of its job has been removed, and either that was private or the schedule has an `owner`.
-    `author`, `owner`: see `ScheduleAdded`.
+    `author`, `owner`, `administrator`: see `ScheduleAdded`.
     `needs_retiming`: after a clock reset, `next_due` is only a lower bound. The next instant needs a calendar, so the
     leader records it when that bound is due.
     """
@@ -94,6 +95,11 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
     author: schedules.Author | None = None
     needs_retiming: bool = False
     owner: str = ""
+    administrator: str = ""
+
+    @property
+    def added_by(self) -> str:
+        return schedules.added_by(self.author, self.owner, self.administrator)
 
     @property
     def is_paused(self) -> bool:

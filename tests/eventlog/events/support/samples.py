@@ -239,5 +239,6 @@ EVENTS: tuple[Event, ...] = (
     PoolRetired("db"),
     cluster.DefinitionDeclared(14, "fib", Source.CONFIGURATION, Definition(store_output_days=3)),
     cluster.DefinitionDeclared(14, "fib", Source.CONFIGURATION, Definition(description="Adds numbers.")),
+    schedules.ScheduleAdded(SCHEDULE, "fib", Source.API, schedules.Plan("@daily", "UTC"), AT, administrator="alice"),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

@@ -84,7 +84,11 @@ def decide_add_schedule(
         return full
     added = _added(command.schedule, command.job, Source.API, command.plan, calendar, at)
     author, paused_since = Author.EXTERNAL if is_external else Author.INTERNAL, at if command.paused else NEVER
-    events: tuple[Event, ...] = (msgspec.structs.replace(added, paused_since=paused_since, author=author, owner=owner),)
+    events: tuple[Event, ...] = (
+        msgspec.structs.replace(
+            added, paused_since=paused_since, author=author, owner=owner, administrator=command.administrator
+        ),
+    )
     if command.key is not None:
         events += (key_used(state, command.key, command.schedule, version.name, limits),)
     return Decision(commands.ScheduleCreated(command.schedule), events)

@@ -80,7 +80,15 @@ def _restored(saved: BackupSchedule, calendar: Calendar, at: int) -> Iterator[Ev
     due = NEVER if saved.next_due == NEVER else next_instant(timetable, saved.next_due - 1)
     progress = saved.last_fired, saved.paused_since
     yield ScheduleAdded(
-        saved.schedule, saved.job, Source.API, saved.plan, due, *progress, author=saved.author, owner=saved.owner
+        saved.schedule,
+        saved.job,
+        Source.API,
+        saved.plan,
+        due,
+        *progress,
+        author=saved.author,
+        owner=saved.owner,
+        administrator=saved.administrator,
     )
     if due != NEVER and due <= at and saved.paused_since == NEVER:
         yield skip_until_restore(saved.schedule, saved.job, timetable, due, at)

@@ -11,7 +11,8 @@ from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.decide.archives import archive_problems
 from slimjobs.core.decide.clock import time_ahead
 from slimjobs.core.decide.runs.idempotency import key_problems
-from slimjobs.core.machine.inputs import Now, ProblemSource, ProblemsReported, WebhooksLoaded
+from slimjobs.core.machine.inputs import Now, ProblemSource, ProblemsReported, TokensLoaded, WebhooksLoaded
+from slimjobs.core.machine.problems.revoked_owners import revoked_owner_problems
 from slimjobs.core.machine.problems.severity import Problem, cron_job_problem
 from slimjobs.core.machine.problems.stalled_work import StalledWork
 from slimjobs.core.machine.problems.unknown_authors import UnknownAuthors
@@ -47,6 +48,7 @@ class KnownProblems:
         self._reported: dict[ProblemSource, tuple[str, ...]] = {}
         self.of_history: tuple[str, ...] = ()
         self.of_disks: tuple[str, ...] = ()
+        self._token_names: frozenset[str] | None = None
         self._unknown_authors = UnknownAuthors()
         self._time_zones = StateCache(lambda state: state.schedules.time_zones())
         self._webhooks_in_use = StateCache(webhooks_in_use)
@@ -57,6 +59,10 @@ class KnownProblems:
     def on_report(self, report: ProblemsReported, _: Now) -> None:
         """Store or clear the problems that were found outside the machine."""
         self._reported[report.source] = report.problems
+
+    def on_tokens_loaded(self, loaded: TokensLoaded, _: Now) -> None:
+        """Store which named tokens this node has."""
+        self._token_names = loaded.names
 
     def on_webhooks_loaded(self, loaded: WebhooksLoaded, _: Now) -> None:
         """Store which webhooks this node has."""
@@ -96,6 +102,8 @@ class KnownProblems:
         if (expected := state.schedules.expected) is not None:
             yield f"The schedules in the backup of {expected.node} are not restored yet"
         yield from self._unknown_authors.problems(state)
+        if self._token_names is not None:
+            yield from revoked_owner_problems(state, self._token_names)
         yield from archive_problems(state)
         yield from webhook_problems(state, self._webhooks_in_use(state), self.webhooks, self.wall_ms)
         for row in state.foreign_clusters or self.of_foreign_jobs:

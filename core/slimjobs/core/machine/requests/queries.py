@@ -104,7 +104,7 @@ class ShowStatus(CarriesRights, Query, frozen=True, tag="ShowStatus"):
 
 
 class ShowBackup(Privileged, Query, frozen=True, tag="ShowBackup"):
-    """The schedules that callers added, in the form of a backup. Only for this node itself, not for callers."""
+    """The schedules that callers added, in the form of a backup. Only for this node and administrators."""
 
 
 @added(3, "grant", name="roles")

@@ -30,7 +30,7 @@ from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
 from slimjobs.projections.schedules.backups import RESTRICTIONS_LEVEL, Backup, BackupSchedule, QueueRestriction
 
-FORMAT: Final = 3
+FORMAT: Final = 4
 """The newest format. Each has the additions of that event level. The oldest one that can hold a backup is written."""
 
 SLIMFAAS: Final = "SlimFaas"
@@ -51,7 +51,7 @@ MAX_ENTRY_VALUES: Final = 25_000
 MAX_COMMENTED_BYTES: Final = 1 << 20
 """Removing comments takes a few copies, which a node cannot afford for a large file that is merely damaged."""
 
-_KEYS: Final = readers.known_keys(*KEYS.values(), "Id", "Job", *_TIME_KEYS, "Author", "Owner")
+_KEYS: Final = readers.known_keys(*KEYS.values(), "Id", "Job", *_TIME_KEYS, "Author", "Owner", "Administrator")
 _QUEUE_KEYS: Final = readers.known_keys("Job", "Pool", "Limit", "Until", "Reason")
 
 
@@ -115,12 +115,14 @@ def head_of(backup: Backup) -> BackupHead:
     """A backup in the form of its document. Times that are -1 and absent overrides are left out."""
     schedules = _Encoded(backup.schedules)
     queues = tuple(msgspec.Raw(msgspec.json.encode(_render_restriction(each))) for each in backup.restrictions)
-    format_ = RESTRICTIONS_LEVEL if queues else max(map(_format_of, backup.schedules), default=1)
+    format_ = max((RESTRICTIONS_LEVEL if queues else 1, *map(_format_of, backup.schedules)))
     sha256 = checksum(chain(queues, schedules))
     return BackupHead(format_, backup.cluster, backup.index, backup.at, sha256, schedules, queues)
 
 
 def _format_of(schedule: BackupSchedule) -> int:
+    if schedule.administrator:
+        return 4
     least = 1 if schedule.author is None and is_basic_name(schedule.job) else 2
     return max([least, *(each.level for each in blocking(schedule, FIRST_LEVEL))])
 
@@ -304,6 +306,7 @@ def _render_schedule(saved: BackupSchedule) -> dict[str, object]:
         **render_overrides(plan.overrides, viewer=ADMINISTRATOR),
         **({} if saved.author is None else {"Author": saved.author}),
         **({"Owner": saved.owner} if saved.owner else {}),
+        **({"Administrator": saved.administrator} if saved.administrator else {}),
     }
 
 
@@ -315,10 +318,12 @@ def _read_schedule(location: JsonLocation) -> BackupSchedule | None:
         fields.get_or(key, readers.IntegerReader(NEVER, MAX_TIME_MS), NEVER) for key in _TIME_KEYS
     )
     author = fields.get("Author", readers.one_of(Author))
-    owner = fields.get_or("Owner", readers.read_string, "")
+    owner, administrator = (fields.get_or(key, readers.read_string, "") for key in ("Owner", "Administrator"))
     if schedule is None or job is None or declared is None:
         return None
-    return BackupSchedule(schedule, job, declared.plan("UTC"), next_due, last_fired, paused_since, author, owner=owner)
+    return BackupSchedule(
+        schedule, job, declared.plan("UTC"), next_due, last_fired, paused_since, author, owner, administrator
+    )
 
 
 def _read_id(location: JsonLocation) -> ScheduleId | None:

@@ -161,5 +161,6 @@ _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "keep_result": _if_true,
     "keep_succeeded_output_bytes": _if_true,
     "owner": lambda owner, viewer: owner if viewer.is_admin else None,
+    "administrator": lambda name, viewer: name if viewer.is_admin else None,
     "author": lambda author, viewer: author if viewer.is_admin else None,  # the kind of an actor
 }

@@ -49,6 +49,7 @@ export const schedulesTable = (schedules, hasJob) =>
       },
       { title: "Last", cell: (each) => time(each.LastExecutionTimestamp) },
       { title: "Source", kind: "optional", cell: sourceName },
+      schedules.some((each) => each.Owner) && { title: "Added by", kind: "text optional", cell: (each) => each.Owner },
       { title: "Actions", kind: "controls", cell: (each) => buttons(scheduleButtons(each, "small")) },
     ],
     schedules,

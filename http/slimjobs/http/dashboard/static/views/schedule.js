@@ -28,6 +28,7 @@ export function scheduleView(_, job, id) {
       ["Concurrency", schedule.ConcurrencyPolicy],
       ["Deadline", duration(schedule.StartingDeadlineSeconds * SECOND)],
       ["Source", sourceName(schedule)],
+      ["Added by", schedule.Owner],
       ["Id", h("code", null, id)],
     ]);
     return [

@@ -1,6 +1,7 @@
 """The README, the tutorial and the recipes work as printed, on a terminal. Only ports and /tmp are replaced.
 
-The recipe for Compose needs an engine, so tests/e2e/test_image.py runs it.
+The recipe for Compose needs an engine, so tests/e2e/test_image.py runs it. The one for signing in needs nginx and a
+browser: tests/e2e/dashboard/test_nginx.py.
 """
 
 import contextlib
@@ -22,12 +23,15 @@ from tests.timing import HANG_SECONDS
 
 pytestmark = pytest.mark.slow
 
-RECIPES = sorted({f"recipes/{page.stem}" for page in REPOSITORY.glob("docs/recipes/*.md")} - {"recipes/compose"})
+RECIPES = sorted(
+    {f"recipes/{page.stem}" for page in REPOSITORY.glob("docs/recipes/*.md")} - {"recipes/compose", "recipes/sign-in"}
+)
 FAILING_COMMANDS = {
     "getting-started": ["slimjobs check bad.json", "slimjobs status", "slimjobs run --wait nap soon"],
     "recipes/alert": ["slimjobs status"],
     "recipes/ci-token": ["slimjobs run drop-database"],
     "recipes/flaky-import": ["slimjobs run --logs import broken.csv"],
+    "recipes/leaked-token": ["slimjobs status"],
     "recipes/many-items": ["slimjobs wait $ALBUM"],
     "recipes/parameters-and-result": ["slimjobs run --param CUSTOMER=acme --param DAYS=0 invoice"],
 }

@@ -241,6 +241,13 @@ MUTANTS: Final[Sequence[Mutant]] = (
         ("http/middleware/test_actors.py::test_external_callers_see_no_actors",),
     ),
     Mutant(
+        "proxy-token-is-not-checked",
+        "core/node/access_tokens.py",
+        "if digest not in self._lines.proxy_tokens:",
+        "if False:",
+        ("http/middleware/test_proxies.py::test_request_from_the_proxy_never_has_the_role_of_its_address",),
+    ),
+    Mutant(
         "user-header-is-always-trusted",
         "http/middleware/trust.py",
         " in headers and self._is_proxy(peer):",

@@ -348,7 +348,7 @@ def test_followed_events_resume_between_id_and_data(served, client):
 @pytest.mark.slow
 def test_followed_output_has_each_byte_once(served, client):
     run = client.wait(client.trigger("echo", ["first", "second"]))
-    with relay(served, PASS, cut_after(b"first")) as proxy:
+    with relay(served, PASS, cut_after(b'"Position":"13"}\n')) as proxy:
         assert b"".join(Client(proxy.url).follow_logs(run)) == b"first second\n"
     assert len(proxy.requests) == 4
 

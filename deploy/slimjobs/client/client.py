@@ -19,9 +19,10 @@ from slimjobs.client.connector import Connector
 from slimjobs.client.errors import ClientError, InvalidArgument, LimitReached, NotFound, RequestRefused, ServerTooOld
 from slimjobs.client.events import read_events
 from slimjobs.client.gaps import describe_gap, gaps_in_period
+from slimjobs.client.output import AttemptOutput
 from slimjobs.client.results import DryRunResult, GroupProgress, JobRun, LogEvent, Pool, QueueState, RetryCount, RunRef
 from slimjobs.client.values import Seconds, Text
-from slimjobs.client.watch import RunWatch, read_run, run_path
+from slimjobs.client.watch import RunWatch, history_output_path, read_run, run_path
 
 DEFAULT_URL: Final = "http://127.0.0.1:5000"
 URL_VARIABLE: Final = "SLIMJOBS_URL"
@@ -165,20 +166,30 @@ class Client:
         refs = [self._ref(run) for run in runs]  # if a generator triggers them, they still run side by side
         return [RunWatch(self.transport, ref, None, deadline - time.monotonic()).last_try() for ref in refs]
 
-    def logs(self, run: RunLike, *, tail: int | None = None, attempt: int | None = None) -> str:
-        """The output so far of the latest attempt. Of an expired run, only the end of a failed attempt is kept."""
-        ref, query = self._ref(run), {"tail": tail, "attempt": attempt}
+    def logs(
+        self, run: RunLike, *, tail: int | None = None, attempt: int | None = None, timestamps: bool = False
+    ) -> str:
+        """The output so far of the latest attempt; of an expired run, what is stored or kept.
+
+        `timestamps` starts each line with its time. If a part is missing, `on_warning` is told how much and why.
+        """
+        ref = self._ref(run)
+        output = AttemptOutput(
+            self.transport,
+            lambda notice: self._on_warning(f"{ref}: {notice}"),
+            attempt=attempt,
+            tail=tail,
+            timestamps=timestamps,
+        )
 
         def read(path: str) -> str:
-            return b"".join(self.stream(transport.with_query(path, query), timeout=self.transport.timeout)).decode(
-                "utf-8", "replace"
-            )
+            return b"".join(output.read(path)).decode("utf-8", "replace")
 
         try:
             return read(f"{run_path(ref)}/logs")
         except NotFound as missing:
             try:
-                return read(f"/runs/{transport.quote_segment(ref.id)}/logs")
+                return read(history_output_path(ref.id))
             except NotFound:
                 if "History" in missing.problem:
                     raise
@@ -190,19 +201,32 @@ class Client:
         *,
         on_status: Callable[[JobRun], None] | None = None,
         on_gap: Callable[[int, ClientError | None], None] | None = None,
+        timestamps: bool = False,
     ) -> Iterator[bytes]:
         """The output of all attempts as it is written, until the run or its last try ends. Resumes after any outage.
 
-        Of an expired run, it yields the kept end of each failed attempt. If an attempt's output is unavailable,
+        Of an expired run, it yields what is stored or kept. If an attempt's output is unavailable,
         `on_gap` gets its number and the error; if only a part is missing, its number and None. By default that is
         logged.
         """
 
-        def log_gap(attempt: int, error: ClientError | None) -> None:
-            _log_warning(f"the output of attempt {attempt} of {ref} is incomplete{f': {error}' if error else ''}")
+        def report(attempt: int, cause: ClientError | str) -> None:
+            if on_gap is None:
+                _log_warning(f"the output of attempt {attempt} of {ref} is incomplete: {cause}")
+            else:
+                on_gap(attempt, cause if isinstance(cause, ClientError) else None)
 
         ref = self._ref(run)
-        return RunWatch(self.transport, ref, on_status).output(on_gap or log_gap)
+        return RunWatch(self.transport, ref, on_status).output(report, timestamps=timestamps)
+
+    def delete_logs(self, run: RunLike) -> None:
+        """Remove the stored output of an expired run. Its kept end stays. Raises if the runner cannot be reached."""
+        try:
+            self.request("DELETE", f"/runs/{self._checked_id(run)}/logs")
+        except RequestRefused as refused:
+            if refused.status == 405:
+                raise ServerTooOld(self.url, "delete stored output") from None
+            raise
 
     def retry(self, run: RunLike, *, key: Text | None = None) -> RunRef:
         """Run an ended run again, with the same overrides. Returns the new run."""
@@ -225,7 +249,7 @@ class Client:
             return self.request("POST", f"/runs/{self._checked_id(run)}/cancel").status == 200
 
     def delete(self, run: RunLike) -> bool:
-        """Stop a run and remove it with its output; only the history keeps it. Returns what `cancel` does."""
+        """Stop a run and remove it with its output, except for the kept end. Returns what `cancel` does."""
         return self.request("DELETE", run_path(self._ref(run))).status == 200
 
     # Many runs --------------------------------------------------------------------------------------------------------

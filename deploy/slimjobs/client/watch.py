@@ -9,14 +9,13 @@ import math
 import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from email.message import Message
+from functools import partial
 from typing import Final
 
 from slimjobs.client.errors import ClientError, NotFound, RequestRefused, WaitTimeout
+from slimjobs.client.output import AttemptOutput
 from slimjobs.client.results import GroupProgress, JobRun, RunRef
 from slimjobs.client.transport import Backoff, HttpTransport, quote_segment
-
-TRUNCATED_HEADER: Final = "X-SlimFaas-Truncated"
 
 POLL_SECONDS: Final = 20.0
 PROGRESS_SECONDS: Final = 1.0
@@ -25,11 +24,16 @@ FIRST_DELAY_SECONDS: Final = 1.0
 LAST_REQUEST_SECONDS: Final = 1.0
 """How long a node may take to respond when the caller's timeout is nearly up."""
 
-OnGap = Callable[[int, ClientError | None], None]
+OnGap = Callable[[int, ClientError | str], None]
+"""Gets an attempt's number, and the error if its output is unavailable, or else a sentence on what it lacks."""
 
 
 def run_path(run: RunRef) -> str:
     return f"/job/{quote_segment(run.job)}/{quote_segment(run.id)}"
+
+
+def history_output_path(run_id: str) -> str:
+    return f"/runs/{quote_segment(run_id)}/logs"
 
 
 def read_run(
@@ -115,13 +119,19 @@ class RunWatch:
             self._run = RunRef(self._run.job, state.requeued_as)
         return state
 
-    def output(self, on_gap: OnGap) -> Iterator[bytes]:
+    def output(self, on_gap: OnGap, *, timestamps: bool = False) -> Iterator[bytes]:
         """The output of all attempts, also those of later tries, in order. Waits for each attempt to start."""
         attempt, self._needs_result = 1, False
         while True:
             state = self._until_attempt(attempt)
             if state.attempts >= attempt:
-                yield from self._attempt_output(attempt, on_gap)
+                output = AttemptOutput(
+                    self._transport, partial(on_gap, attempt), attempt=attempt, timestamps=timestamps, follow=True
+                )
+                try:
+                    yield from self.follow(output, math.inf)
+                except RequestRefused as refused:
+                    on_gap(attempt, refused)
                 attempt += 1
             elif state.requeued_as is not None:
                 self._run, attempt = RunRef(self._run.job, state.requeued_as), 1
@@ -131,57 +141,34 @@ class RunWatch:
     def _until_attempt(self, attempt: int) -> JobRun:
         return self.until(lambda state: state.attempts >= attempt)
 
-    def _attempt_output(self, attempt: int, on_gap: OnGap) -> Iterator[bytes]:
-        """Each byte once, even if the output has to be requested again from its beginning."""
-        path = f"{run_path(self._run)}/logs?follow=true&attempt={attempt}"
-        delivered, has_ended = 0, False
-        backoff = Backoff(math.inf, self._transport.on_retry, FIRST_DELAY_SECONDS)
-        while True:
-            position = 0
+    def follow(self, output: AttemptOutput, outage_seconds: float) -> Iterator[bytes]:
+        """An attempt's output to its end, live or from the history. Raises `RequestRefused` if neither has it."""
+        self._needs_result = False
+        try:
+            yield from self._resuming(output, f"{run_path(self._run)}/logs", outage_seconds)
+        except RequestRefused as live_error:
             try:
-                for block in self._transport.stream(path, retry_seconds=0):
-                    if new := block[max(0, delivered - position) :]:
-                        yield new
-                    position += len(block)
-                    delivered = max(delivered, position)
+                yield from self._resuming(output, history_output_path(self._run.id), outage_seconds)
             except RequestRefused as refused:
-                # The service is there, but the output is not. Once the attempt has ended, try only once more.
-                if has_ended or not backoff.pause(refused):
-                    if delivered:  # the kept end would repeat a part of it
-                        on_gap(attempt, refused)
-                    else:
-                        yield from self._kept_output(attempt, refused, on_gap)
-                    return
-                state = self._read(0)
-                has_ended = state.has_ended or state.attempts > attempt
-            except ClientError as error:
-                if not backoff.pause(error):
-                    raise
-            else:
-                if position < delivered:
-                    on_gap(attempt, None)
-                return
+                raise (refused if "History" in live_error.problem else live_error) from None
 
-    def _kept_output(self, attempt: int, live_error: RequestRefused, on_gap: OnGap) -> Iterator[bytes]:
-        """What the history has of an attempt whose live output is unavailable."""
-        path = f"/runs/{quote_segment(self._run.id)}/logs?attempt={attempt}"
-        backoff = Backoff(math.inf, self._transport.on_retry, FIRST_DELAY_SECONDS)
+    def _resuming(self, output: AttemptOutput, path: str, outage_seconds: float) -> Iterator[bytes]:
+        backoff, has_ended = None, False
         while True:
-            heads: list[Message] = []
+            responses = output.responses
             try:
-                kept = b"".join(self._transport.stream(path, None, self._transport.timeout, heads.append, 0))
-            except RequestRefused as refused:
-                on_gap(attempt, refused if "History" in live_error.problem else live_error)
+                yield from output.read(path)
                 return
             except ClientError as error:
-                if not backoff.pause(error):
+                if backoff is None or output.responses > responses:
+                    backoff = Backoff(outage_seconds, self._transport.on_retry, FIRST_DELAY_SECONDS)
+                # If the service is there but the output is not, try only once more after the attempt's end.
+                is_refused = isinstance(error, RequestRefused)
+                if (is_refused and has_ended) or not backoff.pause(error):
                     raise
-            else:
-                if TRUNCATED_HEADER in heads[0]:
-                    on_gap(attempt, None)
-                if kept:
-                    yield kept
-                return
+            if is_refused:
+                state = self._read(0)
+                has_ended = state.has_ended or state.attempts > (output.attempt or 0)
 
     def _read(self, wait: float) -> JobRun:
         backoff = Backoff(self._remaining(), self._transport.on_retry, FIRST_DELAY_SECONDS)

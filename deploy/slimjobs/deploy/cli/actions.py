@@ -101,7 +101,9 @@ def delete(
 ) -> None:
     """Delete a run, whatever its state, or all that match the filters.
 
-    A queued run never starts; a running one is stopped. Its output is removed; `cancel` keeps it.
+    A queued run never starts; a running one is stopped. Its output is removed, except for the end that the history
+    keeps (KeepFailedOutputBytes, KeepSucceededOutputBytes). `cancel` leaves all of it. For a run that has expired, use
+    `logs --delete`.
     """
     target, client = _target(run, options, dry_run), connect(url)
     if isinstance(target, HistoryFilter):

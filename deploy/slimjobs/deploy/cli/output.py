@@ -1,23 +1,28 @@
-"""`slimjobs logs`: the output of a run, live or as the history kept it."""
+"""`slimjobs logs`: the output of a run, live, stored or kept."""
 
 from __future__ import annotations
 
 import sys
 from collections.abc import Iterable, Iterator
+from typing import Final
 
 import click
 
 from slimjobs.client import Client, ClientError, JobRun, RequestRefused, RunRef
 from slimjobs.client.errors import UNAVAILABLE
-from slimjobs.client.transport import with_query
-from slimjobs.client.watch import POLL_SECONDS, run_path
-from slimjobs.deploy.cli.client import connect
+from slimjobs.client.output import AttemptOutput, describe_kept_end
+from slimjobs.client.watch import POLL_SECONDS, RunWatch, history_output_path, run_path
+from slimjobs.deploy.cli.client import Row, connect
 from slimjobs.deploy.cli.history_location import open_source
+from slimjobs.deploy.cli.history_source import HistorySource, OutputNotFound
 from slimjobs.deploy.cli.latest_run import run_or_latest
-from slimjobs.deploy.cli.options import LogLocation, history_options
+from slimjobs.deploy.cli.options import LogLocation, history_options, run_argument
 from slimjobs.deploy.cli.run_text import report_status
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
+
+OUTAGE_SECONDS: Final = 60.0
+"""How long --follow tries to resume."""
 
 
 @click.command("logs")
@@ -25,55 +30,105 @@ from slimjobs.deploy.streams import print_stderr
 @click.option("--follow", "-f", is_flag=True, help="Follow the output until the attempt ends.")
 @click.option("--tail", type=click.IntRange(min=0), help="Only the last lines.")
 @click.option("--attempt", type=click.IntRange(min=1), help="Number of the attempt [the latest].")
+@click.option("--timestamps", is_flag=True, help="Start each line with the time at which it was printed.")
+@click.option("--delete", is_flag=True, help="Remove the stored output of an expired run instead.")
 @history_options
 def show_output(
-    run: str, url: str, directory: LogLocation | None, *, follow: bool, tail: int | None, attempt: int | None
+    run: str,
+    url: str,
+    directory: LogLocation | None,
+    *,
+    follow: bool,
+    tail: int | None,
+    attempt: int | None,
+    timestamps: bool,
+    delete: bool,
 ) -> None:
-    """Write the output of a run to stdout, byte for byte. The NAME of a job means its latest run.
+    """Write the output of a run to stdout. The NAME of a job means its latest run.
 
-    Once a run has expired, and with --directory, only the end of the output of its failed attempts is available.
+    Output beyond SlimFaas__MaxOutputBytes loses its middle. Whatever is missing is reported on stderr.
+
+    The output of processes and containers is stored for StoreOutputDays, by default 7. After that, after a pod's TTL,
+    and with --directory, only the end that the history keeps is left: by default 4 KiB of each failed attempt.
     """
-    if follow and directory is not None:
-        raise click.UsageError("--follow needs a running service, not --directory.")
-    refusal: RequestRefused | None = None
-    if directory is None:
+    if directory is not None:
+        if follow or timestamps or delete:
+            flag = "--follow" if follow else "--timestamps" if timestamps else "--delete"
+            raise click.UsageError(f"{flag} needs a running service, not --directory.")
+        with open_source(url, directory) as source:
+            _show_kept(source, run_or_latest(source, run, for_output=True), attempt, tail)
+    elif delete:
+        if follow or timestamps or tail is not None or attempt:
+            raise click.UsageError("--delete removes the output of all attempts, and takes no option that reads it.")
+        connect(url).delete_logs(run_argument(run))
+        _notify(f"no output of {run} is stored any more; an end that the history keeps stays")
+    else:
+        client = connect(url)
+        output = AttemptOutput(
+            client.transport, _notify, attempt=attempt, tail=tail, timestamps=timestamps, follow=follow
+        )
         with open_source(url, None) as source:
             run = run_or_latest(source, run, for_output=not follow)
-        try:
-            write_output(_live_output(connect(url), run, follow=follow, tail=tail, attempt=attempt))
-            return
-        except RequestRefused as refused:
-            if refused.status not in (404, 410, *UNAVAILABLE):
-                raise
-            refusal = refused
-    try:
-        with open_source(url, directory) as source:
-            found = source.find_run(run if directory is None else run_or_latest(source, run, for_output=not follow))
-            if not (is_group := bool(found.get("Progress"))):
-                write_output(source.output(found["Id"], attempt, tail))
-    except (CommandError, ClientError):
-        if refusal is None or "History" in refusal.problem:
-            raise
-        raise refusal from None
-    if is_group:
-        advice = f"`slimjobs history --group {found['Id']}` lists its items"
-        raise CommandError(ExitCode.FAILED, f"a group has no output of its own; {advice}")
-    if attempt is None and (note := source.earlier_attempt_note(found)):
-        print_stderr(f"slimjobs: {note}")
-    if source.truncated:
-        print_stderr("slimjobs: only the end of this output was kept (KeepFailedOutputBytes)")
+            try:
+                ref = _reference(client, run)
+                write_output(_followed(client, ref, output) if follow else output.read(f"{run_path(ref)}/logs"))
+            except RequestRefused as refused:
+                if refused.status not in (404, 410, *UNAVAILABLE):
+                    raise
+                output.attempt = output.attempt if output.responses else attempt
+                _show_past(source, run, output, refused)
 
 
-def _live_output(client: Client, run: str, *, follow: bool, tail: int | None, attempt: int | None) -> Iterator[bytes]:
+def _reference(client: Client, run: str) -> RunRef:
     job, _, run_id = run.rpartition("/")
-    path = run_path(RunRef(job or client.get(run_id).job, run_id))
-    if follow:
-        state = JobRun(client.request("GET", path).body)
-        while state.attempts < (attempt or 1) and not state.has_ended:
-            report_status(run, state)
-            state = JobRun(client.request("GET", f"{path}?wait={POLL_SECONDS:g}").body)
-    query = {"follow": "true" if follow else None, "tail": tail, "attempt": attempt}
-    return client.stream(with_query(f"{path}/logs", query))
+    return RunRef(job or client.get(run_id).job, run_id)
+
+
+def _followed(client: Client, run: RunRef, output: AttemptOutput) -> Iterator[bytes]:
+    state = JobRun(client.request("GET", run_path(run)).body)
+    while state.attempts < (output.attempt or 1) and not state.has_ended:
+        report_status(str(run), state)
+        state = JobRun(client.request("GET", f"{run_path(run)}?wait={POLL_SECONDS:g}").body)
+    output.attempt = output.attempt or state.attempts or None  # a position is valid only for one attempt
+    return RunWatch(client.transport, run, None).follow(output, OUTAGE_SECONDS)
+
+
+def _show_past(source: HistorySource, run: str, output: AttemptOutput, live_error: RequestRefused) -> None:
+    """Show stored or kept output. If there is none, the live output's error says more, unless the run has expired."""
+    is_latest = output.attempt is None
+    try:
+        if not (found := source.find_run(run)).get("Progress"):
+            write_output(output.read(history_output_path(found["Id"])))
+    except (CommandError, ClientError) as error:
+        if "History" not in live_error.problem:
+            raise live_error from None
+        if isinstance(error, RequestRefused):
+            raise OutputNotFound(error.problem.get("detail", str(error))) from None
+        raise
+    _refuse_group(found)
+    source.kept_attempt = output.attempt
+    if is_latest and (note := source.earlier_attempt_note(found)):
+        _notify(note)
+
+
+def _show_kept(source: HistorySource, run: str, attempt: int | None, tail: int | None) -> None:
+    _refuse_group(found := source.find_run(run))
+    write_output(source.output(found["Id"], attempt, tail))
+    if attempt is None and (note := source.earlier_attempt_note(found)):
+        _notify(note)
+    if source.truncated:
+        has_succeeded = found["Status"] == "Succeeded" and source.kept_attempt == found["Attempts"]
+        _notify(describe_kept_end("KeepSucceededOutputBytes" if has_succeeded else "KeepFailedOutputBytes"))
+
+
+def _refuse_group(run: Row) -> None:
+    if run.get("Progress"):
+        advice = f"`slimjobs history --group {run['Id']}` lists its items"
+        raise CommandError(ExitCode.FAILED, f"a group has no output of its own; {advice}")
+
+
+def _notify(text: str) -> None:
+    print_stderr(f"slimjobs: {text}")
 
 
 def write_output(blocks: Iterable[bytes]) -> None:

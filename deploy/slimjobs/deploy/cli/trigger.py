@@ -12,6 +12,7 @@ from typing import Final
 import click
 
 from slimjobs.client import Client, ClientError, DryRunResult, JobRun, RequestRefused, RunRef, TriggerOptions
+from slimjobs.client.watch import RunWatch
 from slimjobs.deploy.cli import options as cli_options
 from slimjobs.deploy.cli.client import command_error, connect, print_warnings
 from slimjobs.deploy.cli.group_progress import ProgressBar, report_failed_items
@@ -232,16 +233,16 @@ def wait_for_run(client: Client, run: RunRef, *, logs: bool) -> JobRun:
         if state.status != "Running" or (state.progress is None and not logs):
             report_status(str(run), state)
 
-    def on_gap(attempt: int, error: ClientError | None) -> None:
-        if error is None:
-            print_stderr(f"slimjobs: part of this output was skipped here; `slimjobs logs {run}` shows what was kept")
+    def on_gap(attempt: int, error: ClientError | str) -> None:
+        if isinstance(error, str):
+            print_stderr(f"slimjobs: {error}")
         else:
             print_stderr(f"slimjobs: the output of attempt {attempt} is not available: {error}")
 
     try:
         if logs:
             try:
-                write_output(client.follow_logs(run, on_status=on_status, on_gap=on_gap))
+                write_output(RunWatch(client.transport, run, on_status).output(on_gap))
             except BrokenPipeError:  # nobody reads the output any more, but the exit code still depends on the run
                 discard_output()
         ended = client.wait(run, on_status=on_status, on_progress=ProgressBar().show)

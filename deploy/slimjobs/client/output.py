@@ -1,0 +1,136 @@
+"""Reads the output of one attempt over any number of requests: each byte once, and a notice for whatever is missing."""
+
+from __future__ import annotations
+
+import json
+import zlib
+from binascii import a2b_base64
+from collections.abc import Callable, Iterable, Iterator
+from email.message import Message
+from itertools import chain
+from typing import Final
+
+from slimjobs.client.errors import RequestRefused, ResponseLost, ServerTooOld
+from slimjobs.client.transport import HttpTransport, with_query
+
+_NDJSON: Final = "application/x-ndjson"
+_ACCEPT: Final = {"Accept": f"{_NDJSON}, text/plain;q=0.5"}
+
+_CAUSES: Final = {
+    "disk": "the runner's disk was short of space",
+    "engine": "the container engine or the kubelet did not keep it",
+}
+_NO_POSITION: Final = "a part of this output may be missing: it cannot be resumed where the connection broke"
+
+
+class AttemptOutput:
+    """`on_notice` gets a sentence for each gap, and if times were wanted but are not there."""
+
+    def __init__(
+        self,
+        transport: HttpTransport,
+        on_notice: Callable[[str], None],
+        *,
+        attempt: int | None,
+        tail: int | None = None,
+        timestamps: bool = False,
+        follow: bool = False,
+    ) -> None:
+        self._transport, self._on_notice = transport, on_notice
+        self._tail, self._timestamps, self._follow = tail, timestamps, follow
+        self.attempt = attempt
+        """None for the latest. A response with stored or kept output sets it."""
+        self.responses = 0
+        self._position: str | None = None
+        self._delivered = self._checksum = 0
+
+    def read(self, path: str) -> Iterator[bytes]:
+        """What is new in one response of a route for output. After a `ClientError`, another call resumes."""
+        headers, blocks = self._request(path)
+        self.responses += 1
+        self.attempt = int(headers.get("X-SlimFaas-Attempt", 0)) or self.attempt
+        if headers.get("X-SlimFaas-Timestamps") == "false":
+            self._timestamps = False
+            self._on_notice("this output has no times")
+        if headers.get("X-SlimFaas-Output") == "kept":
+            yield from self._read_kept(headers, b"".join(blocks))
+            return
+        parts = self._parts(blocks) if headers.get_content_type() == _NDJSON else ((each, None) for each in blocks)
+        if self._delivered and self._position is None:
+            parts = self._without_delivered(parts)
+        for content, position in parts:
+            self._position = position
+            if content:
+                self._delivered, self._checksum = self._delivered + len(content), zlib.crc32(content, self._checksum)
+                yield content
+
+    def _request(self, path: str) -> tuple[Message, Iterator[bytes]]:
+        query = {
+            "follow": "true" if self._follow else None,
+            "tail": 0 if self._delivered and self._tail is not None else self._tail,
+            "attempt": self.attempt,
+            "timestamps": "true" if self._timestamps else None,
+            "position": self._position,
+        }
+        heads: list[Message] = []
+        timeout, retry_seconds = (None, 0) if self._follow else (self._transport.timeout, None)
+        blocks = self._transport.stream(with_query(path, query), _ACCEPT, timeout, heads.append, retry_seconds)
+        try:
+            first = next(blocks, b"")
+        except RequestRefused as refused:  # nodes up to 0.3.0 know neither parameter
+            if refused.status == 400 and "unknown parameter 'timestamps'" in str(refused.problem):
+                raise ServerTooOld(self._transport.url, "show the times of output") from None
+            if refused.status != 400 or self._position is None:
+                raise
+            self._position = None
+            return self._request(path)
+        return heads[0], chain([first], blocks)
+
+    def _read_kept(self, headers: Message, kept: bytes) -> Iterator[bytes]:
+        if self._delivered:  # the kept end has no positions, and would repeat a part
+            self._on_notice(_NO_POSITION)
+            return
+        if kept:
+            yield kept
+        if "X-SlimFaas-Truncated" in headers:
+            key = headers.get("X-SlimFaas-Left-Out-By", "KeepFailedOutputBytes or KeepSucceededOutputBytes")
+            self._on_notice(describe_kept_end(key))
+
+    def _parts(self, blocks: Iterable[bytes]) -> Iterator[tuple[bytes, str | None]]:
+        """Each content, and the position after it."""
+        rest = b""
+        for block in blocks:
+            *lines, rest = (rest + block).split(b"\n")
+            for part in filter(None, map(json.loads, lines)):
+                if part.get("End"):
+                    return
+                yield a2b_base64(part.get("Content", "")), part.get("Position")
+                if cause := part.get("LeftOutBy"):
+                    self._on_notice(_describe_gap(part.get("LeftOut"), cause))
+        raise ResponseLost(self._transport.url, "the output breaks off", False)
+
+    def _without_delivered(self, parts: Iterable[tuple[bytes, str | None]]) -> Iterator[tuple[bytes, str | None]]:
+        """Resume without a position, as with an older node: skip as many bytes, and check that they are the same."""
+        if self._tail is not None:
+            self._on_notice(_NO_POSITION)
+            yield from parts
+            return
+        remaining, checksum = self._delivered, 0
+        for content, position in parts:
+            skipped = content[:remaining]
+            remaining, checksum = remaining - len(skipped), zlib.crc32(skipped, checksum)
+            if not remaining:
+                if skipped and checksum != self._checksum:
+                    self._on_notice(_NO_POSITION)
+                yield content[len(skipped) :], position
+        if remaining:
+            self._on_notice(_NO_POSITION)
+
+
+def describe_kept_end(key: str) -> str:
+    return f"only the end of this output was kept ({key})"
+
+
+def _describe_gap(size: int | None, cause: str) -> str:
+    what = "a part of this output may be missing" if size is None else f"{size:,} bytes of this output were left out"
+    return f"{what}: {_CAUSES[cause]}" if cause in _CAUSES else f"{what} ({cause})"

@@ -1,0 +1,182 @@
+"""The output of expired runs, its times and its gaps, through real nodes and commands."""
+
+import re
+import time
+from contextlib import contextmanager
+from datetime import datetime
+
+import pytest
+
+from slimjobs.client import AccessDenied, Client, NotFound, RequestInvalid, RequestRefused, ServerTooOld
+from slimjobs.core.configuration.definitions import store_output_days
+from slimjobs.core.configuration.jobs import read_configuration
+from tests.client.support.relay import PASS, cut_after, refuse_with, relay
+from tests.compatibility.mixed_versions.builds import THIRD_CODE, extract_release
+from tests.support.nodes import Node, configuration, node, slimjobs
+from tests.support.processes import until
+
+EXTERNAL = {"X-Forwarded-For": "192.0.2.1"}
+JOBS = {
+    "count": {"Command": ["seq"]},
+    "script": {"Command": ["sh", "-c"], "BackoffLimit": 0},
+    "secret": {"Command": ["echo", "secret"], "KeepSucceededOutputBytes": 0},
+}
+LIMITED = {"SlimFaas__MaxOutputBytes": "20000"}
+WHOLE = "".join(f"{number}\n" for number in range(1, 10001))
+CUT = f"{WHOLE[:10000]}\n[... 28894 bytes left out ...]\n{WHOLE[-10000:]}"
+NOTICE = "28,894 bytes of this output were left out (SlimFaas__MaxOutputBytes)"
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory):
+    with node(tmp_path_factory.mktemp("stored") / "data", JOBS, SlimFaas__MaxFinishedJobs="1", **LIMITED) as running:
+        yield running.ready()
+
+
+@pytest.fixture(scope="module")
+def released(tmp_path_factory):
+    """Starts a command of release 0.3.0."""
+    build = extract_release(tmp_path_factory.mktemp("release"), release=THIRD_CODE)
+    path = {"PYTHONPATH": build.environment({})["PYTHONPATH"]}
+    return lambda settings, command: Node(settings | path, command, build.command(build.tree / "imports"))
+
+
+def expired(client, job, *arguments):
+    run = client.wait(client.trigger(job, arguments, overrides={"TtlSecondsAfterFinished": 1})).ref
+    until(lambda: run.id not in [each.id for each in client.current_runs(job)], "the run has expired")
+    return run
+
+
+def get(client, path, headers=None):
+    heads = []
+    return b"".join(client.stream(path, headers, on_headers=heads.append)).decode(), heads[0]
+
+
+@contextmanager
+def with_shared_runner(tmp_path, start):
+    address = {"SlimFaas__Runner": f"unix:{tmp_path}/socket"}
+    with start({"SlimData__Directory": str(tmp_path / "runner"), **address, **LIMITED}, "runner") as runner:
+        runner.ready()
+        with node(tmp_path / "data", JOBS, **address) as served:
+            yield served, runner
+
+
+@pytest.mark.parametrize(
+    ("keys", "days"),
+    [
+        ({}, 7),
+        ({"TtlSecondsAfterFinished": 0}, 0),
+        ({"KeepFailedOutputBytes": 0}, 0),
+        ({"KeepSucceededOutputBytes": 0}, 0),
+        ({"KeepSucceededOutputBytes": 0, "TtlSecondsAfterFinished": 0, "StoreOutputDays": 2}, 2),
+    ],
+)
+def test_job_that_keeps_no_output_stores_none_by_default(keys, days):
+    definition = read_configuration(configuration({"job": keys})).configuration.definitions["job"]
+    assert [store_output_days(definition, level) for level in (3, 4)] == [0, days]
+
+
+def test_stored_output_is_for_internal_callers_until_it_is_deleted(served):
+    warnings = []
+    client = Client(served.url, on_warning=warnings.append)
+    run = expired(client, "count", "10000")
+    text, headers = get(client, path := f"/runs/{run.id}/logs")
+    shown = [headers[f"X-SlimFaas-{name}"] for name in ("Output", "Attempt", "Left-Out", "Left-Out-By")]
+    assert (text, shown) == (CUT, ["stored", "1", "28894", "SlimFaas__MaxOutputBytes"])
+    assert (client.logs(run), client.logs(run, tail=1), warnings) == (CUT, "10000\n", [f"{run}: {NOTICE}"])
+    assert b"".join(client.follow_logs(run)).decode() == CUT
+    for target, caller in ((f"/job/{run}/logs", None), (path, EXTERNAL)):
+        with pytest.raises(NotFound):
+            get(client, target, caller)
+    with pytest.raises(RequestInvalid, match="position"):
+        get(client, f"{path}?position=-1")
+    with pytest.raises(AccessDenied):
+        client.request("DELETE", path, headers=EXTERNAL)
+    client.delete_logs(run)
+    with pytest.raises(NotFound, match="StoreOutputDays"):
+        client.logs(run)
+
+
+@pytest.mark.slow
+def test_commands_show_times_report_gaps_and_delete(served):
+    def logs(*arguments):
+        result = slimjobs("logs", *map(str, arguments), SLIMJOBS_URL=served.url)
+        return result.returncode, result.stdout, result.stderr
+
+    began, client = time.time(), served.client
+    old, new = (client.wait(client.trigger("count", ["10000"])).ref for _ in range(2))  # the second displaces the first
+    assert logs(old) == logs("-f", new) == (0, CUT, f"slimjobs: {NOTICE}\n")
+    stamp, line = logs("--timestamps", "--tail", 1, old)[1].split(" ")
+    assert line == "10000\n"
+    assert began <= datetime.fromisoformat(stamp).timestamp() <= time.time()
+    assert "by deleting the run" in logs("--delete", new)[2]
+    assert [logs(*each)[0] for each in (("--delete", "count"), ("--delete", old), (old,))] == [2, 0, 1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("timestamps", [False, True])
+def test_follower_that_has_passed_the_limit_resumes_without_gap_or_repeat(served, tmp_path, timestamps):
+    """The job prints each batch only when the follower has the one before, so the follower misses nothing."""
+    wait = f"until [ -e {tmp_path}/$n ]; do sleep 0.01; done"
+    run = served.client.trigger("script", [f"for n in $(seq 1000 1000 10000); do seq $((n - 999)) $n; {wait}; done"])
+    until(lambda: served.client.get(run).attempts, "it has started")
+    cut = cut_after(b'"Position":"%d"}\n' % WHOLE.index("8001\n"))
+    seems_complete = refuse_with(
+        b"HTTP/1.0 200 OK\r\nX-SlimFaas-Index: 1\r\nContent-Type: application/x-ndjson\r\n\r\n{}\n"
+    )
+    text, gaps = "", []
+    with relay(served, PASS, cut, seems_complete) as proxy:
+        for block in Client(proxy.url).follow_logs(run, on_gap=lambda *gap: gaps.append(gap), timestamps=timestamps):
+            text += block.decode()
+            (tmp_path / str(text.count("\n"))).touch()
+    assert (re.subn(r"(?m)^\S+Z ", "", text), gaps) == ((WHOLE, 10000 * timestamps), [])
+
+
+@pytest.mark.slow
+def test_kept_end_stands_in_while_the_runner_is_away(tmp_path):
+    with with_shared_runner(tmp_path, Node) as (served, runner):
+        run = expired(served.client, "script", "seq 10000; false")
+        runner.kill()
+        text, headers = get(served.client, f"/runs/{run.id}/logs?timestamps=true")
+        shown = [headers[f"X-SlimFaas-{name}"] for name in ("Output", "Timestamps", "Left-Out-By")]
+        assert (text, shown) == (WHOLE[-4096:], ["kept", "false", "KeepFailedOutputBytes"])
+        with pytest.raises(RequestRefused, match="cannot be deleted now"):
+            served.client.delete_logs(run)
+    with with_shared_runner(tmp_path, Node) as (served, _):
+        assert served.client.logs(run) == CUT
+
+
+@pytest.mark.slow
+def test_released_runner_serves_output_with_positions(tmp_path, released):
+    with with_shared_runner(tmp_path, released) as (served, _):
+        warnings = []
+        client = Client(served.url, on_warning=warnings.append)
+        run = client.wait(client.trigger("count", ["10000"])).ref
+        assert client.logs(run, timestamps=True) == CUT
+        assert warnings == [f"{run}: this output has no times", f"{run}: {NOTICE}"]
+        assert get(client, f"/job/{run}/logs?position=40000")[0] == WHOLE[40000:]
+        with pytest.raises(NotFound):
+            client.logs(run := expired(client, "count", "1"))
+        client.delete_logs(run)
+
+
+@pytest.mark.slow
+def test_upgrade_reads_old_files_and_stores_nothing_that_a_job_did_not_want_kept(tmp_path, released):
+    settings = {"SlimData__Directory": str(tmp_path), "SlimFaas__JobsConfiguration": configuration(JOBS), **LIMITED}
+    with released(settings, "serve") as old:
+        run = old.client.wait(old.client.trigger("count", ["10000"], overrides={"TtlSecondsAfterFinished": 3600}))
+        with relay(old, PASS, cut_after(b"\n77\n")) as proxy:
+            assert b"".join(Client(proxy.url).follow_logs(run)).decode() == CUT
+        for request in (old.client.delete_logs, lambda run: old.client.logs(run, timestamps=True)):
+            with pytest.raises(ServerTooOld):
+                request(run)
+        old.stop()
+    with Node(settings) as new:
+        client, status = new.client, "/jobs/status?job=secret"
+        assert client.logs(run) == CUT
+        until(
+            lambda: client.request("GET", status).body["Definitions"][0]["Definition"]["StoreOutputDays"] == 0,
+            "the level has risen",
+        )
+        with pytest.raises(NotFound):
+            client.logs(expired(client, "secret"))

@@ -21,7 +21,7 @@ from slimjobs.core.configuration.schedules import due_times
 from slimjobs.core.decide.commands import Configure, Configured
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.pools import decide_pools
-from slimjobs.core.decide.schedules.management import Calendar, decide_declared
+from slimjobs.core.decide.schedules.management import NO_INSTANTS, Calendar, KnownInstants, decide_declared
 from slimjobs.core.ports import NOTE_SUFFIX, FoundDefinition
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved, DiscoveryRefused
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
@@ -40,7 +40,9 @@ HIDDEN: Final = (
 )
 
 
-def decide_configuration(state: State, command: Configure, calendar: Calendar, wall_ms: int) -> Decision:
+def decide_configuration(
+    state: State, command: Configure, calendar: Calendar, wall_ms: int, instants: KnownInstants = NO_INSTANTS
+) -> Decision:
     """Declare what is new or changed, and remove what is gone. No events if unchanged."""
     # A node that was started without a configuration must not remove the jobs of the whole cluster.
     if command.only_first and state.configured:
@@ -59,7 +61,7 @@ def decide_configuration(state: State, command: Configure, calendar: Calendar, w
         events.append(DefinitionDeclared(next_number, name, proposed.source, proposed.definition))
         next_number += 1
     events += map(DefinitionRemoved, sorted(removed))
-    events += decide_declared(state, Source.CONFIGURATION, command.schedules, calendar, wall_ms)
+    events += decide_declared(state, Source.CONFIGURATION, command.schedules, calendar, wall_ms, instants)
     return Decision(Configured(bool(events)), tuple(events))
 
 

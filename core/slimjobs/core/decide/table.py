@@ -23,6 +23,7 @@ class LeaderContext(msgspec.Struct, frozen=True):
     """What the leader knows besides the state: its settings, its recent retries, and the condition of the members."""
 
     calendar: management.Calendar
+    first_instants: management.KnownInstants
     image_required: bool
     is_selection_outdated: Callable[[commands.Trigger], bool]
     limits_for_ended_runs: Callable[[], Limits]
@@ -152,7 +153,7 @@ _ROWS: Final = (
         commands.Configure,
         commands.Configured,
         decide=lambda command, ctx: definitions.decide_configuration(
-            ctx.state, command, ctx.leader.calendar, ctx.wall_ms
+            ctx.state, command, ctx.leader.calendar, ctx.wall_ms, ctx.leader.first_instants
         ),
         validate=None,
         is_repeatable=False,

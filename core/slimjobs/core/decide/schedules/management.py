@@ -39,6 +39,10 @@ from slimjobs.projections.state import DEFAULT_DEFINITION, State
 Calendar = Callable[[Plan], Timetable]
 """The timetable of a plan. Timetables are cached, since many schedules share one."""
 
+KnownInstants = Mapping[tuple[str, str], int]
+"""The next instants that were found before a decision, by expression and time zone."""
+
+NO_INSTANTS: Final[KnownInstants] = {}
 REMOVAL_DETAIL: Final = "removed or changed before the service saw that it was due"
 
 
@@ -236,7 +240,12 @@ def _find_schedule(state: State, job: str, schedule: ScheduleId, caller: Rights)
 
 
 def decide_declared(
-    state: State, source: Source, declared: Mapping[str, Sequence[Plan]], calendar: Calendar, wall_ms: int
+    state: State,
+    source: Source,
+    declared: Mapping[str, Sequence[Plan]],
+    calendar: Calendar,
+    wall_ms: int,
+    instants: KnownInstants = NO_INSTANTS,
 ) -> tuple[Event, ...]:
     """Make these the schedules of this source: add new ones, remove those that are gone, and keep the rest.
 
@@ -254,8 +263,13 @@ def decide_declared(
         )
     for schedule, (job, plan) in desired.items():
         if schedule not in known:
-            added, previous = _added(schedule, job, source, plan, calendar, at), gone.get(_timing_key(job, plan))
-            events.append(_continue_from(previous.pop(0), added) if previous else added)
+            previous = same.pop(0) if (same := gone.get(_timing_key(job, plan))) else None
+            if previous is None or previous.is_paused:
+                due = instants.get((plan.expression, plan.time_zone)) or next_instant(calendar(plan), at)
+            else:
+                due = previous.next_due
+            added = ScheduleAdded(schedule, job, source, plan, due)
+            events.append(added if previous is None else _continue_from(previous, added))
     return tuple(events)
 
 
@@ -268,7 +282,6 @@ def _continue_from(previous: Schedule, added: ScheduleAdded) -> ScheduleAdded:
     tracks_runs = added.plan.concurrency is not ConcurrencyPolicy.ALLOW
     return msgspec.structs.replace(
         added,
-        next_due=added.next_due if previous.is_paused else previous.next_due,
         last_fired=previous.last_fired,
         paused_since=previous.paused_since,
         unfinished=tuple(previous.unfinished) if tracks_runs else (),

@@ -100,6 +100,9 @@ class RequestDispatcher:
             request = self.waiting[0]
             message = request.message
             if isinstance(message, CommandRequest):
+                if not self._executor.prepare(message.command, now):
+                    self.has_more = True
+                    return
                 if not self._executor.execute(request, message, now):
                     return
                 runs += message.command.batch_size()

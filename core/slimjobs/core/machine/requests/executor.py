@@ -4,7 +4,16 @@ from __future__ import annotations
 
 import msgspec
 
-from slimjobs.core.decide.commands import CancelRun, Command, Deleted, DeleteRun, RunSchedule, Transferred, Trigger
+from slimjobs.core.decide.commands import (
+    CancelRun,
+    Command,
+    Configure,
+    Deleted,
+    DeleteRun,
+    RunSchedule,
+    Transferred,
+    Trigger,
+)
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import DiskFull, OutcomeUnknown, Refusal
 from slimjobs.core.decide.runs.dry_run import dry_run_of
@@ -15,6 +24,7 @@ from slimjobs.core.machine.cluster.members import Members
 from slimjobs.core.machine.disk_gauge import DEMAND_WAIT_NS
 from slimjobs.core.machine.inputs import CommandRequest, Now, Token
 from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.leader.first_instants import FirstInstants
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.leader.transfer import LeadershipTransfer
 from slimjobs.core.machine.memory_gauge import MemoryGauge
@@ -69,8 +79,10 @@ class CommandExecutor:
         self._timeout_ns = int(settings.request_timeout_seconds * 1e9)
         self._retries = RecentRetries(journal.state.index)
         self._waiting_for_disk: Token | None = None
+        self._first_instants = FirstInstants(timetables)
         self._leader = LeaderContext(
             calendar=timetables,
+            first_instants=self._first_instants.found,
             image_required=settings.image_required,
             is_selection_outdated=self._retries.is_outdated,
             limits_for_ended_runs=memory.limits_for_ended_runs,
@@ -82,6 +94,10 @@ class CommandExecutor:
     def on_elected(self) -> None:
         """Start to lead, with a state that has all earlier records."""
         self._retries.reset(self._journal.state.index)
+
+    def prepare(self, command: Command, now: Now) -> bool:
+        """Do a part of the work that would make a command's decision too long. True if it can be executed now."""
+        return type(command) is not Configure or self._first_instants.prepare(self._journal.state, command, now.wall_ms)
 
     def execute(self, request: PendingRequest, message: CommandRequest, now: Now) -> bool:
         """Execute a command. Returns False if it must wait for the disk, and be executed again later."""

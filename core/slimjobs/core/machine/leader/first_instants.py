@@ -1,0 +1,50 @@
+"""Finds the first instants of a configuration's new schedules over several turns of the machine.
+
+One takes up to a millisecond. A thousand in one decision would delay a throttled leader's heartbeats until an election.
+"""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import Final
+
+from slimjobs.core.decide.commands import Configure
+from slimjobs.core.decide.schedules.management import Calendar, next_instant
+from slimjobs.eventlog.events.definitions import Source
+from slimjobs.projections.schedules.tables import NEVER
+from slimjobs.projections.state import State
+
+MAX_INSTANTS_PER_TURN: Final = 50
+
+
+class FirstInstants:
+    """`found` has the next instant of each expression and time zone. It outlasts a request that times out."""
+
+    def __init__(self, calendar: Calendar) -> None:
+        self.found: dict[tuple[str, str], int] = {}
+        self._calendar = calendar
+        self._at = self._level = 0
+
+    def prepare(self, state: State, command: Configure, wall_ms: int) -> bool:
+        """Find some of the instants that the command needs. True if none is left."""
+        at = max(state.at, wall_ms)
+        if at < self._at or state.level != self._level:  # there may be earlier instants now
+            self.found.clear()
+        self._at, self._level = at, state.level
+        continued = {
+            (each.job, each.plan.expression, each.plan.time_zone)
+            for each in state.schedules.by_id.values()
+            if each.source is Source.CONFIGURATION and not each.is_paused
+        }
+        needed = {
+            (plan.expression, plan.time_zone): plan
+            for job, plans in command.schedules.items()
+            for plan in plans
+            if (job, plan.expression, plan.time_zone) not in continued
+        }
+        for times in [times for times, instant in self.found.items() if times not in needed or NEVER < instant <= at]:
+            del self.found[times]
+        missing = {times: plan for times, plan in needed.items() if times not in self.found}
+        for times, plan in islice(missing.items(), MAX_INSTANTS_PER_TURN):
+            self.found[times] = next_instant(self._calendar(plan), at)
+        return len(missing) <= MAX_INSTANTS_PER_TURN

@@ -17,6 +17,7 @@ from tests.mutants import (
     parameters,
     pools,
     requeues,
+    rest,
     restrictions,
     run_actions,
     schedules,
@@ -38,6 +39,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     *notifications.MUTANTS,
     *requeues.MUTANTS,
     *run_actions.MUTANTS,
+    *rest.MUTANTS,
     *restrictions.MUTANTS,
     *secret_files.MUTANTS,
 )

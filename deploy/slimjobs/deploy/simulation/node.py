@@ -16,7 +16,7 @@ import trio
 from slimjobs.core import ports
 from slimjobs.core.configuration.jobs import Configuration
 from slimjobs.core.configuration.settings import Settings
-from slimjobs.core.decide.commands import Command
+from slimjobs.core.decide.commands import Command, RunsAccepted
 from slimjobs.core.decide.errors import NoLeader, NotPossible, OutcomeUnknown, Refusal
 from slimjobs.core.machine import inputs, outputs
 from slimjobs.core.machine.requests.queries import Query, ShowRun
@@ -129,7 +129,8 @@ class VirtualNode(MachineService):
         if not self._world.responses_to_lose:
             return reply
         self._world.responses_to_lose -= 1
-        return Reply(reply.index, OutcomeUnknown())
+        runs = reply.value.runs if isinstance(reply.value, RunsAccepted) else command.new_runs()
+        return Reply(reply.index, OutcomeUnknown(runs))
 
     async def query(self, query: Query, stale: bool = False) -> Reply:
         """See `NodeService`. A wait for a run lasts until the horizon, whatever its seconds, and is refused then."""

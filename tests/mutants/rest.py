@@ -1,0 +1,62 @@
+"""Mutants of what the routes and the history add to the machine. The fault simulator cannot find these."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from tests.mutants.mutant import Mutant
+
+CALLERS: Final = ("simulation/rest/test_callers.py::test_work_is_done_once_and_limits_hold[0]",)
+
+MUTANTS: Final[Sequence[Mutant]] = (
+    Mutant(
+        "rest-bulk-retry-takes-retried-runs",
+        "http/routes/run_actions.py",
+        "retried=not include_retried and not requested.ids,",
+        "retried=False,",
+        CALLERS,
+    ),
+    Mutant(
+        "rest-bulk-retry-takes-cancelled-runs",
+        "http/routes/run_actions.py",
+        "cancelled=requested.reason != CANCELLED and not requested.ids,",
+        "cancelled=False,",
+        CALLERS,
+    ),
+    Mutant(
+        "rest-bulk-retry-takes-items-beside-their-group",
+        "core/node/history/retries.py",
+        "            self._take_groups(skips)\n",
+        "",
+        CALLERS,
+    ),
+    Mutant(
+        "rest-group-retry-repeats-repaired-item",
+        "core/node/history/retries.py",
+        "if skips.done_items and state is WorkState.DONE:",
+        "if False:",
+        CALLERS,
+    ),
+    Mutant(
+        "rest-group-retry-ignores-work-under-way",
+        "http/routes/run_actions.py",
+        "if (refusal := refuse_group_retry(source)) is not None:",
+        "if (refusal := None) is not None:",
+        CALLERS,
+    ),
+    Mutant(
+        "rest-bulk-action-ignores-the-role",
+        "projections/runs/selection.py",
+        "and caller.covers(run.job)",
+        "",
+        CALLERS,
+    ),
+    Mutant(
+        "rest-bulk-action-ends-items-before-their-group",
+        "core/node/selection.py",
+        "selected.add(state, run)",
+        "selected.runs += run",
+        CALLERS,
+    ),
+)

@@ -92,6 +92,7 @@ EVENTS: tuple[Event, ...] = (
     runs.RunBound(RUN, "uid"),
     runs.AttemptStarted(RUN, 1, AT),
     runs.AttemptEnded(RUN, 1, AT, 137, "OOMKilled"),
+    runs.AttemptEnded(RUN, 1, AT, 0, "Completed", "the secret file of A is empty"),
     runs.AttemptEnded(RUN, 1, AT, None, "NodeLost"),
     runs.ImageNotPulled(RUN, "no such image"),
     runs.ImageWaitEnded(RUN),
@@ -189,7 +190,6 @@ EVENTS: tuple[Event, ...] = (
     runs.GroupEnqueued(RUN, 3),
     runs.RunEnqueued(RUN, "fib", 7, group=runs.RunId(b"9876543210")),
     runs.GroupEnded(RUN, 3, 2),
-    runs.AttemptEnded(RUN, 1, AT, 0, "Completed", "the secret file of A is empty"),
     runs.ResultKept(RUN, b"42\xff", truncated=True),
     cluster.DefinitionDeclared(
         14,

@@ -179,7 +179,7 @@ def _without_unset_parameters(definition: Definition, container: JsonObject, whe
     for variable in variables:
         if isinstance(value := variable.get("value"), str):
             variable["value"] = without_references(value, unset)
-    words = {
+    words: JsonObject = {
         key: [without_references(word, unset) for word in _expected(container[key], list[str], f"{where}.{key}")]
         for key in ("command", "args")
         if key in container

@@ -200,7 +200,7 @@ async def test_retry_with_key_enqueues_once(client):
     await started(client)
     run = await cancelled(client)
     first, again = [await client.post(f"/runs/{run}/retry", headers=KEY) for _ in range(2)]
-    assert (again.json, again.headers["idempotent-replayed"]) == (first.json, "true")
+    assert (again.json, again.headers["idempotent-replayed"]) == (first, "true")
     assert (await client.get(f"/job/slow/{first.json['Id']}")).json["RetryOf"] == run
     assert (await client.get(f"/runs/{run}")).json["Retries"] == [first.json["Id"]]
 
@@ -336,10 +336,11 @@ async def test_bulk_retry_with_key_enqueues_once(client, monkeypatch, matching):
     await started(client)
     originals = [await cancelled(client) for _ in range(matching)]
     assert await count(client, OF_CANCELLED, headers=KEY) == matching
+    first = {"Count": matching, "SkippedRetried": 0, "SkippedCancelled": 0}
     for _ in range(4):  # more runs match, and then too many
         await cancelled(client)
         again = await client.post(OF_CANCELLED, headers=KEY)
-        assert (again.json, again.headers["idempotent-replayed"]) == ({"Count": matching}, "true")
+        assert (again.json, again.headers["idempotent-replayed"]) == (first, "true")
     assert [each["RetryOf"] for each in (await client.get("/job/slow?status=Queued")).json] == originals
     assert (await client.post("/runs/retry?job=brief", headers=KEY)).status == 422
     assert (await client.post(f"{OF_CANCELLED}&includeRetried=true", headers=KEY)).status == 422

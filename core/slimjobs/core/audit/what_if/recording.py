@@ -256,6 +256,7 @@ class Recording:
                 return self._read_admission(self._live[run], index, record)
             case RunBound(run) | GroupEnqueued(run):  # a group is cancelled and deleted like a bound run
                 self._live[run].facts.is_bound = True
+                return event == GroupEnqueued(run, 0)  # nothing else tells that it must get no items
             case AttemptEnded(run):
                 self._live[run].facts.exit_code = event.exit_code
             case _:

@@ -335,13 +335,15 @@ class WhatIfSimulation:
         for event in events:
             if type(event) is runs.RunEnqueued:
                 items.setdefault(event.group, []).append(event)
+            elif type(event) is runs.GroupEnqueued:
+                items[event.run] = []
         withdrawn: list[runs.RunId] = []
         has_declared_schedules = False
         for event in events:
             match event:
                 case runs.RunEnqueued(run, group=None):
                     self._trigger(
-                        event, items.get(run, ()), due, EXTERNAL if record.cause == causes.EXTERNAL else ADMINISTRATOR
+                        event, items.get(run), due, EXTERNAL if record.cause == causes.EXTERNAL else ADMINISTRATOR
                     )
                 case runs.RunDue(run):
                     if isinstance(started := decide_start(state, commands.StartRun(run, internal=True)), Decision):
@@ -381,10 +383,10 @@ class WhatIfSimulation:
             self._declare_cron_job_schedules(events)
 
     def _trigger(
-        self, event: runs.RunEnqueued, items: Sequence[runs.RunEnqueued], due: set[runs.RunId], caller: Rights
+        self, event: runs.RunEnqueued, items: list[runs.RunEnqueued] | None, due: set[runs.RunId], caller: Rights
     ) -> None:
         wall_ms = self.state.at
-        for each in (event, *items):  # the leader's clock may have been behind the log's time
+        for each in (event, *(items or ())):  # the leader's clock may have been behind the log's time
             if each.overrides.not_before is not None and each.run not in due:
                 wall_ms = min(wall_ms, each.overrides.not_before - 1)
         request = commands.RunRequest(
@@ -394,7 +396,8 @@ class WhatIfSimulation:
             event.path,
             scheduled_at=event.scheduled_at,
             declared=event.declared,
-            items=tuple(commands.ItemRequest(each.job, each.overrides) for each in items),
+            items=tuple(commands.ItemRequest(each.job, each.overrides) for each in items or ()),
+            is_repaired=items == [],
             owner=event.owner if event.overrides.concurrency_key else "",
         )
         trigger = commands.Trigger((request,), **caller.as_fields())

@@ -143,6 +143,7 @@ _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "schedule": _id,
     "retry_of": _id,
     "declared": _if_true,
+    "skipped": lambda counts, _: list(counts) or None,
     "requeues": _if_true,
     "replace_queued": _if_true,
     "catches_up": _if_true,

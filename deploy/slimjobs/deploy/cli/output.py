@@ -97,7 +97,10 @@ def _show_past(source: HistorySource, run: str, output: AttemptOutput, live_erro
     """Show stored or kept output. If there is none, the live output's error says more, unless the run has expired."""
     is_latest = output.attempt is None
     try:
-        if not (found := source.find_run(run)).get("Progress"):
+        found = source.find_run(run)
+        if link := found.get("LogsUrl"):
+            _notify(f"this run in the log store: {link}")
+        if not found.get("Progress"):
             write_output(output.read(history_output_path(found["Id"])))
     except (CommandError, ClientError) as error:
         if "History" not in live_error.problem:

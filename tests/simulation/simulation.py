@@ -40,6 +40,7 @@ from tests.simulation.predecessor import unsettled_foreign_jobs
 from tests.simulation.queue_operator import QueueOperator, with_follow_ups
 from tests.simulation.renames import Renames
 from tests.simulation.requeues import Requeues
+from tests.simulation.run_operator import RunOperator
 from tests.simulation.scenario import ELECTION_SECONDS, Scenario, ScenarioResult
 from tests.simulation.schedules import draw_command, draw_declared, removals
 from tests.simulation.server import INSTALLATION, FaultyOrchestrator
@@ -92,6 +93,7 @@ class Simulation(Chaos):
         self.clock_operator = ClockOperator(self)
         self.queue_operator = QueueOperator(self)
         self.pool_operator = PoolOperator(self)
+        self.run_operator = RunOperator(self)
         self.renames = Renames(self)
         self.start_deadlines = StartDeadlineChecker(self.world.consistency.checked)
         self.small_disks = SmallDisks(self)
@@ -123,6 +125,7 @@ class Simulation(Chaos):
         self.clock_operator.read(record)
         self.receivers.read(record)
         self.start_deadlines.read(record)
+        self.run_operator.checker.read(record)
 
     def _draw(self, rng: Random) -> None:
         election_seconds = rng.choice(ELECTION_SECONDS)
@@ -169,6 +172,7 @@ class Simulation(Chaos):
         self.world.timeline.after(0, self._inject_next)
         self.queue_operator.start()
         self.pool_operator.start()
+        self.run_operator.start()
         self.renames.start()
         self.world.run_for(self.scenario.seconds)
         self.faults_active = False

@@ -151,15 +151,15 @@ class ClientChecker:
             self._check_tries(caller.message.run, response)
         match caller.message, response.value:
             case commands.Trigger(runs), commands.RunsAccepted(accepted):
-                self._accepted([each.run for each in runs], accepted, runs[0].job)
+                self._accepted([each.run for each in runs], accepted)
             case commands.Trigger(runs), errors.OutcomeUnknown(unknown):
                 assert unknown == tuple(each.run for each in runs), "an unknown outcome must carry the run ids"
                 self.unknown.update(unknown)
             case commands.Trigger(runs), refusal:
                 assert isinstance(refusal, NOT_APPLIED), response
                 self._refuse(each.run for each in runs)
-            case commands.RunSchedule(run=run, job=job), commands.RunsAccepted(accepted):
-                self._accepted([run], accepted, job)
+            case commands.RunSchedule(run=run), commands.RunsAccepted(accepted):
+                self._accepted([run], accepted)
             case commands.RunSchedule(run=run), errors.OutcomeUnknown(unknown):
                 assert unknown == (run,), "an unknown outcome must carry the run ids"
                 self.unknown.add(run)
@@ -201,11 +201,11 @@ class ClientChecker:
             self._checked.count(Invariant.STOPPED)
             assert last in log.outcomes or last in log.cancelled, f"the try {last.hex()} goes on after {response}"
 
-    def _accepted(self, requested: list[RunId], accepted: tuple[RunId, ...], job: str) -> None:
+    def _accepted(self, requested: list[RunId], accepted: tuple[RunId, ...]) -> None:
         for run in accepted:
             self._checked.count(Invariant.ONE_END)
             assert run in self._consistency.enqueued, "a trigger is acknowledged that is not in the log"
-            self.acknowledged[run] = job
+            self.acknowledged[run] = self._consistency.log_checker.enqueued[run].job
         self._refuse(run for run in requested if run not in accepted)
 
     def _refuse(self, runs: Iterable[RunId]) -> None:

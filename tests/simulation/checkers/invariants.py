@@ -24,6 +24,7 @@ class Invariant(enum.StrEnum):
     REQUEUED = "each failure with tries left is requeued once, in its own record, or recorded as dropped"
     REPLACED = "only a queued run with the same key is replaced, none is left over, and no delay exceeds its bound"
     LAST_WORD = "with ReplaceQueued, no try is queued or admitted after a newer trigger of its key"
+    DONE_ONCE = "no retry of a group or of failures repeats work that has succeeded or is under way"
     GROUPS = "a group ends once, after its items; they start only while it is open, and its counts equal their states"
     INSTANTS = "every instant of a schedule fires once, or is skipped with a recorded reason"
     MADE_UP = "only a past instant without a run is made up for, and a scheduled run knows its instant"

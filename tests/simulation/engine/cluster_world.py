@@ -168,6 +168,7 @@ class ClusterWorld:
         self._trace = hashlib.blake2b(digest_size=16)
         self._process_count = 0
         self._last_node = 0
+        self.success_share = 0.9
         self.moves_ms = (1, 60)
         self._objects_move_at: int | None = None
         self.hosts = {name: self._host(name, names) for name in names}
@@ -517,7 +518,7 @@ class ClusterWorld:
     def _move(self) -> None:
         self._objects_move_at = None
         if moving := self.orchestrator.moving():
-            self.orchestrator.move(self.random.choice(moving), succeeds=self.random.random() < 0.9)
+            self.orchestrator.move(self.random.choice(moving), succeeds=self.random.random() < self.success_share)
         self.orchestrator_changed()
 
     def _observe_soon(self, host: Host, generation: int) -> None:

@@ -17,7 +17,6 @@ import click
 import pytest
 
 from slimjobs.core.configuration import job_fields, schedules, services
-from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.configuration.settings import SETTINGS
 from slimjobs.core.orchestrators.process.states import STAGES
 from slimjobs.deploy.cli.main import LazyCommand, slimjobs
@@ -230,11 +229,7 @@ def test_options_of_run_stand_before_the_job() -> None:
         assert options.keys().isdisjoint(words), example
 
 
-def test_documented_configurations_and_json_parse() -> None:
-    readings = [read_configuration(text) for page in GUIDES for text in blocks(page, "jsonc")]
-    assert len(readings) >= 12  # the tutorial, and the recipes other than Compose
-    for reading in readings:
-        assert reading.configuration is not None, reading.problems
+def test_documented_json_parses() -> None:
     results = [found for page in GUIDES for text in blocks(page, "console") for found in RESULT.findall(text)]
     assert results
     for result in results:

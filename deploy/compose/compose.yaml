@@ -32,7 +32,7 @@ services:
     environment:
       DOCKER_HOST: unix:///run/engine.sock
       SlimFaas__Orchestrator: Docker
-      SlimFaas__JobsConfigurationFile: /configuration/jobs.json
+      SlimFaas__JobsConfigurationFile: /configuration
       SlimFaas__AccessTokenFile: /database/tokens
       SlimData__Name: slimfaas
       SlimData__Directory: /database

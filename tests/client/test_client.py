@@ -2,7 +2,6 @@
 
 import doctest
 import inspect
-import json
 import pickle
 import re
 import subprocess
@@ -14,6 +13,7 @@ from itertools import islice
 from types import SimpleNamespace
 
 import pytest
+import yaml
 
 import slimjobs.client
 from slimjobs.client import (
@@ -39,7 +39,7 @@ from tests.support.processes import free_ports, until
 
 PAGE = "docs/reference/python-client.md"
 DEFINITIONS = {
-    **json.loads(next(blocks(PAGE, "json")))["Configurations"],
+    **yaml.safe_load(next(blocks(PAGE, "yaml")))["Configurations"],
     "echo": {"Command": ["sh", "-c", 'echo "$0" "$@" $TONE $SLIMFAAS_JOB_PATH']},
     "sleep": {"Command": ["sleep", "600"]},
     "imaged": {"Command": ["true"], "Image": "app:1"},

@@ -27,7 +27,7 @@ RECIPES = sorted(
     {f"recipes/{page.stem}" for page in REPOSITORY.glob("docs/recipes/*.md")} - {"recipes/compose", "recipes/sign-in"}
 )
 FAILING_COMMANDS = {
-    "getting-started": ["slimjobs check bad.json", "slimjobs status", "slimjobs run --wait nap soon"],
+    "getting-started": ["slimjobs check bad.yaml", "slimjobs status", "slimjobs run --wait nap soon"],
     "recipes/alert": ["slimjobs status"],
     "recipes/ci-token": ["slimjobs run drop-database"],
     "recipes/flaky-import": ["slimjobs run --logs import broken.csv"],

@@ -20,10 +20,7 @@ class ComposeProject:
     def __init__(self, engine: RealEngine, jobs: dict[str, Any], node: dict[str, object] | None = None) -> None:
         self._engine = engine
         self._folder = shutil.copytree(PROJECT_ROOT / "deploy/compose", engine.directory / "deploy/compose")
-        file = self._folder / "configuration/jobs.json"
-        configuration = json.loads(file.read_text())
-        configuration["Configurations"] |= jobs
-        file.write_text(json.dumps(configuration))
+        (self._folder / "configuration/more.json").write_text(json.dumps({"Configurations": jobs}))
         site = {"labels": {"SlimFaas/TimeoutSecondBeforeSetReplicasMin": "1"}}
         services = {"site": site, "slimfaas": node or {}}
         (self._folder / "compose.override.yaml").write_text(json.dumps({"services": services}))

@@ -3,7 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
+from slimjobs.core.configuration.cron import Timetable, parse_cron
 from slimjobs.core.decide import commands
+from slimjobs.core.machine.leader.first_instants import MAX_INSTANTS_PER_TURN
+from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Requeue, Source
 from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed, QueueLimitChanged, QueuePaused, QueueResumed
@@ -139,3 +142,21 @@ def test_groups_that_wait_for_each_other_are_listed(cap, key, is_stuck):
     world.request(delete(1, "one"))
     world.settle()
     assert (world.machine.state.groups, problems(world)) == ({}, ())
+
+
+def test_many_new_schedules_are_timed_over_several_turns(monkeypatch):
+    world, searches = started({"fib": JOB}), [0]
+    handle, next_after = Machine.handle, Timetable.next_after
+
+    def search(*arguments):
+        searches[-1] += 1
+        return next_after(*arguments)
+
+    monkeypatch.setattr(Machine, "handle", lambda *arguments: searches.append(0) or handle(*arguments))
+    monkeypatch.setattr(Timetable, "next_after", search)
+    for word in ("added", "changed"):
+        plans = tuple(Plan(f"{n % 60} {n // 60} 29 2 *", "UTC", Overrides(args=(word,))) for n in range(120))
+        assert reload(world, {"fib": JOB}, {"fib": plans}).changed
+        assert (max(searches), sum(searches)) == (MAX_INSTANTS_PER_TURN, len(plans))
+    expected = [Timetable(parse_cron(each.expression), "UTC").next_after(world.now.wall_ms) for each in plans]
+    assert [each.next_due for each in world.machine.state.schedules.of("fib")] == expected

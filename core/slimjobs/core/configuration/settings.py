@@ -115,7 +115,7 @@ class Settings:
         "SlimFaas__JobsConfigurationFile",
         kinds.optional(kinds.PATH),
         "",
-        "file with the jobs configuration; reloaded when it changes",
+        "YAML or JSON file with the jobs, or a folder of them; reloaded when it changes",
     )
     namespace: str = setting(
         "SlimFaas__Namespace",

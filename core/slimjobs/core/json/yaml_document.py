@@ -181,6 +181,8 @@ class _Builder:
         at, start = error.problem_mark.index, (error.context_mark or error.problem_mark).index
         line_start = self.text.rfind("\n", 0, at) + 1
         line, first = self.text[line_start : line_start + 1000].partition("\n")[0], self.text[start : start + 1]
+        if "nesting" in error.problem:  # libyaml reads ahead, and may reach its own limit first
+            return at, f"nested deeper than {MAX_DEPTH}"
         if "\t" in line.removesuffix(line.lstrip()) or self.text.startswith("\t", at):
             return at, "YAML does not allow a tab here; write spaces"
         if cron := _UNQUOTED_CRON.search(line):

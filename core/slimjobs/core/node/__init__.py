@@ -13,7 +13,8 @@ change the state only by sending commands, like any caller.
 - Starting: `host` detects the environment, and `startup` opens the directory, with `lock`.
 - Running: `service` is what `http` may use, and `program` implements it, with `clock`, `selection` and `memory_budget`.
 - Effects: `orchestrator_tasks` with `output_tail` and `declared_services`; `webhook_task` with `notifications`.
-- Files that operators edit: `configuration_task` proposes what `configuration_source` reads; `access_tokens` reloads
+- Files that operators edit: `configuration_task` proposes what `configuration_source` reloads from
+  `configuration_files`; `access_tokens` reloads
   the `token_file`.
 - Reports and copies: `problem_log`; `backup_task` and `full_backup`, with the formats in `backups`.
 - For a stopped node: `recovery` makes a new cluster from its directory, and `restoration` from a full backup.

@@ -40,6 +40,7 @@ def served(tmp_path_factory, jobs_file):
         "SlimFaas__JobsConfigurationFile": str(jobs_file),
         "SlimFaas__BackoffSeconds": "300",
         "SlimFaas__GraceSeconds": "60",
+        "SlimFaas__LogsUrl": "https://logs.example/?q={run}",
     }
     with node(tmp_path_factory.mktemp("node"), **settings) as running:
         yield running
@@ -60,6 +61,13 @@ def test_delayed_run_is_not_shown_as_waiting(page, served):
     expect(page.locator(".notice")).to_have_text(re.compile(r"^Due in [23] d.*not due before .* 06:30:00\.$"))
     expect(card(page, "Timeline")).to_contain_text(" 06:30:00.")
     expect(fact(page, "Waited")).to_have_count(0)
+
+
+def test_run_links_to_the_log_store(page, served):
+    run = served.trigger("backs-off")
+    visit(page, f"{served.url}/#/backs-off/{run}")
+    expect(fact(page, "Log store").get_by_role("link")).to_have_attribute("href", f"https://logs.example/?q={run}")
+    served.client.delete(f"backs-off/{run}")
 
 
 def test_pause_between_attempts_counts_down(page, served):

@@ -213,6 +213,12 @@ def test_phase_combines_job_and_pods(
     assert (found.phase, found.reason, found.detail) == (phase, reason, detail)
 
 
+def test_pause_between_attempts_has_its_end() -> None:
+    found = phases.observed(job(failed=1), (FAILED_POD,), 0)
+    assert found.next_attempt_at_ms == found.attempts[-1].ended_at_ms + 10_000
+    assert phases.observed(job(retries=0), (FAILED_POD,), 0).next_attempt_at_ms is None
+
+
 def test_initializing_pod_names_its_init_container() -> None:
     written: dict[str, Any] = copy.deepcopy(dict(pod_json("Pending", container(waiting("PodInitializing")))))
     written["spec"]["initContainers"] = [{"name": "proxy", "restartPolicy": "Always"}, {"name": "wait-for-db"}]

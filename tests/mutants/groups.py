@@ -4,8 +4,30 @@ from tests.mutants.mutant import Mutant
 
 GROUPS = "core/decide/runs/test_groups.py"
 CANCELLATION = (f"{GROUPS}::test_cancellation_holds_items_at_once_and_continues_after_a_restart",)
+WORK = "http/routes/test_pieces_of_work.py"
 
 MUTANTS = (
+    Mutant(
+        "group-retry-repeats-repaired-item",
+        "core/node/history/retries.py",
+        "if skips.done_items and state is WorkState.DONE:",
+        "if False:",
+        (f"{WORK}::test_group_retry_repeats_only_undone_items[/runs/{{}}/retry]",),
+    ),
+    Mutant(
+        "racing-retry-of-item-goes-unnoticed",
+        "core/machine/requests/recent_retries.py",
+        "for item in requested.items",
+        "for item in ()",
+        (f"{WORK}::test_retry_that_races_with_the_selection_is_noticed[/runs/retry?status=Failed-item]",),
+    ),
+    Mutant(
+        "bulk-action-ends-items-before-their-group",
+        "projections/runs/selection.py",
+        "self._groups.add(run)",
+        "pass",
+        (f"{WORK}::test_bulk_action_stops_the_groups_that_it_selects[cancel-Failed-Cancelled-caller=Internal]",),
+    ),
     Mutant(
         "group-ends-while-items-run",
         "projections/runs/group_table.py",

@@ -7,7 +7,30 @@ from typing import Final
 
 from tests.mutants.mutant import Mutant
 
+REPLACED_TRY = "core/machine/test_requeue.py::test_try_is_replaced_where_its_first_run_could_be"
+
 MUTANTS: Final[Sequence[Mutant]] = (
+    Mutant(
+        "overtaken-run-is-requeued",
+        "core/decide/runs/requeue.py",
+        "if run.newer_run is not None:",
+        "if False:",
+        (f"{REPLACED_TRY}[admin-replaces0-admin-True]",),
+    ),
+    Mutant(
+        "waiting-try-is-not-replaced",
+        "core/decide/runs/replacement.py",
+        "if replaces(event, each)",
+        "if replaces(event, each) and not each.requeues",
+        (f"{REPLACED_TRY}[admin-replaces0-admin-False]",),
+    ),
+    Mutant(
+        "try-outlives-its-stopped-run",
+        "core/decide/runs/stopping.py",
+        "return last if _is_unfinished(state, last) else command.run",
+        "return command.run",
+        ("core/machine/test_requeue.py::test_stopping_a_forgotten_run_ends_its_try[delete-False]",),
+    ),
     Mutant(
         "cancelled-run-is-requeued",
         "core/decide/runs/requeue.py",

@@ -63,8 +63,9 @@ def retry(
 
     The new run has the same input and today's configuration. Also works for expired and deleted runs.
 
-    Filters leave out unsuccessful runs that have a retry already, so the command can be repeated until the work is
-    done. They also leave out cancelled runs, unless you give --reason Cancelled.
+    Filters leave out unsuccessful runs that have a retry already, or whose work another retry has taken over. So the
+    command can be repeated until the work is done. They also leave out cancelled runs, unless you give --reason
+    Cancelled.
     """
     target, client = _target(run, options, dry_run), connect(url)
     if isinstance(target, HistoryFilter):

@@ -17,7 +17,7 @@ _NDJSON: Final = "application/x-ndjson"
 _ACCEPT: Final = {"Accept": f"{_NDJSON}, text/plain;q=0.5"}
 
 _CAUSES: Final = {
-    "disk": "the runner's disk was short of space",
+    "disk": "the runner's disk was short of space, or failed",
     "engine": "the container engine or the kubelet did not keep it",
 }
 _NO_POSITION: Final = "a part of this output may be missing: it cannot be resumed where the connection broke"

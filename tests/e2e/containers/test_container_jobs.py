@@ -163,6 +163,9 @@ async def test_log_that_the_engine_drops_while_no_runner_watches_is_reported(eng
     async with open_world(engine, tmp_path) as world:
         job = await world.reached(await world.start(shell(script)), ports.Phase.RUNNING)
         await world.has_written(job, b"ready\n")
+        follower = world.runner.output(job.name, job.uid, None, 0, follow=True)
+    with pytest.raises(ports.OutputUnavailable):  # the container goes on, so this is not the end of its output
+        await anext(follower)
     engine.call("POST", f"/containers/{job.name}-1/kill?signal=SIGUSR1")
     engine.call("POST", f"/containers/{job.name}-1/wait")
     async with open_world(engine, tmp_path) as world:

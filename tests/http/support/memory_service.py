@@ -194,7 +194,7 @@ class MemoryService:
         return RecordPage("5d41402abc4b2a76", 2, committed, first, first, [])
 
     @property
-    def outputs(self):
+    def job_output(self):
         return output_port(self)
 
     def output(

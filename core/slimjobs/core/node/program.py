@@ -118,7 +118,7 @@ class Node(MachineService):
     # Service --------------------------------------------------------------------------------------------------------
 
     @property
-    def outputs(self) -> OutputPort:
+    def job_output(self) -> OutputPort:
         """See `NodeService`."""
         return output_port(self._orchestrator)
 

@@ -52,7 +52,7 @@ class NodeService(Protocol):
         """Wait until this node's state has all that the cluster has acknowledged, and return its index."""
 
     @property
-    def outputs(self) -> OutputPort:
+    def job_output(self) -> OutputPort:
         """The output of runs, as the orchestrator has it."""
 
     async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone:

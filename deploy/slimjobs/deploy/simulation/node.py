@@ -147,7 +147,7 @@ class VirtualNode(MachineService):
         return Reply(reply.index, NotPossible(f"{horizon}, and the run is still {run.row.status}.{why}"))
 
     @property
-    def outputs(self) -> OutputPort:
+    def job_output(self) -> OutputPort:
         """See `NodeService`."""
         return self._world.runner.outputs
 

@@ -171,7 +171,7 @@ async def delete_output(api: ApiContext, context: RequestContext, arguments: par
         return refusal_response(WrongState(run.id, run.status, run.reason, rule), context.path)
     try:
         if run.uid:
-            await api.service.outputs.delete_output(run.uid)
+            await api.service.job_output.delete_output(run.uid)
     except OutputUnavailable as error:
         detail = f"The output cannot be deleted now: {redacted(str(error), context.rights)}."
         return plain_problem(503, detail, context.path, _RETRY_SOON)

@@ -86,7 +86,7 @@ async def output_response(
     follow, position = arguments[FOLLOW] and arguments.request.method != "HEAD", arguments[POSITION]
     selection = output_port.OutputSelection(position, arguments[TIMESTAMPS], stored=stored_attempt is not None)
     attempt, tail = stored_attempt or arguments[ATTEMPT], arguments[TAIL] if position is None else None
-    items = api.service.outputs.read_output(output_port.OutputQuery(name, uid, attempt, tail, follow, selection))
+    items = api.service.job_output.read_output(output_port.OutputQuery(name, uid, attempt, tail, follow, selection))
     first: OutputItem | None = OutputSummary()
     with trio.move_on_after(IDLE_SECONDS if follow and not selection.stored else math.inf):
         first = await anext(items, None)

@@ -177,6 +177,14 @@ def test_damaged_store_is_set_aside_and_a_newer_one_left_alone(tmp_path):
     assert disk.read(run) == b"a"
 
 
+def test_damaged_block_is_a_gap(tmp_path):
+    disk = Disk(tmp_path)
+    run = disk.expired(b"abc")
+    with closing(sqlite3.connect(tmp_path / STORE_NAME)) as db, db:
+        db.execute("UPDATE blocks SET zlib = x'00'")
+    assert disk.read(run) == b"\n[... 3 bytes left out ...]\n"
+
+
 def test_deletion_breaks_off_a_read(tmp_path):
     disk = Disk(tmp_path)
     reader = disk.reader(run := disk.expired(noise(MIB)))

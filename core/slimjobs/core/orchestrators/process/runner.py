@@ -178,7 +178,10 @@ class ProcessRunner:
         self._reconcile(run)  # a release may be visible before its caller has continued
         driver = self._drivers.get(uid)
         live = driver.attempt if driver and driver.attempt.number == number else None
-        return OutputStream(partial(outputs.open, uid, number), query, live)
+        return OutputStream(partial(outputs.open, uid, number), query, live, self._is_detached)
+
+    def _is_detached(self) -> bool:
+        return self._executor.outlives_runner and self._context.closing.is_set()
 
     async def delete_output(self, uid: str) -> None:
         """See `OutputPort`."""

@@ -119,7 +119,7 @@ class OutputReader:
 
     def _skip_gap(self, known_end: int) -> OutputPart:
         start, extent, cause = self._position, self._text.extent(), self._output.gap_cause()
-        if not extent.gap_start <= start < extent.gap_end:  # a power failure has cut the file short
+        if not extent.gap_start <= start < extent.gap_end:  # the file is damaged, or a power failure cut it short
             self._position, cause = known_end, output_port.DISK
         elif start == self._skipped_to:  # the job outruns this reader, which needs a head start
             self._position = (extent.gap_end + extent.end) // 2
@@ -150,9 +150,17 @@ class OutputStream(AsyncIterator[OutputItem]):
     """One reader of an output: of what there is now, or with `follow` until a live attempt ends.
 
     `open_output` blocks, and raises `OutputMissing`. The stream needs no closing: it ends with its last reference.
+    `is_detached` tells whether the attempt goes on without this runner, so that the end of its file is not its end.
     """
 
-    def __init__(self, open_output: Callable[[], OpenOutput], query: OutputQuery, live: LiveAttempt | None) -> None:
+    def __init__(
+        self,
+        open_output: Callable[[], OpenOutput],
+        query: OutputQuery,
+        live: LiveAttempt | None,
+        is_detached: Callable[[], bool] = lambda: False,
+    ) -> None:
+        self._is_detached = is_detached
         self._open_output = open_output
         self._query = query
         self._live = live
@@ -174,6 +182,8 @@ class OutputStream(AsyncIterator[OutputItem]):
                     raise
             except OSError as error:
                 raise OutputUnavailable(f"the runner's disk: {error.strerror or error}") from error
+            if live is None and self._query.follow and self._is_detached():
+                raise OutputUnavailable("the runner is closing")
             if live is None or not self._query.follow:
                 raise StopAsyncIteration
             with trio.move_on_after(_RECHECK_SECONDS):

@@ -215,8 +215,8 @@ class _StoredTrack:
             raise OSError("the stored output was removed during the read")
         try:
             self._start, self._block = rows[0][0], zlib.decompress(rows[0][1])
-        except zlib.error as error:
-            raise OSError(f"the stored output is damaged: {error}") from None
+        except zlib.error:  # a gap, since a follower would retry an error for ever
+            self._start, self._block = position, b""
 
 
 class _StoredOutput(NamedTuple):

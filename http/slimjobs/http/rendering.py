@@ -116,7 +116,7 @@ class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=T
     concurrency_policy: ConcurrencyPolicy
     starting_deadline_seconds: int
     args: Sequence[str] | None
-    owner: str = ""
+    owner: str | None = None
 
 
 @schema_name("QueuePause")
@@ -266,7 +266,7 @@ def schedule_json(row: views.ScheduleRow, viewer: Rights) -> ScheduleJson:
         concurrency_policy=plan.concurrency,
         starting_deadline_seconds=plan.starting_deadline_seconds,
         args=overrides.pop("args", None),
-        owner=row.added_by if viewer.is_admin else "",
+        owner=row.added_by if viewer.is_admin and row.added_by else None,
         **overrides,
     )
 

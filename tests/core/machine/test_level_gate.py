@@ -5,14 +5,25 @@ import pytest
 
 from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.configuration.schedules import DeclaredSchedule
-from slimjobs.core.decide.commands import AddSchedule, RemoveMember, RestoreBackup, Restored, ScheduleCreated
+from slimjobs.core.decide.commands import (
+    AddSchedule,
+    RemoveMember,
+    RestoreBackup,
+    Restored,
+    RestrictQueue,
+    ScheduleCreated,
+)
 from slimjobs.core.decide.errors import NotPossible
 from slimjobs.core.decide.table import COMMANDS
 from slimjobs.core.machine.cluster.messages import ForwardedRequest
 from slimjobs.core.machine.requests.queries import ShowCluster, ShowStatus
+from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import FoundDefinition
+from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Visibility
 from slimjobs.eventlog.events.levels import EVENT_LEVEL, added
+from slimjobs.eventlog.events.queues import QueuePaused
+from slimjobs.eventlog.events.roles import Role
 from slimjobs.eventlog.events.schedules import Author, Plan, ScheduleAdded, ScheduleId
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from tests.core.machine.support.cluster_steps import (
@@ -234,3 +245,12 @@ def test_cron_job_above_level_keeps_old_definition(is_new):
     world.run_for(3)
     assert leader_of(world) is leader
     assert cron_job_in_force(world) == (restricted, ["@monthly"], ())
+
+
+@pytest.mark.parametrize("role", [None, Role.ADMIN, Role.OPERATE])
+def test_only_administrators_get_advice_about_nodes(role, monkeypatch):
+    world = three_nodes(MachineSettings(event_level=1))
+    pause, actor = RestrictQueue(QueuePaused("default")), Actor(ActorKind.INTERNAL, role=role)
+    monkeypatch.setattr(world.consistency.audit_checker, "actor_for", lambda _: actor)
+    refusal = world.request(leader_of(world).name, pause)
+    assert ("Try again after its upgrade" in refusal.detail) is (role is Role.OPERATE)

@@ -87,6 +87,7 @@ def test_way_of_saving_changes_nothing(encoding, newline, frame):
         (JOB + "Args: [cd, ~]", 3, 16, "put null, ~"),
         (JOB + "Args: [echo a: b]", 3, 12, "in quotes if it contains ': '"),
         (JOB + "Description: owner: data", 3, 23, "contains ': ' in quotes"),
+        (JOB + "Image:\xa0a\n    Pool: b", 4, 9, "line 3 has <U+00A0 NO-BREAK SPACE>"),
         (JOB + "Args: !include a.yaml", 3, 11, "tags and includes are not supported"),
         (JOB + "Image: {{ .Values.image }}", 3, 13, "templates are not supported"),
         (JOB + "Image: a\0", 3, 13, "does not allow the character <U+0000>"),

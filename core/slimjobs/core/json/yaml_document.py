@@ -22,6 +22,7 @@ MIN_VALUE_SIZE: Final = 16
 
 _LOADER: Final = yaml.CBaseLoader if yaml.__with_libyaml__ else yaml.BaseLoader
 _MERGE: Final = "<<"
+_PASTED_SPACE: Final = re.compile(r"(?m)^[ -]*([\w<.-]+:)?\xa0")
 _UNQUOTED_CRON: Final = re.compile(r"(?i)\bSchedule: +(\*[\w*/,-]*(?: +[\w*?][\w*?/,#-]*){4}(?<!,)|@\w+)")
 
 
@@ -92,6 +93,8 @@ class _Builder:
         return root
 
     def stop(self, at: int, message: str) -> StopParsing:
+        if space := _PASTED_SPACE.search(self.text, 0, at + 1):  # it joins lines, so the error shows only further down
+            message += f"; line {self.document.position(space.start())[0]} has {space[0][-1]} where a space belongs"
         self.document.report_at(self.path, at, message)
         return StopParsing()
 

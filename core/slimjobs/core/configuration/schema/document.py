@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from enum import StrEnum
 from typing import Any, Final
 
@@ -78,7 +77,7 @@ def _without_format(schema: _Schema) -> _Schema:
     return {key: value for key, value in schema.items() if key != "format"}  # strict validators refuse unknown ones
 
 
-def _shapes() -> Mapping[str, _Schema]:
+def _shapes() -> dict[str, _Schema]:
     """The fields whose form does not follow from their stored type."""
     quantity = {"type": ["string", "number"]}
     quantities = _object(**dict.fromkeys(("cpu", "memory", "ephemeral-storage"), quantity))

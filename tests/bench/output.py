@@ -81,7 +81,7 @@ def _start(root: Path, count: int) -> Row:
         output.write(b"imported 120 orders\n")
     with closing(OutputStore(directory / "runner" / STORE_NAME)) as store:
         labels = (OutputLabel(str(uuid.uuid4()), 1, f"job-{each % 1000}", expires_at) for each in range(count))
-        files = OutputFiles(*paths, MIB)
+        files = OutputFiles(*paths)
         store.add(((label, files) for label in labels), SizeLimit(MIB, ""))
     with _node(directory) as node:
         seconds = _processor_seconds(node.ready())

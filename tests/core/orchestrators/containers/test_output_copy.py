@@ -20,9 +20,9 @@ NOTICE, GAP = loss(ROTATED).content, OutputGap(None, "engine")
 async def test_adoption_keeps_what_the_engine_has_dropped(tmp_path, log, added, gap):
     path = tmp_path / "output"
     for seconds in ((1, 2, 3), log):
-        with closing(OutputCopy(path, 4096, [], lambda: None)) as copy:
+        with closing(OutputCopy(path, 4096, 0, [], lambda: None)) as copy:
             await copy._write([TimedText(1000 * second, b"%d\n" % second) for second in seconds])
-    reader = OutputReader(OutputFiles(path, times_path(path), 4096), OutputQuery("", ""))
+    reader = OutputReader(OutputFiles(path, times_path(path)), OutputQuery("", ""))
     parts = list(iter(reader.next, None))
     assert b"".join(part.content for part in parts) == b"1\n2\n3\n" + added
     assert reader.summary.gap == parts[-1].gap == gap

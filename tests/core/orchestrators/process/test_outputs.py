@@ -35,7 +35,7 @@ def written(path: Path, limit: int, *chunks: bytes) -> OutputFiles:
     with closing(TimedOutput(bytes(path), bytes(times_path(path)), limit)) as output:
         for second, chunk in enumerate(chunks):
             output.write(chunk, second * 1000)
-    return OutputFiles(path, times_path(path), limit)
+    return OutputFiles(path, times_path(path))
 
 
 def test_short_output_is_kept_whole(tmp_path: Path) -> None:
@@ -101,7 +101,7 @@ def test_times_take_bounded_space_and_the_last_lines_keep_theirs(tmp_path):
 
 def test_file_of_an_earlier_release_has_no_times(tmp_path):
     (path := tmp_path / "output").write_bytes(b"".join(each.to_bytes(8) for each in (5, 5, 4, 4)) + b"old\n")
-    file = OutputFiles(path, times_path(path), 10)
+    file = OutputFiles(path, times_path(path))
     assert (read(file, timestamps=True), reader(file).summary.has_times) == (b"old\n", False)
 
 

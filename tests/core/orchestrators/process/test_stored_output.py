@@ -12,6 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from slimjobs.core import ports
+from slimjobs.core.orchestrators.process import open_runner
 from slimjobs.core.orchestrators.process.guard import TimedOutput
 from slimjobs.core.orchestrators.process.outputs import store
 from slimjobs.core.orchestrators.process.outputs.directory import DAY_MS, RESERVE_BYTES, STORE_NAME, Outputs, times_path
@@ -19,7 +20,7 @@ from slimjobs.core.orchestrators.process.outputs.reading import OutputReader
 from slimjobs.core.orchestrators.process.states import Program, RunObject
 from slimjobs.core.output_port import OutputBytes, OutputQuery, OutputSelection
 from slimjobs.eventlog.storage.files import Volume
-from tests.core.orchestrators.process.support.world import QUICK, script_job
+from tests.core.orchestrators.process.support.world import QUICK, script_job, watched
 
 MIB = 2**20
 
@@ -224,3 +225,12 @@ async def test_attempts_that_the_object_has_forgotten_are_stored(open_world, tmp
         assert (job.attempts[0].number, await stored(world, job)) == (2, b"a\n")
         await world.delete(job)
         assert await stored(world, job) is None
+
+
+@pytest.mark.parametrize(("free", "cause"), [(0, "disk"), (1000 * MIB, "SlimFaas__MaxOutputBytes")])
+async def test_cause_of_a_gap_outlasts_a_change_of_the_setting(tmp_path, free, cause):
+    before = open_runner(tmp_path, replace(QUICK, max_output_bytes=8192), volume=lambda: Volume(1000 * MIB, free))
+    async with before as runner, watched(runner) as world:
+        job = await world.run(script_job("seq 10000"))
+    async with open_runner(tmp_path, QUICK) as runner:
+        assert (await anext(runner.read_output(OutputQuery(job.name, job.uid)))).gap.cause == cause

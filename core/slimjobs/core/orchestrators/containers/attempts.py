@@ -66,6 +66,7 @@ class ContainerAttempt:
         self.may_start = False
         self.failure: tuple[states.Exit, bytes] | None = None
         self.secrets: list[bytes] = []
+        self.output_flags = 0
         self._engine = client
         self._terminate = trio.Event()
         self._kill = trio.Event()
@@ -141,7 +142,9 @@ class ContainerAttempt:
         variables = dict(each.partition("=")[::2] for each in found.config.env or ())
         values = {name: variables.get(name, "") for name, _ in run.program.secret_files}
         secrets = [value.encode() for value in values.values()]
-        with closing(await trio.to_thread.run_sync(OutputCopy, output, limit, secrets, self._on_output)) as copy:
+        with closing(
+            await trio.to_thread.run_sync(OutputCopy, output, limit, self.output_flags, secrets, self._on_output)
+        ) as copy:
             async with trio.open_nursery() as nursery:
                 if not found.state.has_ended:
                     nursery.start_soon(self._follow, found.id, copy)

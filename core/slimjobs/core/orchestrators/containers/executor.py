@@ -96,7 +96,7 @@ class ContainerExecutor:
 
     async def execute(self, attempt: ContainerAttempt, run: states.RunObject, limit: int) -> states.Exit:
         """See `Executor`."""
-        output = self._outputs.path(run.uid, attempt.number)
+        output, attempt.output_flags = self._outputs.path(run.uid, attempt.number), self._outputs.flags(limit)
 
         async def detach_at_closing(watching: trio.CancelScope) -> None:
             await self._closing.wait()

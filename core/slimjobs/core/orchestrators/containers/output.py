@@ -36,7 +36,7 @@ class _Adoption:
 
     def __init__(self, files: OutputFiles) -> None:
         marks = Marks(files.times())
-        self.has_loss = marks.has_loss
+        self.flags = marks.flags
         self._text = files.text
         self._first_ms = marks[0].at_ms if marks.are_complete else None
         self._last_ms = marks[-1].at_ms if marks else 0
@@ -62,7 +62,7 @@ class _Adoption:
 
     def _is_same_start(self, text: TimedText) -> bool:
         is_same_text = text.content.startswith(self._text.read(0, len(text.content)))
-        return is_same_text and self._first_ms in (None, text.at_ms) and not self.has_loss
+        return is_same_text and self._first_ms in (None, text.at_ms) and not self.flags & guard.HAS_LOSS
 
     def _skip_by_time(self) -> None:
         """After a loss, the counts of bytes differ. Only the lines of the last mark may now be repeated."""
@@ -73,12 +73,12 @@ class _Adoption:
 class OutputCopy:
     """The copy of one container's output. It continues a former runner's copy. Creating it blocks."""
 
-    def __init__(self, path: Path, limit: int, secrets: list[bytes], on_output: Callable[[], None]) -> None:
+    def __init__(self, path: Path, limit: int, flags: int, secrets: list[bytes], on_output: Callable[[], None]) -> None:
         self._adoption = None
         with suppress(OSError):
-            self._adoption = _Adoption(OutputFiles(path, times_path(path), limit))
-        self._file = guard.TimedOutput(bytes(path), bytes(times_path(path)), limit)
-        self._file.has_loss = self._adoption is not None and self._adoption.has_loss
+            self._adoption = _Adoption(OutputFiles(path, times_path(path)))
+            flags = self._adoption.flags
+        self._file = guard.TimedOutput(bytes(path), bytes(times_path(path)), limit, flags=flags)
         self._decoder = OutputDecoder(secrets)
         self._on_output = on_output
 
@@ -128,5 +128,6 @@ class OutputCopy:
         # One write for all lines that can share a mark.
         for _, group in groupby(texts, lambda text: ((text.at_ms or 0) // guard.MARK_INTERVAL_MS, text.is_loss)):
             lines = list(group)
-            self._file.has_loss |= lines[0].is_loss
+            if lines[0].is_loss:
+                self._file.flags |= guard.HAS_LOSS
             self._file.write(b"".join(line.content for line in lines), lines[0].at_ms)

@@ -173,11 +173,12 @@ class Attempt:
         *,
         directory: str = "",
         times: Path | None = None,
+        flags: int = 0,
     ) -> Exit:
         """Start the process and wait until nothing of it is left. If this is cancelled, the keeper kills all of it.
 
         `secrets` are masked in the output. Without a `directory`, it starts in the node's. `times` is the file for the
-        times of the output.
+        marks of the output, which begin with these `flags`.
         """
         try:
             keeper = await guard_process.acquire_keeper()
@@ -187,7 +188,7 @@ class Attempt:
             return KEEPER_LOST
         exit = KEEPER_LOST
         try:
-            request = _request((output, times), limit, command, environment, secrets, directory)
+            request = _request((output, times), (limit, flags), command, environment, secrets, directory)
             exit = await self._communicate(keeper.channel, request)
             return exit
         finally:
@@ -281,14 +282,14 @@ def _start_guard(fds: list[int]) -> subprocess.Popen[bytes]:
 
 def _request(
     paths: tuple[Path, Path | None],
-    limit: int,
+    limit_and_flags: tuple[int, int],
     command: tuple[str, ...],
     environment: Mapping[str, str],
     secrets: Sequence[bytes],
     directory: str,
 ) -> bytes:
     variables = [f"{name}={value}" for name, value in environment.items()]
-    counts = map(str, (limit, len(secrets), len(command)))
+    counts = map(str, (*limit_and_flags, len(secrets), len(command)))
     files = [os.fspath(path.absolute()) if path else "" for path in paths]
     fields: list[str | bytes] = [*files, directory, *counts, *secrets, *command, *variables]
     body = b"\0".join(os.fsencode(field) for field in fields)

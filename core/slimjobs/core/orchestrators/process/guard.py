@@ -63,9 +63,13 @@ was overwritten meanwhile.
 
 MARK_BYTES = 16
 MARK_INTERVAL_MS = 50
-"""A mark has a position in the output (8 bytes), the Unix ms at which it was written (7), and whether output was lost
-before it (1). A chunk gets a mark unless the last one is less than the interval old.
+"""A mark has a position in the output (8 bytes), the Unix ms at which it was written (7), and the flags so far (1).
+A chunk gets a mark unless the last one has the same flags and is less than the interval old.
 """
+
+HAS_LOSS = 1
+LACKS_SPACE = 2
+"""The flags: the container engine has lost output; the disk has lowered the limit."""
 
 _MIN_TIMES_BYTES = 64 * 1024
 
@@ -169,8 +173,11 @@ def run_keeper(channel: int) -> None:
     signal.signal(signal.SIGTERM, lambda signum, frame: None)  # its number appears in the same pipe
     death_pipe = os.pipe()
     while (request := _receive_request(channel)) is not None:
-        path, times, directory, limit, secrets, argv, variables = request
-        with contextlib.closing(TimedOutput(path, times, limit, secrets)) as output, contextlib.ExitStack() as undo:
+        path, times, directory, limit, flags, secrets, argv, variables = request
+        with (
+            contextlib.closing(TimedOutput(path, times, limit, secrets, flags)) as output,
+            contextlib.ExitStack() as undo,
+        ):
             report = _enter(directory, output, undo) or _run_attempt(
                 channel, argv, variables, output, sigchld, death_pipe
             )
@@ -330,8 +337,10 @@ class Keeper:
             self._output.write(chunk)
 
 
-def _receive_request(channel: int) -> tuple[bytes, bytes, bytes, int, list[bytes], list[bytes], list[bytes]] | None:
-    """Paths of output and times, working directory, limit, secrets, command and variables. None if the channel ends."""
+def _receive_request(
+    channel: int,
+) -> tuple[bytes, bytes, bytes, int, int, list[bytes], list[bytes], list[bytes]] | None:
+    """Paths of output and times, directory, limit, flags, secrets, command and variables. None if the channel ends."""
     while (command := _receive(channel, 1)) != START:  # any other came too late for the previous attempt
         if not command:
             return None
@@ -339,9 +348,9 @@ def _receive_request(channel: int) -> tuple[bytes, bytes, bytes, int, list[bytes
     if not body:
         return None
     # NUL separates the fields, since neither arguments, variables nor paths can contain it.
-    path, times, directory, limit, secret_count, count, *rest = body.split(b"\0")
+    path, times, directory, limit, flags, secret_count, count, *rest = body.split(b"\0")
     secrets, rest = rest[: int(secret_count)], rest[int(secret_count) :]
-    return path, times, directory, int(limit), secrets, rest[: int(count)], rest[int(count) :]
+    return path, times, directory, int(limit), int(flags), secrets, rest[: int(count)], rest[int(count) :]
 
 
 def _receive(channel: int, size: int) -> bytes:
@@ -476,14 +485,14 @@ class TimedOutput:
     The package `outputs` reads both.
     """
 
-    def __init__(self, path: bytes, times: bytes, limit: int, secrets: Iterable[bytes] = ()) -> None:
+    def __init__(self, path: bytes, times: bytes, limit: int, secrets: Iterable[bytes] = (), flags: int = 0) -> None:
         self._masker = Masker(secrets)
         self._text = OutputRing(path, limit)
         self._times_path, self._times_limit = times, _whole_marks(max(limit, _MIN_TIMES_BYTES))
         self._times: OutputRing | None = None
-        self._marked: tuple[int, bool] | None = None
+        self._marked: tuple[int, int] | None = None
         self.has_new_output = False
-        self.has_loss = False
+        self.flags = flags
 
     def close(self) -> None:
         """Close the files. Further output is lost."""
@@ -502,17 +511,22 @@ class TimedOutput:
 
     def _append(self, chunk: bytes, at_ms: int | None) -> None:
         if chunk:
-            if self._times_path:  # first, so that a reader finds a time for every byte
-                self._mark(time.time_ns() // 1_000_000 if at_ms is None else at_ms)
+            at_ms = time.time_ns() // 1_000_000 if at_ms is None else at_ms
+            self._mark(at_ms)  # first, so that a reader finds a time for every byte
             self._text.write(chunk)
+            if self._text.has_shrunk:
+                self.flags |= LACKS_SPACE
+                self._mark(at_ms)
             self.has_new_output = True
 
     def _mark(self, at_ms: int) -> None:
-        if self._marked and abs(at_ms - self._marked[0]) < MARK_INTERVAL_MS and self._marked[1] == self.has_loss:
+        if not self._times_path:
+            return
+        if self._marked and abs(at_ms - self._marked[0]) < MARK_INTERVAL_MS and self._marked[1] == self.flags:
             return
         self._times = self._times or OutputRing(self._times_path, self._times_limit)
-        self._times.write(encode_mark(self._text.written, at_ms, has_loss=self.has_loss))
-        self._marked = at_ms, self.has_loss
+        self._times.write(encode_mark(self._text.written, at_ms, has_loss=self.flags))
+        self._marked = at_ms, self.flags
 
 
 def encode_mark(position: int, at_ms: int, *, has_loss: bool) -> bytes:
@@ -532,6 +546,7 @@ class OutputRing:
 
     def __init__(self, path: bytes, limit: int) -> None:
         self.written = 0
+        self.has_shrunk = False
         self._head_bytes = limit // 2
         self._ring_bytes = limit - self._head_bytes
         self._fd = -1
@@ -576,7 +591,7 @@ class OutputRing:
 
     def _shrink(self) -> None:
         """After a failed write, stop growing. After another, only count. If even that fails, give up."""
-        size = 0
+        size, self.has_shrunk = 0, True
         with contextlib.suppress(OSError):
             size = os.fstat(self._fd).st_size - OUTPUT_HEADER_BYTES
         # Until the ring has gone round, every byte is at its position, so head and ring can be divided anew.

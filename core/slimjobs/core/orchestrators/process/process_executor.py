@@ -71,6 +71,7 @@ class ProcessExecutor:
             masked,
             directory=program.working_directory,
             times=times_path(output),
+            flags=self._outputs.flags(limit),
         )
         if secrets and exit is not states.KEEPER_LOST:
             exit = msgspec.structs.replace(exit, warnings=tuple(attempt_files.secret_warnings(secrets)))

@@ -14,8 +14,9 @@ import structlog
 import trio
 
 from slimjobs.core import output_port
+from slimjobs.core.orchestrators.process.guard import LACKS_SPACE
 from slimjobs.core.orchestrators.process.output_budget import BASIC_OUTPUT_BYTES
-from slimjobs.core.orchestrators.process.outputs.reading import OpenOutput
+from slimjobs.core.orchestrators.process.outputs.reading import Marks, OpenOutput
 from slimjobs.core.orchestrators.process.outputs.store import OutputLabel, OutputStore, SizeLimit, allocated_bytes
 from slimjobs.core.orchestrators.process.outputs.tracks import RingFile
 from slimjobs.core.orchestrators.process.states import RunObject
@@ -45,10 +46,10 @@ def times_path(output: Path) -> Path:
 
 
 class OutputFiles:
-    """An `OpenOutput` in files. `max_bytes` is what the runner keeps if it has the space. Raises FileNotFoundError."""
+    """An `OpenOutput` in files. Raises FileNotFoundError."""
 
-    def __init__(self, text: Path, times: Path, max_bytes: int) -> None:
-        self._times_path, self._max_bytes = times, max_bytes
+    def __init__(self, text: Path, times: Path) -> None:
+        self._times_path = times
         self._times: RingFile | None = None
         self.times()  # first, since it is removed last
         self.text = RingFile(text)
@@ -60,15 +61,15 @@ class OutputFiles:
         return self._times
 
     def gap_cause(self) -> str:
-        has_former_default = self.text.limit() == BASIC_OUTPUT_BYTES and self.times() is None
-        is_whole_limit = self.text.limit() >= self._max_bytes or has_former_default
-        return output_port.MAX_OUTPUT if is_whole_limit else output_port.DISK
+        marks = Marks(times := self.times())
+        were_marks_refused = times is not None and not marks
+        return output_port.DISK if marks.flags & LACKS_SPACE or were_marks_refused else output_port.MAX_OUTPUT
 
 
 class Outputs:
     """The outputs in a runner's directory, by uid of the object and number of the attempt.
 
-    Except for `path` and `run`, the methods block and raise OSError.
+    Except for `path`, `flags` and `run`, the methods block and raise OSError.
     """
 
     def __init__(
@@ -105,11 +106,15 @@ class Outputs:
         """The file for the live output of this attempt. It need not exist."""
         return self._folder / f"{uid}.{attempt}"
 
+    def flags(self, limit: int) -> int:
+        """The first flags of an output with this limit. They keep the cause of its gap when the setting changes."""
+        return LACKS_SPACE if limit < self.max_bytes else 0
+
     def open(self, uid: str, attempt: int) -> OpenOutput:
         """The output of an object that exists, wherever it is. Raises `OutputMissing`."""
         path = self.path(uid, attempt)
         try:
-            return _written(OutputFiles(path, times_path(path), self.max_bytes))
+            return _written(OutputFiles(path, times_path(path)))
         except FileNotFoundError:
             return self.open_stored(uid, attempt)
 
@@ -223,7 +228,7 @@ class Outputs:
                 yield label, self._open_waiting(label)
 
     def _open_waiting(self, label: OutputLabel) -> OpenOutput:
-        return _written(OutputFiles(self._waiting_path(label), times_path(self.path(*label[:2])), self.max_bytes))
+        return _written(OutputFiles(self._waiting_path(label), times_path(self.path(*label[:2]))))
 
     def _waiting_labels(self) -> list[OutputLabel]:
         with self._renaming:

@@ -11,7 +11,7 @@ import trio
 
 from slimjobs.core import output_port
 from slimjobs.core.orchestrators.process.executor import LiveAttempt
-from slimjobs.core.orchestrators.process.guard import MARK_BYTES
+from slimjobs.core.orchestrators.process.guard import HAS_LOSS, MARK_BYTES
 from slimjobs.core.orchestrators.process.outputs.tracks import CHUNK_BYTES, Extent, Track, tail_position
 from slimjobs.core.output_port import OutputGap, OutputItem, OutputPart, OutputPosition, OutputQuery, OutputSummary
 from slimjobs.core.ports import OutputMissing, OutputUnavailable
@@ -26,11 +26,11 @@ _ENGINE_GAP: Final = OutputGap(None, output_port.ENGINE)
 
 
 class Mark(NamedTuple):
-    """The bytes from `position` on were written at `at_ms`. `has_loss`: the engine has lost some before."""
+    """The bytes from `position` on were written at `at_ms`. `guard.py` has the flags."""
 
     position: int
     at_ms: int
-    has_loss: bool
+    flags: int
 
 
 class Marks:
@@ -49,11 +49,15 @@ class Marks:
         mark = self._track.read(at if at < self._extent.gap_start else at + self._extent.left_out, MARK_BYTES)
         if not mark and index > 0:  # it has just been overwritten
             return self[max(0, min(index, self._extent.gap_start // MARK_BYTES) - 1)]
-        return Mark(int.from_bytes(mark[:8]), int.from_bytes(mark[8:15]), mark[15:] == b"\1")
+        return Mark(int.from_bytes(mark[:8]), int.from_bytes(mark[8:15]), int.from_bytes(mark[15:]))
+
+    @property
+    def flags(self) -> int:
+        return self[-1].flags if self else 0
 
     @property
     def has_loss(self) -> bool:
-        return len(self) > 0 and self[-1].has_loss
+        return bool(self.flags & HAS_LOSS)
 
     @property
     def are_complete(self) -> bool:

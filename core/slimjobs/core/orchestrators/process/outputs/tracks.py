@@ -40,10 +40,6 @@ class RingFile:
         self._fd = os.open(path, os.O_RDONLY)
         weakref.finalize(self, os.close, self._fd)
 
-    def limit(self) -> int:
-        """How many bytes the file keeps."""
-        return sum(self._header()[:2])
-
     def has_header(self) -> bool:
         return os.fstat(self._fd).st_size >= OUTPUT_HEADER_BYTES
 

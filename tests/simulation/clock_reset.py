@@ -6,12 +6,12 @@ from random import Random
 from typing import TYPE_CHECKING, Final
 
 from slimjobs.core.decide.commands import ResetClock
+from slimjobs.deploy.simulation.timeline import MILLISECOND
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.schedules import ScheduleFired
 from tests.simulation.checkers.invariants import Invariant
 from tests.simulation.engine.cluster_world import EPOCH_MS
-from tests.simulation.engine.timeline import MILLISECOND
 
 if TYPE_CHECKING:
     from tests.simulation.simulation import Simulation

@@ -16,6 +16,7 @@ import msgspec
 
 from slimjobs.core.machine.inputs import HandOver, ProblemsReported
 from slimjobs.core.ports import Outcome, Phase, Rejected, Unavailable
+from slimjobs.deploy.simulation.timeline import MILLISECOND
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import job_object_name
 from slimjobs.eventlog.raft import Index, NodeId, Raft, Role, Term
@@ -26,7 +27,6 @@ from tests.simulation.cron_jobs import NAMES as CRON_JOBS
 from tests.simulation.engine import chaos, disk_chaos
 from tests.simulation.engine.cluster_world import Host
 from tests.simulation.engine.network import HEALTHY
-from tests.simulation.engine.timeline import MILLISECOND
 from tests.simulation.engine.world import definition
 from tests.simulation.groups import with_groups
 from tests.simulation.notifications import break_receiver

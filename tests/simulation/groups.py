@@ -6,8 +6,8 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import CancelRun, DeleteRun, ItemRequest
 from slimjobs.core.decide.runs.group_items import item_id
+from slimjobs.deploy.simulation.timeline import MILLISECOND
 from slimjobs.eventlog.events.definitions import Definition, Visibility
-from tests.simulation.engine.timeline import MILLISECOND
 
 GROUP = "batch"
 GROUP_SHARE = 0.3

@@ -9,6 +9,7 @@ from random import Random
 import msgspec
 
 from slimjobs.core.machine.inputs import DeliveryEnded
+from slimjobs.deploy.simulation.timeline import MILLISECOND, SECOND
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
 from slimjobs.eventlog.events.notifications import GiveUpReason, JobOverdue, NotificationDelivered, NotificationGivenUp
@@ -16,7 +17,6 @@ from slimjobs.eventlog.events.runs import CANCELLED, RunEnqueued, RunFailed, Run
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
 from slimjobs.projections.notifications.tables import SKIP_WINDOW_MS, unpack_notification
 from tests.simulation.checkers.invariants import Invariant
-from tests.simulation.engine.timeline import MILLISECOND, SECOND
 from tests.simulation.lapses import LapseChecker
 
 WEBHOOKS = ("ops", "chat")

@@ -8,9 +8,9 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.decide.commands import RunRequest, Trigger
+from slimjobs.deploy.simulation.timeline import MILLISECOND
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from tests.simulation.engine.cluster_world import EPOCH_MS, ClusterWorld
-from tests.simulation.engine.timeline import MILLISECOND
 
 PRIORITIES: Final = (None, None, -9, -1, 0, 1, 9)
 DELAYS_MS: Final = (None, None, -5000, 50, 2000, 10_000, 60_000)

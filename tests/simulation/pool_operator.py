@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import PausePool, Trigger
+from slimjobs.deploy.simulation.timeline import MILLISECOND
 from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed
-from tests.simulation.engine.timeline import MILLISECOND
 
 if TYPE_CHECKING:
     from tests.simulation.simulation import Simulation

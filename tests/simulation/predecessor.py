@@ -7,10 +7,10 @@ from random import Random
 from typing import TYPE_CHECKING, Final
 
 from slimjobs.core.ports import Phase
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.runs import RunId, job_object_name
 from tests.simulation.checkers.invariants import Invariant
 from tests.simulation.engine.orchestrator import FINAL
-from tests.simulation.engine.timeline import SECOND
 from tests.simulation.server import INSTALLATION, LONG_AGO_MS, is_active
 
 if TYPE_CHECKING:

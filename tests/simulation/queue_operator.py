@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from slimjobs.core.decide.commands import RestrictQueue
+from slimjobs.deploy.simulation.timeline import MILLISECOND, SECOND
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from tests.simulation.cron_jobs import OWN
-from tests.simulation.engine.timeline import MILLISECOND, SECOND
 
 if TYPE_CHECKING:
     from tests.simulation.simulation import Simulation

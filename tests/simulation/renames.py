@@ -5,10 +5,10 @@ from random import Random
 from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import PausePool, RestrictQueue
+from slimjobs.deploy.simulation.timeline import MILLISECOND
 from slimjobs.eventlog.events.definitions import Requeue
 from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed, QueueLimitChanged, QueuePaused, QueueResumed
 from tests.core.machine.support.requests import trigger
-from tests.simulation.engine.timeline import MILLISECOND
 from tests.simulation.engine.world import definition
 
 PREFIX = "renamed-"

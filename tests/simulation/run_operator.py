@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from slimjobs.core.decide.commands import CancelRun, DeleteRun, RunRequest, RunsEnded, Trigger
 from slimjobs.core.decide.runs.retries import refuse_group_retry, retry_trigger
 from slimjobs.core.decide.runs.stopping import BulkEnding
+from slimjobs.deploy.simulation.timeline import MILLISECOND
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.projections.history.views import HistoryStatus, RetrySkips, RunFilter
@@ -20,7 +21,6 @@ from tests.core.decide.support.log_builder import run_of
 from tests.simulation.checkers.invariants import Invariant
 from tests.simulation.checkers.work_checker import WorkChecker
 from tests.simulation.engine.committed_history import CommittedHistory
-from tests.simulation.engine.timeline import MILLISECOND
 
 SUCCESS_SHARE = 0.6
 RECENT_MS = 20_000

@@ -17,6 +17,7 @@ import msgspec
 from slimjobs.core.decide.commands import Configure, RunSchedule, Trigger
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.machine.inputs import PeersExpected, Token
+from slimjobs.deploy.simulation.timeline import MILLISECOND, SECOND
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.schedules import ScheduleId
@@ -29,7 +30,6 @@ from tests.simulation.cron_jobs import OWN, CronJobs
 from tests.simulation.engine.chaos import Chaos, restore_disk
 from tests.simulation.engine.cluster_world import Host
 from tests.simulation.engine.stored_world import StoredWorld
-from tests.simulation.engine.timeline import MILLISECOND, SECOND
 from tests.simulation.engine.world import definition
 from tests.simulation.faults import TABLE, Disks, Fault, restore_service
 from tests.simulation.groups import GroupTriggers, with_groups

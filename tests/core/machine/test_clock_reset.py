@@ -10,6 +10,7 @@ from slimjobs.core.decide.schedules.management import decide_declared
 from slimjobs.core.machine.inputs import CommandRequest, Now, Tick, Token
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.requests.queries import ShowStatus
+from slimjobs.deploy.simulation.timeline import MILLISECOND
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunId
@@ -23,7 +24,6 @@ from tests.core.machine.support.requests import records_of
 from tests.projections.support.random_logs import reset
 from tests.simulation.checkers.invariants import CheckCounter
 from tests.simulation.checkers.schedule_checker import ScheduleChecker
-from tests.simulation.engine.timeline import MILLISECOND
 from tests.simulation.engine.world import World, definition
 
 MINUTE, HOUR, DAY = 60_000, 3_600_000, 86_400_000

@@ -17,6 +17,7 @@ import pytest
 from slimjobs.core.decide.commands import RunsAccepted
 from slimjobs.core.decide.errors import DiskFull
 from slimjobs.core.machine.cluster.messages import SnapshotChunk
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.raft import Index, Role
 from slimjobs.eventlog.raft.messages import Append, PreVoteRequest, VoteResponse
 from slimjobs.eventlog.storage import snapshots
@@ -47,7 +48,6 @@ from tests.simulation.engine.cluster_world import ClusterWorld, Host
 from tests.simulation.engine.disk_chaos import DiskChaos
 from tests.simulation.engine.reporting import run_or_report, traces
 from tests.simulation.engine.stored_world import StoredWorld
-from tests.simulation.engine.timeline import SECOND
 from tests.support.simulated_files import SimulatedFiles
 
 SEEDS = 2_000 if os.environ.get("SLIMJOBS_SOAK") else 10

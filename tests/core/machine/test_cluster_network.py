@@ -9,11 +9,11 @@ import pytest
 from slimjobs.core.machine.cluster.messages import ForwardedRequest
 from slimjobs.core.machine.inputs import Input
 from slimjobs.core.machine.requests.queries import ShowCluster
+from slimjobs.deploy.simulation.timeline import MILLISECOND, SECOND, Timeline
 from slimjobs.eventlog.raft import Index, NodeId, Term
 from slimjobs.eventlog.raft.messages import CommitNotice
 from slimjobs.eventlog.transport.hello import Hello, PeerConnected, PeerDisconnected
 from tests.simulation.engine.network import Endpoint, MessageNetwork, NetworkConditions
-from tests.simulation.engine.timeline import MILLISECOND, SECOND, Timeline
 
 
 class Pair:

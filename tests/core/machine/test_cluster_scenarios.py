@@ -17,6 +17,7 @@ from slimjobs.core.machine.outputs import StopReason
 from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Create, Job
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import job_object_name, run_id_text
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId
@@ -46,7 +47,6 @@ from tests.core.machine.support.cluster_steps import (
 )
 from tests.core.machine.support.requests import BIG, delete, show, trigger
 from tests.simulation.engine.cluster_world import ClusterWorld, Host
-from tests.simulation.engine.timeline import SECOND
 
 LATER = ("node-3", "node-4")
 NEWER = MachineSettings(event_level=2)

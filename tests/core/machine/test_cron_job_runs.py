@@ -14,6 +14,7 @@ from slimjobs.core.node.backups.document import head_of, read
 from slimjobs.core.node.event_feed.redaction import WITHHELD, redacted
 from slimjobs.core.orchestrators.kubernetes.cron_jobs import found_definition
 from slimjobs.core.ports import DefinitionsFound, FoundDefinition
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.roles import EXTERNAL
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
@@ -23,7 +24,6 @@ from tests.core.decide.support.schedule_clock import HOUR, ID
 from tests.core.machine.support.world_steps import FIRST
 from tests.core.orchestrators.kubernetes.support.cron_jobs import ADOPT, TOKYO, cron_job
 from tests.core.orchestrators.kubernetes.support.cron_jobs import read as read_cron_job
-from tests.simulation.engine.timeline import SECOND
 from tests.simulation.engine.world import World, definition
 
 PUBLIC = Definition(command=("run",), visibility=Visibility.PUBLIC)

@@ -5,12 +5,12 @@ import pytest
 from slimjobs.core.decide.errors import NotPossible
 from slimjobs.core.machine.cluster.messages import validate_request
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.projections.views import RunStatus
 from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.requests import trigger
 from tests.core.machine.support.world_steps import ASLEEP, status_of
-from tests.simulation.engine.timeline import SECOND
 from tests.simulation.engine.world import World, definition
 
 

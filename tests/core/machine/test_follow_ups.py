@@ -8,6 +8,7 @@ from slimjobs.core.decide.recovery import recover
 from slimjobs.core.machine import memory_gauge
 from slimjobs.core.machine.inputs import MemoryMeasured
 from slimjobs.core.machine.requests.queries import ShowRun, ShowStatus
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Visibility
 from slimjobs.eventlog.events.queues import QueuePaused
 from slimjobs.eventlog.events.runs import FollowUpDropped, parse_run_id, run_id_text
@@ -15,7 +16,6 @@ from slimjobs.projections.views import RunStatus
 from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.requests import delete, show, trigger
 from tests.core.machine.support.world_steps import configure, run_until
-from tests.simulation.engine.timeline import SECOND
 from tests.simulation.engine.world import World, definition
 
 ONE = definition(cap=1)

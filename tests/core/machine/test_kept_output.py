@@ -10,13 +10,13 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Phase
 from slimjobs.core.supervisor import output_reads
 from slimjobs.core.supervisor.supervisor import OUTPUT_WAIT_SECONDS
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.runs import OutputKept, RunFailed
 from slimjobs.eventlog.storage.requests import FreeSpace
 from slimjobs.projections.snapshot import snapshot_frames
 from tests.core.machine.support.failing_attempts import run_id, wait, work
 from tests.core.machine.support.world_steps import logged
 from tests.simulation.engine.orchestrator import output_of
-from tests.simulation.engine.timeline import SECOND
 from tests.simulation.engine.world import KEPT, World, definition
 
 

@@ -18,6 +18,7 @@ from slimjobs.core.machine.requests.dispatcher import MAX_WAITING
 from slimjobs.core.machine.requests.queries import ListRuns, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.supervisor.supervisor import FAILURES_TO_REPORT
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import job_object_name, run_id_text
 from slimjobs.projections.runs.states import RunState
@@ -27,7 +28,6 @@ from slimjobs.projections.views import RunDetail, RunPage, RunStatus, Status, Wh
 from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.requests import delete, show, trigger
 from tests.core.machine.support.world_steps import DEFINITIONS, run_until, status_of
-from tests.simulation.engine.timeline import SECOND
 from tests.simulation.engine.world import InFlight, World, definition
 
 BIG = Overrides(args=("x" * 10_000,))

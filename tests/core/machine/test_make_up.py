@@ -15,6 +15,7 @@ from slimjobs.core.machine.requests.queries import ListFires
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.backups.document import head_of, read
 from slimjobs.core.ports import FoundDefinition
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import Plan
@@ -24,7 +25,6 @@ from tests.core.decide.support.log_builder import run_of
 from tests.core.decide.support.schedule_clock import HOUR, ID
 from tests.core.machine.support.requests import records_of
 from tests.core.machine.support.world_steps import FIRST
-from tests.simulation.engine.timeline import SECOND
 from tests.simulation.engine.world import World, definition
 
 

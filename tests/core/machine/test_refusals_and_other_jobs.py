@@ -6,12 +6,12 @@ from slimjobs.core.decide import commands
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.runs.trigger import decide_trigger
 from slimjobs.core.decide.schedules.management import decide_add_schedule
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.roles import Grant, Role
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId, ScheduleSkipped
 from tests.core.decide.support.log_builder import LogBuilder, run_of
 from tests.core.machine.support.requests import records_of
-from tests.simulation.engine.timeline import SECOND
 from tests.simulation.engine.world import World
 
 DEFINITIONS = {

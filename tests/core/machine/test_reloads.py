@@ -8,6 +8,7 @@ from slimjobs.core.decide import commands
 from slimjobs.core.machine.leader.first_instants import MAX_INSTANTS_PER_TURN
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Requeue, Source
 from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed, QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.schedules import Plan
@@ -16,7 +17,6 @@ from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.notifying import work
 from tests.core.machine.support.requests import delete, trigger
 from tests.core.machine.support.world_steps import run_until
-from tests.simulation.engine.timeline import SECOND
 from tests.simulation.engine.world import DEFAULT, World, definition
 
 JOB = definition(cap=5)

@@ -11,6 +11,7 @@ from slimjobs.core.decide.recovery import recover
 from slimjobs.core.decide.runs.requeue import delay_ms, delay_range
 from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.retries import describe_exhausted
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.definitions import NotifyOutcome, Overrides, Requeue, Subscription, Visibility
 from slimjobs.eventlog.events.queues import QueuePaused, QueueResumed
@@ -25,7 +26,6 @@ from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.notifying import deliver, work
 from tests.core.machine.support.requests import show, trigger
 from tests.core.machine.support.world_steps import configure, logged, run_until
-from tests.simulation.engine.timeline import SECOND
 from tests.simulation.engine.world import World, definition
 
 ONE = definition(1, 3600)

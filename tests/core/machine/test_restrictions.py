@@ -9,6 +9,7 @@ from slimjobs.core.machine.disk_gauge import FLOOR_SHARE, HEADROOM_BYTES
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.requests.queries import CheckTrigger, ShowGauges
 from slimjobs.core.ports import Unavailable
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.runs import run_id_text
@@ -18,7 +19,6 @@ from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.cluster_steps import OLDER, followers, leader_of, three_nodes
 from tests.core.machine.support.requests import delete, show, trigger
 from tests.core.machine.support.world_steps import ASLEEP, ON_CACHE, configure, run_until
-from tests.simulation.engine.timeline import SECOND
 from tests.simulation.engine.world import DEFAULT, World, definition
 
 PAUSE, RESUME = QueuePaused("fib"), QueueResumed("fib")

@@ -23,6 +23,7 @@ from slimjobs.core.machine.requests.dispatcher import MAX_RUNS_PER_BATCH
 from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Delete, Phase
+from slimjobs.deploy.simulation.timeline import MILLISECOND, SECOND
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.raft import Index, NodeId
 from slimjobs.eventlog.raft.messages import Append, AppendResponse, CommitNotice
@@ -33,7 +34,6 @@ from tests.core.machine.support.cluster_steps import three_nodes
 from tests.core.machine.support.requests import show, trigger
 from tests.core.machine.support.world_steps import DEFINITIONS
 from tests.simulation.engine.cluster_world import ClusterWorld, Host
-from tests.simulation.engine.timeline import MILLISECOND, SECOND
 from tests.simulation.engine.world import World, definition
 from tests.support.disk import SimulatedDisk
 

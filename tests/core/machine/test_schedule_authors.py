@@ -11,13 +11,13 @@ from slimjobs.core.decide.errors import Forbidden
 from slimjobs.core.machine.requests.queries import ListFires, ShowBackup, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.backups.document import document, head_of, read, read_head
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events import schedules as schedule_events
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Source, Visibility
 from slimjobs.eventlog.events.roles import Grant, Role
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from tests.core.machine.support.requests import records_of
-from tests.simulation.engine.timeline import SECOND
 from tests.simulation.engine.world import World
 
 ID = schedule_events.ScheduleId(b"schedule-1")

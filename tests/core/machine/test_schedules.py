@@ -19,6 +19,7 @@ from slimjobs.core.decide.decision import Limits
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.requests.queries import ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.deploy.simulation.timeline import MILLISECOND, SECOND
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
 from slimjobs.projections.views import Status
@@ -28,7 +29,6 @@ from tests.core.machine.support.requests import records_of
 from tests.simulation.checkers.invariants import CheckCounter
 from tests.simulation.checkers.schedule_checker import ScheduleChecker
 from tests.simulation.engine.cluster_world import ClusterWorld
-from tests.simulation.engine.timeline import MILLISECOND, SECOND
 from tests.simulation.engine.world import World, definition
 
 NAMES = ("node-0", "node-1", "node-2")

@@ -32,12 +32,12 @@ from slimjobs.core.ports import (
     Unobserved,
 )
 from slimjobs.core.supervisor.supervisor import FAILURES_TO_REPORT
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.projections.views import RunDetail, RunStatus, Status, Why, WhyKind
 from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.requests import delete, trigger
 from tests.core.machine.support.world_steps import ASLEEP, NAME, ON_CACHE, ON_DB, pass_seconds, status_of
-from tests.simulation.engine.timeline import SECOND
 from tests.simulation.engine.world import World, definition
 
 DB = ObservedService("db", ready=True, replicas=1, version="v1")

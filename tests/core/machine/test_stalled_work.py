@@ -13,12 +13,12 @@ from slimjobs.core.machine.problems.stalled_work import (
 )
 from slimjobs.core.machine.requests.queries import ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId, schedule_id_text
 from tests.core.decide.support.log_builder import LogBuilder
 from tests.core.machine.support.cluster_steps import NAMES, three_nodes
 from tests.core.machine.support.requests import trigger
-from tests.simulation.engine.timeline import SECOND
 from tests.simulation.engine.world import World
 
 RUNNABLE = Definition(command=("run",))

@@ -7,13 +7,13 @@ from slimjobs.core.machine.inputs import JobObserved
 from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import SIDECARS_TO_STOP, Changed, Listed, ObservedAttempt, Phase, Unavailable, Unobserved
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
 from slimjobs.http.rendering import run_json
 from slimjobs.projections.views import RunStatus
 from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.requests import trigger
 from tests.core.machine.support.world_steps import NAME, pass_seconds, status_of
-from tests.simulation.engine.timeline import SECOND
 from tests.simulation.engine.world import World, definition
 
 DEADLINE = 30

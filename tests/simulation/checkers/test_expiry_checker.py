@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import EntryKind
 from tests.simulation.checkers.expiry_checker import ExpiryChecker
 from tests.simulation.checkers.invariants import CheckCounter, Invariant
-from tests.simulation.engine.timeline import SECOND
 from tests.simulation.engine.world import World, definition
 
 

@@ -16,6 +16,7 @@ import msgspec
 from slimjobs.core.decide import commands
 from slimjobs.core.machine.inputs import HandOver
 from slimjobs.core.machine.requests.queries import ListRuns, ShowCluster, ShowRun, ShowStatus
+from slimjobs.deploy.simulation.timeline import MILLISECOND
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import Membership, NodeId
@@ -26,7 +27,6 @@ from tests.simulation.checkers.invariants import Invariant
 from tests.simulation.engine.cluster_world import ClusterWorld, Host
 from tests.simulation.engine.network import HEALTHY, NetworkConditions
 from tests.simulation.engine.run_actions import draw_ending, draw_retry
-from tests.simulation.engine.timeline import MILLISECOND
 from tests.simulation.engine.world import definition
 
 NAMES: Final = ("node-0", "node-1", "node-2")

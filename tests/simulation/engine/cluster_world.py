@@ -26,6 +26,7 @@ from slimjobs.core.machine.requests.queries import Query, ShowRun
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Changed, Effect, Outcome, Rejected, Scale, Unavailable
 from slimjobs.core.supervisor.output_reads import OutputRead, ReadOutput
+from slimjobs.deploy.simulation.timeline import MILLISECOND, SECOND, Timeline
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.eventlog.raft import Index, NodeId, Raft, Role
@@ -38,7 +39,6 @@ from tests.simulation.checkers.invariants import Invariant
 from tests.simulation.engine.discovery import SimulatedDiscovery
 from tests.simulation.engine.network import Endpoint, MessageNetwork
 from tests.simulation.engine.shared_orchestrator import SharedOrchestrator
-from tests.simulation.engine.timeline import MILLISECOND, SECOND, Timeline
 from tests.simulation.engine.world import DEFAULT
 from tests.support.disk import SimulatedDisk
 

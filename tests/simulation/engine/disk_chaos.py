@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from slimjobs.core.decide.commands import Trigger
+from slimjobs.deploy.simulation.timeline import MILLISECOND
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.raft import HardState, Index
 from slimjobs.eventlog.storage.errors import Damage
@@ -34,7 +35,6 @@ from tests.simulation.engine.chaos import (
 from tests.simulation.engine.cluster_world import Host
 from tests.simulation.engine.stored_disk import OPTIONS, StoredDisk
 from tests.simulation.engine.stored_world import StoredWorld
-from tests.simulation.engine.timeline import MILLISECOND
 from tests.support.simulated_files import SimulatedFiles
 
 MAX_ARGUMENT_LENGTH: Final = 20_000

@@ -16,9 +16,9 @@ import msgspec
 
 from slimjobs.core.machine.cluster.messages import PeerMessage, decode_message, encode_message, validate_message
 from slimjobs.core.machine.inputs import Input
+from slimjobs.deploy.simulation.timeline import MILLISECOND, SECOND, Timeline
 from slimjobs.eventlog.raft import Message
 from slimjobs.eventlog.transport.hello import Hello, PeerConnected, PeerDisconnected
-from tests.simulation.engine.timeline import MILLISECOND, SECOND, Timeline
 
 
 class NetworkConditions(msgspec.Struct, frozen=True):

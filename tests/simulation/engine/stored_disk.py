@@ -14,6 +14,7 @@ from typing import Final
 
 from slimjobs.core.machine.outputs import SaveSnapshot
 from slimjobs.core.node.startup import start_of
+from slimjobs.deploy.simulation.timeline import SECOND, Timeline
 from slimjobs.eventlog.raft import Entry, Index, NodeId
 from slimjobs.eventlog.storage.errors import StorageError
 from slimjobs.eventlog.storage.identity import node_id
@@ -24,7 +25,6 @@ from slimjobs.eventlog.storage.snapshots import SnapshotReader
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from slimjobs.eventlog.storage.worker import DiskWorker
 from slimjobs.projections.snapshot import restore
-from tests.simulation.engine.timeline import SECOND, Timeline
 from tests.support.disk import SimulatedDisk, SnapshotFile, StartupState
 from tests.support.simulated_files import PowerLost, SimulatedFiles
 

@@ -12,13 +12,13 @@ from collections.abc import Sequence
 from functools import partial
 
 from slimjobs.core.machine.cluster.messages import PeerMessage
+from slimjobs.deploy.simulation.timeline import MILLISECOND
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.raft import NodeId, Term
 from slimjobs.eventlog.raft.messages import VoteRequest, VoteResponse
 from slimjobs.eventlog.storage.snapshots import snapshot_indices
 from tests.simulation.engine.cluster_world import ClusterWorld, Host
 from tests.simulation.engine.stored_disk import StoredDisk
-from tests.simulation.engine.timeline import MILLISECOND
 from tests.support.simulated_files import PowerLost
 
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.runs import RunId
-from tests.simulation.engine.timeline import SECOND
 
 
 def run_id(number):

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from slimjobs.core.decide.commands import Configure, DeclaredDefinition
 from slimjobs.core.ports import ObservedService, Scaling
+from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.runs import job_object_name
 from slimjobs.projections.views import RunDetail, RunStatus
 from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.requests import records_of, show
-from tests.simulation.engine.timeline import SECOND
 from tests.simulation.engine.world import DEFAULT, World, definition
 
 DEFINITIONS = {"fib": definition(cap=2), "web": definition(cap=1)}

@@ -22,6 +22,7 @@ from slimjobs.projections.runs.desired import Desired, desired_of
 from slimjobs.projections.runs.listing import detail_of_run
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.views import Progress
+from tests.core.audit.what_if.support.reproduction import check_reproduced
 from tests.core.decide.support.log_builder import FIB, LogBuilder, run_of
 
 GROUP = Definition(group_of=("fib",))
@@ -183,3 +184,31 @@ def test_index_shrinks_with_the_queued_items():
     while group.running:
         log.observe(next(iter(group.running)), Phase.SUCCEEDED)
         assert len(group.queued_ids) <= 2 * group.queued * RUN_ID_BYTES
+
+
+def repaired_group(log):
+    request = commands.RunRequest(run_of(90), "batch", retry_of=run_of(89), is_repaired=True)
+    return decide_trigger(log.state, commands.Trigger((request,), True), log.limits, False, log.now)
+
+
+def test_repaired_group_waits_for_its_slot_across_a_restart_and_in_what_if():
+    log = GroupLog()
+    log.group(1)
+    log.append(repaired_group(log).events)
+    log.restart()
+    assert next_group_step(log.state, log.limits) == ()
+    log.finish()
+    assert log.log_checker.outcomes[run_of(90)] == "RunSucceeded"
+    assert check_reproduced([(each.index, each.record) for each in log.log]) == 3
+
+
+def test_repaired_group_runs_no_program_after_its_job_has_changed():
+    log = GroupLog()
+    log.configure({"batch": FIB})
+    assert "not a group" in repaired_group(log).detail
+
+
+def test_what_if_queues_items_behind_the_other_runs_of_their_batch():
+    log = GroupLog(replace(FIB, number_parallel_job=1))
+    log.trigger("batch", "fib")
+    assert check_reproduced([(each.index, each.record) for each in log.log]) == 2

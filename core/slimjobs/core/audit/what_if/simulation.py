@@ -338,13 +338,15 @@ class WhatIfSimulation:
             elif type(event) is runs.GroupEnqueued:
                 items[event.run] = []
         withdrawn: list[runs.RunId] = []
+        item_events: dict[runs.RunId | None, Sequence[Event]] = {}
         has_declared_schedules = False
         for event in events:
             match event:
                 case runs.RunEnqueued(run, group=None):
-                    self._trigger(
-                        event, items.get(run), due, EXTERNAL if record.cause == causes.EXTERNAL else ADMINISTRATOR
-                    )
+                    caller = EXTERNAL if record.cause == causes.EXTERNAL else ADMINISTRATOR
+                    item_events[run] = self._trigger(event, items.get(run), due, caller)
+                case runs.RunEnqueued(group=group) if group in item_events:
+                    self._apply(item_events.pop(group), admits=False)
                 case runs.RunDue(run):
                     if isinstance(started := decide_start(state, commands.StartRun(run, internal=True)), Decision):
                         self._apply(started.events, admits=False)
@@ -384,7 +386,8 @@ class WhatIfSimulation:
 
     def _trigger(
         self, event: runs.RunEnqueued, items: list[runs.RunEnqueued] | None, due: set[runs.RunId], caller: Rights
-    ) -> None:
+    ) -> Sequence[Event]:
+        """Enqueue a run. Returns the events of its recorded items, which must follow the other runs of its batch."""
         wall_ms = self.state.at
         for each in (event, *(items or ())):  # the leader's clock may have been behind the log's time
             if each.overrides.not_before is not None and each.run not in due:
@@ -405,11 +408,13 @@ class WhatIfSimulation:
         decision = decide_trigger(
             self.state, trigger, self._limits, False, wall_ms, author=Author.INTERNAL, replaces=replaces
         )
-        if isinstance(decision, Decision):
-            self._apply(decision.events, admits=False)
-        else:
+        if not isinstance(decision, Decision):
             self.meter.count_refusal(event.job)
             self.refusals.setdefault(self.meter.name_of(event.job), decision.detail)
+            return ()
+        end = decision.events.index(runs.GroupEnqueued(event.run, len(items))) if items else len(decision.events)
+        self._apply(decision.events[:end], admits=False)
+        return decision.events[end:]
 
     def _reset_clock(self, event: cluster_events.ClockReset) -> None:
         self._apply((event,))

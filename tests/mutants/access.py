@@ -39,7 +39,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "retry-forgets-the-owner",
-        "http/routes/retry_requests.py",
+        "core/decide/runs/retries.py",
         "owner=source.owner",
         'owner=""',
         ("http/test_roles.py::test_input_of_a_role_stays_untrusted_when_an_administrator_repeats_it",),

@@ -1,13 +1,19 @@
 """Retries, cancellations and replacements of work that spans several runs, with a real log and a real history."""
 
 import json
+import sqlite3
+from contextlib import asynccontextmanager, closing
 from ipaddress import ip_network
 
 import pytest
 
 from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.node.recovery import recover_directory
 from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.http.context import ApiSettings
+from tests.http.support import live_node
 from tests.http.support.client import running
 from tests.http.support.live_node import node_with_history
 from tests.http.support.runs import in_status, trigger
@@ -78,14 +84,20 @@ class Operator:
         )
 
 
-@pytest.fixture
-async def operator(tmp_path, orchestrator):
+@asynccontextmanager
+async def operating(tmp_path, orchestrator):
     definitions = read_configuration(json.dumps({"Configurations": JOBS})).configuration.definitions
     async with (
         node_with_history(tmp_path / "data", definitions.items(), orchestrator) as node,
         running(node, SETTINGS) as client,
     ):
         yield Operator(node, client, orchestrator)
+
+
+@pytest.fixture
+async def operator(tmp_path, orchestrator):
+    async with operating(tmp_path, orchestrator) as started:
+        yield started
 
 
 @pytest.mark.parametrize("target", GROUP_RETRIES)
@@ -132,6 +144,26 @@ async def test_group_retry_waits_for_the_retry_of_an_item(operator):
     refused = await operator.post(f"/runs/{group}/retry")
     assert (refused.status, "has not ended" in refused.json["detail"]) == (409, True)
     assert await operator.count("job=letters") == await operator.count(f"id={group}") == 0
+
+
+async def test_group_retry_is_refused_if_a_repair_may_have_succeeded(operator, tmp_path):
+    group, ann = await operator.failed_group("ann")
+    await operator.retry(ann, 1)
+    with closing(sqlite3.connect(tmp_path / "data" / "history.sqlite", isolation_level=None)) as store:
+        store.execute("UPDATE runs SET reason = 'OutcomeUnknown' WHERE retry_of IS NOT NULL")
+    assert "lacks the outcome" in (await operator.post(f"/runs/{group}/retry")).json["detail"]
+
+
+async def test_at_level_3_a_repaired_group_holds_up_no_other(tmp_path, orchestrator, monkeypatch):
+    monkeypatch.setattr(live_node, "SETTINGS", MachineSettings(event_level=3))
+    async with operating(tmp_path, orchestrator) as operator:
+        group, ann = await operator.failed_group("ann")
+        await operator.failed_group("bob")
+        await operator.retry(ann, 0)
+        assert "level 4" in (await operator.post(f"/runs/{group}/retry")).json["detail"]
+        for _ in range(2):
+            assert (await operator.post("/runs/retry?status=Failed", headers=KEY)).json["Count"] == 1
+        assert await operator.unfinished() == [["bob"]]
 
 
 async def test_explicit_retries_repeat_done_work(operator):
@@ -212,6 +244,18 @@ async def test_stopping_a_run_ends_its_tries_but_no_retry(operator, action, stat
     assert await operator.listed(f"id={third}", "Status") == [status]
     assert (await operator.stop(action, first)).status == again
     await operator.end(manual)
+
+
+async def test_tries_from_before_a_recovery_are_stopped(tmp_path, orchestrator):
+    async with operating(tmp_path, orchestrator) as operator:
+        firsts = {action: (await operator.tries())[0] for action in ("cancel", "delete")}
+        await operator.post("/runs/delete?status=Failed")
+    recover_directory(DirectoryOnDisk(tmp_path / "data"), live_node.OPTIONS, live_node.SETTINGS.name)
+    async with operating(tmp_path, live_node.FakeOrchestrator()) as operator:
+        assert len(await operator.unfinished("flaky")) == 2
+        for action, first in firsts.items():
+            assert (await operator.stop(action, first)).json == {"Id": first}
+        assert await operator.unfinished("flaky") == []
 
 
 @pytest.mark.parametrize("query", ["status=Queued,Pending,Running", "caller=Internal"])

@@ -228,7 +228,8 @@ class HistoryReader:
     def retry_counts(self, where: views.RunFilter, skips: views.RetrySkips) -> views.HistoryResult[views.RetryCounts]:
         """See `HistoryQueries`."""
         self._require_rows(where)
-        return self._result(retries.RetryQuery(self.tables, *self._search(where), skips).counts())
+        query = retries.RetryQuery(self.tables, *self._search(where), skips)
+        return self._result(query.counts(query.count_taken()))
 
     @_query
     def retry_sources(
@@ -244,8 +245,8 @@ class HistoryReader:
         sources: list[views.RetrySource] = []
         index, conditions = self._search(where)
         query = retries.RetryQuery(self.tables, index, conditions, skips)
-        counts, size, triggers = query.counts(), 0, TriggerReader(self.tables, memory_bytes)
-        for seqs in self._matches(index, conditions, f"{query.skip_reason} IS NULL", limit, 100):
+        size, triggers = 0, TriggerReader(self.tables, memory_bytes)
+        for seqs in self._matches(index, conditions, query.is_taken, limit, 100):
             size += self.tables.number(
                 f"SELECT sum(length(body)) FROM triggers WHERE seq IN {EACH}", (json_array(seqs),)
             )
@@ -255,7 +256,7 @@ class HistoryReader:
                     "(SlimFaas__MaxBatchBytes); nothing was done. Narrow the filter."
                 )
             sources += retries.sources_at(self.tables, triggers, seqs)
-        return self._result(views.RetrySelection(sources, counts))
+        return self._result(views.RetrySelection(sources, query.counts(len(sources))))
 
     @_query
     def items_to_retry(
@@ -293,8 +294,7 @@ class HistoryReader:
         self, index: str, where: history_conditions.Conditions, condition: str, limit: int, page_rows: int
     ) -> Iterator[list[int]]:
         """The `seq` of all matching runs in pages, oldest first. Raises `HistoryTooLarge` before the first page."""
-        where.add(condition)
-        select = f"SELECT seq FROM runs {index} WHERE {where.sql} LIMIT {limit + 1}"
+        select = f"SELECT seq FROM runs {index} WHERE {where.sql} AND {condition} LIMIT {limit + 1}"
         # A table in SQLite's memory takes a dozen bytes per run, and a list of Python's integers forty.
         connection = self.tables.connection
         connection.execute("CREATE TEMP TABLE matches (seq INTEGER PRIMARY KEY)")  # gone with the transaction

@@ -46,7 +46,7 @@ def _first_run(row: str) -> str:
             WHERE child.id = line.id AND child.retry_of IS NOT NULL AND NOT EXISTS (
                 SELECT 1 FROM runs AS parent INDEXED BY runs_by_id
                 WHERE parent.id = child.retry_of AND parent.status = {_SUCCEEDED})
-        ) SELECT id FROM line ORDER BY depth DESC LIMIT 1) END"""
+        ) SELECT id FROM (SELECT id, max(depth) FROM line)) END"""
 
 
 def _work_state(row: str) -> str:
@@ -77,9 +77,10 @@ _GROUP_STATE: Final = f"""max({_work_state("runs")}, coalesce(
 
 
 class RetryQuery:
-    """Sorts the runs that match `where` into taken and skipped ones, within one transaction. It narrows `where`."""
+    """Sorts the runs that match `where` into taken and skipped ones, within one transaction."""
 
     def __init__(self, tables: Tables, index: str, where: Conditions, skips: RetrySkips) -> None:
+        """Narrows `where` to the runs that are counted."""
         self._tables, self._index, self._where = tables, index, where
         # Decoding a row is slow, so it is done only where the definition makes that necessary.
         groups, replacing = [], []
@@ -89,10 +90,11 @@ class RetryQuery:
             elif each.definition.replace_queued and each.definition.requeue is not None:
                 replacing.append(str(each.number))
         self._cancelled = f"{skips.cancelled:d} AND reason = '{CANCELLED}'"
-        # A replaced run counts as retried: another run has its work, with newer input.
-        self._retried = f"""{skips.retried:d} AND {NOT_SUCCEEDED} AND ({has_retry("runs")}
-            OR (reason = '{CANCELLED}' OR definition IN ({", ".join(replacing)})) AND is_replaced(body)
-            OR {_work_state("runs")} != {WorkState.UNDONE})"""
+        self._retried = "0"
+        if skips.retried:  # a replaced run counts too: another run has its work, with newer input
+            self._retried = f"""{NOT_SUCCEEDED} AND ({has_retry("runs")}
+                OR (reason = '{CANCELLED}' OR definition IN ({", ".join(replacing)})) AND is_replaced(body)
+                OR {_work_state("runs")} != {WorkState.UNDONE})"""
         if skips.by_group:
             where.add(
                 f"""CASE WHEN {_HAS_ITEMS} THEN EXISTS (SELECT 1 FROM {_failed_items("runs.id")})
@@ -101,15 +103,18 @@ class RetryQuery:
             self._take_groups(skips)
 
     @property
-    def skip_reason(self) -> str:
-        """SQL for why a row of `runs` is left out: 'cancelled', 'retried', or NULL if it is taken."""
-        return f"CASE WHEN {self._cancelled} THEN 'cancelled' WHEN {self._retried} THEN 'retried' END"
+    def is_taken(self) -> str:
+        """SQL for whether a row of `runs` is retried."""
+        return f"CASE WHEN {self._cancelled} THEN 0 WHEN {self._retried} THEN 0 ELSE 1 END"
 
-    def counts(self) -> RetryCounts:
-        # The OFFSET keeps SQLite from computing the reason again for each sum.
-        select = f"SELECT {self.skip_reason} AS skip FROM {self._matching} LIMIT -1 OFFSET 0"
-        sums = f"SELECT total(skip IS NULL), total(skip = 'retried'), total(skip = 'cancelled') FROM ({select})"
-        return RetryCounts(*map(int, self._tables.connection.execute(sums, self._where.parameters).fetchone()))
+    def count_taken(self) -> int:
+        return self._tables.number(f"SELECT sum({self.is_taken}) FROM {self._matching}", self._where.parameters)
+
+    def counts(self, taken: int) -> RetryCounts:
+        """All counts, given the one that is expensive to find."""
+        select = f"SELECT count(*), total({self._cancelled}) FROM {self._matching}"
+        matching, cancelled = map(int, self._tables.connection.execute(select, self._where.parameters).fetchone())
+        return RetryCounts(taken, matching - taken - cancelled, cancelled)
 
     @property
     def _matching(self) -> str:
@@ -126,7 +131,7 @@ class RetryQuery:
 
     def _take_groups(self, skips: RetrySkips) -> None:
         """Choose the groups first, and leave out the other runs whose work their retries will do."""
-        is_taken, piece = f"{self.skip_reason} IS NULL", "seq"
+        is_taken, piece = self.is_taken, "seq"
         if skips.done_items:
             is_taken, piece = f"{is_taken} AND {_GROUP_STATE} <= {WorkState.FAILED_AGAIN}", _first_run("runs")
             if skips.repaired_groups:
@@ -134,7 +139,7 @@ class RetryQuery:
             self._retried += f""" OR {_HAS_ITEMS} AND id NOT IN (SELECT id FROM taken_groups)
                 OR {NOT_SUCCEEDED} AND (retry_of IS NOT NULL OR {has_retry("runs")}) AND {_first_run("runs")} IN (
                     SELECT {_first_run("item")} FROM taken_groups CROSS JOIN {_failed_items("taken_groups.id")}
-                    AND NOT {_IS_REPAIRED})"""
+                    AND ({skips.retried:d} OR NOT {_IS_REPAIRED}))"""
         self._tables.connection.execute(  # the table is gone with the transaction
             f"""CREATE TEMP TABLE taken_groups AS SELECT id, max(seq) AS newest FROM {self._matching}
             AND CASE WHEN {_HAS_ITEMS} THEN {is_taken} END GROUP BY {piece}""",

@@ -31,6 +31,9 @@ SET_ASIDE_PREFIX: Final = "unreadable-history-"
 CACHE_KIB: Final = 256
 """Per connection. The operating system caches the file as well, in memory that it can reclaim."""
 
+WRITER_STATEMENTS, READER_STATEMENTS = 128, 32
+"""The prepared statements that a connection keeps. Those of bulk retries are large, and differ with the filter."""
+
 PAGE_BYTES: Final = 4096
 
 PERIOD_MS: Final = 300_000
@@ -108,7 +111,7 @@ def open_for_writing(path: Path) -> sqlite3.Connection:
         _resume_set_aside(path)
         remove_store(path)
         os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, PRIVATE_FILE_MODE))
-    connection = _connect(path, "mode=rw")
+    connection = _connect(path, "mode=rw", WRITER_STATEMENTS)
     try:
         # A power failure may lose the last transactions, which are then read from the log again.
         connection.execute("PRAGMA synchronous = NORMAL")
@@ -129,12 +132,14 @@ def open_for_writing(path: Path) -> sqlite3.Connection:
 
 def open_for_reading(path: Path, *, immutable: bool = False) -> sqlite3.Connection:
     """Open the file read-only. With `immutable`, SQLite takes no locks and creates no files beside it."""
-    return _connect(path, "mode=ro&immutable=1" if immutable else "mode=ro")
+    return _connect(path, "mode=ro&immutable=1" if immutable else "mode=ro", READER_STATEMENTS)
 
 
-def _connect(path: Path, option: str) -> sqlite3.Connection:
+def _connect(path: Path, option: str, statements: int) -> sqlite3.Connection:
     uri = f"{path.absolute().as_uri()}?{option}"
-    connection = sqlite3.connect(uri, timeout=1.0, uri=True, isolation_level=None, check_same_thread=False)
+    connection = sqlite3.connect(
+        uri, timeout=1.0, uri=True, isolation_level=None, check_same_thread=False, cached_statements=statements
+    )
     try:
         connection.create_function("concurrency_key", 1, _concurrency_key, deterministic=True)
         connection.create_function("is_replaced", 1, _is_replaced, deterministic=True)

@@ -53,7 +53,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "client-forges-forwarded-address",
-        "http/middleware/trust.py",
+        "http/middleware/proxies.py",
         "            if node is not None:\n                return []\n",
         "",
         ("http/middleware/test_trust.py::test_trusted_proxy_chain_gives_client_address",),

@@ -18,10 +18,17 @@ from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.http.server.budgets import MINIMUM_HANDLING_BYTES
 from slimjobs.projections.history import views
 
 RETRY_BYTES: Final = 800
 """The memory that a bulk retry takes for each run with short overrides."""
+
+
+def has_memory_to_retry(api: ApiContext, runs: int) -> bool:
+    """Whether so many runs fit beside the bodies that are being handled. They are charged as a body is."""
+    memory = api.metrics.memory
+    return memory.allows(max(memory.promised + runs * RETRY_BYTES - MINIMUM_HANDLING_BYTES, 0))
 
 
 def memory_for_overrides(api: ApiContext) -> float:
@@ -69,7 +76,7 @@ async def _failed_items(
         raise HistoryTooLarge(
             f"The groups have more than {MAX_ITEMS} failed items; nothing was done. Narrow the filter."
         )
-    if not api.metrics.memory.allows(count * RETRY_BYTES):
+    if not has_memory_to_retry(api, count):
         raise HistoryUnavailable("This node is short of memory for so many items; nothing was done. Try again later.")
     ids, memory_bytes = [each.id for each in groups if each.failed_items], memory_for_overrides(api)
     return await api.read_history(

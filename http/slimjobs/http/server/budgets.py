@@ -31,6 +31,7 @@ MINIMUM_RESPONSE_BYTES: Final = 1024 * 1024
 
 REQUEST_BYTES: Final = 64 * 1024  # the memory that a new connection or request may come to need
 BODY_COPIES: Final = 8  # a complete body becomes JSON values, a command, a record, and a message for each peer
+MINIMUM_HANDLING_BYTES: Final = BODY_COPIES * MINIMUM_BODY_BYTES  # the reserve of the memory budget covers this
 VALUE_BYTES: Final = 130  # a key or value, parsed and then read
 RUN_BYTES: Final = 400  # an object may also become a run, as a request and as an event
 ADMISSION_SECONDS: Final = 5.0  # how long a complete body waits for the memory of others
@@ -78,7 +79,7 @@ class BodyBudget:
 
     async def admit(self, size: int) -> bool:
         """Reserve the memory to handle a complete body. If other bodies have it, wait for them for a while."""
-        memory, minimum = self._memory, BODY_COPIES * MINIMUM_BODY_BYTES  # which the reserve covers
+        memory, minimum = self._memory, MINIMUM_HANDLING_BYTES
         deadline = trio.current_time() + ADMISSION_SECONDS
         while self._admitted + size > minimum and not memory.has_room(memory.promised + size - minimum):
             if not memory.promised or trio.current_time() >= deadline:

@@ -134,7 +134,7 @@ class Phase(enum.StrEnum):
     FAILED = "Failed"
 
 
-@added(4, "warning", optional=True)
+@added(4, "warning", "image_digest", optional=True)
 class ObservedAttempt(msgspec.Struct, frozen=True, gc=False):
     """One pod or process of a run. Times are Unix ms. A running attempt has neither an end nor an exit code."""
 
@@ -144,6 +144,7 @@ class ObservedAttempt(msgspec.Struct, frozen=True, gc=False):
     exit_code: int | None = None
     reason: str = ""
     warning: str = ""  # as in `AttemptEnded`
+    image_digest: str = ""  # as in `AttemptStarted`
 
 
 MAX_RESULT_BYTES: Final = 4096

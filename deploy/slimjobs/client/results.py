@@ -174,6 +174,7 @@ class JobRun(JsonView):
     result = _optional_text("Result")
     result_truncated = _Field("ResultTruncated", bool)
     result_masked = _Field("ResultMasked", bool)
+    image_digest = _optional_text("ImageDigest")
     warnings = _texts("Warnings")
     definition = _object("Definition")
 

@@ -95,6 +95,7 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
     concurrency_key: str | msgspec.UnsetType = msgspec.UNSET
     exit_code: int | msgspec.UnsetType = msgspec.UNSET
     logs_url: str | msgspec.UnsetType = msgspec.UNSET
+    image_digest: str | msgspec.UnsetType = msgspec.UNSET
 
 
 @schema_name("Schedule")
@@ -225,6 +226,7 @@ def run_json(detail: views.RunDetail, viewer: Rights) -> RunJson:
         ],
         why=[msgspec.structs.replace(why, detail=wait_detail(why.kind, why.detail, viewer)) for why in detail.why],
         warnings=detail.warnings if detail.warnings and viewer.is_admin else msgspec.UNSET,
+        image_digest=next((each.image_digest for each in reversed(detail.events) if each.image_digest), msgspec.UNSET),
         parent=detail.parent if viewer.is_admin else "",
         follow_ups=detail.follow_ups if viewer.is_admin else (),
     )

@@ -116,13 +116,15 @@ class Why(msgspec.Struct, frozen=True, rename="pascal"):
     next_attempt_timestamp: int | msgspec.UnsetType = msgspec.UNSET
 
 
+@added(4, "image_digest", optional=True)
 class RunEvent(msgspec.Struct, frozen=True, rename="pascal"):
-    """One event of a run: its log index, its time, and its details."""
+    """One event of a run: its log index, its time, and its details. `AttemptStarted` may have an `ImageDigest`."""
 
     index: int
     at: int
     type: str
     detail: str = ""
+    image_digest: str | msgspec.UnsetType = msgspec.UNSET
 
 
 @added(2)

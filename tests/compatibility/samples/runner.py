@@ -209,6 +209,7 @@ REPLIES = {
     "Changed/installation": Changed(ObservedJob(**IDENTITY, phase=Phase.FAILED, installation="blue", ended_at_ms=AT)),
     "Changed/warning": Changed(replace(FAILED, attempts=(ObservedAttempt(1, AT, warning="empty"),))),
     "Changed/next_attempt": Changed(ObservedJob(**IDENTITY, phase=Phase.PENDING, next_attempt_at_ms=AT)),
+    "Changed/digest": Changed(replace(FAILED, attempts=(ObservedAttempt(1, AT, image_digest="sha256:ab"),))),
     "Changed/result": Changed(replace(FAILED, result=ObservedResult(b"42", truncated=True))),
     "Vanished": Vanished(FAILED),
     "Unobserved": Unobserved("restarting"),
@@ -288,6 +289,9 @@ OBJECTS = {
         container="id",
     ),
     "Succeeded/warning": replace(new_object(Stage.SUCCEEDED), attempts=(ObservedAttempt(1, AT, warning="empty"),)),
+    "Succeeded/digest": replace(
+        new_object(Stage.SUCCEEDED), attempts=(ObservedAttempt(1, AT, image_digest="sha256:ab"),)
+    ),
     "BackingOff": new_object(Stage.BACKING_OFF),
     "Succeeded": new_object(Stage.SUCCEEDED),
     "Failed": RunObject(

@@ -314,7 +314,8 @@ async def test_images_are_pulled_by_policy_with_credentials(engine, registry, wo
         engine.load_busybox(f"{image}:{tag}", "echo", "pushed")
         engine.call("POST", f"/images/{image}/push?tag={tag}", headers={"X-Registry-Auth": header})
         engine.load_busybox(f"{image}:{tag}", "echo", "local")
-    assert await world.output(await world.run(job_of(image=f"{image}:1"))) == b"local\n"
+    local = await world.run(job_of(image=f"{image}:1"))
+    assert await world.output(local) == b"local\n"
     engine.call("DELETE", f"/images/{image}:1?force=1")
 
     given_up, *jobs = [await world.start(job_of(image=image + tag)) for tag in (":2", ":1", "")]
@@ -326,6 +327,12 @@ async def test_images_are_pulled_by_policy_with_credentials(engine, registry, wo
     auth = base64.b64encode(":".join(LOGIN.values()).encode()).decode()
     (engine.directory / "client/config.json").write_text(json.dumps({"auths": {REGISTRY: {"auth": auth}}}))
     assert [await world.output(await world.ended(job)) for job in jobs] == [b"pushed\n"] * 2
+
+    # The digest names what ran: the registry serves the image by it.
+    [pulled] = (await world.ended(jobs[0])).attempts
+    assert local.attempts[0].image_digest not in ("", pulled.image_digest)
+    pinned = await world.run(job_of(image=f"{image}@{pulled.image_digest}"))
+    assert (await world.output(pinned), pinned.attempts[0].image_digest) == (b"pushed\n", pulled.image_digest)
 
 
 async def test_services_of_the_own_project_are_started_and_stopped(engine, tmp_path):

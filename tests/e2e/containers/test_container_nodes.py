@@ -69,6 +69,7 @@ def test_no_run_is_lost_or_doubled_when_node_and_engine_are_killed(engine, tmp_p
         (tmp_path / "go").touch()
         node.until_status("long", long, "Succeeded")
         assert node.client.logs(long) == "before\nafter\n"
+        digest = node.client.get(long).image_digest
         until(engine.has_none, "no container is left", 2 * HANG_SECONDS, pause=0.5)
         until(lambda: not is_outage_listed(), "the outage is over", pause=0.1)
         assert memory_mib(node.pid, "VmHWM") < 76
@@ -82,6 +83,7 @@ def test_no_run_is_lost_or_doubled_when_node_and_engine_are_killed(engine, tmp_p
         # Each execution is a recorded attempt of its own, which follows a recorded failure within BackoffLimit.
         assert ran == [number for number in range(1, len(codes) + 1) if number in ran], end
         assert len(codes) <= allowed, end
+        assert {each["ImageDigest"] for each in end["AttemptList"]} == {digest}, end
         assert all(code in UNKNOWN_EXITS for code in codes[:-1]), end
         if end["Status"] == "Succeeded":
             assert (codes[-1], ran[-1:]) == (0, [len(codes)]), end

@@ -186,9 +186,19 @@ def _event_words(kind: str, run: JobRun) -> str:
 def _details(run: JobRun) -> Iterator[str]:
     """The lines that only some runs have."""
     yield from (f"parameter {truncate(word)}" for word in run_text.parameter_words(run.raw))
+    yield from _image_lines(run.raw["Events"])
     yield from run_text.run_notes(run.raw)
     yield from run_text.result_lines(run)
     if retries := run.raw.get("Retries"):
         yield f"retried as {' '.join(retries)}"
     for each in run.follow_ups:
         yield f"follow-up {each.job}/{each.id}" if each.id else f"follow-up {each.job} was dropped: {each.error}"
+
+
+def _image_lines(events: Iterable[Row]) -> list[str]:
+    """One line if all attempts ran the same image, otherwise one for each attempt whose image is known."""
+    starts = [each for each in events if each["Type"] == "AttemptStarted"]
+    known = [each for each in starts if "ImageDigest" in each]
+    if known and len({each.get("ImageDigest") for each in starts}) == 1:
+        return [f"image {known[0]['ImageDigest']}"]
+    return [f"image {each['ImageDigest']} in {each['Detail']}" for each in known]

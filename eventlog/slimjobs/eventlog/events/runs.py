@@ -160,13 +160,15 @@ class RunBound(msgspec.Struct, frozen=True, array_like=True, tag=22, gc=False):
     uid: str
 
 
-@event("AttemptStarted", archive="run attempt started_at")
+@event("AttemptStarted", archive="run attempt started_at image_digest")
+@added(4, "image_digest", optional=True)
 class AttemptStarted(msgspec.Struct, frozen=True, array_like=True, tag=23, gc=False):
     """A pod or process of the run has started, at `started_at_ms` by the orchestrator's clock."""
 
     run: RunId
     attempt: int
     started_at_ms: int
+    image_digest: str = ""  # such as `sha256:...`; empty for a process, or if the orchestrator did not report it
 
 
 @event("AttemptEnded", archive="run attempt ended_at exit_code reason warning")

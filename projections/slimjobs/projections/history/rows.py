@@ -17,7 +17,7 @@ from slimjobs.eventlog.events.cluster import DependencyChanged
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import RunBound, RunFailed, RunId
+from slimjobs.eventlog.events.runs import AttemptStarted, RunBound, RunFailed, RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.history.views import ChangeTopic, HistoryRunEvent, HistoryStart, HistoryStatus
 
@@ -144,6 +144,14 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
     def uid(self) -> str:
         """The uid of its object; empty if it never had one."""
         return next((each.event.uid for each in self.events if isinstance(each.event, RunBound)), "")
+
+    @property
+    def image_digest(self) -> str:
+        """That of its last attempt that has one; empty if none has."""
+        for each in reversed(self.events):
+            if type(each.event) is AttemptStarted and each.event.image_digest:
+                return each.event.image_digest
+        return ""
 
     @property
     def is_external(self) -> bool:

@@ -304,7 +304,14 @@ def attempt_warnings(events: Iterable[Event]) -> tuple[str, ...]:
 
 
 def _event_view(event: LoggedEvent) -> RunEvent:
-    return RunEvent(event.index, event.at, type_name(event.event), event_detail(event.event))
+    return RunEvent(
+        event.index, event.at, type_name(event.event), event_detail(event.event), image_digest_of(event.event)
+    )
+
+
+def image_digest_of(event: Event) -> str | msgspec.UnsetType:
+    """The digest of the image, if the event is the start of an attempt that has one."""
+    return event.image_digest if type(event) is runs.AttemptStarted and event.image_digest else msgspec.UNSET
 
 
 def event_detail(event: Event) -> str:

@@ -18,6 +18,7 @@ from tests.core.orchestrators.shared.support.shared_world import free_address
 from tests.core.orchestrators.support.contract import endings, shell
 
 NEVER, LONG_AGO = "0001-01-01T00:00:00Z", "2020-01-01T00:00:00Z"
+IMAGE_ID, DIGEST, OTHER_DIGEST = (f"sha256:{digit * 64}" for digit in "123")
 
 
 class MockEngine:
@@ -27,6 +28,7 @@ class MockEngine:
         self.version, self.lose, self.requests, self.container = "1.41", set(), [], None
         self.started = {"Status": "exited", "FinishedAt": LONG_AGO}
         self.minimum, self.reserved_name = "1.24", None
+        self.image = 200, {"RepoDigests": None}
 
     def count(self, action):
         return sum(path.endswith(action) for path in self.requests)
@@ -35,13 +37,21 @@ class MockEngine:
         self.requests.append(path)
         if path == "/version":
             return 200, {"MinAPIVersion": self.minimum}
+        if path.endswith(f"/images/{IMAGE_ID}/json"):
+            return self.image
         if path.endswith(f"/{self.reserved_name}/json"):
             return 404, None
         if path.endswith("/create") and (self.container or query == f"name={self.reserved_name}"):
             return 500, {"message": "that name is already in use"}
         if path.endswith("/create"):
             state = {"Status": "created", "StartedAt": NEVER, "FinishedAt": NEVER}
-            self.container = {"Id": "id", "Name": "/name", "State": state, "Config": json.loads(body)}
+            self.container = {
+                "Id": "id",
+                "Name": "/name",
+                "Image": IMAGE_ID,
+                "State": state,
+                "Config": json.loads(body),
+            }
         elif path.endswith("/start"):
             self.container["State"] |= self.started
             self.container["LogPath"] = "/id-json.log"
@@ -112,6 +122,33 @@ async def test_lost_response_starts_the_container_once(mock, tmp_path, action):
     async with mock.world(tmp_path) as world:
         assert endings(await world.run(shell("true"))) == [(0, "Completed")]
     assert (mock.lose, mock.count("/start"), mock.container) == (set(), 1, None)
+
+
+@pytest.mark.parametrize(
+    ("image", "response", "digest"),
+    [
+        ("a:1", (200, {"RepoDigests": [f"mirror.example/a@{OTHER_DIGEST}", f"docker.io/library/a@{DIGEST}"]}), DIGEST),
+        ("retagged:1", (200, {"RepoDigests": [f"a@{DIGEST}"]}), DIGEST),
+        (f"a@{DIGEST}", (200, {"RepoDigests": [f"a@{OTHER_DIGEST}", f"a@{DIGEST}"]}), DIGEST),
+        ("built-here:1", (200, {"RepoDigests": None}), IMAGE_ID),
+        ("a:1", (403, {"message": "the proxy does not allow this path"}), IMAGE_ID),
+    ],
+)
+async def test_attempt_has_the_digest_of_its_image(mock, tmp_path, image, response, digest):
+    mock.image = response
+    async with mock.world(tmp_path) as world:
+        job = await world.run(shell("true", image=image))
+    assert [(each.exit_code, each.image_digest) for each in job.attempts] == [(0, digest)]
+
+
+async def test_lost_inspection_of_the_image_costs_no_attempt(mock, tmp_path):
+    mock.image = 200, "cut off"
+    async with mock.world(tmp_path) as world:
+        job = await world.start(shell("true"))
+        await until(lambda: mock.count(f"{IMAGE_ID}/json"))
+        mock.image = 200, {"RepoDigests": [f"a@{DIGEST}"]}
+        assert [each.image_digest for each in (await world.ended(job)).attempts] == [DIGEST]
+    assert mock.count("/start") == 1
 
 
 async def test_start_that_docker_has_forgotten_is_not_retried(mock, tmp_path, monkeypatch):

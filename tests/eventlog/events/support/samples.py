@@ -190,6 +190,7 @@ EVENTS: tuple[Event, ...] = (
     runs.GroupEnqueued(RUN, 3),
     runs.RunEnqueued(RUN, "fib", 7, group=runs.RunId(b"9876543210")),
     runs.GroupEnded(RUN, 3, 2),
+    runs.AttemptStarted(RUN, 1, AT, "sha256:" + "ab" * 32),
     runs.ResultKept(RUN, b"42\xff", truncated=True),
     cluster.DefinitionDeclared(
         14,

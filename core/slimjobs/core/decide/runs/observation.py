@@ -76,7 +76,7 @@ def _progress_events(run: Run, job: ObservedJob) -> tuple[Event, ...]:
         # A new leader recognises an attempt by its start time, in whole seconds. So it may take the next pod for an
         # attempt that has ended, which is then running again.
         if is_new or (attempt is job.attempts[-1] and run.attempt_ended and attempt.ended_at_ms is None):
-            events.append(runs.AttemptStarted(run.run, attempt.number, attempt.started_at_ms))
+            events.append(runs.AttemptStarted(run.run, attempt.number, attempt.started_at_ms, attempt.image_digest))
         if attempt.ended_at_ms is not None and (is_new or (attempt.number == run.attempt and not run.attempt_ended)):
             ended = runs.AttemptEnded(
                 run.run, attempt.number, attempt.ended_at_ms, attempt.exit_code, attempt.reason, attempt.warning

@@ -30,7 +30,7 @@ from slimjobs.projections.history.gaps import gaps_of
 from slimjobs.projections.history.rows import POSITION_BITS, StoredChange, StoredRun, kind_of_cause
 from slimjobs.projections.history.statistics import Sums, percentiles
 from slimjobs.projections.queues.restrictions import without_note
-from slimjobs.projections.runs.listing import event_detail, id_or_unset, or_unset, shown_not_before
+from slimjobs.projections.runs.listing import event_detail, id_or_unset, image_digest_of, or_unset, shown_not_before
 from slimjobs.projections.runs.parameters import parameter_values, visible_values
 from slimjobs.projections.runs.why import without_pool_counts
 from slimjobs.projections.views import FollowUp, Progress, WhyKind
@@ -71,6 +71,7 @@ class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     `RetryOf` is the run that this one repeats, or empty. `Retried`: another run repeats this one.
     `ScheduledTimestamp` is the instant that it is for, if any. A group has `Progress`, and its items have `Group`.
     `Requeues`, `RequeuedAs` and `ReplacedBy` are as in `RunRow`. Only administrators get `ConcurrencyKey`.
+    `ImageDigest` is that of the last attempt that has one.
     """
 
     id: str
@@ -101,6 +102,7 @@ class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     concurrency_key: str | msgspec.UnsetType = msgspec.UNSET
     group: str | msgspec.UnsetType = msgspec.UNSET
     progress: Progress | msgspec.UnsetType = msgspec.UNSET
+    image_digest: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class HistoryEventJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -111,6 +113,7 @@ class HistoryEventJson(msgspec.Struct, frozen=True, rename="pascal"):
     type: str
     detail: str
     caller: CallerJson | None
+    image_digest: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class AttemptJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -122,6 +125,7 @@ class AttemptJson(msgspec.Struct, frozen=True, rename="pascal"):
     exit_code: int | None
     reason: str
     output_kept: bool
+    image_digest: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class HistoryRunDetailJson(HistoryRunJson, frozen=True, kw_only=True):
@@ -244,6 +248,7 @@ def run_json(
         args=args,
         parameters=visible_values(parameter_values(definition, overrides).items(), viewer),
         image=overrides.image or definition.image,
+        image_digest=row.image_digest or msgspec.UNSET,
         exit_code=row.exit_code,
         schedule="" if row.schedule is None else schedule_id_text(row.schedule),
         caller=_caller_json(row.actor, row.cause) if viewer.is_admin else None,
@@ -270,6 +275,7 @@ def event_json(each: views.HistoryRunEvent, viewer: Rights) -> HistoryEventJson:
         type=type_name(each.event),
         detail=redacted(event_detail(each.event), viewer),
         caller=_caller_json(each.actor, each.cause) if isinstance(each.event, _REQUESTED) else None,
+        image_digest=image_digest_of(each.event),
     )
 
 
@@ -278,16 +284,17 @@ def attempts_json(row: StoredRun, with_output: Collection[int], viewer: Rights) 
     events = [
         each.event for each in row.events if isinstance(each.event, run_events.AttemptStarted | run_events.AttemptEnded)
     ]
-    starts = {each.attempt: each.started_at_ms for each in events if isinstance(each, run_events.AttemptStarted)}
+    starts = {each.attempt: each for each in events if isinstance(each, run_events.AttemptStarted)}
     ends = {each.attempt: each for each in events if isinstance(each, run_events.AttemptEnded)}
     return [
         AttemptJson(
             number=number,
-            start_timestamp=starts.get(number, -1),
+            start_timestamp=starts[number].started_at_ms if number in starts else -1,
             finish_timestamp=ends[number].ended_at_ms if number in ends else -1,
             exit_code=ends[number].exit_code if number in ends else None,
             reason=redacted(ends[number].reason, viewer) if number in ends else "",
             output_kept=number in with_output,
+            image_digest=image_digest_of(starts[number]) if number in starts else msgspec.UNSET,
         )
         for number in dict.fromkeys(each.attempt for each in events)
     ]

@@ -127,6 +127,11 @@ class Engine:
                 raise
             return None
 
+    async def repository_digests(self, image_id: str) -> list[str]:
+        """The names of the form `REPOSITORY@DIGEST` that an image has."""
+        response = await self.call("GET", f"/images/{image_id}/json")
+        return self._decode(response, objects.InspectedImage).repo_digests or []
+
     async def labelled(self, key: str, value: str) -> list[objects.ListedContainer]:
         """All containers with this label, running or not."""
         response = await self.call("GET", f"/containers/json?all=1&{filters(label=[f'{key}={value}'])}")

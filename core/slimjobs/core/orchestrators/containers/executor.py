@@ -71,16 +71,18 @@ class ContainerExecutor:
     def new_attempt(self, number: int) -> ContainerAttempt:
         return ContainerAttempt(self._engine, number)
 
-    async def prepare(self, attempt: ContainerAttempt, run: states.RunObject, report: Report) -> str:
+    async def prepare(self, attempt: ContainerAttempt, run: states.RunObject, report: Report) -> states.Preparation:
         """Create the container, however long its image or the engine takes. See `Executor`."""
         if not run.program.container:
             attempt.fail("create", "the run began as a process, before the orchestrator was changed")
         failed_pulls = itertools.count(1)
         while attempt.failure is None:
             try:
-                container = await self._pull_and_create(attempt, run)
+                image = images.parse_reference(programs.spec_of(run.program).image)
+                container = await self._pull_and_create(attempt, run, image)
+                digest = await images.digest_of_container(self._engine, container, image)
                 attempt.may_start = True
-                return container
+                return states.Preparation(container, digest)
             except attempt_files.SecretUnavailable as error:
                 attempt.failure = error.exit, error.output
             except engine.EngineRefusal as refusal:
@@ -92,7 +94,7 @@ class ContainerExecutor:
             except engine.EngineError as error:
                 await report("EngineUnavailable", str(error))
                 await trio.sleep(engine.RETRY_SECONDS)
-        return ""
+        return states.NO_CONTAINER
 
     async def execute(self, attempt: ContainerAttempt, run: states.RunObject, limit: int) -> states.Exit:
         """See `Executor`."""
@@ -176,8 +178,9 @@ class ContainerExecutor:
             return False
         return attempt == str(run.last_attempt if run.running else run.last_attempt + 1)
 
-    async def _pull_and_create(self, attempt: ContainerAttempt, run: states.RunObject) -> str:
-        image = images.parse_reference(programs.spec_of(run.program).image)
+    async def _pull_and_create(
+        self, attempt: ContainerAttempt, run: states.RunObject, image: images.ImageReference
+    ) -> str:
         if not image.is_always_pulled:
             try:
                 return await self._create(attempt, run)

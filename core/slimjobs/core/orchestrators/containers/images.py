@@ -1,4 +1,4 @@
-"""Pulls images, with the credentials in Docker's `config.json`."""
+"""Pulls images, with the credentials in Docker's `config.json`, and finds their digests."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import base64
 import math
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 from urllib.parse import urlencode
@@ -15,6 +16,7 @@ import msgspec
 import trio
 
 from slimjobs.core.orchestrators.containers.engine import Engine, EngineRefusal
+from slimjobs.core.orchestrators.image_digests import digest_in
 from slimjobs.core.text_files import TextFileError, read_text_file
 
 MAX_LOGINS_BYTES: Final = 1 << 20
@@ -46,6 +48,11 @@ class ImageReference(NamedTuple):
         return self.version == "latest"
 
     @property
+    def is_pinned(self) -> bool:
+        """Whether its version is a digest."""
+        return ":" in self.version
+
+    @property
     def registry(self) -> str:
         first, slash, _ = self.repository.partition("/")
         return _registry(first) if slash and (first == "localhost" or "." in first or ":" in first) else _HUB
@@ -56,6 +63,26 @@ def parse_reference(image: str) -> ImageReference:
     if (match := _REFERENCE.fullmatch(image)) is None:
         raise PullFailed(f"{image!r} is not a valid name of an image; expected [registry/]lower-case-name[:tag]")
     return ImageReference(match["repository"], match["digest"] or match["tag"] or "latest")
+
+
+async def digest_of_container(engine: Engine, container: str, image: ImageReference) -> str:
+    """The digest of the image of a container that was created from `image`. Raises `EngineError` if the engine is away.
+
+    It asks the container, because another pull may have moved the tag. As in Kubernetes, an image without a digest in
+    a repository is named by its id. A refusal, as by a proxy that allows only some paths, does not stop the attempt.
+    """
+    if image.is_pinned:
+        return digest_in(image.version)
+    image_id, names = "", []
+    with suppress(EngineRefusal):
+        if (found := await engine.inspect(container)) and (image_id := digest_in(found.image)):
+            names = await engine.repository_digests(image_id)
+    own = (name for name in names if _short_name(name.partition("@")[0]) == _short_name(image.repository))
+    return digest_in(next(own, names[0] if names else image_id))
+
+
+def _short_name(repository: str) -> str:
+    return repository.removeprefix(f"{_HUB}/").removeprefix("library/")
 
 
 def credentials_path(environment: Mapping[str, str]) -> Path:

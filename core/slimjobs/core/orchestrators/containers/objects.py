@@ -63,11 +63,16 @@ class NetworkSettings(_Part, frozen=True):
     networks: dict[str, NetworkEndpoint] | None = None
 
 
+class InspectedImage(_Part, frozen=True):
+    repo_digests: list[str] | None = None
+
+
 class InspectedContainer(_Part, frozen=True):
     id: str
     name: str
     state: EngineState
     config: ContainerConfig
+    image: str = ""  # its id
     log_path: str = ""
     host_config: HostConfig = HostConfig()
     network_settings: NetworkSettings = NetworkSettings()

@@ -14,6 +14,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.orchestrators.image_digests import digest_in
 from slimjobs.core.orchestrators.kubernetes import objects
 from slimjobs.core.ports import ObservedAttempt
 
@@ -88,7 +89,7 @@ def attempts_of(pod: objects.PodObject) -> PodAttempts:
     """The attempts that a pod reports."""
     created = ms(pod.metadata.creation_timestamp) or 0
     container = _corrected_status(main_container(pod) or objects.ContainerStatus(""))
-    main = (*_previous_attempt(pod, container), *_current_attempt(pod, container))
+    main = tuple(_main_attempts(pod, container))
     init_count, failures = init_failures(pod)
     is_failed, count = pod.status.phase == "Failed", init_count + container.restart_count + 1
     is_deleted = pod.metadata.deletion_timestamp is not None and not termination_reason(pod)
@@ -136,7 +137,7 @@ def _corrected_status(container: objects.ContainerStatus) -> objects.ContainerSt
         )
     if state.waiting is not None and _is_not_found(last):
         restarts = max(0, restarts - 1)
-    return objects.ContainerStatus(container.name, restarts, state, last)
+    return objects.ContainerStatus(container.name, restarts, state, last, container.image_id)
 
 
 def _is_not_found(state: objects.ContainerState) -> bool:
@@ -200,6 +201,13 @@ def termination_reason(pod: objects.PodObject) -> str:
         return ""  # its attempt had ended before
     disrupted = (condition for condition in pod.status.conditions if condition.type == "DisruptionTarget")
     return pod.status.reason or next((each.reason for each in disrupted if each.status == "True"), "")
+
+
+# A status names only the image of its latest container. Each restart may have pulled another one.
+def _main_attempts(pod: objects.PodObject, container: objects.ContainerStatus) -> Iterator[ObservedAttempt]:
+    for attempt in (*_previous_attempt(pod, container), *_current_attempt(pod, container)):
+        is_latest = attempt.number == container.restart_count
+        yield msgspec.structs.replace(attempt, image_digest=digest_in(container.image_id)) if is_latest else attempt
 
 
 # While a container waits for its restart, `restart_count` is still the number of the attempt that ended.

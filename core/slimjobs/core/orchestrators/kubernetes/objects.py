@@ -243,6 +243,7 @@ class ContainerStatus(msgspec.Struct, frozen=True, rename="camel"):
     restart_count: int = 0
     state: ContainerState = ContainerState()
     last_state: ContainerState = ContainerState()
+    image_id: str = msgspec.field(default="", name="imageID")
 
 
 class PodStatus(WithMessage, frozen=True, rename="camel"):

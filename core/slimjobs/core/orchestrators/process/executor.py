@@ -49,8 +49,8 @@ class Executor(Protocol[_Attempt]):
     def new_attempt(self, number: int) -> _Attempt:
         """An attempt of which nothing is done yet."""
 
-    async def prepare(self, attempt: _Attempt, run: states.RunObject, report: Report) -> str:
-        """Do all that precedes the start and may be cancelled or repeated. Returns the id of the container, if any."""
+    async def prepare(self, attempt: _Attempt, run: states.RunObject, report: Report) -> states.Preparation:
+        """Do all that precedes the start and may be cancelled or repeated."""
 
     async def execute(self, attempt: _Attempt, run: states.RunObject, limit: int) -> states.Exit:
         """Run the attempt until nothing of it runs, and keep `limit` bytes of its output; or return `DETACHED`."""

@@ -34,9 +34,9 @@ class ProcessExecutor:
     def new_attempt(self, number: int) -> Attempt:
         return Attempt(number)
 
-    async def prepare(self, attempt: Attempt, run: states.RunObject, report: Report) -> str:
+    async def prepare(self, attempt: Attempt, run: states.RunObject, report: Report) -> states.Preparation:
         """A process needs no preparation."""
-        return ""
+        return states.NO_CONTAINER
 
     async def execute(self, attempt: Attempt, run: states.RunObject, limit: int) -> states.Exit:
         """Run the process with its secrets, and collect its result."""

@@ -135,23 +135,23 @@ class RunDriver:
 
     async def _prepare_and_run(self, run: states.RunObject) -> None:
         """Prepare the next attempt, and run it unless an interruption or the deadline comes first."""
-        context, container = self._context, None
+        context, prepared = self._context, None
 
         async def report(reason: str, detail: str) -> None:
             await self._persist(lambda run: states.delayed(run, reason, detail))
 
         async def prepare(waiting: trio.CancelScope) -> None:
-            nonlocal container
-            container = await self._executor.prepare(self.attempt, run, report)
+            nonlocal prepared
+            prepared = await self._executor.prepare(self.attempt, run, report)
             waiting.cancel()
 
         async with trio.open_nursery() as nursery:
             nursery.start_soon(prepare, nursery.cancel_scope)
             await self._wait(run.deadline_ms)
             nursery.cancel_scope.cancel()
-        if container is None or self._interrupted.is_set() or context.closing.is_set():
+        if prepared is None or self._interrupted.is_set() or context.closing.is_set():
             return
-        await self._persist(lambda run: states.attempt_started(run, context.now_ms(), container))
+        await self._persist(lambda run: states.attempt_started(run, context.now_ms(), prepared))
         # Also if the node has begun to close: the next one cannot start a written attempt.
         if (started := context.store.get(self._name, self._uid)) is not None and started.running:
             await self._run_attempt(started)

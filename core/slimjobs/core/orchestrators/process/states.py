@@ -143,6 +143,16 @@ class RunObject(msgspec.Struct, frozen=True):
         return self.ended_at_ms + self.ttl_seconds * 1000
 
 
+class Preparation(msgspec.Struct, frozen=True):
+    """The container that was created for the next attempt."""
+
+    container: str = ""  # its id
+    image_digest: str = ""
+
+
+NO_CONTAINER: Final = Preparation()
+
+
 class Exit(msgspec.Struct, frozen=True):
     """How an attempt ended. `code` is as in a shell, 128 + n for signal n. None if the exit was not observed.
 
@@ -196,11 +206,11 @@ def delayed(run: RunObject, reason: str, detail: str) -> RunObject:
     return msgspec.structs.replace(run, reason=reason, detail=detail) if is_waiting else run
 
 
-def attempt_started(run: RunObject, now_ms: int, container: str = "") -> RunObject:
+def attempt_started(run: RunObject, now_ms: int, prepared: Preparation = NO_CONTAINER) -> RunObject:
     """Start another attempt, unless one runs, or the object is being deleted or was stopped."""
     if run.running or run.ending or run.stopping:
         return run
-    attempt = ObservedAttempt(number=run.last_attempt + 1, started_at_ms=now_ms)
+    attempt = ObservedAttempt(number=run.last_attempt + 1, started_at_ms=now_ms, image_digest=prepared.image_digest)
     attempts = (*run.attempts, attempt)[-KEPT_ATTEMPTS:]
     return _to(
         run,
@@ -210,7 +220,7 @@ def attempt_started(run: RunObject, now_ms: int, container: str = "") -> RunObje
         reason="",
         detail="",
         result=None,
-        container=container,
+        container=prepared.container,
     )
 
 

@@ -148,6 +148,15 @@ function outcomeNotice(run) {
   ];
 }
 
+/** One digest if all attempts ran the same image, otherwise one for each attempt whose image is known. */
+function imageDigests(run) {
+  const starts = run.Events.filter((each) => each.Type === "AttemptStarted");
+  const known = starts.filter((each) => each.ImageDigest);
+  const digest = (start) => h("code", null, start.ImageDigest);
+  if (new Set(starts.map((each) => each.ImageDigest)).size === 1) return known.slice(0, 1).map(digest);
+  return known.map((each) => [digest(each), quiet(` in ${each.Detail}`)]);
+}
+
 function runFacts(run) {
   const at = (ms) => ms >= 0 && time(ms, fullTime);
   const list = (items) => items?.length > 0 && items.map((item) => h("div", null, item));
@@ -179,6 +188,7 @@ function runFacts(run) {
     ["Waited", waitedFor(run)],
     ["Ran", ranFor(run)],
     ["Exit code", run.ExitCode],
+    ["Image digest", list(imageDigests(run))],
     ["Log store", run.LogsUrl && h("a", { href: run.LogsUrl, target: "_blank", rel: "noreferrer" }, "Open the logs")],
   ]);
 }

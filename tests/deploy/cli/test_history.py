@@ -145,6 +145,7 @@ def test_service_and_directory_print_the_same(past):
     for arguments in (
         ["history"],
         ["history", "--csv"],
+        ["history", "--csv", "--all-columns"],
         ["changes"],
         ["changes", "--csv"],
         ["changes", "greet", "--kind", "definition", "--json"],

@@ -59,8 +59,12 @@ _listing_options: Final = combine_options(
 )
 @run_options
 @_listing_options
+@click.option(
+    "--all-columns", is_flag=True, help="With --csv, add the scheduled time, group, image digest, parameters and key."
+)
 def history(
     *,
+    all_columns: bool,
     tail: int | None,
     limit: int | None,
     as_csv: bool,
@@ -82,6 +86,8 @@ def history(
     where, failed = run_filter(options), options["failed"]
     if tail is not None and (as_csv or not failed):
         raise click.UsageError("--tail needs --failed, and does not work with --csv.")
+    if all_columns and not as_csv:
+        raise click.UsageError("--all-columns needs --csv; --json always has all fields.")
 
     def print_runs(source: HistorySource, runs: Iterator[Row]) -> None:
         if as_json:
@@ -93,7 +99,9 @@ def history(
             header = ("RUN", "STATUS", "QUEUED", "WAITED", "RAN", "REASON", "CALLER", "ARGS", "NOTE")
             print_table(header, map(_run_columns, runs), "no runs found", optional_last=True)
 
-    _print_listing(url, directory, "runs", where, limit, print_runs, as_csv=as_csv, as_json=as_json)
+    _print_listing(
+        url, directory, "runs", where, limit, print_runs, as_csv=as_csv, as_json=as_json, all_columns=all_columns
+    )
 
 
 @click.command(epilog=EPILOG)
@@ -138,6 +146,7 @@ def _print_listing(
     *,
     as_csv: bool,
     as_json: bool,
+    all_columns: bool = False,
 ) -> None:
     """Print what the history has. Then raise `CommandError` with 1 if it does not cover the period."""
     since, until, active_at = where.since, where.until, where.active_at
@@ -157,7 +166,7 @@ def _print_listing(
 
     with open_source(url, directory) as source, progress("bytes" if as_csv else listing) as report:
         if as_csv:
-            _print_csv(source.csv(listing, where, limit), report)
+            _print_csv(source.csv(listing, where, limit, all_columns=all_columns), report)
         else:
             print_rows(source, counted(source.rows(listing, where, DEFAULT_ROWS + 1 if capped else limit)))
     begins = f"the history {source.describe_extent()}"

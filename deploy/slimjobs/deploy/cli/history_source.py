@@ -52,8 +52,8 @@ class HistorySource(ABC):
         """Runs or changes, newest first."""
 
     @abstractmethod
-    def csv(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[bytes]:
-        """The same as CSV, with a header."""
+    def csv(self, listing: Listing, where: HistoryFilter, limit: int | None, *, all_columns: bool) -> Iterator[bytes]:
+        """The same as CSV, with a header. Only runs have more than the default columns."""
 
     @abstractmethod
     def run(self, run_id: str) -> Row | None:

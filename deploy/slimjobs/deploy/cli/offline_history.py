@@ -62,9 +62,10 @@ class OfflineHistory(HistorySource):
         for page in pages:
             yield from plain_json(page)
 
-    def csv(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[bytes]:
+    def csv(self, listing: Listing, where: HistoryFilter, limit: int | None, *, all_columns: bool) -> Iterator[bytes]:
         if listing == "runs":
-            return (run_csv(page, header=not number) for number, page in enumerate(self._runs(where, limit)))
+            pages = enumerate(self._runs(where, limit))
+            return (run_csv(page, header=not number, all_columns=all_columns) for number, page in pages)
         return (change_csv(page, header=not number) for number, page in enumerate(self._changes(where, limit)))
 
     def run(self, run_id: str) -> Row | None:

@@ -29,8 +29,8 @@ class RemoteHistory(HistorySource):
                 if count == limit:
                     return
 
-    def csv(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[bytes]:
-        path = with_query(f"/{listing}", {**where.parameters(), "limit": limit})
+    def csv(self, listing: Listing, where: HistoryFilter, limit: int | None, *, all_columns: bool) -> Iterator[bytes]:
+        path = with_query(f"/{listing}", {**where.parameters(), "limit": limit, "allColumns": all_columns or None})
         with self._route():
             yield from self._client.stream(path, {"Accept": "text/csv"}, on_headers=self._read_headers)
 

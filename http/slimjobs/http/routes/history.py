@@ -6,6 +6,7 @@ The history store decides what a caller sees. `Route.respond` turns its errors i
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Final, TypeVar
 
 import msgspec
@@ -135,6 +136,11 @@ IDS: Final[parameters.Parameter[tuple[RunId, ...]]] = parameters.Parameter(
     default=(),
     expected=f"1 to {MAX_IDS} ids with commas, each 16 characters of a-z and 2-7",
 )
+ALL_COLUMNS: Final = parameters.switch(
+    "allColumns",
+    "Adds `ScheduledTimestamp`, `Group`, `ImageDigest`, `Parameters` and `ConcurrencyKey` to CSV. The last two are "
+    "filled only for administrators.",
+)
 RUN_FILTERS: Final = (
     JOB_FILTER,
     STATUSES,
@@ -179,7 +185,7 @@ def _list_response(description: str, items: object, example: msgspec.Struct, csv
         run_csv([examples.PAST_RUN], True),
     ),
     refusals=REFUSALS,
-    parameters=(*RUN_FILTERS, *LIST_PARAMETERS),
+    parameters=(*RUN_FILTERS, *LIST_PARAMETERS, ALL_COLUMNS),
     description="A run is in a period if the time from its trigger to its end overlaps it. External callers see only "
     "runs of public jobs, without `Caller`.",
     shared=True,
@@ -195,7 +201,7 @@ async def search_runs(
     return await HistoryList(
         "runs",
         lambda history, limit, before: history.runs(where, limit, before),
-        run_csv,
+        partial(run_csv, all_columns=arguments[ALL_COLUMNS]),
         max(where.from_ms or 0, where.active_at or 0, where.queued_at or 0),
         add_state=lambda run: _with_position(api, run),
     ).respond(api, context, arguments)

@@ -26,6 +26,7 @@ RUN_COLUMNS: Final = (
     *("Id", "Name", "Job", "Status", "Reason", "ExitCode", "Attempts", "InQueueTimestamp", "StartTimestamp"),
     *("FinishTimestamp", "Image", "Args", "Schedule", *_CALLER_COLUMNS, "Partial", "RetryOf", "Retried"),
 )
+ALL_RUN_COLUMNS: Final = (*RUN_COLUMNS, "ScheduledTimestamp", "Group", "ImageDigest", "Parameters", "ConcurrencyKey")
 CHANGE_COLUMNS: Final = (
     "Index",
     "At",
@@ -48,18 +49,24 @@ _NO_FIELD: Final = FieldChangeJson("", None, None)
 Cell = str | int | None
 
 
-def run_csv(runs: Iterable[HistoryRunJson], header: bool) -> bytes:
-    """A row per run. `Args` is a JSON array."""
-    rows = (
-        (
-            *(run.id, run.name, run.job, run.status, run.reason, run.exit_code, run.attempts),
-            *map(iso_time, (run.in_queue_timestamp, run.start_timestamp, run.finish_timestamp)),
-            *(run.image, _value(run.args), run.schedule, *_caller(run.caller), _value(run.partial), run.retry_of),
-            _value(run.retried),
-        )
-        for run in runs
+def run_csv(runs: Iterable[HistoryRunJson], header: bool, *, all_columns: bool = False) -> bytes:
+    """A row per run. `Args` is a JSON array, and `Parameters` a JSON object."""
+    columns = ALL_RUN_COLUMNS if all_columns else RUN_COLUMNS
+    rows = (_run_cells(run)[: len(columns)] for run in runs)
+    return csv_rows([columns, *rows] if header else rows)
+
+
+def _run_cells(run: HistoryRunJson) -> Sequence[Cell]:
+    # Callers other than administrators get the names of parameters without values.
+    parameters = {name: value for name, value in (run.parameters or {}).items() if value is not None}
+    return (
+        *(run.id, run.name, run.job, run.status, run.reason, run.exit_code, run.attempts),
+        *map(iso_time, (run.in_queue_timestamp, run.start_timestamp, run.finish_timestamp)),
+        *(run.image, _value(run.args), run.schedule, *_caller(run.caller), _value(run.partial), run.retry_of),
+        _value(run.retried),
+        None if run.scheduled_timestamp is msgspec.UNSET else iso_time(run.scheduled_timestamp),
+        *(_value(each or None) for each in (run.group, run.image_digest, parameters, run.concurrency_key)),
     )
-    return csv_rows([RUN_COLUMNS, *rows] if header else rows)
 
 
 def change_csv(changes: Iterable[ChangeJson], header: bool) -> bytes:

@@ -46,6 +46,7 @@ async def propose_forever(
         if awaited_level is not None and level >= awaited_level:
             proposed = None
         if configuration is not None and configuration is not proposed:
+            proposed = None  # frees the previous one, which takes 3 MiB for a thousand jobs
             refusal = await _propose(
                 node, configuration, proposal(configuration, time_zone, only_first=source.is_absent), actor
             )

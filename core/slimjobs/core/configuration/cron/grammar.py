@@ -12,6 +12,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
@@ -105,7 +106,7 @@ class CronItem(NamedTuple):
     ends_on_sunday: bool
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, eq=False)
 class _Bounds:
     """What a field may contain. `highest` is 7 for weekdays (also Sunday), but `*` and `N/step` end at `last`."""
 
@@ -244,6 +245,7 @@ def _interval_hint(duration: str) -> str:
     return f", and no cron expression is due every {duration}"
 
 
+@lru_cache(maxsize=256)  # the schedules of a configuration share most of their fields
 def _field(word: str, column: int, bounds: _Bounds) -> CronField:
     values: set[int] = set()
     wildcard = stepped = False

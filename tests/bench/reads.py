@@ -12,7 +12,7 @@ import statistics
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -43,18 +43,19 @@ AIMS: Final = {
     "/runs?limit=100": 4,
     "/jobs/status": 2,
 }
+DIFFERENT_AIMS: Final = {"/runs/{id}": 3, "/runs?limit=100": 6}
 UNSHARED: Final = {"Accept": f"application/json, x/{KEY}"}
 """Makes every request differ from the others, so that each builds its own response."""
 
 
 @contextmanager
-def _leader_with_runs(count: int) -> Iterator[tuple[Member, str]]:
-    """The leader of new nodes with so many queued runs, and the id of the last."""
+def _leader_with_runs(count: int) -> Iterator[tuple[Member, list[str]]]:
+    """The leader of new nodes with so many queued runs, and their ids."""
     require_wrk()
     with tempfile.TemporaryDirectory(dir=".") as folder, three_nodes(Path(folder)) as nodes:
         leader = nodes.leader
         _trigger(leader)._replace(body="{}").send()  # it keeps the only slot
-        yield leader, [_trigger(leader).send()["Id"] for _ in range(count)][-1]
+        yield leader, [_trigger(leader).send()["Id"] for _ in range(count)]
 
 
 def _trigger(leader: Member) -> HttpRequest:
@@ -67,26 +68,27 @@ def costs() -> list[Row]:
     rows = [Row("a trigger", f"{1000 * medians['trigger']:.2f} ms", "")]
     for path, aim in AIMS.items():
         equal, different = medians[path], medians[f"{path} unshared"]
-        measured = f"{equal:.2f} if the requests are equal, else {different:.2f}"
-        rows.append(Row(f"GET {path}", measured, at_most(aim, equal, "a trigger")))
+        verdict = at_most(DIFFERENT_AIMS[path], different, "a trigger") if path in DIFFERENT_AIMS else ""
+        rows.append(Row(f"GET {path}, equal requests", f"{equal:.2f}", at_most(aim, equal, "a trigger")))
+        rows.append(Row(f"GET {path}, different requests", f"{different:.2f}", verdict))
     return rows
 
 
 def _costs_in_triggers() -> dict[str, float]:
     """Reads come first, while 200 runs are queued. The trigger's own cost is in seconds."""
-    with _leader_with_runs(200) as (leader, run):
+    with _leader_with_runs(200) as (leader, runs):
         seconds = {}
         for path in AIMS:
-            read = HttpRequest(leader.http_port, "GET", path.format(name=JOB, id=run))
-            seconds[path] = _seconds_each(leader, read)
-            seconds[f"{path} unshared"] = _seconds_each(leader, read._replace(headers=UNSHARED))
+            read = HttpRequest(leader.http_port, "GET", path.replace("{name}", JOB))
+            seconds[path] = _seconds_each(leader, read, runs[-1:])
+            seconds[f"{path} unshared"] = _seconds_each(leader, read._replace(headers=UNSHARED), runs)
         trigger = _seconds_each(leader, _trigger(leader))
     return {"trigger": trigger} | {key: each / trigger for key, each in seconds.items()}
 
 
-def _seconds_each(leader: Member, request: HttpRequest) -> float:
+def _seconds_each(leader: Member, request: HttpRequest, ids: Sequence[str] = ()) -> float:
     before = processor_seconds(leader.pid)
-    responses = wrk(request, CLIENTS, SECONDS).responses
+    responses = wrk(request, CLIENTS, SECONDS, ids=ids).responses
     return (processor_seconds(leader.pid) - before) / responses
 
 

@@ -1,9 +1,11 @@
--- The script of wrk.py. Its arguments: a prefix for keys, the method, the path, the body, and headers as name and value.
--- "{key}" in any of them stands for the prefix and a counter. The last line of the output is the result, as JSON.
+-- The script of wrk.py. Its arguments: a prefix for keys, ids with commas, the method, the path, the body, and headers as
+-- name and value. "{key}" in any of them stands for the prefix and a counter, and "{id}" in the path for each id in turn.
+-- The last line of the output is the result, as JSON.
 
 local threads = {}
 local prefix, template, has_key
 local sent = 0
+local ids, id_at = {}, 0
 refused, first_refusal = 0, ""  -- global, so that `done` can read them
 
 local function next_key()
@@ -16,6 +18,9 @@ function setup(thread)
 end
 
 function init(args)
+  for id in table.remove(args, 2):gmatch("[^,]+") do
+    table.insert(ids, id)
+  end
   local headers = {}
   for at = 5, #args, 2 do
     headers[args[at]] = args[at + 1]
@@ -34,7 +39,12 @@ function init(args)
 end
 
 function request()
-  return has_key and (template:gsub("{key}", next_key())) or template
+  local text = has_key and template:gsub("{key}", next_key()) or template
+  if #ids > 0 then
+    id_at = id_at % #ids + 1
+    text = text:gsub("{id}", ids[id_at], 1)
+  end
+  return text
 end
 
 -- wrk itself takes a redirect for a success.

@@ -7,7 +7,7 @@ import json
 import secrets
 import shutil
 import subprocess
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import closing
 from itertools import chain
 from pathlib import Path
@@ -72,11 +72,17 @@ def require_wrk() -> None:
         raise SystemExit("this benchmark needs wrk on the PATH (Debian: apt install wrk)")
 
 
-def wrk(request: HttpRequest, clients: int, seconds: int, *, may_refuse: bool = False) -> WrkResult:
-    """Repeat the request for this long. Raises LoadError as `read_result` does."""
+def wrk(
+    request: HttpRequest, clients: int, seconds: int, *, may_refuse: bool = False, ids: Sequence[str] = ()
+) -> WrkResult:
+    """Repeat the request for this long, with each of `ids` in turn for `{id}` in its path.
+
+    Raises LoadError as `read_result` does.
+    """
     raise_descriptor_limit(clients + 64)
     options = ["--threads=1", f"--connections={clients}", f"--duration={seconds}s", f"--timeout={TIMEOUT_SECONDS}s"]
-    arguments = [secrets.token_hex(4), request.method, request.path, request.body, *chain(*request.headers.items())]
+    arguments = [secrets.token_hex(4), ",".join(ids), request.method, request.path, request.body]
+    arguments += chain(*request.headers.items())
     command = ["wrk", *options, f"--script={SCRIPT}", f"http://{HOST}:{request.port}", "--", *arguments]
     process = subprocess.run(command, capture_output=True, text=True, errors="replace", check=False)
     return read_result(request, process, may_refuse=may_refuse)

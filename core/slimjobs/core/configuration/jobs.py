@@ -79,10 +79,12 @@ def read_configuration(source: str | bytes) -> ConfigurationResult:
     return read_texts([ConfigurationText(source)])
 
 
-def read_texts(texts: Sequence[ConfigurationText]) -> ConfigurationResult:
-    """Read the configuration that these texts make up together."""
+def read_texts(texts: Sequence[ConfigurationText], pause: Callable[[], None] = lambda: None) -> ConfigurationResult:
+    """Read the configuration that these texts make up together. `pause` is called between two of them."""
     collector = _Collector()
-    for text in texts:
+    for position, text in enumerate(texts):
+        if position:
+            pause()
         collector.add(text)
         if collector.size > MAX_CHARACTERS:
             break

@@ -43,7 +43,7 @@ class Command(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return ()
 
     def batch_size(self) -> int:
-        """The number of runs in a batch, or 1. It measures the work of deciding the command."""
+        """The number of its runs or declarations, or 1. It measures the work of deciding the command."""
         return 1
 
 
@@ -208,6 +208,9 @@ class Configure(Privileged, Command, frozen=True, tag="Configure"):
 
     def job_names(self) -> Iterable[str]:
         return (*self.definitions, *self.schedules)
+
+    def batch_size(self) -> int:
+        return len(self.definitions) + sum(map(len, self.schedules.values()))
 
 
 @added(3, "grant", name="roles")

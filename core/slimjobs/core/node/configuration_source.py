@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import time
+from collections.abc import Callable
 from hashlib import blake2b
 from pathlib import Path
 from typing import Final
@@ -59,10 +60,10 @@ class ConfigurationSource:
         while not self.reload():
             time.sleep(POLL_SECONDS)
 
-    def reload(self) -> bool:
+    def reload(self, pause: Callable[[], None] = lambda: None) -> bool:
         """Read the source again. True if new content was loaded, valid or not.
 
-        Blocks on the disk: call it in a thread.
+        Blocks on the disk: call it in a thread. `pause` is called between parsing two files.
         """
         texts, error = [], ""
         try:
@@ -74,7 +75,10 @@ class ConfigurationSource:
         if digest == self._loaded_digest or (not is_repeated and self._needs_two_reads()):
             return False
         self._loaded_digest = digest
-        result = ConfigurationResult.failure(error) if error else self._read(texts)
+        if error:
+            result = ConfigurationResult.failure(error)
+        else:
+            result = ConfigurationResult(EMPTY) if self.is_absent else read_texts(texts, pause)
         self.problems, self.warnings = result.problems, ()
         if result.configuration is not None:
             self.configuration = result.configuration
@@ -86,9 +90,6 @@ class ConfigurationSource:
         if self.file is None:
             return False
         return os.path.isdir(self.file) or (is_yaml_name(self.file.name) and self.configuration is not None)
-
-    def _read(self, texts: list[ConfigurationText]) -> ConfigurationResult:
-        return ConfigurationResult(EMPTY) if self.is_absent else read_texts(texts)
 
 
 def _digest(texts: list[ConfigurationText], error: str) -> bytes:

@@ -64,7 +64,7 @@ async def propose_forever(
         if source.file is None and proposed is not None and awaited_level is None:
             return
         await trio.sleep(POLL_SECONDS)
-        if source.file is not None and await trio.to_thread.run_sync(source.reload):
+        if source.file is not None and await trio.to_thread.run_sync(source.reload, _wait_for_event_loop):
             _report_problems(node, source, last_refusal)
             _log_warnings(source)
             for problem in map(str, source.problems):
@@ -73,6 +73,11 @@ async def propose_forever(
                     file=source.name,
                     problem=problem,
                 )
+
+
+# A leader may be deciding another node's proposal meanwhile. Under a CPU limit, parsing would double that time.
+def _wait_for_event_loop() -> None:
+    trio.from_thread.run_sync(lambda: None)
 
 
 def _log_warnings(source: ConfigurationSource) -> None:

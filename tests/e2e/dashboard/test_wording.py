@@ -102,7 +102,7 @@ def test_run_shows_progress_colours_and_sentences(page, served, tmp_path):
     expect(output).to_have_text("<b>red</b> 100%")
     expect(output.locator("*")).to_have_class(["red", "green"])
     expect(output.get_by_text("red")).to_have_css("color", "rgb(185, 40, 32)")
-    expect(card(page, "Output")).to_contain_text("raise the job's TtlSecondsAfterFinished")
+    expect(card(page, "Output")).to_contain_text("raise the job's StoreOutputDays")
     expect(card(page, "Events").locator("td.text")).to_contain_text(
         ["The run was triggered.", "Attempt 1 started.", "Attempt 1 ended with exit code 0.", "The run succeeded."]
     )

@@ -24,7 +24,7 @@ const ACTIONS = {
   delete: {
     verb: "Delete",
     done: "Deleted",
-    effect: "What is running is stopped, and live output is lost. The history keeps its record.",
+    effect: "What is running is stopped, and output is removed. The history keeps its record and any kept output.",
     applies: "Runs that have expired or were deleted are only in the history, which cannot be changed.",
   },
 };
@@ -62,6 +62,19 @@ function confirmRun(run, action, method, path) {
 
 export const cancelRun = (run) => confirmRun(run, "cancel", "POST", `runs/${run.Id}/cancel`);
 export const deleteRun = (run) => confirmRun(run, "delete", "DELETE", `job/${run.Job}/${run.Id}`);
+
+/** Removes the stored output of an expired run. */
+export function deleteOutput(run, onDeleted) {
+  const submit = async () => {
+    await send("DELETE", `runs/${run.Id}/logs`);
+    onDeleted();
+    return "Deleted the stored output.";
+  };
+  openDialog(
+    { title: "Delete this run's output?", action: "Delete output", submit, isDestructive: true },
+    h("p", null, "The stored output of all attempts is removed. An end that the history keeps stays."),
+  );
+}
 
 /** The filter without the runs that are triggered from now on, which the viewer has not agreed to. */
 async function withoutLaterRuns(filter) {

@@ -7,6 +7,7 @@ const CONTROL_SEQUENCE = /\x1b\[([0-?]*)[ -/]*([@-~]|$)/;
 const OTHER_ESCAPE = /\x1b[\]PX^_][^\x07\x1b\n]*|\x1b[ -/]*[0-~]?/;
 const TOKENS = new RegExp(`${CONTROL_SEQUENCE.source}|${OTHER_ESCAPE.source}|([^\0-\b\n-\x1f\x7f]+)|[^]`, "g");
 const CONTROL_CHARACTER = /[\0-\b\v-\x1f\x7f]/;
+const ESCAPES = new RegExp(`${CONTROL_SEQUENCE.source}|${OTHER_ESCAPE.source}`, "g");
 
 /** How many blanks the moves of the cursor may add in all. */
 const MAX_PADDING = 100_000;
@@ -59,13 +60,17 @@ function restyled(style, parameters) {
 
 const BLANK = { text: " ", classes: "" };
 
-function linesOf(output) {
+function linesOf(output, labels) {
   const lines = [[]];
+  const rowLabels = [];
+  let lineFeeds = 0;
   let [row, column, padding, style, classes] = [0, 0, 0, {}, ""];
   for (const [token, parameters, command, printed] of output.matchAll(TOKENS)) {
     const line = lines[row];
     const amount = Number(parameters) || 0;
     const steps = Math.min(amount || 1, MAX_PADDING);
+    if (printed || !rowLabels[row]) rowLabels[row] = labels[lineFeeds];
+    if (token === "\n") lineFeeds++;
     if (printed) {
       while (line.length < column && padding++ < MAX_PADDING) line.push(BLANK);
       column = Math.min(column, line.length);
@@ -83,14 +88,21 @@ function linesOf(output) {
     else if (command === "K") line.splice(amount ? 0 : column);
     if (token === "\n" || token === "\r" || command === "E" || command === "F") column = 0;
   }
-  return lines;
+  return lines.map((line, at) => (rowLabels[at] ? [{ text: rowLabels[at], classes: "faint" }, ...line] : line));
 }
 
-/** @returns {{text: string, classes: string}[]} the stretches of text that have one style each */
-export function terminalSpans(output) {
-  if (!CONTROL_CHARACTER.test(output)) return [{ text: output, classes: "" }];
+/** A line without escape codes, and with a blank where it was written over. */
+export const withoutCodes = (line) =>
+  CONTROL_CHARACTER.test(line) ? line.replace(ESCAPES, "").replaceAll("\r", " ") : line;
+
+/**
+ * @param {string[]} labels for each line of the output, a text before it that the cursor cannot reach
+ * @returns {{text: string, classes: string}[]} the stretches of text that have one style each
+ */
+export function terminalSpans(output, labels = []) {
+  if (!labels.length && !CONTROL_CHARACTER.test(output)) return [{ text: output, classes: "" }];
   const spans = [{ text: "", classes: "" }];
-  linesOf(output).forEach((line, row) => {
+  linesOf(output, labels).forEach((line, row) => {
     if (row > 0) spans.at(-1).text += "\n";
     for (const { text, classes } of line) {
       if (classes === spans.at(-1).classes) spans.at(-1).text += text;

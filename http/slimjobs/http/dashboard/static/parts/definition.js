@@ -1,7 +1,7 @@
 // A definition, of a job or as one run had it.
 
 import { h } from "../lib/dom.js";
-import { SECOND, duration, number } from "../lib/format.js";
+import { SECOND, count, duration, number } from "../lib/format.js";
 import { may } from "../lib/service.js";
 import { joinWords } from "../lib/shell.js";
 import { parameterDeclarations } from "./parameters.js";
@@ -55,6 +55,7 @@ export function definitionFacts(definition) {
       ["Deadline", seconds(definition.ActiveDeadlineSeconds)],
       ["Overdue after", seconds(definition.ExpectSuccessSeconds)],
       ["Kept for", seconds(definition.TtlSecondsAfterFinished)],
+      ["Output stored", definition.StoreOutputDays != null && count(definition.StoreOutputDays, "day")],
       ["On success", jobLinks(definition.OnSuccess)],
       ["On failure", jobLinks(definition.OnFailure)],
     ]),

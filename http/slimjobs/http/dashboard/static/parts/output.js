@@ -1,15 +1,15 @@
 // Reads the output of a run into a `<pre>` that `patch` leaves alone.
 //
-// A followed output holds one of the browser's six connections, so only the window with the focus follows. Others read
-// the end again every few seconds.
+// A followed output holds one of the browser's six connections, so only the window with the focus follows. Others ask
+// every few seconds. A request resumes at the last position; without one, it replaces the text with the output's end.
 
-import { ApiError, read } from "../lib/api.js";
+import { ApiError } from "../lib/api.js";
 import { h } from "../lib/dom.js";
+import { openOutput, timeLabel, withoutTime } from "../lib/output-stream.js";
 import { redraw } from "../lib/service.js";
 import { terminalSpans } from "../lib/terminal.js";
 
-export const TAIL_LINES = 2000;
-
+const TAIL_LINES = 2000;
 const MAX_CHARACTERS = 200_000;
 const REREAD_MS = 3000;
 const WRITE_INTERVAL_MS = 400; // some jobs write faster than a browser can lay out lines
@@ -35,6 +35,36 @@ function showSpans(element, spans) {
   for (const node of nodes.slice(spans.length)) node.remove();
 }
 
+function timedSpans(text) {
+  const lines = text.split("\n");
+  return terminalSpans(lines.map(withoutTime).join("\n"), lines.map(timeLabel));
+}
+
+/** The end of an output, from one response or from several that continue each other. */
+class Tail {
+  text = "";
+  /** Whether there may be more output before the text. */
+  isCut = false;
+  position;
+  #decoder = new TextDecoder();
+
+  constructor(hasTimes) {
+    this.hasTimes = hasTimes;
+  }
+
+  add(bytes, position) {
+    this.text += this.#decoder.decode(bytes, { stream: true });
+    this.position = position;
+    if (this.text.length <= MAX_CHARACTERS) return;
+    this.text = this.text.slice(-MAX_CHARACTERS / 2).replace(/^[^\n]{0,1000}\n/, "");
+    this.isCut = true;
+  }
+
+  get hasTailLines() {
+    return this.text.slice(0, -1).split("\n", TAIL_LINES).length === TAIL_LINES;
+  }
+}
+
 let readers = 0;
 
 export class OutputReader {
@@ -42,14 +72,13 @@ export class OutputReader {
   key = `output ${++readers}`;
   /** Why there is no text, or why it may be incomplete. */
   message = "Loading…";
-  /** Whether the text is the copy that the log keeps of a failed attempt. */
-  isKept = false;
-  /** Whether the beginning of the output is missing. */
-  isCut = false;
+  /** @type {import("../lib/output-stream.js").Summary | undefined} */
+  summary;
   /** Whether the last read ended with an error. */
   hasFailed = false;
-  text = "";
 
+  #wantsTimes;
+  #tail = new Tail();
   #attempt;
   #mode;
   #request;
@@ -58,9 +87,22 @@ export class OutputReader {
   #shown = "";
   #writeTimer;
 
+  constructor(wantsTimes) {
+    this.#wantsTimes = wantsTimes;
+  }
+
+  get isEmpty() {
+    return !this.#tail.text;
+  }
+
+  status() {
+    if (this.isEmpty || this.hasFailed) return this.message;
+    return this.#tail.isCut && "This is the end of the output. Search or download it for earlier lines.";
+  }
+
   /** Shows this attempt in the element, and reads it if that is due. Called after each drawing. */
   show(element, path, attempt, isActive) {
-    if (attempt !== this.#attempt) Object.assign(this, { text: "", message: "Loading…", isKept: false, isCut: false });
+    if (attempt !== this.#attempt) [this.#tail, this.message, this.summary] = [new Tail(), "Loading…", undefined];
     if (attempt !== this.#attempt || element !== this.#element) {
       [this.#element, this.#attempt, this.#shown] = [element, attempt, ""];
       element.replaceChildren();
@@ -84,36 +126,40 @@ export class OutputReader {
     const { signal } = (this.#request = new AbortController());
     this.#rereadAt = Infinity;
     let isFinal = !isActive;
+    const { position } = this.#tail;
     try {
-      const response = await read(path, { attempt: this.#attempt, tail: TAIL_LINES, follow: follow || null }, signal);
-      const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+      const options = { follow: follow || null, timestamps: this.#wantsTimes || null, position };
+      const stream = await openOutput(path, { attempt: this.#attempt, tail: TAIL_LINES, ...options }, signal);
+      const isResumed = Boolean(position) && stream.hasPositions;
+      const tail = isResumed ? this.#tail : new Tail(stream.summary.hasTimes);
+      // What a kubelet has dropped is reported only once.
+      if (isResumed && !stream.summary.gaps.size) stream.summary.gaps = this.summary.gaps;
       this.hasFailed = false;
-      this.isKept = response.headers.get("X-SlimFaas-Output") === "kept";
+      this.summary = stream.summary;
       this.message = follow ? "No output yet." : this.message;
-      let [text, isCut] = ["", response.headers.has("X-SlimFaas-Truncated")];
-      for (let chunk; !(chunk = await reader.read()).done;) {
-        signal.throwIfAborted();
-        text += chunk.value;
-        if (text.length > MAX_CHARACTERS) [text, isCut] = [text.slice(-MAX_CHARACTERS / 2), true];
+      await stream.read((bytes, next) => {
+        tail.add(bytes, next);
+        tail.isCut ||= !isResumed && tail.hasTailLines;
         // A repeated read first brings what is shown already.
-        if (follow && !this.text.startsWith(text)) this.#accept(text, isCut);
-      }
-      this.#accept(text, isCut);
+        if (tail === this.#tail || (follow && !this.#tail.text.startsWith(tail.text))) this.#accept(tail);
+      });
+      this.#accept(tail);
       this.message = isActive ? "No output yet." : "This attempt wrote no output.";
     } catch (error) {
       if (signal.aborted) return;
       this.message = error instanceof ApiError ? error.message : "The output broke off.";
       this.hasFailed = true;
-      isFinal &&= Boolean(error.isRefusal);
+      // An older node refuses a position.
+      if (error.isRefusal) this.#tail.position = undefined;
+      isFinal &&= Boolean(error.isRefusal) && !position;
     }
     if (!isFinal) this.#rereadAt = performance.now() + REREAD_MS;
     redraw();
   }
 
-  #accept(text, isCut) {
-    const isFirst = !this.text;
-    this.text = text;
-    this.isCut = isCut;
+  #accept(tail) {
+    const isFirst = this.isEmpty;
+    this.#tail = tail;
     if (isFirst) redraw();
     this.#writeTimer ??= setTimeout(() => {
       this.#writeTimer = undefined;
@@ -124,13 +170,13 @@ export class OutputReader {
   /** Shows what is new. If the beginning has changed too, that waits while the viewer reads or selects. */
   #write() {
     const element = this.#element;
-    const { text } = this;
+    const { text, hasTimes } = this.#tail;
     if (text === this.#shown) return;
     const isAtEnd = element.scrollTop + element.clientHeight >= element.scrollHeight - 8;
     const selection = getSelection();
     const isInUse = !isAtEnd || (!selection.isCollapsed && selection.containsNode(element, true));
     if (isInUse && !text.startsWith(this.#shown)) return;
-    showSpans(element, terminalSpans(text));
+    showSpans(element, hasTimes ? timedSpans(text) : terminalSpans(text));
     this.#shown = text;
     if (isAtEnd) element.scrollTop = element.scrollHeight;
   }

@@ -3,24 +3,22 @@
 import { phasesChart } from "../charts/phases.js";
 import { cancelRun, deleteRun, retryRun, startRun } from "../dialogs/runs.js";
 import { openTriggerLike } from "../dialogs/trigger.js";
-import { ApiError, download, getJson } from "../lib/api.js";
+import { ApiError, getJson } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { SECOND, duration, elapsed, fullTime, now, number } from "../lib/format.js";
+import { SECOND, elapsed, fullTime, now, number } from "../lib/format.js";
 import { isExternal, may, mayUse } from "../lib/service.js";
 import { Source } from "../lib/source.js";
-import { runsUrl, urlWith } from "../lib/urls.js";
+import { runsUrl } from "../lib/urls.js";
 import { definitionFacts } from "../parts/definition.js";
 import { failedItemsCard, loadFailedItems, progressCard } from "../parts/groups.js";
-import { OutputReader, TAIL_LINES } from "../parts/output.js";
+import { OutputCard } from "../parts/output-card.js";
 import { parameterValues } from "../parts/parameters.js";
 import { isDelayed, ranFor, successorBadge, waitedFor } from "../parts/runs.js";
 import { eventSentence } from "../parts/sentences.js";
-import { perform } from "../parts/toasts.js";
 import {
   ago,
   badge,
   button,
-  buttons,
   callerName,
   card,
   command,
@@ -29,13 +27,11 @@ import {
   jobLink,
   joined,
   link,
-  note,
   notice,
   pageHeader,
   quiet,
   runLink,
   scheduleLink,
-  segments,
   status,
   statusOf,
   table,
@@ -200,18 +196,6 @@ const resultCard = (run) =>
     h("pre", { class: "result", tabindex: 0 }, run.Result),
   );
 
-function keepingAdvice(run) {
-  const seconds = run.Definition?.TtlSecondsAfterFinished;
-  return [
-    seconds > 0 && `Output is kept for ${duration(seconds * SECOND)} after a run ends. `,
-    "To keep it longer, raise the job's ",
-    h("code", null, "TtlSecondsAfterFinished"),
-    ". ",
-    h("code", null, run.Status === "Failed" ? "KeepFailedOutputBytes" : "KeepSucceededOutputBytes"),
-    " sets how much of its end stays in the history.",
-  ];
-}
-
 /** The state has an event's fields only as one text. */
 const eventSummary = (event) => [event.Type, event.Detail].filter(Boolean).join(": ");
 
@@ -231,70 +215,7 @@ const eventsTable = (run) =>
 
 export function runView(query, job, id) {
   const source = new Source(() => loadRun(id, job, source.value));
-  const output = new OutputReader();
-  const attemptOf = (run) =>
-    Number.isInteger(Number(query.attempt)) && query.attempt >= 1
-      ? Math.min(run.Attempts, query.attempt)
-      : run.Attempts;
-  const outputPath = (run) => (run.isFromState ? `job/${run.Job}/${id}/logs` : `runs/${id}/logs`);
-
-  function outputCard(run) {
-    if (!run.Attempts)
-      return card(
-        "Output",
-        null,
-        note(
-          hasEnded(run)
-            ? "The run never started, so it has no output."
-            : "The output appears here once the run has started.",
-        ),
-      );
-    const attempt = attemptOf(run);
-    const numbers = Array.from({ length: run.Attempts }, (_, index) => index + 1);
-    const choices = numbers.map((each) => [
-      each === 1 ? "Attempt 1" : String(each),
-      urlWith({ attempt: each < run.Attempts ? each : null }),
-      each === attempt,
-    ]);
-    // For a failed attempt without a kept copy, the service says why there is none.
-    const isReadable =
-      run.live || run.AttemptList.some((each) => each.Number === attempt && (each.OutputKept || each.ExitCode !== 0));
-    const attempts = run.Attempts > 1 && segments("Attempt", choices);
-    if (!isReadable)
-      return card("Output", attempts, note("The output is gone. ", keepingAdvice(run)));
-    const save = () =>
-      perform("download output", () => download(outputPath(run), { attempt }, `${run.Job}-${id}-${attempt}.log`));
-    const isCut = output.isCut || output.text.split("\n", TAIL_LINES + 1).length > TAIL_LINES;
-    return card(
-      "Output",
-      buttons(
-        output.isKept && badge("Kept copy"),
-        attempts,
-        output.text && button("Download", save, { kind: "small" }),
-      ),
-      output.text &&
-        isCut &&
-        h(
-          "p",
-          { class: "note", key: "cut" },
-          output.isKept
-            ? "Only the end of this output was kept."
-            : "This is the end of the output. The download has all of it.",
-        ),
-      h("pre", {
-        key: output.key,
-        class: "output",
-        tabindex: 0,
-        role: "log",
-        "aria-live": "off",
-        "aria-label": "Output",
-        "data-unmanaged": true,
-        hidden: !output.text,
-      }),
-      (!output.text || output.hasFailed) && h("p", { class: "note", key: "message" }, output.message),
-      h("p", { class: "note", key: "advice" }, keepingAdvice(run)),
-    );
-  }
+  const output = new OutputCard(query);
 
   function draw() {
     const run = source.value;
@@ -313,7 +234,7 @@ export function runView(query, job, id) {
           run.failedItems && failedItemsCard(run, run.failedItems),
           !run.isFromState && card("Timeline", null, phasesChart(run)),
           run.Result && resultCard(run),
-          !run.Progress && outputCard(run),
+          !run.Progress && output.draw(run),
           card("Events", null, eventsTable(run)),
         ],
         [
@@ -324,19 +245,12 @@ export function runView(query, job, id) {
     ];
   }
 
-  function afterDraw(main) {
-    const [run, element] = [source.value, main.querySelector(".output")];
-    if (element)
-      output.show(element, outputPath(run), attemptOf(run), !hasEnded(run) && attemptOf(run) === run.Attempts);
-    else output.stop();
-  }
-
   return {
     title: job ? `${job}/${id}` : id,
     section: "Runs",
     required: [source],
     draw,
-    afterDraw,
-    pause: () => output.stop(),
+    afterDraw: (main) => output.afterDraw(main, source.value),
+    pause: () => output.pause(),
   };
 }

@@ -62,6 +62,18 @@ def test_attempts_take_their_time_and_back_off(given):
     assert b"".join(client.follow_logs(client.trigger("flaky"))) == b"one\ntwo\n"
 
 
+def test_output_is_stored_for_its_days(given):
+    simulation = given(chatty={})
+    simulation.job("chatty", output="hello\n")
+    began, run = simulation.now, simulation.client.trigger("chatty")
+    simulation.advance(6 * DAY)
+    timed = b"".join(simulation.client.stream(f"/runs/{run.id}/logs?timestamps=true"))
+    assert timed.decode() == f"{began:%Y-%m-%d}T00:00:00.000Z hello\n"
+    simulation.advance(2 * DAY)
+    with pytest.raises(NotFound):
+        simulation.client.logs(run)
+
+
 def test_deadline_and_cancellation_stop_an_attempt(given):
     simulation = given(slow={"ActiveDeadlineSeconds": 60})
     simulation.job("slow", takes=HOUR)
@@ -111,7 +123,8 @@ def test_polls_and_streams_do_not_move_the_time(given):
     with closing(client.events(follow=True, start=1, run=run, types=["RunEnqueued", "RunSucceeded"])) as events:
         assert next(events).type == "RunEnqueued"
         assert (client.get(run).status, simulation.now) == ("Running", began)
-        simulation.advance(1)
+        simulation.outage(0)
+        simulation.advance(11)
         assert next(events).at == simulation.now
 
 

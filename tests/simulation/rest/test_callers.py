@@ -204,6 +204,11 @@ class Callers(RuleBasedStateMachine):
             self.judge.stop(run)
         self.assert_only_these_end(selected)
 
+    @rule(caller=operators, action=st.sampled_from(["cancel_runs", "delete_runs"]))
+    def stop_everything(self, caller, action):
+        """A rule of its own, since few filters select a group together with all its items."""
+        self.stop_many(caller, None, UNFINISHED, action)
+
     def assert_only_these_end(self, stopped):
         """They end with their tries and items. A queued group also counts as cancelled once all its items are."""
         unfinished = {run.id for run in self.judge.runs.values() if not run.has_ended}

@@ -101,6 +101,8 @@ class _Service:
 
     def _create_routes(self) -> Callable[..., Awaitable[None]]:
         node = self.engine.node
+        if self.api.access_tokens is not None:
+            node.report_tokens(self.api.access_tokens.token_names, ())
         return create_app(node, self.api, node.killed, self.metrics, backups=node.backups)
 
     async def app(self, *request: Any) -> None:

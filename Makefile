@@ -133,7 +133,8 @@ lock: $(VENV)/.tools
 	$(RESOLVE) pyproject.toml --extra s3 --group build --output-file requirements.lock
 	$(RESOLVE) pyproject.toml --extra s3 --group build --group dev --constraint requirements.lock --output-file requirements-dev.lock
 	$(RESOLVE) --group cluster --output-file requirements-cluster.lock
-	cd $(BROWSER_TESTS) && npm install $(NPM_FLAGS) --package-lock-only --omit-lockfile-registry-resolved --save-exact axe-core@latest
+	cd $(BROWSER_TESTS) && npm install $(NPM_FLAGS) --package-lock-only --omit-lockfile-registry-resolved --save-exact \
+		axe-core@latest eslint@9 @eslint/js@9 typescript@5
 
 # The Go compiler builds etcd and the control plane. Nomad is only installed if its section is measured.
 bench: $(VENV)/.tools $(VENV)/.go $(if $(filter nomad,$(or $(ARGS),nomad)),$(NOMAD_PREFIX)/.installed) \
@@ -208,7 +209,7 @@ $(VENV)/compose/.installed: $(VENV)/.locked
 	@$(CONDA) $(abspath $(@D)) docker-compose==5.5.1
 	@touch $@
 
-# axe-core, for the dashboard's tests. It is installed beside the Python packages, so that the sources stay clean.
+# axe-core, ESLint and TypeScript, for the dashboard's tests. They go beside the Python packages, to keep the sources clean.
 $(VENV)/.npm: $(VENV)/.locked $(BROWSER_TESTS)/package-lock.json
 	@mkdir -p $(VENV)/npm
 	@cp $(BROWSER_TESTS)/package.json $(BROWSER_TESTS)/package-lock.json $(VENV)/npm

@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
+import base64
 from itertools import pairwise
 
 import pytest
 
-from slimjobs.eventlog.events.runs import RunId, ids_of_batch, pack_ids, run_id_text, unpack_ids
+from slimjobs.eventlog.events.runs import RunId, ids_of_batch, pack_ids, parse_run_id, run_id_text, unpack_ids
 
 FIRST = bytes(range(10))
 BATCH = ids_of_batch(FIRST, 10_000)
+
+
+def test_text_is_lower_case_base32() -> None:
+    for run in (bytes(10), b"\xff" * 10, *((1 << bit).to_bytes(10) for bit in range(80)), *BATCH[:1000]):
+        text = base64.b32encode(run).decode().lower()
+        assert (run_id_text(RunId(run)), parse_run_id(text)) == (text, run)
 
 
 def test_batch_ids_look_different() -> None:

@@ -31,7 +31,7 @@ from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.requests import SnapshotRefused
 from slimjobs.projections.history.views import RunFilter
 from slimjobs.projections.runs.estimates import estimated_start
-from slimjobs.projections.runs.listing import queued_row
+from slimjobs.projections.runs.listing import queue_position
 from slimjobs.projections.state import Version
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.node")
@@ -96,8 +96,7 @@ class MachineService(ABC):
 
     def queue_position(self, run: RunId) -> int:
         """See `NodeService`."""
-        state = self._machine.state
-        return queued_row(state, run).position_in_queue if run in state.queued else -1
+        return queue_position(self._machine.state, run)
 
     def estimated_start(self, run: RunId) -> int | None:
         """See `NodeService`."""

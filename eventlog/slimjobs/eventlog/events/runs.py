@@ -10,7 +10,6 @@
 
 from __future__ import annotations
 
-import base64
 import re
 from collections.abc import Iterator
 from typing import Final, NewType
@@ -38,6 +37,11 @@ CANCELLED: Final = "Cancelled"
 
 _RUN_ID: Final = re.compile(r"[a-z2-7]{16}")
 
+# The module `base64` does base32 in a Python loop, which would be a third of the work for a list of runs.
+_ALPHABET: Final = b"abcdefghijklmnopqrstuvwxyz234567"
+_TO_ALPHABET: Final = bytes.maketrans(bytes(range(32)), _ALPHABET)
+_TO_DIGITS: Final = bytes.maketrans(_ALPHABET, b"0123456789abcdefghijklmnopqrstuv")
+
 _ID_MODULUS: Final = 1 << 8 * RUN_ID_BYTES
 _STEP: Final = 0x9E37_79B9_7F4A_7C15_F39D
 """The step between the ids of a batch: odd, so no id repeats, and large, so consecutive ids look different."""
@@ -45,12 +49,20 @@ _STEP: Final = 0x9E37_79B9_7F4A_7C15_F39D
 
 def run_id_text(run: RunId) -> str:
     """The id as users see it: 16 characters of `a-z2-7`."""
-    return base64.b32encode(run).decode().lower()
+    # Split the 80 bits into halves four times, until each group of 5 bits has a byte of its own.
+    bits = int.from_bytes(run)
+    bits = (bits >> 40) << 64 | bits & 0xFFFFFFFFFF
+    bits = (bits & 0xFFFFF00000_000000FFFFF00000) << 12 | bits & 0xFFFFF_00000000000FFFFF
+    bits = (bits & 0xFFC00_000FFC00_000FFC00_000FFC00) << 6 | bits & 0x3FF_000003FF_000003FF_000003FF
+    bits = (bits & 0x3E0_03E0_03E0_03E0_03E0_03E0_03E0_03E0) << 3 | bits & 0x1F_001F_001F_001F_001F_001F_001F_001F
+    return bits.to_bytes(16).translate(_TO_ALPHABET).decode()
 
 
 def parse_run_id(text: str) -> RunId | None:
     """Parses an id as users see it; None if it is invalid. Only the canonical lower-case form is valid."""
-    return RunId(base64.b32decode(text.upper())) if _RUN_ID.fullmatch(text) else None
+    if not _RUN_ID.fullmatch(text):
+        return None
+    return RunId(int(text.encode().translate(_TO_DIGITS), 32).to_bytes(RUN_ID_BYTES))
 
 
 def ids_of_batch(first: bytes, count: int) -> list[RunId]:

@@ -99,6 +99,13 @@ def pools_of(definition: Definition) -> tuple[str, ...]:
     return () if definition.group_of else tuple(dict.fromkeys(filter(None, (definition.pool, queues.POOL_OF_ALL))))
 
 
+def restriction_names(row: StoredRun, definition: Definition) -> list[str]:
+    """The names of the rows for all pauses, limits and sizes of pools that can hold a run back."""
+    of_queue = (restriction_name(kind, row.queue or row.job) for kind in (WhyKind.PAUSED, WhyKind.LIMIT))
+    of_pools = (pool_row_name(kind, pool) for kind in (WhyKind.PAUSED, WhyKind.POOL) for pool in pools_of(definition))
+    return [*of_queue, *of_pools]
+
+
 def with_restrictions(
     row: StoredRun, definition: Definition, waits: list[HistoryWait], changes: Changes, holders: Holders
 ) -> list[HistoryWait]:

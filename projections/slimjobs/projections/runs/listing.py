@@ -34,6 +34,8 @@ from slimjobs.projections.state import (
     DEFAULT_DEFINITION,
     JobIndex,
     LoggedEvent,
+    QueuedNumbers,
+    QueuedRun,
     Run,
     State,
     Tombstone,
@@ -177,11 +179,21 @@ def _is_shown(state: State, run: Run, viewer: Rights) -> bool:
     return viewer.has_role or not state.versions[run.definition].is_private
 
 
+def queue_position(state: State, run: runs.RunId) -> int:
+    """The position of a run in its queue, from 1; -1 if it is not queued."""
+    packed = state.queued.get(run)
+    return -1 if packed is None else _position(state, queued_numbers(packed), unpack_queued(packed))
+
+
+def _position(state: State, numbers: QueuedNumbers, queued: QueuedRun) -> int:
+    return state.queue_of(numbers.definition).order.position(place_of(numbers.ordinal, queued.overrides))
+
+
 def queued_row(state: State, run: runs.RunId, estimates: StartEstimates | None = None) -> RunRow:
     """The row of a queued run; with its estimated start if the estimates of its queue are given."""
     packed = state.queued[run]
     numbers, queued = queued_numbers(packed), unpack_queued(packed)
-    position = state.queue_of(numbers.definition).order.position(place_of(numbers.ordinal, queued.overrides))
+    position = _position(state, numbers, queued)
     return RunRow(
         runs.run_id_text(run),
         runs.job_object_name(queued.job, run),

@@ -11,8 +11,9 @@ from msgspec.structs import asdict, replace
 from slimjobs.core.configuration.rendering import render_definition
 from slimjobs.core.node.history import rendering
 from slimjobs.core.node.history.conditions import LAST_MS, Scope, visible
+from slimjobs.core.node.history.schema import IS_ACTIVE
 from slimjobs.core.node.history.shared_waits import with_shared_waits
-from slimjobs.core.node.history.tables import LAST_SEQ, Tables
+from slimjobs.core.node.history.tables import LAST_SEQ, Tables, json_array
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Definition
@@ -20,7 +21,6 @@ from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import FollowUpEvent, RunEnqueued, RunId, run_id_text
 from slimjobs.projections.history import waiting
 from slimjobs.projections.history.rows import (
-    NO_TRIGGER,
     OUTCOME_UNKNOWN,
     POSITION_BITS,
     RESULT_ATTEMPT,
@@ -30,7 +30,7 @@ from slimjobs.projections.history.rows import (
     StoredTrigger,
 )
 from slimjobs.projections.history.views import ChangeTopic, HistoryOutput, HistoryRunEvent, HistoryWait
-from slimjobs.projections.queues.history import with_restrictions
+from slimjobs.projections.queues.history import restriction_names, with_restrictions
 from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.runs.follow_ups import follow_ups_of
 from slimjobs.projections.runs.listing import attempt_warnings
@@ -46,11 +46,12 @@ def run_detail(
     tables: Tables,
     scope: Scope,
     row: StoredRun,
+    trigger: StoredTrigger,
     defined: Definition | None,
     summary: rendering.HistoryRunJson,
 ) -> rendering.HistoryRunDetailJson:
     """Extend the `summary` that lists show of a run. `defined` is its definition without overrides, if known."""
-    viewer, trigger = scope.viewer, next(iter(tables.at(StoredTrigger, "triggers", [row.seq])), NO_TRIGGER)
+    viewer = scope.viewer
     definition = None if defined is None else effective(defined, trigger.overrides)
     resets = _clock_resets(tables, row)
     shows_group = bool(summary.group)
@@ -63,22 +64,23 @@ def run_detail(
     if definition is not None and due is not None and (due.events or row.reason != OUTCOME_UNKNOWN):
         waits += (waiting.rebased(wait, resets) for wait in _waits(tables, scope, due, definition))
         waits += waiting.overtaking_of(due)
-    kept = tables.tuples(tuple[int], "attempt", "SELECT attempt FROM outputs WHERE seq = ? AND NOT failed", (row.seq,))
+    select = "SELECT attempt FROM outputs WHERE seq = ? AND NOT failed"
+    kept = {attempt for (attempt,) in tables.tuples(tuple[int], "attempt", select, (row.seq,))}
     left_queue_at = row.admitted_at if row.admitted_at >= 0 else row.ended_at
     return rendering.HistoryRunDetailJson(
         **asdict(summary),
-        **result_fields(tables, row),
+        **(result_fields(tables, row) if RESULT_ATTEMPT in kept else {}),
         warnings=(attempt_warnings(each.event for each in events) if viewer.is_admin else ()) or UNSET,
         path=trigger.path,
         definition=None if definition is None else render_definition(definition, viewer),
         events=[rendering.event_json(each, viewer) for each in events],
-        attempt_list=rendering.attempts_json(row, {attempt for (attempt,) in kept}, viewer),
+        attempt_list=rendering.attempts_json(row, kept, viewer),
         wait_milliseconds=-1 if left_queue_at < 0 else max(0, left_queue_at - row.enqueued_at),
         waits=[replace(each, detail=rendering.wait_detail(each.kind, each.detail, viewer)) for each in waits],
         parent=run_id_text(row.parent) if viewer.is_admin and row.parent is not None else "",
         follow_ups=follow_ups_of(each.event for each in events),
         log_events=[rendering.log_event_json(each, row.job, viewer) for each in events],
-        retries=_retries(tables, scope, row.id),
+        retries=_retries(tables, scope, row.id) if summary.retried else [],
     )
 
 
@@ -145,16 +147,7 @@ def _clock_resets(tables: Tables, row: StoredRun) -> list[HistoryRunEvent]:
 
 
 def _waits(tables: Tables, scope: Scope, row: StoredRun, definition: Definition) -> list[HistoryWait]:
-    left = waiting.queue_exit(row)
-    first, end = row.index + 1 << POSITION_BITS, LAST_SEQ if left is None else left[0] + 1 << POSITION_BITS
-    select = """SELECT body FROM dependencies WHERE name = ?1 AND seq < ?3
-        AND seq >= coalesce((SELECT max(seq) FROM dependencies WHERE name = ?1 AND seq < ?2), 0)
-        ORDER BY seq DESC LIMIT ?4"""
-
-    def changes(name: str) -> list[StoredDependency]:
-        found = tables.bodies(StoredDependency, select, (name, first, end, MAX_DEPENDENCY_CHANGES))
-        return sorted(found, key=lambda change: change.seq)
-
+    changes = _changes(tables, row, {*definition.depends_on, *restriction_names(row, definition)}).__getitem__
     dependencies = {name: changes(name) for name in definition.depends_on}
     holders = partial(_holders, tables, scope, row)
     waits = waiting.waits_of(row, definition.number_parallel_job, dependencies, holders)
@@ -162,16 +155,33 @@ def _waits(tables: Tables, scope: Scope, row: StoredRun, definition: Definition)
     return with_restrictions(row, definition, waits, changes, holders)
 
 
+def _changes(tables: Tables, row: StoredRun, names: set[str]) -> dict[str, list[StoredDependency]]:
+    """For each name, its last change before a run was queued and those while it was, oldest first."""
+    left = waiting.queue_exit(row)
+    first, end = row.index + 1 << POSITION_BITS, LAST_SEQ if left is None else left[0] + 1 << POSITION_BITS
+    select = """SELECT body FROM json_each(?1) AS wanted CROSS JOIN dependencies WHERE seq IN (
+        SELECT seq FROM dependencies WHERE name = wanted.value AND seq < ?3
+        AND seq >= coalesce((SELECT max(seq) FROM dependencies WHERE name = wanted.value AND seq < ?2), 0)
+        ORDER BY seq DESC LIMIT ?4)"""
+    found = tables.bodies(StoredDependency, select, (json_array(names), first, end, MAX_DEPENDENCY_CHANGES))
+    changes: dict[str, list[StoredDependency]] = {name: [] for name in names}
+    for change in sorted(found, key=lambda each: each.seq):
+        changes[change.event.name].append(change)
+    return changes
+
+
 def _holders(tables: Tables, scope: Scope, row: StoredRun, since: int, until: int) -> tuple[str, ...]:
-    holders: list[StoredRun] = []
-    ended = ("ended_at BETWEEN ? AND ?", since, LAST_MS if until < 0 else until)
-    for sql, *parameters in (ended,) if until >= 0 else (ended, ("ended_at IS NULL",)):
+    def find(index: str, order: str, condition: str, *parameters: int) -> list[StoredRun]:
         where = visible(scope)
-        where.add(str(sql), *parameters)
+        where.add(condition, *parameters)
         where.add("admitted_at <= ? AND id != ?", since, row.id)
         where.add("definition IN (SELECT number FROM definitions WHERE name = ?)", row.queue or row.job)
-        select = f"SELECT body FROM runs INDEXED BY runs_by_end WHERE {where.sql} LIMIT {MAX_IDS}"
-        holders += tables.bodies(StoredRun, select, where.parameters)
+        select = f"SELECT body FROM runs INDEXED BY {index} WHERE {where.sql} ORDER BY {order} LIMIT {MAX_IDS}"
+        return tables.bodies(StoredRun, select, where.parameters)
+
+    holders = find("runs_by_end", "ended_at", "ended_at BETWEEN ? AND ?", since, LAST_MS if until < 0 else until)
+    if until < 0:  # by status, because the runs without an end include the whole queue
+        holders += find("runs_by_status", "seq", IS_ACTIVE)
     # Several runs may pass through a slot within one millisecond, so the log's order decides.
     held = (each for each in holders if each.ended_at < 0 or each.end_index > row.index)
     return tuple(run_id_text(each.id) for each in sorted(held, key=lambda each: each.seq)[:MAX_IDS])

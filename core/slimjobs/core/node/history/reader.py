@@ -132,7 +132,8 @@ class HistoryReader:
         rows = sorted(self.tables.at(history_rows.StoredRun, "runs", seqs), key=lambda row: -row.seq)
         while True:
             try:
-                return self._result(self._runs_json(rows), rows[-1].seq if has_more else None)
+                triggers = TriggerReader(self.tables, PAGE_MEMORY_BYTES).read(row.seq for row in rows)
+                return self._result(self._runs_json(rows, triggers), rows[-1].seq if has_more else None)
             except TooManyValues:
                 rows, has_more = rows[: len(rows) // 2], True
 
@@ -144,9 +145,10 @@ class HistoryReader:
             self._definitions[number] = None if declared is None else declared.definition
         return self._definitions[number]
 
-    def _runs_json(self, rows: list[history_rows.StoredRun]) -> list[rendering.HistoryRunJson]:
+    def _runs_json(
+        self, rows: list[history_rows.StoredRun], triggers: Mapping[int, history_rows.StoredTrigger]
+    ) -> list[rendering.HistoryRunJson]:
         seqs = [row.seq for row in rows]
-        triggers = TriggerReader(self.tables, PAGE_MEMORY_BYTES).read(seqs)
         select = f"SELECT seq FROM runs WHERE seq IN {EACH} AND {retries.has_retry('runs')}"
         retried = set(self.tables.tuples(tuple[int], "seq", select, (json_array(seqs),)))
         return [
@@ -177,8 +179,11 @@ class HistoryReader:
         """See `HistoryQueries`."""
         if (row := self._find(run)) is None:
             return self._result(None)
-        (summary,) = self._runs_json([row])
-        return self._result(run_detail(self.tables, self._scope, row, self._definition(row.definition), summary))
+        (trigger,) = self.tables.at(history_rows.StoredTrigger, "triggers", [row.seq]) or [history_rows.NO_TRIGGER]
+        (summary,) = self._runs_json([row], {row.seq: trigger})
+        return self._result(
+            run_detail(self.tables, self._scope, row, trigger, self._definition(row.definition), summary)
+        )
 
     @_query
     def output(self, run: RunId, attempt: int | None = None) -> views.HistoryResult[views.HistoryOutput | None]:

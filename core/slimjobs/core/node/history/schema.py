@@ -52,6 +52,10 @@ STATUS_CODES: Final = {
 """The values of `runs.status`. They are stored, also in the conditions of indexes, so none may change."""
 
 NOT_SUCCEEDED: Final = f"status != {STATUS_CODES[HistoryStatus.SUCCEEDED]}"
+IS_ACTIVE: Final = (
+    f"status IN ({STATUS_CODES[HistoryStatus.PENDING]}, {STATUS_CODES[HistoryStatus.RUNNING]},"
+    f" {STATUS_CODES[HistoryStatus.IMAGE_PULL_BACK_OFF]}) AND {NOT_SUCCEEDED}"
+)
 IS_OUTCOME: Final = (
     f"status IN ({STATUS_CODES[HistoryStatus.SUCCEEDED]}, {STATUS_CODES[HistoryStatus.FAILED]})"
     f" AND reason IS NOT '{CANCELLED}'"

@@ -13,7 +13,6 @@ import sqlite3
 from collections.abc import Collection, Iterable, Sequence
 from functools import cache, reduce
 from operator import iadd
-from types import GenericAlias
 from typing import Final, TypeVar, cast
 
 import msgspec
@@ -100,7 +99,7 @@ class Tables:
             f"SELECT count(*), group_concat(hex(body), '') FROM ({select})", parameters
         ).fetchone()
         array = b"\xdd" + count.to_bytes(4) + bytes.fromhex(digits or "")
-        return cast("list[_T]", _decoder(GenericAlias(list, kind)).decode(array))
+        return cast("list[_T]", _decoder(_list_of(kind)).decode(array))
 
     def tuples(self, kind: type[_T], columns: str, select: str, parameters: Sequence[Value] = ()) -> list[_T]:
         """These columns of each row of a SELECT, in no particular order. They cannot be blobs."""

@@ -1,6 +1,7 @@
 """Equal reads share a response, and reads yield to commands."""
 
 import math
+import random
 
 import pytest
 import trio
@@ -37,9 +38,9 @@ class Reads:
         self.shared = SharedReads(self.service, memory or MemoryBudget())
         self.builds, self.seconds, self.size, self.status = 0, 0.1, 1, 200
 
-    async def _build(self):
+    async def _build(self, read_index):
         self.builds += 1
-        body, index = bytes([self.builds]).ljust(self.size), self.service.index
+        body, index = bytes([self.builds]).ljust(self.size), read_index or self.service.index
         await trio.sleep(self.seconds)
         return HttpResponse(self.status, body, index=index)
 
@@ -99,6 +100,36 @@ async def test_response_that_began_before_a_write_is_not_shared_after_it(clock, 
     reads.service.index += 1
     assert {each.index for each in await reads.together(["/"] * 10)} == {2}
     assert reads.builds == 2
+
+
+@pytest.mark.parametrize("seed", range(5))
+async def test_no_response_is_older_than_its_request_however_late_read_indexes_arrive(clock, reads, seed):
+    chance = random.Random(seed)
+
+    async def read_index():
+        index = reads.service.index
+        await trio.sleep(chance.randrange(4) / 8)
+        return index
+
+    async def write_and_read(delay, path):
+        await trio.sleep(delay)
+        reads.service.index = written = reads.service.index + 1
+        assert (await reads.get(path)).index >= written
+
+    reads.service.read_index, reads.seconds = read_index, 1 / 8
+    async with trio.open_nursery() as nursery:
+        for _ in range(200):
+            nursery.start_soon(write_and_read, chance.randrange(30) / 8, chance.choice("abcdefgh"))
+
+
+async def test_read_of_the_history_asks_for_one_read_index(node, monkeypatch):
+    read_index, calls = node.read_index, []
+    monkeypatch.setattr(node, "read_index", lambda: calls.append(None) or read_index())
+    monkeypatch.setattr(turns.Turns, "must_wait", True)
+    async with running(node, TRUSTING) as client:
+        run = (await client.post("/job/deploy-a")).json["Id"]
+        assert (await client.get(f"/runs/{run}")).json["Id"] == (await client.get("/runs")).json[0]["Id"] == run
+    assert len(calls) == 2
 
 
 async def test_node_that_is_behind_does_not_serve_its_cached_response(clock, reads):

@@ -126,6 +126,7 @@ class RequestContext(msgspec.Struct, frozen=True):
     trace: Trace
     has_left: Callable[[], bool] = lambda: False
     right: Right = Right.ADMIN
+    read_index: int | None = None  # one that was confirmed while a shared read waited for its turn
 
     @property
     def rights(self) -> Rights:
@@ -211,6 +212,15 @@ class ApiContext:
     ) -> _T:
         """Run a query on the part of the history that the caller may see. Raises `HistoryError`."""
         return await self.service.history.read(query, viewer=context.rights, stale=stale, wait=wait)
+
+    async def read_history_alone(
+        self, context: RequestContext, query: Callable[[HistoryQueries], _T], *, stale: bool
+    ) -> _T:
+        """As `read_history`, but the request's read index saves a round of heartbeats.
+
+        So the result may be older than that of a query which the handler has made before.
+        """
+        return await self.service.history.read(query, viewer=context.rights, stale=stale, read_index=context.read_index)
 
     async def wait_for_change(self, query: ShowRun, stale: bool) -> Reply:
         """The state of a run after waiting for a change of its status.

@@ -2,7 +2,7 @@
 
 A request may take another's response in two cases, and is linearizable in both:
 
-- Building it began after the request arrived.
+- Building it began after the request arrived, and did not rely on a read index below the request's.
 - It reflects a read index that was confirmed after the request arrived.
 
 A response also has parts that are not in the log, such as problems and estimated times. So the second case lasts only
@@ -36,7 +36,8 @@ COMMAND_SECONDS: Final = 1.0
 
 BUSY: Final = "This node has too many reads to serve this one in time. Try again, or ask another node."
 
-Build = Callable[[], Awaitable[HttpResponse | StreamingResponse]]
+Build = Callable[[int | None], Awaitable[HttpResponse | StreamingResponse]]
+"""Builds a response. It gets the read index of the waiting requests, if all have one, and need not ask for another."""
 
 
 class Read(NamedTuple):
@@ -54,10 +55,11 @@ class _Built(NamedTuple):
     response: HttpResponse
     began: float
     ended: float
+    read_index: float
 
     def serves(self, arrived: float, index: float) -> bool:
         """Whether a request that arrived at this time may take it. `index` is its read index; infinite without one."""
-        if arrived < self.began:
+        if arrived < self.began and self.read_index >= index:
             return True
         is_recent = arrived < self.ended + MAX_AGE_SECONDS
         return is_recent and self.response.status == 200 and (self.response.index or 0) >= index
@@ -68,6 +70,7 @@ class _EqualRequests:
 
     def __init__(self) -> None:
         self.count = 0
+        self.read_index = 0.0  # the highest of theirs; infinite once a request without one has joined
         # Not a lock, which would release only one waiting request in each pass of the event loop.
         self.building: trio.Event | None = None
         self.last: _Built | None = None
@@ -138,6 +141,7 @@ class SharedReads:
                 return cached.response
         equal = self._in_progress.get(read) or self._in_progress.setdefault(read, _EqualRequests())
         equal.count += 1
+        equal.read_index = max(equal.read_index, index)
         try:
             while equal.last is None or not equal.last.serves(arrived, index):
                 if equal.building is None:
@@ -158,10 +162,10 @@ class SharedReads:
             # A client that has closed only its sending side looks the same, so it is served unless there is overload.
             if waits and has_left():
                 return _busy(read)
-            began = trio.current_time()
-            response = await build() if has_turn else _busy(read)
+            began, read_index = trio.current_time(), equal.read_index
+            response = await build(None if read_index == math.inf else int(read_index)) if has_turn else _busy(read)
             if isinstance(response, HttpResponse):
-                equal.last = built = _Built(response, began, trio.current_time())
+                equal.last = built = _Built(response, began, trio.current_time(), read_index)
                 if response.status == 200:
                     self._cache.put(read, built)
                 if began < self.last_command_at + COMMAND_SECONDS:

@@ -172,8 +172,8 @@ class Route(msgspec.Struct, frozen=True):
         # The handler learns only the caller's rights, so nothing else of one caller can reach another.
         anonymous = msgspec.structs.replace(context, caller=Caller("", caller.rights))
 
-        async def build() -> HttpResponse | StreamingResponse:
-            response = await self._handle(api, anonymous, arguments)
+        async def build(read_index: int | None) -> HttpResponse | StreamingResponse:
+            response = await self._handle(api, msgspec.structs.replace(anonymous, read_index=read_index), arguments)
             if isinstance(response, HttpResponse) and response.status == 200:
                 return with_etag(msgspec.structs.replace(response, headers=(*response.headers, _PRIVATE)))
             return response

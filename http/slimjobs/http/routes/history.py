@@ -265,7 +265,7 @@ async def show_stats(api: ApiContext, context: RequestContext, arguments: parame
         steps = b",".join(msgspec.json.encode(step) for step in result.value)
         return HttpResponse(200, b"[%b]\n" % steps, JSON, start_headers(result.start), result.index)
 
-    return await api.read_history(context, encoded, stale=stale)
+    return await api.read_history_alone(context, encoded, stale=stale)
 
 
 @group.add(
@@ -367,7 +367,7 @@ async def find_run(
     if (run := parse_run_id(arguments[parameters.RUN])) is None:
         return invalid_id(arguments[parameters.RUN], context)
     stale = arguments[parameters.STALE]
-    found = await api.read_history(context, lambda history: query(history, run), stale=stale)
+    found = await api.read_history_alone(context, lambda history: query(history, run), stale=stale)
     if found.value is not None:
         return views.HistoryResult(found.value, found.start, found.index)
     return no_such_run(run, found.start, found.index, context)

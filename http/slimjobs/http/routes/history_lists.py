@@ -109,7 +109,7 @@ class HistoryList(msgspec.Struct, Generic[_Item], frozen=True):
     async def _page(
         self, api: ApiContext, context: RequestContext, limit: int, before: int | None, stale: bool
     ) -> HistoryResult[list[_Item]]:
-        return await api.read_history(context, lambda history: self.query(history, limit, before), stale=stale)
+        return await api.read_history_alone(context, lambda history: self.query(history, limit, before), stale=stale)
 
     async def _export(
         self,

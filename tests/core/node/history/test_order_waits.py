@@ -77,3 +77,17 @@ def test_waits_name_the_runs_with_a_higher_priority(builder, log):
         [],
         ["1 run is ahead in the queue."],
     ]
+
+
+def test_waits_of_a_run_take_no_more_steps_in_a_longer_queue(builder, log):
+    def count_steps():
+        steps = []
+        with log.history() as history:
+            history.tables.connection.set_progress_handler(lambda: steps.append(None), 1)
+            assert [len(each.ids) for each in history.run(run).value.waits] == [1]
+        return len(steps)
+
+    _, run, _ = (builder.enqueue("fib") for _ in range(3))
+    before = count_steps()
+    builder.trigger(*["fib"] * 200)
+    assert count_steps() < before + 200

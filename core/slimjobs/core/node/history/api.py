@@ -144,11 +144,13 @@ class HistoryService(Protocol):
         viewer: Rights,
         stale: bool = False,
         wait: bool = True,
+        read_index: int | None = None,
     ) -> _T:
         """Run `query` in a thread, for a limited time. Raises `HistoryError`.
 
         It sees all that was acknowledged before; with `stale`, all that this node has. Without `wait`, a store that
         is being rebuilt raises `HistoryUnavailable` at once. Cancellation interrupts the query.
+        A caller that has a `read_index` passes it, so that the cluster is not asked again.
         """
 
 
@@ -168,6 +170,7 @@ class NoHistory:
         viewer: Rights,
         stale: bool = False,
         wait: bool = True,
+        read_index: int | None = None,
     ) -> _T:
         """See `HistoryService`."""
         raise HistoryUnavailable("This node keeps no history.")

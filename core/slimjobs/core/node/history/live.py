@@ -107,16 +107,20 @@ class LiveHistory:
         viewer: Rights,
         stale: bool = False,
         wait: bool = True,
+        read_index: int | None = None,
     ) -> _T:
         """See `HistoryService`."""
+        read_index = 1 if stale else read_index
         with suppress(api.HistoryDamaged):  # a small store is rebuilt within the wait of the second try
-            return await self._read(query, viewer, stale, wait)
-        return await self._read(query, viewer, stale, wait)
+            return await self._read(query, viewer, read_index, wait)
+        return await self._read(query, viewer, read_index, wait)
 
-    async def _read(self, query: Callable[[HistoryReader], _T], viewer: Rights, stale: bool, wait: bool) -> _T:
+    async def _read(
+        self, query: Callable[[HistoryReader], _T], viewer: Rights, read_index: int | None, wait: bool
+    ) -> _T:
         if not wait and self._is_rebuilding:
             raise api.HistoryUnavailable(self._why_behind(self._machine.settled))
-        index = max(self._machine.settled, 1) if stale else await self._node.read_index()
+        index = await self._node.read_index() if read_index is None else max(self._machine.settled, read_index)
         if isinstance(index, Refusal):
             raise api.HistoryRefused(index)
         with trio.move_on_after(CATCH_UP_SECONDS if wait else BATCH_SECONDS) as waiting:

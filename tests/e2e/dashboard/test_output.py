@@ -77,6 +77,14 @@ def test_stored_output_is_shown_until_it_is_deleted(page, served, failing_reques
     expect(page.get_by_role("log")).to_be_hidden()
 
 
+def test_output_goes_with_its_run(page, served):
+    visit(page, f"{served.url}/#runs/{ended(served, 'live', 'print(6 * 7)')}")
+    press(page, "Delete")
+    confirm(page, "Delete run")
+    expect(card(page, "Output")).to_contain_text("The output was deleted with the run.")
+    expect(page.get_by_role("log")).to_have_count(0)
+
+
 @pytest.mark.parametrize(("code", "key"), [(0, "KeepSucceededOutputBytes"), (1, "KeepFailedOutputBytes")])
 def test_kept_end_names_its_key_and_has_no_times(page, served, code, key):
     line = "2026-03-01T02:30:00.120Z the job's own time"
@@ -160,12 +168,16 @@ def break_next_response(page):
     page.route("**/logs?*", respond, times=1)
 
 
-def test_broken_output_resumes_within_a_character(page, served, gate):
+def test_broken_output_resumes_within_a_character(page, served, gate, failing_requests):
     run = gated(served, gate, r"b'one\ncaf\xc3'", r"b'\xa9\n' + b'more\n' * 2500")
+    page.route("**/logs?*", lambda route: route.abort())
     break_next_response(page)
     visit(page, f"{served.url}/#runs/{run}")
-    expect(status(page)).to_contain_text("The output broke off.")
+    expect(status(page)).to_contain_text("The service does not respond.")
+    expect(page.get_by_role("log")).to_have_text("one caf")
     gate.touch()
+    served.until_status("live", run, "Succeeded")
+    page.unroute("**/logs?*")
     expect(page.get_by_role("log")).to_have_js_property("textContent", "one\ncafé\n" + "more\n" * 2500)
     expect(status(page)).to_have_count(0)
 

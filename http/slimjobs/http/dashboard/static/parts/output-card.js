@@ -11,7 +11,17 @@ import { OutputReader } from "./output.js";
 import { perform } from "./toasts.js";
 import { badge, button, buttons, card, hasEnded, note, notice, segments } from "./widgets.js";
 
-/** @typedef {{Id: string, Job: string, Status: string, Attempts: number, live: object | null, isFromState?: boolean}} Run */
+/**
+ * @typedef {object} Run
+ * @property {string} Id
+ * @property {string} Job
+ * @property {string} Status
+ * @property {number} Attempts
+ * @property {{Number: number, OutputKept?: boolean}[]} AttemptList
+ * @property {{Type: string}[]} Events
+ * @property {object | null} live null once it has expired or was deleted
+ * @property {boolean} [isFromState] whether the history is unavailable
+ */
 
 /** @type {Record<string, string>} */
 const BADGES = { stored: "Stored", kept: "Kept copy" };
@@ -75,6 +85,10 @@ export class OutputCard {
       const never = "The run never started, so it has no output.";
       return card("Output", null, note(hasEnded(run) ? never : "The output appears here once the run has started."));
     }
+    const attempts = run.Attempts > 1 && this.#attemptLinks(run);
+    const isKept = run.AttemptList.some((each) => each.Number === this.#attemptOf(run) && each.OutputKept);
+    if (!isKept && run.Events.some((event) => event.Type === "RunDeleted"))
+      return card("Output", attempts, note("The output was deleted with the run."));
     const content = this.#content;
     const { summary } = content;
     const source = BADGES[summary?.source ?? ""];
@@ -84,7 +98,7 @@ export class OutputCard {
       "Output",
       buttons(
         source && badge(source),
-        run.Attempts > 1 && this.#attemptLinks(run),
+        attempts,
         canDelete && smallButton("Delete output", () => deleteOutput(run, () => this.#readAgain())),
         summary && smallButton("Download", () => this.#save(run)),
       ),

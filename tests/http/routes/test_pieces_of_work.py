@@ -258,6 +258,7 @@ async def test_tries_from_before_a_recovery_are_stopped(tmp_path, orchestrator):
         assert await operator.unfinished("flaky") == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("query", ["status=Queued,Pending,Running", "caller=Internal"])
 @pytest.mark.parametrize(("action", "status", "reason"), [("cancel", "Failed", "Cancelled"), ("delete", "Deleted", "")])
 async def test_bulk_action_stops_the_groups_that_it_selects(operator, query, action, status, reason):

@@ -200,7 +200,7 @@ async def test_retry_with_key_enqueues_once(client):
     await started(client)
     run = await cancelled(client)
     first, again = [await client.post(f"/runs/{run}/retry", headers=KEY) for _ in range(2)]
-    assert (again.json, again.headers["idempotent-replayed"]) == (first, "true")
+    assert (again.json, again.headers["idempotent-replayed"]) == (first.json, "true")
     assert (await client.get(f"/job/slow/{first.json['Id']}")).json["RetryOf"] == run
     assert (await client.get(f"/runs/{run}")).json["Retries"] == [first.json["Id"]]
 

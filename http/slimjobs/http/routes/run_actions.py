@@ -134,7 +134,9 @@ async def retry_run(api: ApiContext, context: RequestContext, arguments: RouteAr
 async def _retry_group(
     api: ApiContext, context: RequestContext, run: RunId, key: IdempotencyKey | None
 ) -> HttpResponse:
-    for _ in range(MAX_SELECTIONS):
+    selections = 0
+    while True:
+        selections += 1
         if isinstance(found := await _find(api, context, run), HttpResponse):
             return found
         [source] = found.value.sources
@@ -142,9 +144,8 @@ async def _retry_group(
             reply = await replay_or_refuse(api, context, key, refusal)
         else:
             reply = await send_retry(api, context, found, views.RetrySkips(done_items=True), key)
-        if reply.value != errors.SELECTION_OUTDATED:
-            break
-    return _retried(api, context, source, reply)
+        if reply.value != errors.SELECTION_OUTDATED or selections == MAX_SELECTIONS:
+            return _retried(api, context, source, reply)
 
 
 def _retried(api: ApiContext, context: RequestContext, source: views.RetrySource, reply: Reply) -> HttpResponse:

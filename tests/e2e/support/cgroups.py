@@ -90,6 +90,8 @@ def processor_limit(pid, millicores):
         group.mkdir()
         undo.callback(group.rmdir)
         (group / ("cpu.max" if is_v2 else "cpu.cfs_quota_us")).write_text(str(100 * millicores))
+        # Like a pod's request, the weight makes sure that it gets its share on a busy machine.
+        (group / ("cpu.weight" if is_v2 else "cpu.shares")).write_text("1000" if is_v2 else "10240")
         (group / "cgroup.procs").write_text(str(pid))
         undo.callback(_move_own_processes, group, parent / LEAF if (parent / LEAF).exists() else parent)
         yield

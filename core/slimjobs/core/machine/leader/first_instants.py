@@ -14,7 +14,8 @@ from slimjobs.eventlog.events.definitions import Source
 from slimjobs.projections.schedules.tables import NEVER
 from slimjobs.projections.state import State
 
-MAX_INSTANTS_PER_TURN: Final = 50
+MAX_INSTANTS_PER_TURN: Final = 10
+"""Small, since a heartbeat and its response take several turns of the event loop."""
 
 
 class FirstInstants:

@@ -22,6 +22,7 @@ class LoggedRead(enum.StrEnum):
     """What a route gives its caller."""
 
     OUTPUT = "output"
+    EVENTS = "events"  # they contain the kept end of an output
     EXPORT = "export"
     BACKUP = "backup"
     RECORDS = "records"

@@ -24,6 +24,7 @@ from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.middleware.negotiation import accepts_explicitly
+from slimjobs.http.middleware.read_log import LoggedRead
 from slimjobs.http.problems import plain_problem, refusal_response
 from slimjobs.http.responses import EVENT_STREAM, NDJSON, Header, HttpResponse, StreamingResponse
 from slimjobs.http.routes import examples, parameters
@@ -205,6 +206,7 @@ class EventStreamer:
     refusals=(*READ, EventsGone, 503),
     parameters=(FROM, JOB_FILTER, TYPE_FILTER, RUN_FILTER, SINCE, UNTIL, LIMIT, LAST_EVENT, parameters.STALE),
     description="External callers see only events of public jobs, without values of variables and without actors.",
+    logged_as=LoggedRead.EVENTS,
 )
 async def read_events(
     api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments

@@ -16,13 +16,11 @@ from slimjobs.core.audit.archive import archiver
 from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveUnavailable
 from slimjobs.core.audit.archive.keys import generate_key
 from slimjobs.core.audit.archive.parts import EVENTS, part_name
-from slimjobs.core.audit.archive.proofs import prove_run
-from slimjobs.core.audit.archive.reader import read_records
 from slimjobs.core.audit.archive.stores import DirectoryStore, open_store
 from slimjobs.core.audit.archive.verification import verify_archive
 from slimjobs.eventlog.events.runs import run_id_text
 from tests.cluster.binary import built
-from tests.core.audit.archive.support.archives import KEY, MemoryLog, archive, lines_of, run_id
+from tests.core.audit.archive.support.archives import KEY, MemoryLog, archive, lines_of, prove, read_records, run_id
 from tests.core.audit.archive.support.s3_mock import use_only_endpoint
 from tests.support.processes import Process, free_ports
 
@@ -38,7 +36,7 @@ def test_go_verifies_checkpoints_and_proofs(tmp_path):
     archive(directory, log.add_runs(3), key, rotate_key=True)
     proofs = [tmp_path / f"{number}.json" for number in range(log.runs)]
     for number, path in enumerate(proofs):
-        path.write_bytes(msgspec.json.encode(prove_run(DirectoryStore(directory), run_id_text(run_id(number)))))
+        path.write_bytes(msgspec.json.encode(prove(DirectoryStore(directory), run_id_text(run_id(number)))))
     command = [built(Path(__file__).parents[1] / "transparency"), tmp_path / "key.pub", directory, *proofs]
     result = subprocess.run(command, capture_output=True, text=True, check=False)
     assert result.stdout == f"6 parts, {len(lines_of(directory))} lines, {4 * log.runs} proven\n", result.stderr
@@ -87,7 +85,7 @@ def test_two_archivers_share_a_bucket(s3, monkeypatch):
     archive(store, log.add_runs(1))
     assert not store.create(name, b"another content")
     assert verify_archive(store, KEY.verifiers).last_index == len(log.records)
-    assert list(read_records(store)) == list(enumerate(log.records, 1))
+    assert read_records(store) == list(enumerate(log.records, 1))
     s3.delete_object(Bucket="evidence", Key=f"jobs/{name}")
     with pytest.raises(ArchiveAltered, match=f"{name} is missing"):
         verify_archive(store, KEY.verifiers)

@@ -25,6 +25,7 @@ JOBS = {
 NOT_COMPARED = {
     "/cluster": "the cluster has a new id",
     "/cluster/backup": "the same",
+    "/log/snapshot": "the same",
     "/log/index": "the restored log has further records",
     "/metrics": "it is about a process",
     "/job/{name}/{id}/logs": "live output stays with the runner; `/runs/{id}/logs` has what the history keeps",

@@ -29,7 +29,7 @@ ALLOWED = {
         cancelRun""",
     "operate": """deleteRun retryRun retryRuns cancelRuns deleteRuns pauseQueue resumeQueue limitQueue removeQueueLimit
         addSchedule removeSchedule pauseSchedule resumeSchedule runSchedule startRun deleteOutput""",
-    "backup": "readRecords reportArchive backUpCluster",
+    "backup": "readRecords readSnapshot reportArchive backUpCluster",
     "": """forgetArchive showCluster transferLeadership removeMember restoreSchedules resetClock pausePool resumePool
         listSchedulesOfOwner""",
 }

@@ -186,6 +186,7 @@ async def test_records_show_no_more_than_events_do(internal_client: Client) -> N
     external = as_caller(internal_client, CALLERS["an external caller"])
     for method, target in (
         ("GET", "/log/records"),
+        ("GET", "/log/snapshot"),
         ("PUT", f"/archives/{'0' * 16}"),
         ("DELETE", f"/archives/{'0' * 16}"),
     ):

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import hashlib
 import struct
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from types import GenericAlias
 from typing import Any, Final
 
@@ -193,6 +193,14 @@ def restore(frames: Iterable[bytes], *, with_runs: bool = True) -> State:
         job.admitted = dict(sorted(job.admitted.items()))
     state.restored_from = state.index, hashed.digest
     return state
+
+
+def convert_rows(frames: Iterable[bytes], convert: Callable[[int, Any], object | None]) -> Iterator[bytes]:
+    """Frames for `restore`, with each row replaced. `convert` also gets its table's number, and drops it with None."""
+    for table, encoded in _split(frames):
+        rows = (convert(table, row) for row in _DECODERS[table].decode(encoded))
+        converted = _encode([row for row in rows if row is not None])
+        yield _HEAD.pack(len(converted), table) + converted
 
 
 def events_of_runs(frames: Iterable[bytes]) -> Iterator[list[LoggedEvent]]:

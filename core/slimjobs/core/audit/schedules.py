@@ -65,6 +65,19 @@ MAX_FIRES_PER_PASS: Final = 100_000
 _SPAN_WEIGHT: Final = 8
 """A span of skipped instants takes as much memory as this many fires."""
 
+AUDITED_EVENTS: Final = (
+    schedules.ScheduleAdded,
+    schedules.ScheduleRemoved,
+    schedules.SchedulePaused,
+    schedules.ScheduleResumed,
+    schedules.ScheduleFired,
+    schedules.ScheduleSkipped,
+    schedules.ScheduleMadeUp,
+    LevelRaised,
+    ClockReset,
+)
+"""All that `ScheduleAudit.read` looks at. From an archive, it gets only records with one of these."""
+
 _NO_OVERRIDES: Final = Overrides()
 _FOREVER: Final = 2**63 - 1
 

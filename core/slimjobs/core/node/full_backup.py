@@ -19,7 +19,7 @@ import structlog
 import trio
 
 from slimjobs.core.machine.machine import Machine
-from slimjobs.core.node.backups.api import BackupUnavailable
+from slimjobs.core.node.backups.api import BackupUnavailable, SnapshotPage
 from slimjobs.core.node.backups.blocks import BackupBegin, BackupEnd, BlockKind, BlockWriter
 from slimjobs.core.node.history.api import HistoryError
 from slimjobs.core.node.history.writer import LogSource
@@ -27,7 +27,7 @@ from slimjobs.core.node.machine_service import MachineService
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.errors import Damage
 from slimjobs.eventlog.storage.pages import BatchPosition, Compacted
-from slimjobs.eventlog.storage.snapshots import SnapshotReader, load_chunk, snapshot_indices
+from slimjobs.eventlog.storage.snapshots import SnapshotReader, load_chunk, load_oldest_chunk, snapshot_indices
 
 BLOCK_BYTES: Final = 128 * 1024
 CATCH_UP_SECONDS: Final = 5.0
@@ -43,6 +43,7 @@ class FullBackups:
     def __init__(self, node: MachineService, machine: Machine, log: LogSource) -> None:
         self._node, self._machine, self._log = node, machine, log
         self._is_running = False
+        self._thread = trio.CapacityLimiter(1)
 
     async def open(self, committed: Index) -> AsyncGenerator[bytes, None]:
         """See `BackupService`."""
@@ -62,6 +63,17 @@ class FullBackups:
             async with aclosing(self._node.history.export_before(snapshot + 1)) as chunks:
                 await anext(chunks, None)
         return self._stream(BackupBegin(state.cluster, state.level, snapshot), settled)
+
+    async def snapshot(self, first: int, offset: int) -> SnapshotPage:
+        """See `BackupService`."""
+        state, indices = self._machine.state, range(first, self._machine.settled + 1)
+        try:
+            chunk = await trio.to_thread.run_sync(
+                load_oldest_chunk, self._log.files, indices, offset, limiter=self._thread
+            )
+        except OSError as error:
+            raise BackupUnavailable(_reason(error)) from error
+        return SnapshotPage(state.cluster, state.level, chunk.index, chunk.size, chunk.content)
 
     def _check_idle(self) -> None:
         if self._is_running:

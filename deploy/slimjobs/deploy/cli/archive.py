@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import signal
 import sys
 import time
@@ -18,14 +19,16 @@ from slimjobs.client import ClientError, RequestRefused
 from slimjobs.client.transport import with_query
 from slimjobs.core.audit.archive.archiver import Archiver, ArchiverOptions
 from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveError, ArchiveMismatch, ArchiveUnavailable
+from slimjobs.core.audit.archive.index.files import open_index_store
 from slimjobs.core.audit.archive.keys import read_signing_key
-from slimjobs.core.audit.archive.parts import ArchiveGap
 from slimjobs.core.audit.archive.sources import DirectorySource, RecordSource
 from slimjobs.core.audit.archive.stores import open_store
+from slimjobs.core.node.backups.api import SnapshotPage
 from slimjobs.core.node.event_feed.records import RecordPage
+from slimjobs.deploy.cli.archive_indexing import Indexing
 from slimjobs.deploy.cli.client import command_error, connect
 from slimjobs.deploy.cli.log import LOG_ERRORS
-from slimjobs.deploy.cli.options import DurationParameter, FileName, json_option, url_or_directory_options
+from slimjobs.deploy.cli.options import DurationParameter, FileName, index_option, json_option, url_or_directory_options
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable, progress
 from slimjobs.eventlog.events.archives import ArchiveAdvanced
@@ -33,6 +36,13 @@ from slimjobs.eventlog.storage.errors import NewerFormat, NotALog
 
 MAX_RETRY_PAUSE_SECONDS: Final = 5.0
 MAX_INTERVAL_MS: Final = 86_400_000
+
+INDEXING_SECONDS: Final = 30.0
+"""How long indexing may keep the archiver from new events. An archive of years takes hours to index."""
+
+
+def warn(text: str) -> None:
+    print_stderr(printable(f"slimjobs: {text}"))
 
 
 @contextmanager
@@ -69,6 +79,15 @@ class ServiceSource:
             raise ArchiveError(f"the server at {self.location} is too old to be archived; {advice}") from None
         return page
 
+    def snapshot(self, first: int, offset: int) -> SnapshotPage:
+        path = with_query("/log/snapshot", {"from": first, "offset": offset})
+        try:
+            return msgspec.convert(self._client.request("GET", path).body, SnapshotPage)
+        except RequestRefused as refused:
+            if refused.status != 404:
+                raise
+            raise ArchiveError(f"the server at {self.location} is too old to send a snapshot after a gap") from None
+
     # Archiving must go on if the cluster cannot record its progress, especially when the cluster's disks are full.
     def report(self, progress: ArchiveAdvanced) -> int:
         if not self._reports:
@@ -80,7 +99,7 @@ class ServiceSource:
             if refused.status not in (409, 507):
                 raise
             if self._warning != (warning := f"retention does not know how far this archive is: {refused}"):
-                print_stderr(printable(f"slimjobs: {warning}"))
+                warn(warning)
             self._warning = warning
             return 0
         self._warning = ""
@@ -96,6 +115,7 @@ class ServiceSource:
 @click.option("--rotate-key", is_flag=True, help="Continue an archive that the replaced key has signed so far.")
 @click.option("--accept-gap", is_flag=True, help="Record dropped entries as a gap, even if another node may have them.")
 @click.option("--no-report", is_flag=True, help="Do not make the cluster keep its log for this archive.")
+@index_option()
 @json_option
 @url_or_directory_options
 def archive(
@@ -107,6 +127,7 @@ def archive(
     rotate_key: bool,
     accept_gap: bool,
     no_report: bool,
+    index: str | None,
     as_json: bool,
     url: str,
     directory: Path | None,
@@ -122,37 +143,41 @@ def archive(
     with archive_errors():
         key, store = read_signing_key(key_file), open_store(destination)
         source: RecordSource = DirectorySource(directory) if directory else ServiceSource(url, reports=not no_report)
+        indexing = Indexing(open_index_store(destination, index), warn, rotate_key=rotate_key)
         archiver: Archiver | None = None
         shown, failure = -1, ""
         while True:
             try:
                 archiver = archiver or Archiver(store, key, source, options)
-                with progress("log entries") as report:
-                    archiver.step(report)
+                _copy(archiver, indexing)
             except (ClientError, ArchiveUnavailable) as error:
                 if not follow or (isinstance(error, ClientError) and not error.is_temporary):
                     raise
                 if failure != (text := str(command_error(error) if isinstance(error, ClientError) else error)):
-                    print_stderr(printable(f"slimjobs: {text}; retrying"))
+                    warn(f"{text}; retrying")
                 failure = text
                 time.sleep(min(interval / 1000, MAX_RETRY_PAUSE_SECONDS))
                 continue
-            finally:
-                while archiver is not None and archiver.new_gaps:
-                    _print_gap(archiver.new_gaps.pop(0))
+            is_behind = indexing.work(archiver, INDEXING_SECONDS if follow else math.inf)
             if archiver.manifest.part != shown or failure:
                 _print_summary(archiver, source, as_json)
             shown, failure = archiver.manifest.part, ""
             if not follow:
                 return
-            time.sleep(interval / 1000)
+            if not is_behind:
+                time.sleep(interval / 1000)
 
 
-def _print_gap(gap: ArchiveGap) -> None:
-    print_stderr(
-        f"slimjobs: the entries {gap.first} to {gap.last} were dropped before they were archived; the gap is recorded. "
-        "'replay' and 'schedule audit' cannot read this archive beyond it"
-    )
+def _copy(archiver: Archiver, indexing: Indexing) -> None:
+    def after_part(index: int, target: int) -> None:
+        report(index, target)
+        while archiver.new_gaps:
+            gap = archiver.new_gaps.pop(0)
+            warn(f"the entries {gap.first} to {gap.last} were dropped before they were archived; the gap is recorded")
+            indexing.work(archiver, INDEXING_SECONDS)  # at once, before retention drops the snapshot after the gap
+
+    with progress("log entries") as report:
+        archiver.step(after_part)
 
 
 def _print_summary(archiver: Archiver, source: RecordSource, as_json: bool) -> None:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import json
 import time
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from itertools import filterfalse
 from typing import TYPE_CHECKING, Final
@@ -26,6 +27,8 @@ from slimjobs.projections.schedules.tables import LATE_MS
 if TYPE_CHECKING:
     from slimjobs.deploy.cli.archive_source import ArchiveReplayer
 
+_BeginPass = Callable[[], "Replayer | ArchiveReplayer"]
+
 FAILING_VERDICTS: Final = frozenset({InstantOutcome.UNACCOUNTED, InstantOutcome.TWICE})
 
 
@@ -35,6 +38,13 @@ def audit(directory: LogLocation, from_ms: int, to_ms: int, job: str | None, as_
     Raises `CommandError`: 1 if an instant is unaccounted for or fired twice, or if the log does not cover the period; 4
     if the log cannot be read. The defaults, 0 and `MAX_MS`, stand for the beginning and the end of the log.
     """
+    with _open(directory, (from_ms, to_ms)) as begin_pass:
+        _audit(directory, begin_pass, from_ms, to_ms, job, as_json)
+
+
+def _audit(
+    directory: LogLocation, begin_pass: _BeginPass, from_ms: int, to_ms: int, job: str | None, as_json: bool
+) -> None:
     counts: Counter[InstantOutcome] = Counter()
 
     def show(lines: Iterable[AuditLine]) -> None:
@@ -44,7 +54,7 @@ def audit(directory: LogLocation, from_ms: int, to_ms: int, job: str | None, as_
                 print_line(_format_json(line) if as_json else _format_text(line))
 
     try:
-        log, first_pass, indices = retry_if_compacted(lambda: _first_pass(directory, to_ms))
+        log, first_pass, indices = retry_if_compacted(lambda: _first_pass(begin_pass))
         if unknown := sorted(filterfalse(is_time_zone, first_pass.time_zones())):
             text = f"this machine does not know the time zone '{unknown[0]}'; run the audit on a machine that does"
             raise CommandError(ExitCode.USAGE, text)
@@ -59,7 +69,7 @@ def audit(directory: LogLocation, from_ms: int, to_ms: int, job: str | None, as_
         parts, ends_at = first_pass.parts(job), first_pass.at
         del first_pass  # a long log is read again for each part, and only one audit fits in memory
         for part in parts:
-            show(_read_part(directory, to_ms, part, indices).lines(from_ms, to_ms, TimetableCache()))
+            show(_read_part(begin_pass, part, indices).lines(from_ms, to_ms, TimetableCache()))
     except LOG_ERRORS as error:
         raise CommandError(ExitCode.DAMAGE, str(error)) from None
     words = {verdict: verdict.name.lower().replace("_", " ") for verdict in InstantOutcome}
@@ -76,27 +86,28 @@ def audit(directory: LogLocation, from_ms: int, to_ms: int, job: str | None, as_
         raise CommandError(ExitCode.FAILED)
 
 
-def _open(directory: LogLocation, to_ms: int) -> Replayer | ArchiveReplayer:
+@contextmanager
+def _open(directory: LogLocation, period: tuple[int, int]) -> Iterator[_BeginPass]:
     if isinstance(directory, ArchiveLocation):
-        from slimjobs.deploy.cli.archive_source import ArchiveReplayer
+        from slimjobs.deploy.cli.archive_source import ArchiveReplayer, open_archive
 
-        return ArchiveReplayer(directory, to_ms)
-    return open_replayer(directory, with_runs=False)
+        with open_archive(directory) as view:
+            yield ArchiveReplayer(view, period).rewound
+    else:
+        yield lambda: open_replayer(directory, with_runs=False)
 
 
-def _first_pass(
-    directory: LogLocation, to_ms: int
-) -> tuple[Replayer | ArchiveReplayer, ScheduleAudit, tuple[Index, Index]]:
+def _first_pass(begin_pass: _BeginPass) -> tuple[Replayer | ArchiveReplayer, ScheduleAudit, tuple[Index, Index]]:
     """The replayed log, the audit of this pass, and the first and last index of the pass."""
-    log = _open(directory, to_ms)
+    log = begin_pass()
     result, begin = ScheduleAudit(log.state.schedules, limit=MAX_FIRES_PER_PASS, level=log.state.level), log.state.index
     for record in log:
         result.read(record)
     return log, result, (begin, log.state.index)
 
 
-def _read_part(directory: LogLocation, to_ms: int, part: set[int], indices: tuple[Index, Index]) -> ScheduleAudit:
-    log = _open(directory, to_ms)
+def _read_part(begin_pass: _BeginPass, part: set[int], indices: tuple[Index, Index]) -> ScheduleAudit:
+    log = begin_pass()
     if log.state.index != indices[0]:
         raise LogCompacted
     result = ScheduleAudit(log.state.schedules, part, level=log.state.level)

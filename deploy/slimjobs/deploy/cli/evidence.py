@@ -11,15 +11,27 @@ import msgspec
 
 from slimjobs.core.audit.archive import keys as archive_keys
 from slimjobs.core.audit.archive.errors import ArchiveError, ArchiveMismatch
+from slimjobs.core.audit.archive.index.files import open_index_store
+from slimjobs.core.audit.archive.index.verification import IndexComparison, VerifiedIndex
 from slimjobs.core.audit.archive.parts import open_checkpoint
 from slimjobs.core.audit.archive.proofs import job_of, prove_run, verify_proof
 from slimjobs.core.audit.archive.stores import MAX_FILE_BYTES, open_store
 from slimjobs.core.audit.archive.verification import LogComparison, verify_archive
+from slimjobs.core.audit.archive.view import find_index
 from slimjobs.core.text_files import TextFileError, read_text_file
-from slimjobs.deploy.cli.archive import archive_errors
+from slimjobs.deploy.cli.archive import archive_errors, warn
+from slimjobs.deploy.cli.archive_source import open_archive
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.offline import parse_job_name
-from slimjobs.deploy.cli.options import FileName, client_options, json_option, split_name_and_id
+from slimjobs.deploy.cli.options import (
+    ArchiveLocation,
+    FileName,
+    client_options,
+    index_option,
+    json_option,
+    public_key_option,
+    split_name_and_id,
+)
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable, progress
 from slimjobs.eventlog.events.archives import is_archive_id
@@ -55,30 +67,43 @@ def keygen(file: Path, name: str | None, replaces: Path | None) -> None:
 @click.option("--since", metavar="CHECKPOINT", type=_FILE, help="Also check that the archive extends this checkpoint.")
 @click.option("--directory", type=_FILE, help="Also compare the log in this data directory with the archive.")
 @click.option("--save", metavar="FILE", type=_FILE, help="Write the newest checkpoint, for a later --since.")
+@index_option()
 @json_option
 def verify(
-    archive: str, key_file: Path, since: Path | None, directory: Path | None, save: Path | None, as_json: bool
+    archive: str,
+    key_file: Path,
+    since: Path | None,
+    directory: Path | None,
+    save: Path | None,
+    index: str | None,
+    as_json: bool,
 ) -> None:
-    """Check an archive, or a file from 'slimjobs audit prove'.
+    """Check an archive and its index, or a file from 'slimjobs audit prove'.
 
     Exits with 4 and names the first alteration, if there is one.
     """
     with archive_errors():
         keys, private = archive_keys.read_keys(key_file)
         if Path(archive).is_file():
-            if since or directory or save:
-                raise click.UsageError("--since, --directory and --save need an archive, not a proof.")
+            if since or directory or save or index:
+                raise click.UsageError("--since, --directory, --index and --save need an archive, not a proof.")
             _verify_proof(Path(archive), keys, as_json)
             return
         saved = None if since is None else open_checkpoint(_read(since), keys, str(since))
         log = None if directory is None else LogComparison(directory, private.digest_key if private else None)
+        store = open_store(archive)
+        found = find_index(store, open_index_store(archive, index), keys, warn)
+        comparison = None if found is None else IndexComparison(found[0], found[1], keys)
         with progress("parts") as report:
-            result = verify_archive(open_store(archive), keys, saved, log, report)
+            result = verify_archive(store, keys, saved, log, report, comparison)
+        if index is not None and comparison is None:
+            raise ArchiveError(f"the archive is intact, but {index} has no index of it")
         if save is not None:
             _write(save, result.checkpoint.encode(), replace=since is not None and save.resolve() == since.resolve())
     if as_json:
+        indexed = comparison and msgspec.to_builtins(comparison.result)
         compared = log and {"Records": log.records, "FirstIndex": log.first, "LastIndex": log.last}
-        click.echo(json.dumps(msgspec.to_builtins(result) | {"Compared": compared}))
+        click.echo(json.dumps(msgspec.to_builtins(result) | {"Compared": compared, "Index": indexed}))
         return
     click.echo(
         f"intact: {result.lines} lines in {result.parts} parts, up to index {result.last_index} "
@@ -90,6 +115,15 @@ def verify(
         click.echo(f"it extends the saved checkpoint of {saved.size} lines")
     if log is not None:
         click.echo(f"the log in {directory} matches: {log.records} records, from index {log.first} to {log.last}")
+    if comparison is not None:
+        _print_index(comparison.result)
+
+
+# On stderr, since programs read the lines on stdout.
+def _print_index(index: VerifiedIndex) -> None:
+    warn(f"the index matches: {index.parts} parts and {index.recomputed_snapshots} snapshots were computed again")
+    for each in index.signed_snapshots:
+        warn(f"the snapshot at index {each} follows a gap, so only its signature was checked")
 
 
 def _verify_proof(path: Path, keys: tuple[archive_keys.VerifierKey, ...], as_json: bool) -> None:
@@ -111,7 +145,9 @@ def _verify_proof(path: Path, keys: tuple[archive_keys.VerifierKey, ...], as_jso
 @click.argument("archive")
 @click.argument("run", metavar="[NAME/]ID")
 @click.option("--output", "-o", metavar="FILE", type=_FILE, help="Write the proof to this new file [stdout].")
-def prove(archive: str, run: str, output: Path | None) -> None:
+@index_option()
+@public_key_option()
+def prove(archive: str, run: str, output: Path | None, index: str | None, public_key: Path | None) -> None:
     """Write the events of one run, with proofs that they are in the archive.
 
     Whoever has the public key can check the result with 'slimjobs audit verify'.
@@ -120,9 +156,8 @@ def prove(archive: str, run: str, output: Path | None) -> None:
     expected_job = None if name is None else parse_job_name(name)
     if parse_run_id(run_id) is None:
         raise CommandError(ExitCode.USAGE, f"'{run}' is not a run id; 'slimjobs history --archive ARCHIVE' shows them")
-    with archive_errors():
-        with progress("parts") as report:
-            proof = prove_run(open_store(archive), run_id, report)
+    with open_archive(ArchiveLocation(archive, index, public_key)) as view:
+        proof = prove_run(view, run_id)
         if name is not None and (job := job_of(proof)) != expected_job:
             if job is not None:
                 raise CommandError(ExitCode.FAILED, f"the run {run_id} belongs to the job '{job}', not to '{name}'")

@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from slimjobs.core.node.history.api import HistoryError, HistoryQueries
+from slimjobs.core.node.history.api import HistoryError, HistoryLookups
 from slimjobs.core.node.history.csv_export import change_csv, run_csv
 from slimjobs.core.node.history.offline import open_history
 from slimjobs.core.node.history.rendering import (
@@ -54,7 +54,7 @@ def open_offline_history(directory: Path) -> Iterator[OfflineHistory]:
 class OfflineHistory(HistorySource):
     """The `HistorySource` of a data directory."""
 
-    def __init__(self, queries: HistoryQueries, location: str) -> None:
+    def __init__(self, queries: HistoryLookups, location: str) -> None:
         self._queries, self.location = queries, location
 
     def rows(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[Row]:

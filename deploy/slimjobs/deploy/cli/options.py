@@ -7,6 +7,7 @@ import re
 import time
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
@@ -173,9 +174,11 @@ def data_directory(given: str | None) -> Path:
 
 
 class ArchiveLocation(NamedTuple):
-    """The value of `--archive`. Commands get it in the place of a data directory."""
+    """The values of `--archive`, `--index` and `--public-key`. Commands get them in the place of a data directory."""
 
     location: str
+    index: str | None = None
+    public_key: Path | None = None
 
     def __str__(self) -> str:
         return self.location
@@ -184,28 +187,39 @@ class ArchiveLocation(NamedTuple):
 LogLocation = Path | ArchiveLocation
 
 
+index_option: Final = partial(
+    click.option, "--index", metavar="LOCATION", help="Where the archive's index is [the archive's name plus .index]."
+)
+public_key_option: Final = partial(
+    click.option,
+    "--public-key",
+    metavar="FILE",
+    type=FileName(path_type=Path),
+    help="Verify all that is read from the archive with this key, and exit with 4 at an alteration.",
+)
+
+
 def archive_option(command: _F) -> _F:
     """Add `--archive` to a command that has `--directory`. Its `directory` is then a `LogLocation`."""
 
-    def remember(context: click.Context, _: click.Parameter, given: str | None) -> None:
-        context.meta[_ARCHIVE] = given
+    def remember(context: click.Context, parameter: click.Parameter, given: object) -> None:
+        context.meta.setdefault(_ARCHIVE, {})[parameter.name] = given
 
-    return click.option(
-        "--archive",
-        metavar="ARCHIVE",
-        callback=remember,
-        is_eager=True,  # --directory checks for it
-        expose_value=False,
-        help="Read this archive instead. Only 'slimjobs audit verify' checks its signatures.",
-    )(command)
+    location_option = partial(click.option, "--archive", metavar="ARCHIVE", help="Read this archive instead.")
+    for option in (public_key_option, index_option, location_option):
+        command = option(callback=remember, is_eager=True, expose_value=False)(command)  # --directory checks for them
+    return command
 
 
 def _archive(context: click.Context, directory: str | None) -> ArchiveLocation | None:
-    if (location := context.meta.get(_ARCHIVE)) is None:
+    given = context.meta.get(_ARCHIVE, {})
+    if given.get("archive") is None:
+        if any(each is not None for each in given.values()):
+            raise click.UsageError("--index and --public-key need --archive.")
         return None
     if directory is not None or context.get_parameter_source("url") is ParameterSource.COMMANDLINE:
         raise click.UsageError(f"Give only one of --archive and {'--url' if directory is None else '--directory'}.")
-    return ArchiveLocation(location)
+    return ArchiveLocation(given["archive"], given["index"], given["public_key"])
 
 
 def history_options(command: _F) -> _F:

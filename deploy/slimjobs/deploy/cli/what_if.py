@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Iterator
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import Final
 
@@ -39,12 +40,12 @@ def what_if(directory: LogLocation, file: Path, from_ms: int, to_ms: int, as_jso
     limits = Limits(queued_jobs=settings.max_queued_jobs, queued_bytes=settings.max_queued_bytes)
 
     def compare() -> WhatIfReport:
-        state, records = _open_period(directory, from_ms, to_ms)
-        simulated = configuration
-        if isinstance(directory, ArchiveLocation):
-            records, simulated = accept_digests(state, records, configuration)
-        with progress("log entries", "simulating") as report:
-            return compare_period(state, records, simulated, limits, (from_ms, to_ms), report)
+        with _open_period(directory, from_ms, to_ms) as (state, recorded):
+            records, simulated = recorded, configuration
+            if isinstance(directory, ArchiveLocation):
+                records, simulated = accept_digests(state, recorded, configuration)
+            with progress("log entries", "simulating") as report:
+                return compare_period(state, records, simulated, limits, (from_ms, to_ms), report)
 
     try:
         result = retry_if_compacted(compare)
@@ -71,14 +72,16 @@ def what_if(directory: LogLocation, file: Path, from_ms: int, to_ms: int, as_jso
         print_line(f"- {assumption}")
 
 
-def _open_period(directory: LogLocation, from_ms: int, to_ms: int) -> tuple[State, Iterator[tuple[int, Record]]]:
+def _open_period(
+    directory: LogLocation, from_ms: int, to_ms: int
+) -> AbstractContextManager[tuple[State, Iterator[tuple[int, Record]]]]:
     """The state before the period, or the oldest one if `from_ms` is 0, and all records after it."""
     before = max(from_ms - 1, MIN_TIME_MS) if from_ms else None
     if isinstance(directory, ArchiveLocation):
         from slimjobs.deploy.cli.archive_source import archived_records_after
 
         return archived_records_after(directory, before, to_ms)
-    return records_after(directory, before)
+    return nullcontext(records_after(directory, before))
 
 
 def _cells(figures: JobFigures) -> list[str]:

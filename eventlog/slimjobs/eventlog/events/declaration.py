@@ -44,6 +44,10 @@ def archive_form(kind: type) -> list[str]:
     return _declared(kind, "_archive_form", "@event or @event_part").split()
 
 
+def has_archive_form(kind: type) -> bool:
+    return "_archive_form" in vars(kind)
+
+
 def _with_attributes(**attributes: str) -> Callable[[_Class], _Class]:
     def declare(kind: _Class) -> _Class:
         for name, value in attributes.items():

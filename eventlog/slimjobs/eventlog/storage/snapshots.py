@@ -17,8 +17,9 @@ import contextlib
 import hashlib
 import re
 import struct
-from collections.abc import Generator, Iterator
-from typing import Final
+from collections.abc import Callable, Generator, Iterator
+from functools import partial
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -148,6 +149,54 @@ class SnapshotWriter:
             self._file = None
 
 
+class SnapshotFile(NamedTuple):
+    """The bytes of a snapshot, on a disk or elsewhere. `read` takes a length and an offset."""
+
+    location: str
+    size: int
+    read: Callable[[int, int], bytes]
+
+    def frames(self) -> Iterator[bytes]:
+        """The header, then the frames of the state. Raises `Damage` if anything does not match."""
+        checksum = self.read(len(_MAGIC), 0)
+        if checksum != _MAGIC:
+            raise _damage(self.location, 0, "other bytes", "the mark of a snapshot")
+        offset, count = len(_MAGIC), 0
+        while (left := self.size - offset) >= _FOOTER.size:
+            content = self.read(_BLOCK.size + _BLOCK_BYTES, offset)
+            length, expected = _BLOCK.unpack_from(content)
+            if length == _FOOTER_MARK:
+                footer = _FOOTER.pack(_FOOTER_MARK, count, _digest(checksum, count))
+                if count == 0 or left != _FOOTER.size or content != footer:
+                    raise _damage(self.location, offset, "a footer that does not match", f"the hash of {count} frames")
+                return
+            block = memoryview(content)[_BLOCK.size : _BLOCK.size + length]
+            checksum = _chain_checksum(checksum, block)
+            if len(block) < length or checksum != expected:
+                raise _damage(
+                    self.location, offset, "bytes that do not match their checksum", f"a block from frame {count} on"
+                )
+            for frame in self._frames_in(block, offset):
+                count += 1
+                yield frame
+            offset += _BLOCK.size + length
+        raise _damage(self.location, offset, "the end of the file", "more frames and a footer")
+
+    def _frames_in(self, block: memoryview, offset: int) -> Iterator[bytes]:
+        at = 0
+        while at < len(block):
+            length = int.from_bytes(block[at : at + _FRAME.size], "little")
+            frame = bytes(block[at + _FRAME.size : at + _FRAME.size + length])
+            if len(frame) < length:
+                raise _damage(self.location, offset, "a block that ends within a frame", "whole frames")
+            at += _FRAME.size + length
+            yield frame
+
+
+def _damage(location: str, offset: int, found: str, expected: str) -> Damage:
+    return Damage(location, offset, found, expected, REMEDY)
+
+
 class SnapshotReader:
     """Reads a snapshot, by default the published one of this index: first its header, then frames as they are verified.
 
@@ -157,6 +206,7 @@ class SnapshotReader:
     def __init__(self, files: Files, index: Index, name: str | None = None) -> None:
         self._files = files
         self._name = name or snapshot_name(index)
+        self._location = f"{files.location}/{self._name}"
         frames = self._frames()
         try:
             self.header = self._decode_header(next(frames), index)
@@ -180,52 +230,18 @@ class SnapshotReader:
 
     def _frames(self) -> Generator[bytes, None, None]:
         with open_file(self._files, self._name) as file:
-            yield from self._verified_frames(file, self._files.size(file))
-
-    def _verified_frames(self, file: int, size: int) -> Iterator[bytes]:
-        checksum = self._files.read(file, len(_MAGIC), 0)
-        if checksum != _MAGIC:
-            raise self._damage(0, "other bytes", "the mark of a snapshot")
-        offset, count = len(_MAGIC), 0
-        while (left := size - offset) >= _FOOTER.size:
-            content = self._files.read(file, _BLOCK.size + _BLOCK_BYTES, offset)
-            length, expected = _BLOCK.unpack_from(content)
-            if length == _FOOTER_MARK:
-                footer = _FOOTER.pack(_FOOTER_MARK, count, _digest(checksum, count))
-                if count == 0 or left != _FOOTER.size or content != footer:
-                    raise self._damage(offset, "a footer that does not match", f"the hash of {count} frames")
-                return
-            block = memoryview(content)[_BLOCK.size : _BLOCK.size + length]
-            checksum = _chain_checksum(checksum, block)
-            if len(block) < length or checksum != expected:
-                raise self._damage(offset, "bytes that do not match their checksum", f"a block from frame {count} on")
-            for frame in self._frames_in(block, offset):
-                count += 1
-                yield frame
-            offset += _BLOCK.size + length
-        raise self._damage(offset, "the end of the file", "more frames and a footer")
-
-    def _frames_in(self, block: memoryview, offset: int) -> Iterator[bytes]:
-        at = 0
-        while at < len(block):
-            length = int.from_bytes(block[at : at + _FRAME.size], "little")
-            frame = bytes(block[at + _FRAME.size : at + _FRAME.size + length])
-            if len(frame) < length:
-                raise self._damage(offset, "a block that ends within a frame", "whole frames")
-            at += _FRAME.size + length
-            yield frame
+            yield from SnapshotFile(self._location, self._files.size(file), partial(self._files.read, file)).frames()
 
     def _decode_header(self, frame: bytes, index: Index) -> SnapshotHeader:
         try:
             header = msgspec.msgpack.decode(frame, type=SnapshotHeader)
         except msgspec.DecodeError as error:
-            raise self._damage(len(_MAGIC), f"a header that cannot be decoded ({error})", "a header") from error
+            raise _damage(
+                self._location, len(_MAGIC), f"a header that cannot be decoded ({error})", "a header"
+            ) from error
         if header.index != index:
-            raise self._damage(len(_MAGIC), f"a snapshot of index {header.index}", f"one of index {index}")
+            raise _damage(self._location, len(_MAGIC), f"a snapshot of index {header.index}", f"one of index {index}")
         return header
-
-    def _damage(self, offset: int, found: str, expected: str) -> Damage:
-        return Damage(f"{self._files.location}/{self._name}", offset, found, expected, REMEDY)
 
 
 def publish_snapshot(files: Files, index: Index) -> SnapshotRefused | None:
@@ -260,6 +276,12 @@ def load_chunk(files: Files, index: Index, offset: int, max_bytes: int) -> Chunk
             return ChunkLoaded(index, offset, files.size(file), files.read(file, max_bytes, offset))
     except FileNotFoundError:
         return ChunkLoaded(index, offset, 0, b"")
+
+
+def load_oldest_chunk(files: Files, indices: range, offset: int) -> ChunkLoaded:
+    """A chunk of the oldest published snapshot among these indices. Its size is 0 if there is none."""
+    index = min((each for each in snapshot_indices(files) if each in indices), default=Index(0))
+    return load_chunk(files, index, offset, _BLOCK_BYTES)
 
 
 def discard_snapshot(files: Files, index: Index) -> None:

@@ -1,4 +1,4 @@
-"""The routes that an archiver uses: it reads committed records, and reports its progress.
+"""The routes that an archiver uses: it reads committed records and snapshots, and reports its progress.
 
 They need a right of their own, since records contain the values of variables and the kept output of all jobs.
 """
@@ -14,6 +14,7 @@ from slimjobs.core.configuration.readers import Field, IntegerReader
 from slimjobs.core.decide.commands import ArchiveUpdated, UpdateArchive
 from slimjobs.core.decide.errors import NoLeader, NotPossible
 from slimjobs.core.machine.requests.queries import ListRuns
+from slimjobs.core.node.backups.api import BackupUnavailable, SnapshotPage
 from slimjobs.core.node.event_feed.records import RecordPage
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.archives import ARCHIVE_ID, ArchiveAdvanced, ArchiveForgotten, is_archive_id
@@ -32,6 +33,7 @@ READ_TIMEOUT_SECONDS: Final = 5.0
 
 ARCHIVE: Final = in_path("id", f"^{ARCHIVE_ID}$", "9f86d081884c7d65", "The id of an archive.")
 FROM: Final = integer("from", 1, MAX_INDEX, 1, 1, "The index of the first entry.")
+OFFSET: Final = integer("offset", 0, MAX_INDEX, 0, 0, "The position of the first byte in the file.")
 ACCEPT_GAP: Final = switch("acceptGap", "Skip what this node has dropped, even if another node may still have it.")
 
 THROUGH: Final = Field("Through", IntegerReader(0, MAX_INDEX), required=True)
@@ -79,6 +81,26 @@ async def read_records(api: ApiContext, context: RequestContext, arguments: Rout
     if isinstance(page, NoLeader):
         return api.refusal(Reply(reply.index, page), context)
     return json_response(200, page, page.committed)
+
+
+@group.add(
+    "GET /log/snapshot",
+    "readSnapshot",
+    "Read the oldest snapshot from an index on, as it is stored",
+    json_spec(200, "Up to 256 KiB of its file, or nothing.", SnapshotPage("5d41402abc4b2a76", 4, 0, 0, b"")),
+    refusals=READ,
+    parameters=(FROM, OFFSET),
+    description="For `slimjobs archive`, after a gap. For further pages, pass the `Index` of the first as `from`.",
+    logged_as=LoggedRead.RECORDS,
+)
+async def read_snapshot(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    reply = api.observe(await api.service.query(ListRuns("", True, limit=1)))  # refused while the node has no cluster
+    if not isinstance(reply.value, RunPage):
+        return api.refusal(reply, context)
+    try:
+        return json_response(200, await api.backups.snapshot(arguments[FROM], arguments[OFFSET]), reply.index)
+    except BackupUnavailable as error:
+        return api.refusal(Reply(reply.index, NoLeader(str(error))), context)
 
 
 @group.add(

@@ -35,7 +35,7 @@ SLICE_EVENTS: Final = 1000
 CHANGE_WEIGHT: Final = 50
 """An event that is not about a run counts as this many, since its row may have a large previous value too."""
 
-_CHANGES: Final = frozenset(
+CHANGE_EVENTS: Final = frozenset(
     kind for kind, rule in RULES.items() if rule is not None and kind not in runs.RULES and not hasattr(kind, "run")
 )
 
@@ -57,7 +57,7 @@ def slices(located: Iterable[Located]) -> Iterator[list[Located]]:
     weight = 0
     for each in located:
         events.append(each)
-        weight += CHANGE_WEIGHT if type(each[3]) in _CHANGES else 1
+        weight += CHANGE_WEIGHT if type(each[3]) in CHANGE_EVENTS else 1
         if weight >= SLICE_EVENTS:
             yield events
             events, weight = [], 0

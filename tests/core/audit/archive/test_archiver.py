@@ -13,7 +13,7 @@ from slimjobs.core.audit.archive import parts
 from slimjobs.core.audit.archive.archiver import Archiver, ArchiverOptions
 from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveMismatch, ArchiveUnavailable
 from slimjobs.core.audit.archive.keys import generate_key, read_keys, read_signing_key
-from slimjobs.core.audit.archive.reader import read_parts, read_records
+from slimjobs.core.audit.archive.reader import read_parts
 from slimjobs.core.audit.archive.stores import DirectoryStore, open_store
 from slimjobs.core.audit.archive.verification import verify_archive
 from slimjobs.eventlog.events.archives import ArchiveAdvanced
@@ -27,6 +27,7 @@ from tests.core.audit.archive.support.archives import (
     archive,
     files_of,
     lines_of,
+    read_records,
     verify,
 )
 
@@ -39,7 +40,7 @@ def small_parts(monkeypatch):
 
 def assert_complete(store, log):
     assert verify_archive(store, KEY.verifiers).last_index == len(log.records)
-    assert list(read_records(store)) == list(enumerate(log.records, 1))
+    assert read_records(store) == list(enumerate(log.records, 1))
 
 
 class InterruptedStore(MemoryStore):

@@ -23,10 +23,18 @@ from slimjobs.core.audit.archive.parts import (
     open_checkpoint,
     part_name,
 )
-from slimjobs.core.audit.archive.proofs import prove_run, verify_proof
+from slimjobs.core.audit.archive.proofs import verify_proof
 from slimjobs.core.audit.archive.verification import verify_archive
 from slimjobs.eventlog.events.runs import run_id_text
-from tests.core.audit.archive.support.archives import KEY, MemoryLog, MemoryStore, archive, run_id, verify
+from tests.core.audit.archive.support.archives import (
+    KEY,
+    MemoryLog,
+    MemoryStore,
+    archive,
+    prove,
+    run_id,
+    verify,
+)
 
 LAST_PART = 3
 RUN = run_id_text(run_id(4))
@@ -192,7 +200,7 @@ def test_every_leaf_has_an_inclusion_proof():
 
 @cache
 def proof_file():
-    return msgspec.json.encode(prove_run(MemoryStore(original()), RUN))
+    return msgspec.json.encode(prove(MemoryStore(original()), RUN))
 
 
 def test_proof_has_only_its_run():
@@ -203,7 +211,7 @@ def test_proof_has_only_its_run():
     with pytest.raises(ArchiveAltered, match="wrong key"):
         verify_proof(proof_file(), generate_key().verifiers, "proof")
     with pytest.raises(ArchiveError, match="has no run"):
-        prove_run(MemoryStore(original()), run_id_text(run_id(99)))
+        prove(MemoryStore(original()), run_id_text(run_id(99)))
 
 
 @pytest.mark.parametrize("key", [b'"line":', b'"run":'])

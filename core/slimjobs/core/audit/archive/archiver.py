@@ -48,7 +48,7 @@ class Archiver:
     """
 
     def __init__(self, store: ArchiveStore, key: SigningKey, source: RecordSource, options: ArchiverOptions) -> None:
-        self._store, self._key, self._source, self._options = store, key, source, options
+        self.store, self.key, self.source, self._options = store, key, source, options
         self.manifest, self._signer, self._may_rotate = parts.PartManifest(), key.public, options.rotate_key
         self.new_gaps: list[parts.ArchiveGap] = []
         if (last := parts.last_part(store)) < 0:
@@ -75,7 +75,7 @@ class Archiver:
             raise ArchiveMismatch(f"the archive {store.location} was created with another digest key than this file's")
         if options.keep_values and self.header.values != "Kept":
             raise ArchiveMismatch(f"the archive {store.location} was created without --keep-values; begin a new one")
-        self._digest_key = None if self.header.values == "Kept" else key.digest_key
+        self.digest_key = None if self.header.values == "Kept" else key.digest_key
         if last >= 0:
             self.manifest = parts.read_manifest(store, last - 1, key.verifiers) if last else parts.PartManifest()
             self._adopt(parts.read_required(store, parts.part_name(parts.EVENTS, last)))
@@ -84,8 +84,8 @@ class Archiver:
         """Archive what is committed now. `progress` gets the archived index and the one to reach."""
         self._catch_up()
         target = self._check_source()
-        while self._signer != self._key.public:
-            self._append_own(parts.ArchiveKeyChanged(str(self._key.public)))
+        while self._signer != self.key.public:
+            self._append_own(parts.ArchiveKeyChanged(str(self.key.public)))
         self._may_rotate = False
         self._report()
         before = self.manifest.part
@@ -99,17 +99,17 @@ class Archiver:
         """Check that the source continues the archive. Returns its commit index."""
         index = self.manifest.index
         page = self._page(max(index, 1), accept_gap=True)
-        if self._source.is_current and page.committed < index:
+        if self.source.is_current and page.committed < index:
             raise ArchiveAltered(
-                f"the log of {self._source.location} ends at index {page.committed}, but the archive reaches {index}: "
+                f"the log of {self.source.location} ends at index {page.committed}, but the archive reaches {index}: "
                 "the log was cut, or restored from an older copy"
             )
         if self.manifest.last_leaf and page.first == index and page.committed >= index:
             record = next((decode_record(each.payload) for each in page.records if each.index == index), None)
-            lines = [] if record is None else record_lines(index, record, self._digest_key)
+            lines = [] if record is None else record_lines(index, record, self.digest_key)
             if not lines or leaf_hash(lines[-1]) != self.manifest.last_leaf:
                 raise ArchiveAltered(
-                    f"the log of {self._source.location} has another record at index {index} than the archive: it was "
+                    f"the log of {self.source.location} has another record at index {index} than the archive: it was "
                     "rewritten, or restored from an older copy"
                 )
         return page.committed
@@ -129,7 +129,7 @@ class Archiver:
                 break
             for stored in page.records:
                 record = decode_record(stored.payload)
-                added = record_lines(stored.index, record, self._digest_key)
+                added = record_lines(stored.index, record, self.digest_key)
                 lines += added
                 size += sum(map(len, added))
                 # Each part is reported by an `ArchiveAdvanced`. If that alone caused a part, this would never end.
@@ -145,13 +145,13 @@ class Archiver:
 
     def _accepts_gap(self, first: int) -> bool:
         """Whether dropped entries may be skipped: if the user allows it, or a new archive reads a directory."""
-        return self._options.accept_gap or (first == 1 and not self._source.is_current)
+        return self._options.accept_gap or (first == 1 and not self.source.is_current)
 
     def _page(self, first: int, *, accept_gap: bool) -> RecordPage:
-        page = self._source.page(first, accept_gap=accept_gap)
+        page = self.source.page(first, accept_gap=accept_gap)
         if page.cluster != self.header.cluster:
             raise ArchiveMismatch(
-                f"{self._store.location} is the archive of cluster {self.header.cluster}, but {self._source.location} "
+                f"{self.store.location} is the archive of cluster {self.header.cluster}, but {self.source.location} "
                 f"belongs to cluster {page.cluster}. Another cluster, also a recovered one, needs a new archive"
             )
         if page.event_level > EVENT_LEVEL:  # fields that this version does not know would be lost
@@ -161,7 +161,7 @@ class Archiver:
     def _report(self) -> None:
         gap = self.manifest.gap
         missing = (gap.first, gap.last) if gap is not None and _now_ms() - gap.at < GAP_REPORTED_MS else (0, 0)
-        recorded = self._source.report(ArchiveAdvanced(self.header.archive, Index(self.manifest.index), *missing))
+        recorded = self.source.report(ArchiveAdvanced(self.header.archive, Index(self.manifest.index), *missing))
         if recorded > self.manifest.index:
             self._catch_up()
         if recorded > self.manifest.index:
@@ -172,7 +172,7 @@ class Archiver:
 
     def _catch_up(self) -> None:
         """Adopt the parts that another archiver has added."""
-        while (file := self._store.read(parts.part_name(parts.EVENTS, self.manifest.part + 1))) is not None:
+        while (file := self.store.read(parts.part_name(parts.EVENTS, self.manifest.part + 1))) is not None:
             self._adopt(file)
 
     def _append_own(self, line: parts.OwnLine) -> bool:
@@ -181,33 +181,33 @@ class Archiver:
     def _append(self, lines: Sequence[bytes]) -> bool:
         """Create the next part. If another archiver was faster, adopt its part instead, and return False."""
         manifest = self.manifest.followed_by(lines, list(map(leaf_hash, lines)))
-        checkpoint, name = self._key.sign(str(manifest.head)), parts.part_name(parts.EVENTS, manifest.part)
+        checkpoint, name = self.key.sign(str(manifest.head)), parts.part_name(parts.EVENTS, manifest.part)
         file = parts.compress(lines, checkpoint)
-        if is_new := self._store.create(name, file):
+        if is_new := self.store.create(name, file):
             self._complete(manifest.of_file(file), checkpoint)
-            self._signer = self._key.public
+            self._signer = self.key.public
         else:
-            self._adopt(parts.read_required(self._store, name))
+            self._adopt(parts.read_required(self.store, name))
         return is_new
 
     def _adopt(self, file: bytes) -> None:
-        part = parts.open_part(self.manifest, file, self._key.verifiers)
+        part = parts.open_part(self.manifest, file, self.key.verifiers)
         signer = part.note.signer
         assert signer is not None
         # Otherwise the thief of a replaced key could append a part, and the new key would sign it.
-        if signer != self._key.public and not self._may_rotate:
+        if signer != self.key.public and not self._may_rotate:
             raise ArchiveMismatch(
-                f"the last part of {self._store.location} is signed by the earlier key {signer.label}; "
-                f"to continue it with {self._key.public.label}, run this once with --rotate-key"
+                f"the last part of {self.store.location} is signed by the earlier key {signer.label}; "
+                f"to continue it with {self.key.public.label}, run this once with --rotate-key"
             )
         self._complete(part.manifest, part.checkpoint)
         self._signer = signer
 
     def _complete(self, manifest: parts.PartManifest, checkpoint: bytes) -> None:
         """Create the other files of a part, or check those that exist."""
-        store, name = self._store, parts.part_name(parts.MANIFESTS, manifest.part)
-        if not store.create(name, self._key.sign(manifest.text)):
-            existing = open_note(parts.read_required(store, name), self._key.verifiers, name)
+        store, name = self.store, parts.part_name(parts.MANIFESTS, manifest.part)
+        if not store.create(name, self.key.sign(manifest.text)):
+            existing = open_note(parts.read_required(store, name), self.key.verifiers, name)
             if existing.text != manifest.text:
                 raise ArchiveAltered(f"{name} does not describe {parts.part_name(parts.EVENTS, manifest.part)}")
         name = parts.part_name(parts.CHECKPOINTS, manifest.part)

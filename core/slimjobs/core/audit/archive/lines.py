@@ -99,6 +99,16 @@ def decode_records(lines: Iterable[bytes]) -> Iterator[tuple[Index, Record]]:
         raise ArchiveMismatch(f"a line cannot be read ({error}); a newer version may have written it") from None
 
 
+def with_digests(struct: _Struct, digest_key: bytes | None) -> _Struct:
+    """An event, or a part of one, as it would be read back from a line."""
+    fields = zip(line_fields(type(struct)), msgspec.structs.astuple(struct), strict=True)
+    values = (
+        value if codec is None or value in (None, default) else codec.read(codec.write(value, digest_key))
+        for (_, default, codec, _, _), value in fields
+    )
+    return type(struct)(*values)
+
+
 @cache
 def line_fields(kind: type[msgspec.Struct]) -> tuple[LineField, ...]:
     """The fields of a struct's form. Raises `TypeError` if the form does not cover the struct."""
@@ -198,6 +208,11 @@ def _digest(value: bytes, key: bytes, size: int = DIGEST_BYTES) -> str:
     return DIGEST_PREFIX + hmac.digest(key, b"value\n" + value, "sha256")[:size].hex()
 
 
+def digest_text(text: str, key: bytes | None) -> str:
+    """A secret text as an archive has it. Without a key, values are kept."""
+    return text if key is None else _digest(text.encode(), key)
+
+
 def _write_document(document: bytes, key: bytes | None) -> str:
     if key is not None and (digested := _digest_document(parsed := json.loads(document), key)) != parsed:
         return _compact(digested)
@@ -246,7 +261,7 @@ _CODECS: Final[dict[tuple[object, str], _Codec]] = {
     (NotificationId, ""): _ID,
     (NodeId, ""): _Codec(lambda node, _: str(node), int),  # jq would round a number of 60 bits
     (bytes, "json"): _Codec(_write_document, str.encode),
-    (str, "secret"): _Codec(lambda text, key: text if key is None else _digest(text.encode(), key), str),
+    (str, "secret"): _Codec(digest_text, str),
     (bytes, "secret"): _Codec(
         lambda value, key: base64.b64encode(value).decode() if key is None or not value else _digest(value, key),
         lambda text: text.encode() if text.startswith(DIGEST_PREFIX) else base64.b64decode(text),

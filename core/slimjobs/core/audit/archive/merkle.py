@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from hashlib import sha256
 
 
@@ -38,6 +38,27 @@ class MerkleTree:
         return node
 
 
+def sized_subtrees(first: int, end: int, roots: Iterable[bytes]) -> Iterator[tuple[int, bytes]]:
+    """Pair the roots of the largest complete subtrees from leaf `first` to before `end` with their sizes."""
+    for root in roots:
+        size = 1 << (end - first).bit_length() >> 1
+        size = min(size, first & -first or size)
+        yield size, root
+        first += size
+
+
+def join_subtrees(first: int, subtrees: Iterable[tuple[int, bytes]]) -> tuple[bytes, ...]:
+    """Join adjacent subtrees, given by size and root from the leaf `first` on, into the largest complete ones."""
+    joined: list[tuple[int, bytes]] = []
+    end = first
+    for size, node in subtrees:
+        end += size
+        while joined and joined[-1][0] == size and end % (2 * size) == 0:
+            size, node = 2 * size, _node_hash(joined.pop()[1], node)
+        joined.append((size, node))
+    return tuple(node for _, node in joined)
+
+
 class InclusionProver:
     """Builds a tree, and collects the audit paths (§2.1.1) of chosen leaves on the way."""
 
@@ -49,12 +70,16 @@ class InclusionProver:
     def append(self, leaf: bytes, *, chosen: bool) -> None:
         if chosen:
             self._paths[self._size] = []
-        self._subtrees.append((leaf, (self._size,) if chosen else ()))
-        carry = self._size
+        self.append_subtree(1, leaf, (self._size,) if chosen else ())
+
+    def append_subtree(self, size: int, root: bytes, chosen: tuple[int, ...] = ()) -> None:
+        """Append a complete subtree, whose size must divide that of the tree."""
+        self._subtrees.append((root, chosen))
+        carry = self._size // size
         while carry & 1:
             self._join()
             carry >>= 1
-        self._size += 1
+        self._size += size
 
     def finish(self) -> dict[int, list[bytes]]:
         """The path of each chosen leaf, by its number. No leaf may be appended afterwards."""

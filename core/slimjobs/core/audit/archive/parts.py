@@ -235,13 +235,20 @@ def decompress(file: bytes) -> tuple[list[bytes], bool]:
     return lines, is_whole and not rest
 
 
+def checkpoint_in(file: bytes) -> bytes:
+    """The signed checkpoint in the header of a file of events; empty if it has none."""
+    start = len(_GZIP_START) + _EXTRA.size
+    if not file.startswith(_GZIP_START) or len(file) <= start:
+        return b""
+    return file[start : start + _EXTRA.unpack_from(file, len(_GZIP_START))[2]]
+
+
 def open_part(before: PartManifest, file: bytes, keys: Sequence[VerifierKey] | None) -> ArchivePart:
     """Check a file of events against the checkpoint in its header. Raises `ArchiveAltered`."""
-    name, start = part_name(EVENTS, before.part + 1), len(_GZIP_START) + _EXTRA.size
+    name, checkpoint = part_name(EVENTS, before.part + 1), checkpoint_in(file)
     lines, is_whole = decompress(file)
-    if not (is_whole and lines and file.startswith(_GZIP_START) and len(file) > start):
+    if not (is_whole and lines and checkpoint):
         raise ArchiveAltered(f"{name} is damaged, or no archiver wrote it")
-    checkpoint = file[start : start + _EXTRA.unpack_from(file, len(_GZIP_START))[2]]
     note = open_note(checkpoint, keys, name)
     leaves = list(map(leaf_hash, lines))
     mismatch = ArchiveAltered(f"{name} does not match its checkpoint: it was changed, or belongs elsewhere")
@@ -284,10 +291,10 @@ def part_number(name: str) -> int | None:
     return int(found[2]) if found and found[1] in FOLDERS and part_name(found[1], int(found[2])) == name else None
 
 
-def last_part(store: ArchiveStore) -> int:
+def last_part(store: ArchiveStore, folders: Sequence[str] = FOLDERS) -> int:
     """The highest part of which there is any file; -1 if there is none. This lists only the newest folders."""
     last = -1
-    for folder in FOLDERS:
+    for folder in folders:
         for shard in reversed(store.names(folder)):
             numbers = [part_number(f"{folder}/{shard}/{name}") for name in store.names(f"{folder}/{shard}")]
             if known := [number for number in numbers if number is not None]:

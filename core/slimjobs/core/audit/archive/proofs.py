@@ -9,11 +9,11 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveError
+from slimjobs.core.audit.archive.index.tree import PartSpan
 from slimjobs.core.audit.archive.keys import VerifierKey, from_base64, to_base64
-from slimjobs.core.audit.archive.merkle import InclusionProver, is_included, leaf_hash
+from slimjobs.core.audit.archive.merkle import InclusionProver, is_included, leaf_hash, sized_subtrees
 from slimjobs.core.audit.archive.parts import TreeHead, open_checkpoint
-from slimjobs.core.audit.archive.reader import OnPartRead, read_parts
-from slimjobs.core.audit.archive.stores import ArchiveStore
+from slimjobs.core.audit.archive.view import ArchiveView
 
 PROOF_FORMAT: Final = "slimjobs-proof-1"
 
@@ -40,25 +40,34 @@ class _RunLine(msgspec.Struct):
     job: str | None = None
 
 
-def prove_run(store: ArchiveStore, run: str, progress: OnPartRead | None = None) -> RunProof:
+def prove_run(view: ArchiveView, run: str) -> RunProof:
     """The proof for a run, against the newest checkpoint. Raises `ArchiveError`."""
-    prover, needle = InclusionProver(), run.encode()
-    lines: list[bytes] = []
-    checkpoint = b""
-    for part in read_parts(store, None, progress):
-        checkpoint = part.checkpoint
-        for line, leaf in zip(part.lines, part.leaves, strict=True):
-            chosen = needle in line and _run_of(line) == run
-            prover.append(leaf, chosen=chosen)
-            if chosen:
-                lines.append(line)
-    if not lines:
-        raise ArchiveError(f"the archive {store.location} has no run {run}")
+    candidates = view.naming([run], view.enqueuing([run]))
+    naming = [number for number in candidates if any(line.run == run for line in view.part(number).keys)]
+    if not naming:
+        raise ArchiveError(f"the archive {view.location} has no run {run}")
+    prover, lines = InclusionProver(), list[bytes]()
+
+    def append(span: PartSpan) -> None:
+        if not span.subtrees:
+            for line, keys in zip(*view.part(span.first_part), strict=True):
+                prover.append(leaf_hash(line), chosen=keys.run == run)
+                if keys.run == run:
+                    lines.append(line)
+        elif any(span.first_part <= number <= span.last_part for number in naming):
+            for child in view.tree.node(span).children:
+                append(child)
+        else:
+            for size, root in sized_subtrees(span.first_line, span.size, span.subtrees):
+                prover.append_subtree(size, root)
+
+    for span in view.tree.roots:
+        append(span)
     proven = [
         ProvenLine(number, line.decode(), list(map(to_base64, path)))
         for (number, path), line in zip(prover.finish().items(), lines, strict=True)
     ]
-    return RunProof(PROOF_FORMAT, run, checkpoint.decode(), proven)
+    return RunProof(PROOF_FORMAT, run, view.checkpoint.decode(), proven)
 
 
 def job_of(proof: RunProof) -> str | None:

@@ -9,12 +9,9 @@ from typing import Final
 
 from slimjobs.core.audit.archive import parts
 from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveMismatch
-from slimjobs.core.audit.archive.keys import VerifierKey
-from slimjobs.core.audit.archive.lines import decode_records
+from slimjobs.core.audit.archive.keys import OpenedNote, VerifierKey
 from slimjobs.core.audit.archive.merkle import leaf_hash
 from slimjobs.core.audit.archive.stores import ArchiveStore
-from slimjobs.eventlog.events.record import Record
-from slimjobs.eventlog.raft.types import Index
 
 WRITER_WAIT_SECONDS: Final = 2.0
 """How long a running archiver may take from the first file of a part to the last."""
@@ -49,8 +46,7 @@ def read_parts(
             raise ArchiveAltered(
                 f"{parts.part_name(parts.MANIFESTS, number)} belongs to another archive than the part before it"
             )
-        if hashlib.sha256(file).hexdigest() != manifest.sha256:
-            raise ArchiveAltered(f"{name}{_describe_alteration(file, manifest)}")
+        check_file(file, manifest)
         part = parts.open_part(before, file, keys)
         if part.manifest != manifest:
             raise ArchiveAltered(f"{parts.part_name(parts.MANIFESTS, number)} does not describe {name}")
@@ -62,15 +58,49 @@ def read_parts(
         yield part
 
 
-def read_records(
-    store: ArchiveStore, progress: OnPartRead | None = None
-) -> Iterator[tuple[Index, Record] | parts.ArchiveGap]:
-    """The records and gaps of an archive, in order. No signature is checked. Raises `ArchiveError`."""
-    for part in read_parts(store, None, progress):
-        if (own := parts.own_line(part.lines[0])) is None:
-            yield from decode_records(part.lines)
-        elif isinstance(own, parts.ArchiveGap):
-            yield own
+def read_parts_after(
+    store: ArchiveStore,
+    before: parts.PartManifest,
+    last: int,
+    keys: Sequence[VerifierKey] | None,
+    progress: OnPartRead | None = None,
+) -> Iterator[parts.ArchivePart]:
+    """The parts up to `last`, from their files of events alone, which have the checkpoints. Raises `ArchiveError`."""
+    for number in range(before.part + 1, last + 1):
+        file = parts.read_required(store, parts.part_name(parts.EVENTS, number))
+        try:
+            part = parts.open_part(before, file, keys)
+        except ArchiveAltered:
+            check_file(file, parts.read_manifest(store, number, keys))
+            raise
+        if progress is not None:
+            progress(number + 1, last + 1)
+        before = part.manifest
+        yield part
+
+
+def read_header(store: ArchiveStore, keys: Sequence[VerifierKey] | None) -> parts.ArchiveCreated | None:
+    """The first line. None if it is missing or altered, which `read_parts` explains. Raises `ArchiveError`."""
+    try:
+        return parts.header_of(next(read_parts_after(store, parts.PartManifest(), 0, keys)))
+    except ArchiveAltered:
+        return None
+
+
+def check_file(file: bytes, manifest: parts.PartManifest) -> None:
+    """Raises `ArchiveAltered`, and names the line, if this is not the file of events that the manifest describes."""
+    if hashlib.sha256(file).hexdigest() != manifest.sha256:
+        raise ArchiveAltered(f"{parts.part_name(parts.EVENTS, manifest.part)}{_describe_alteration(file, manifest)}")
+
+
+# The newest checkpoint covers all lines, so a replaced key cannot change any.
+def check_current(newest: OpenedNote, current: VerifierKey) -> None:
+    """Raises `ArchiveAltered` unless the current key has signed the newest checkpoint."""
+    if newest.signer != current:
+        raise ArchiveAltered(
+            f"the newest checkpoint is signed by the replaced key {newest.signatures[0][0]}, not by "
+            f"{current.label}: the archiver has not run with the new key yet, or the end is missing or forged"
+        )
 
 
 def _appears(store: ArchiveStore, name: str) -> bool:

@@ -1,17 +1,20 @@
-"""Where an archiver gets committed records, and the source that reads them from a data directory."""
+"""Where an archiver gets committed records and snapshots, and the source that reads them from a data directory."""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import islice
 from pathlib import Path
 from typing import Final, Protocol
 
-from slimjobs.core.audit.archive.errors import ArchiveUnavailable
+from slimjobs.core.audit.archive.errors import ArchiveMismatch, ArchiveUnavailable
+from slimjobs.core.node.backups.api import SnapshotPage
 from slimjobs.core.node.event_feed.records import RecordPage, StoredRecord
 from slimjobs.eventlog.events.archives import ArchiveAdvanced
 from slimjobs.eventlog.events.cluster import ClusterFounded, LevelRaised
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.raft import Entry, EntryKind, Index, decode_membership
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
@@ -19,7 +22,7 @@ from slimjobs.eventlog.storage.identity import node_id, read_identity
 from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, PageReader
 from slimjobs.eventlog.storage.segments import segment_names
-from slimjobs.eventlog.storage.snapshots import SnapshotReader, snapshot_indices
+from slimjobs.eventlog.storage.snapshots import SnapshotFile, SnapshotReader, load_oldest_chunk, snapshot_indices
 from slimjobs.projections.snapshot import restore
 
 PAGE_BYTES: Final = 256 * 1024
@@ -40,6 +43,29 @@ class RecordSource(Protocol):
 
     def report(self, progress: ArchiveAdvanced) -> int:
         """Tell the cluster how far the archive is. Returns the highest index that was ever reported for it, or 0."""
+
+    def snapshot(self, first: int, offset: int) -> SnapshotPage:
+        """A page of the oldest retained snapshot from this index on."""
+
+
+def fetch_snapshot(source: RecordSource, first: int, cluster: str) -> Iterator[bytes]:
+    """The frames of the oldest snapshot from this index on. They have secrets, so they are kept in memory.
+
+    Raises `ArchiveError`, and `Damage` while they are read.
+    """
+    oldest = source.snapshot(first, 0)
+    if not oldest.size:
+        raise ArchiveUnavailable(f"{source.location} has no snapshot from index {first} on yet")
+    if oldest.cluster != cluster or oldest.event_level > EVENT_LEVEL:
+        raise ArchiveMismatch(f"the snapshot of {source.location} is of another cluster, or of a newer version")
+    file = bytearray(oldest.content)
+    while len(file) < oldest.size:
+        page = source.snapshot(oldest.index, len(file))
+        if page.index != oldest.index or not page.content:
+            raise ArchiveUnavailable(f"{source.location} has dropped its snapshot while it was read")
+        file += page.content
+    location = f"the snapshot at index {oldest.index} of {source.location}"
+    return islice(SnapshotFile(location, len(file), lambda size, at: bytes(file[at : at + size])).frames(), 1, None)
 
 
 class DirectorySource:
@@ -82,6 +108,10 @@ class DirectorySource:
 
     def report(self, progress: ArchiveAdvanced) -> int:
         return 0
+
+    def snapshot(self, first: int, offset: int) -> SnapshotPage:
+        chunk = load_oldest_chunk(self._files, range(first, self.committed + 1), offset)
+        return SnapshotPage(self.cluster, self._level, chunk.index, chunk.size, chunk.content)
 
     def refresh(self) -> None:
         """Find the cluster and the commit index, from the newest snapshot and the entries after it."""

@@ -9,6 +9,7 @@ from pathlib import Path
 import msgspec
 
 from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveError
+from slimjobs.core.audit.archive.index.verification import IndexComparison
 from slimjobs.core.audit.archive.keys import VerifierKey
 from slimjobs.core.audit.archive.lines import DIGEST, record_lines
 from slimjobs.core.audit.archive.parts import (
@@ -26,7 +27,7 @@ from slimjobs.core.audit.archive.parts import (
     part_name,
     part_number,
 )
-from slimjobs.core.audit.archive.reader import OnPartRead, read_parts
+from slimjobs.core.audit.archive.reader import OnPartRead, check_current, read_parts
 from slimjobs.core.audit.archive.sources import DirectorySource
 from slimjobs.core.audit.archive.stores import ArchiveStore
 from slimjobs.eventlog.events.record import decode_record
@@ -106,6 +107,7 @@ def verify_archive(
     since: TreeHead | None = None,
     log: LogComparison | None = None,
     progress: OnPartRead | None = None,
+    index: IndexComparison | None = None,
 ) -> VerifiedArchive:
     """Check every file. `keys` begin with the current one. Raises `ArchiveAltered` at the first alteration."""
     if since is not None and last_part(store) < 0:
@@ -133,6 +135,8 @@ def verify_archive(
             )
         if log is not None:
             log.compare(header, part)
+        if index is not None:
+            index.compare(part)
     assert header is not None
     assert part is not None
     last = part.manifest
@@ -141,14 +145,11 @@ def verify_archive(
             f"the end of the archive is missing, from {part_name(EVENTS, last.part + 1)} on: it has {last.size} lines, "
             f"but the saved checkpoint has {since.size}"
         )
-    # The newest checkpoint covers all lines, so a replaced key cannot change any.
-    if part.note.signer != keys[0]:
-        raise ArchiveAltered(
-            f"the newest checkpoint is signed by the replaced key {part.note.signatures[0][0]}, not by "
-            f"{keys[0].label}: the archiver has not run with the new key yet, or the end is missing or forged"
-        )
+    check_current(part.note, keys[0])
     if (extra := next(_foreign_files(store), None)) is not None:
         raise ArchiveAltered(f"{extra} was added: it is not a file of the archive")
+    if index is not None:
+        index.finish()
     if log is not None:
         log.finish()
     checkpoint = part.checkpoint.decode()

@@ -51,7 +51,7 @@ class HistoryRefused(HistoryError):
         self.refusal = refusal
 
 
-class HistoryQueries(Protocol):
+class HistoryLookups(Protocol):
     """Blocking queries, for one caller. Each is one read transaction. Rows that the caller may not see are left out.
 
     Lists are in reverse order of the log. `before` is the `next` of the previous page. A page of large rows may have
@@ -68,6 +68,18 @@ class HistoryQueries(Protocol):
 
     def row(self, run: RunId) -> views.HistoryResult[StoredRun | None]:
         """One run as it is stored. Nothing in it is redacted."""
+
+    def output(self, run: RunId, attempt: int | None = None) -> views.HistoryResult[views.HistoryOutput | None]:
+        """The kept output of an attempt, by default of the last one that has any."""
+
+    def changes(
+        self, where: views.ChangeFilter, limit: int, before: int | None = None
+    ) -> views.HistoryResult[list[ChangeJson]]:
+        """A page of changes."""
+
+
+class HistoryQueries(HistoryLookups, Protocol):
+    """All queries of a node's history. An archive answers only the lookups."""
 
     def last_try(self, run: RunId) -> StoredRun | None:
         """The `row` of the last automatic try of a run, which may be the run itself."""
@@ -96,9 +108,6 @@ class HistoryQueries(Protocol):
     ) -> dict[RunId, ItemsToRetry]:
         """The items of each group that did not succeed, also hidden ones. Raises `HistoryTooLarge` for several."""
 
-    def output(self, run: RunId, attempt: int | None = None) -> views.HistoryResult[views.HistoryOutput | None]:
-        """The kept output of an attempt, by default of the last one that has any."""
-
     def result(self, run: RunId) -> views.HistoryResult[dict[str, Any]]:
         """The fields `result` and `result_truncated` for a response about the run; empty if it has no result."""
 
@@ -113,11 +122,6 @@ class HistoryQueries(Protocol):
 
     def stats(self, where: views.StatsFilter) -> views.HistoryResult[list[StatsJson]]:
         """The steps in which runs ended, by time and job. Raises `HistoryTooLarge`."""
-
-    def changes(
-        self, where: views.ChangeFilter, limit: int, before: int | None = None
-    ) -> views.HistoryResult[list[ChangeJson]]:
-        """A page of changes."""
 
 
 class HistoryHealth(NamedTuple):

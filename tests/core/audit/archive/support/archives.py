@@ -4,8 +4,13 @@ import gzip
 
 from slimjobs.core.audit.archive.archiver import Archiver, ArchiverOptions
 from slimjobs.core.audit.archive.keys import SigningKey
+from slimjobs.core.audit.archive.lines import decode_records
+from slimjobs.core.audit.archive.parts import own_line
+from slimjobs.core.audit.archive.proofs import prove_run
+from slimjobs.core.audit.archive.reader import read_parts
 from slimjobs.core.audit.archive.stores import DirectoryStore
 from slimjobs.core.audit.archive.verification import verify_archive
+from slimjobs.core.audit.archive.view import open_view
 from slimjobs.core.node.event_feed.records import RecordPage, StoredRecord
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides
 from slimjobs.eventlog.events.record import Record, encode_record
@@ -63,6 +68,18 @@ def archive(store, log, key=KEY, **options):
 
 def verify(directory, key=KEY, **options):
     return verify_archive(DirectoryStore(directory), key.verifiers, **options)
+
+
+def read_records(store):
+    """All records, by a scan that uses no index."""
+    return [
+        each for part in read_parts(store) if own_line(part.lines[0]) is None for each in decode_records(part.lines)
+    ]
+
+
+def prove(store, run):
+    with open_view(store) as view:
+        return prove_run(view, run)
 
 
 def files_of(directory):

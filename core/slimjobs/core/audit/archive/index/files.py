@@ -1,0 +1,176 @@
+"""The files of an index: objects that are named by their hash, and the signed heads that refer to them.
+
+Objects are written before the head that needs them, so a killed archiver leaves at most unused objects. Of two
+archivers, only one can create the next head.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import sqlite3
+import zlib
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from hashlib import sha256
+from typing import Final, Protocol, TypeVar
+
+import msgspec
+
+from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveMismatch, ArchiveUnavailable
+from slimjobs.core.audit.archive.keys import SigningKey, VerifierKey, open_note
+from slimjobs.core.audit.archive.parts import ArchiveCreated
+from slimjobs.core.audit.archive.stores import MAX_FILE_BYTES, ArchiveStore, open_store
+from slimjobs.eventlog.events.archives import is_archive_id
+
+INDEX_FORMAT: Final = 1
+"""Each format has its own folder, so that archivers and readers of different releases do not disturb each other."""
+
+HEADS_PER_FOLDER: Final = 1000
+
+_HEAD_TITLE: Final = f"slimjobs archive index {INDEX_FORMAT}\n"
+_GZIP: Final = zlib.MAX_WBITS | 16
+
+_T = TypeVar("_T")
+
+
+def open_index_store(archive: str, given: str | None) -> ArchiveStore | None:
+    """The given location, or else the archive's sibling. A whole bucket has none. Raises `ArchiveMismatch`."""
+    if given is None:
+        path = archive.rstrip("/") if archive.startswith("s3://") else os.path.abspath(archive)
+        return None if re.fullmatch(r"s3://[^/]*|/+", path) else open_store(f"{path}.index")
+    store = open_store(given)
+    inner, outer = (each if each.startswith("s3://") else os.path.realpath(each) for each in (given, archive))
+    if f"{inner}/".startswith(f"{outer.rstrip('/')}/"):
+        raise ArchiveMismatch(f"the index {given} must be outside the archive, where any further file is an alteration")
+    return store
+
+
+class IndexHead(msgspec.Struct, frozen=True):
+    """One version of the index. The default stands for the empty one."""
+
+    origin: str = ""
+    """That of the archive's checkpoints."""
+    number: int = -1
+    roots: tuple[bytes, ...] = ()
+    """The nodes that have no parent yet, in the order of their parts."""
+    catalogs: tuple[bytes, ...] = ()
+    """The lists of snapshots, oldest first."""
+
+
+class ObjectStore(Protocol):
+    """Contents by their SHA-256 hash. Both methods raise `ArchiveError`."""
+
+    def get(self, digest: bytes) -> bytes: ...
+
+    def put(self, content: bytes) -> bytes:
+        """Returns the hash."""
+
+
+def decode_object(content: bytes | str, kind: type[_T]) -> _T:
+    """Decode JSON of the index. Raises `ArchiveAltered`."""
+    try:
+        return msgspec.json.decode(content, type=kind)
+    except msgspec.DecodeError as error:
+        raise ArchiveAltered(f"the index has a file that no archiver wrote: {error}") from None
+
+
+class IndexFiles:
+    """The index of one archive in a store, which may have those of others too. Implements `ObjectStore`."""
+
+    def __init__(self, store: ArchiveStore, header: ArchiveCreated) -> None:
+        if not is_archive_id(header.archive):  # it becomes part of a path
+            raise ArchiveAltered("the first line of the archive has no valid id")
+        self._store, self._folder, self.origin = store, f"{header.archive}/v{INDEX_FORMAT}", header.origin
+        self.location = f"{store.location}/{self._folder}"
+
+    def altered(self, finding: str) -> ArchiveAltered:
+        advice = "Restore it, or move it away so that the archiver builds a new one"
+        return ArchiveAltered(f"the index {self.location} cannot be used: {finding}. {advice}")
+
+    def get(self, digest: bytes) -> bytes:
+        name, inflater = _object_name(digest), zlib.decompressobj(_GZIP)
+        try:
+            content = inflater.decompress(self._read(name), MAX_FILE_BYTES)
+        except zlib.error:
+            raise self.altered(f"{name} is damaged") from None
+        if sha256(content).digest() != digest or inflater.unused_data or not inflater.eof:
+            raise self.altered(f"{name} was changed")
+        return content
+
+    def put(self, content: bytes) -> bytes:
+        if len(content) >= MAX_FILE_BYTES:
+            raise ArchiveUnavailable(f"an object of {len(content)} bytes is too large for the index")
+        digest = sha256(content).digest()
+        if not self._store.create(f"{self._folder}/{_object_name(digest)}", zlib.compress(content, wbits=_GZIP)):
+            self.get(digest)
+        return digest
+
+    def newest_head(self, keys: Sequence[VerifierKey] | None) -> tuple[IndexHead, VerifierKey | None]:
+        """See `head`. This lists only the newest folder."""
+        for folder in reversed(self._store.names(f"{self._folder}/heads")):
+            for name in reversed(self._store.names(f"{self._folder}/heads/{folder}")):
+                if re.fullmatch(r"[0-9]{9}\.txt", name):
+                    return self.head(int(name[:9]), keys)
+        return IndexHead(), None
+
+    def head(self, number: int, keys: Sequence[VerifierKey] | None) -> tuple[IndexHead, VerifierKey | None]:
+        """A head, and which of the keys has signed it."""
+        name = _head_name(number)
+        note = open_note(self._read(name), keys, f"{self.location}/{name}")
+        head = decode_object(note.text.removeprefix(_HEAD_TITLE), IndexHead)
+        if (head.origin, head.number) != (self.origin, number):
+            raise self.altered(f"{name} belongs elsewhere")
+        return head, note.signer
+
+    def create_head(self, head: IndexHead, key: SigningKey) -> bool:
+        """Returns False if there is a head with this number."""
+        note = key.sign(f"{_HEAD_TITLE}{msgspec.json.encode(head).decode()}\n")
+        return self._store.create(f"{self._folder}/{_head_name(head.number)}", note)
+
+    def _read(self, name: str) -> bytes:
+        if (content := self._store.read(f"{self._folder}/{name}")) is None:
+            raise self.altered(f"{name} is missing")
+        return content
+
+
+class TemporaryObjects:
+    """The `ObjectStore` of a reader: the stored objects, and those that it makes for parts that are not indexed."""
+
+    def __init__(self, stored: ObjectStore | None) -> None:
+        self._stored = stored
+        self._database = sqlite3.connect("")  # in memory while it is small, and then in a file without a name
+        self._database.execute("CREATE TABLE objects (digest PRIMARY KEY, content)")
+
+    def close(self) -> None:
+        self._database.close()
+
+    def get(self, digest: bytes) -> bytes:
+        for (content,) in self._database.execute("SELECT content FROM objects WHERE digest = ?", (digest,)):
+            return bytes(content)
+        assert self._stored is not None
+        return self._stored.get(digest)
+
+    def put(self, content: bytes) -> bytes:
+        digest = sha256(content).digest()
+        with temporary_file_errors():
+            self._database.execute("REPLACE INTO objects VALUES (?, ?)", (digest, content))
+        return digest
+
+
+@contextmanager
+def temporary_file_errors() -> Iterator[None]:
+    """Convert the errors of a reader's temporary files into `ArchiveUnavailable`."""
+    try:
+        yield
+    except (OSError, sqlite3.Error) as error:
+        advice = "set TMPDIR to a directory with free space"
+        raise ArchiveUnavailable(f"a temporary file cannot be written: {error}; {advice}") from None
+
+
+def _object_name(digest: bytes) -> str:
+    return f"objects/{digest[:1].hex()}/{digest.hex()}.gz"
+
+
+def _head_name(number: int) -> str:
+    return f"heads/{number // HEADS_PER_FOLDER:06}/{number:09}.txt"

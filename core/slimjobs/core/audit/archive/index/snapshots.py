@@ -1,0 +1,68 @@
+"""The snapshots of an index, and the catalogs that list them.
+
+A snapshot has the bytes of a node's. Their version is the event level, and nodes of different releases compare them, so
+every later release folds the same lines into the same bytes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import cached_property
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.audit.archive.errors import ArchiveMismatch
+from slimjobs.core.audit.archive.index.files import ObjectStore, decode_object
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
+from slimjobs.eventlog.events.record import CHAIN_START
+from slimjobs.projections.runs.idempotency_keys import Keys
+from slimjobs.projections.snapshot import restore, snapshot_frames
+from slimjobs.projections.state import State
+
+CATALOG_SNAPSHOTS: Final = 256
+
+
+class ArchivedSnapshot(msgspec.Struct, frozen=True):
+    """The state after the record with this index and time, at this event level. `size` is in bytes."""
+
+    index: int
+    at: int
+    level: int
+    size: int
+    sha256: bytes
+
+
+def encode_state(state: State) -> bytes:
+    """First removes the hash chain and the idempotency keys from the state. No replay needs them."""
+    state.chain, state.keys = CHAIN_START, Keys()
+    return b"".join(snapshot_frames(state))
+
+
+class SnapshotCatalog:
+    """`digests` are those of the catalog's objects. All methods raise `ArchiveError`."""
+
+    def __init__(self, objects: ObjectStore, digests: Iterable[bytes]) -> None:
+        self._objects, self.digests = objects, list(digests)
+
+    @cached_property
+    def all(self) -> list[ArchivedSnapshot]:
+        """Oldest first."""
+        lists = (decode_object(self._objects.get(digest), list[ArchivedSnapshot]) for digest in self.digests)
+        return [snapshot for each in lists for snapshot in each]
+
+    def between(self, first: int, last: int) -> list[ArchivedSnapshot]:
+        return [each for each in self.all if first <= each.index <= last]
+
+    def add(self, state: State) -> None:
+        """Store a state that is later than all others."""
+        content = encode_state(state)
+        full = len(self.all) // CATALOG_SNAPSHOTS
+        self.all.append(ArchivedSnapshot(state.index, state.at, state.level, len(content), self._objects.put(content)))
+        self.digests[full:] = [self._objects.put(msgspec.json.encode(self.all[full * CATALOG_SNAPSHOTS :]))]
+
+    def load(self, snapshot: ArchivedSnapshot) -> State:
+        """Also raises `UnreadableSnapshot`."""
+        if snapshot.level > EVENT_LEVEL:
+            raise ArchiveMismatch(f"a snapshot has event level {snapshot.level}; use a newer version of slimjobs")
+        return restore([self._objects.get(snapshot.sha256)])

@@ -1,0 +1,239 @@
+"""The tree of an index. A node of level 0 covers a *range* of parts, and eight nodes of one level get a parent.
+
+Each node has all entries of its parts, sorted and cut into pages. So a search by key reads one page of each root. A
+search by time, log index or part number descends from one root. Both grow with the logarithm of the archive's length.
+"""
+
+from __future__ import annotations
+
+import heapq
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import lru_cache, partial
+from itertools import islice
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.audit.archive.index import entries
+from slimjobs.core.audit.archive.index.files import ObjectStore, decode_object
+from slimjobs.core.audit.archive.merkle import join_subtrees, sized_subtrees
+from slimjobs.core.audit.archive.parts import ArchivePart, PartManifest
+
+# These four are part of the format.
+RANGE_PARTS: Final = 16
+RANGE_LINES: Final = 4096
+CHILDREN: Final = 8
+PAGE_ENTRIES: Final = 32_768
+
+Intervals = list[tuple[int, int]]
+"""Numbers of parts, as the first and the last of each unbroken sequence."""
+
+
+class PartSpan(msgspec.Struct, frozen=True, array_like=True):
+    """Describes a child of a node: another node, or a single part."""
+
+    first_part: int
+    last_part: int
+    first_line: int
+    size: int
+    """The number of lines in the archive up to its end."""
+    index: int
+    """The last log index that is covered."""
+    times: tuple[int, int] | None
+    """The earliest and the latest time of its records. After a clock reset, these are not the first and the last."""
+    sha256: bytes
+    """Of the node, or of the part's file of events."""
+    subtrees: tuple[bytes, ...] = ()
+    """See `IndexNode`. Empty for a part."""
+
+
+class IndexNode(msgspec.Struct, frozen=True):
+    """The first line of a node's object. The first page of its entries follows."""
+
+    level: int
+    children: list[PartSpan]
+    subtrees: tuple[bytes, ...]
+    """The largest complete subtrees of the Merkle tree within its lines. A proof needs no more of them."""
+    pages: list[tuple[bytes, bytes]]
+    """The first entry and the hash of each further page."""
+    open: Intervals
+    """The parts that enqueued the runs which are open at its end."""
+    unfinished: Intervals
+    """The same for unfinished runs."""
+
+
+def numbers_in(intervals: Intervals) -> list[int]:
+    return [number for first, last in intervals for number in range(first, last + 1)]
+
+
+def _intervals_of(numbers: Iterable[int]) -> Intervals:
+    intervals: Intervals = []
+    for number in sorted(set(numbers)):
+        continues = intervals and intervals[-1][1] == number - 1
+        intervals.append((intervals.pop()[0] if continues else number, number))
+    return intervals
+
+
+# A page has the first byte of all its entries, then the second, and so on. That compresses to half the size.
+def _encode_page(sorted_entries: Iterable[int]) -> bytes:
+    rows = b"".join([entry.to_bytes(entries.ENTRY_BYTES) for entry in sorted_entries])
+    return b"".join(rows[column :: entries.ENTRY_BYTES] for column in range(entries.ENTRY_BYTES))
+
+
+def _positions(page: bytes) -> range:
+    return range(len(page) // entries.ENTRY_BYTES)
+
+
+def _entry_at(page: bytes, position: int) -> int:
+    return int.from_bytes(page[position :: len(page) // entries.ENTRY_BYTES])
+
+
+class IndexTree:
+    """Reads the tree. All methods raise `ArchiveError`."""
+
+    def __init__(self, objects: ObjectStore, roots: Iterable[bytes] = ()) -> None:
+        self.objects = objects
+        self._load, self._load_page = lru_cache(64)(self._read_node), lru_cache(16)(objects.get)
+        self.roots = [_span_of(self._load(digest)[0], digest) for digest in roots]
+
+    @property
+    def last_part(self) -> int:
+        return self.roots[-1].last_part if self.roots else -1
+
+    def manifest(self, origin: str) -> PartManifest:
+        """As much of the last part's manifest as is needed to check the next part."""
+        if not self.roots:
+            return PartManifest()
+        last = self.roots[-1]
+        return PartManifest(origin, last.last_part, size=last.size, subtrees=_joined(self.roots), index=last.index)
+
+    def node(self, span: PartSpan) -> IndexNode:
+        return self._load(span.sha256)[0]
+
+    def path(self, matches: Callable[[PartSpan], bool], step: int = 1) -> list[PartSpan]:
+        """The spans from a root down to the first part that matches, or with a `step` of -1 to the last.
+
+        A node must match if one of its parts does. The path is empty if none does.
+        """
+        path, spans = [], self.roots
+        while (span := next(filter(matches, spans[::step]), None)) is not None:
+            path.append(span)
+            spans = self.node(span).children if span.subtrees else []
+        return path
+
+    def path_to(self, part: int) -> list[PartSpan]:
+        return self.path(lambda span: span.last_part >= part)
+
+    def find(self, kind: entries.EntryType, keys: Sequence[int]) -> Iterator[int]:
+        """The parts that have an entry with one of these sorted keys, in order."""
+        for root in self.roots:
+            found, offset = bytearray(root.last_part + 1 - root.first_part), -1
+            for part in self._matches(root, kind, keys):
+                found[part - root.first_part] = 1
+            while (offset := found.find(1, offset + 1)) >= 0:
+                yield root.first_part + offset
+
+    def find_texts(self, kind: entries.EntryType, texts: Iterable[str]) -> Iterator[int]:
+        """The parts that may have a line for one of these texts, in order."""
+        return self.find(kind, sorted(map(entries.text_key, texts)))
+
+    def all_entries(self, span: PartSpan) -> Iterator[int]:
+        node, first_page = self._load(span.sha256)
+        for number in range(len(node.pages) + 1):
+            page = self.objects.get(node.pages[number - 1][1]) if number else first_page
+            yield from map(partial(_entry_at, page), _positions(page))
+
+    def _matches(self, root: PartSpan, kind: entries.EntryType, keys: Sequence[int]) -> Iterator[int]:
+        position = least = 0
+        while position < len(keys):
+            entry = self._seek(root, max(least, entries.pack_entry(kind, keys[position], 0)))
+            if entry is None:
+                return
+            found_kind, key, part = entries.unpack_entry(entry)
+            if found_kind != kind:
+                return
+            position, least = bisect_left(keys, key), entry + 1
+            if position < len(keys) and keys[position] == key:
+                yield part
+
+    def _seek(self, span: PartSpan, least: int) -> int | None:
+        """The first entry of a node that is not below this one."""
+        node, page = self._load(span.sha256)
+        if number := bisect_right(node.pages, least, key=lambda each: int.from_bytes(each[0])):
+            page = self._load_page(node.pages[number - 1][1])
+        if (position := bisect_left(_positions(page), least, key=partial(_entry_at, page))) in _positions(page):
+            return _entry_at(page, position)
+        return int.from_bytes(node.pages[number][0]) if number < len(node.pages) else None
+
+    def _read_node(self, digest: bytes) -> tuple[IndexNode, bytes]:
+        line, _, page = self.objects.get(digest).partition(b"\n")
+        return decode_object(line, IndexNode), page
+
+
+class TreeBuilder:
+    """Appends parts to a tree. `runs` are those that are open at its end. After an error, neither can be used."""
+
+    def __init__(self, tree: IndexTree, runs: entries.OpenRuns) -> None:
+        self._tree, self._runs = tree, runs
+        self._parts: list[PartSpan] = []
+        self._leaves: list[bytes] = []
+        self._entries: list[int] = []
+
+    def add(self, part: ArchivePart) -> None:
+        lines, manifest = entries.keys_of(part.lines), part.manifest
+        span = PartSpan(
+            first_part=manifest.part,
+            last_part=manifest.part,
+            first_line=manifest.size - len(lines),
+            size=manifest.size,
+            index=manifest.index,
+            times=_bounds([line.at for line in lines if line.index]),
+            sha256=bytes.fromhex(manifest.sha256),
+        )
+        self._parts.append(span)
+        self._leaves += part.leaves
+        self._entries += self._runs.read(manifest.part, lines)
+        if len(self._parts) == RANGE_PARTS or len(self._leaves) >= RANGE_LINES or span.times is None:
+            self.end_range()
+
+    def end_range(self) -> None:
+        """Add the waiting parts to the tree. Only a tree that is not stored may end a range early."""
+        if not self._parts:
+            return
+        tree, level = self._tree, 0
+        subtrees = join_subtrees(self._parts[0].first_line, ((1, leaf) for leaf in self._leaves))
+        tree.roots.append(self._write(level, self._parts, subtrees, iter(sorted(self._entries))))
+        self._parts, self._leaves, self._entries = [], [], []
+        while len(children := tree.roots[-CHILDREN:]) == CHILDREN and tree.node(children[0]).level == level:
+            level += 1
+            merged = iter(heapq.merge(*map(tree.all_entries, children)))
+            tree.roots[-CHILDREN:] = [self._write(level, children, _joined(children), merged)]
+
+    def _write(
+        self, level: int, children: list[PartSpan], subtrees: tuple[bytes, ...], sorted_entries: Iterator[int]
+    ) -> PartSpan:
+        put = self._tree.objects.put
+        first_page, pages = _encode_page(islice(sorted_entries, PAGE_ENTRIES)), []
+        while page := _encode_page(islice(sorted_entries, PAGE_ENTRIES)):
+            pages.append((_entry_at(page, 0).to_bytes(entries.ENTRY_BYTES), put(page)))
+        still_open, unfinished = _intervals_of(self._runs.all.values()), _intervals_of(self._runs.unfinished.values())
+        node = IndexNode(level, children, subtrees, pages, still_open, unfinished)
+        return _span_of(node, put(msgspec.json.encode(node) + b"\n" + first_page))
+
+
+def _span_of(node: IndexNode, digest: bytes) -> PartSpan:
+    first, last = node.children[0], node.children[-1]
+    times = _bounds([at for child in node.children for at in child.times or ()])
+    return PartSpan(
+        first.first_part, last.last_part, first.first_line, last.size, last.index, times, digest, node.subtrees
+    )
+
+
+def _bounds(times: Sequence[int]) -> tuple[int, int] | None:
+    return (min(times), max(times)) if times else None
+
+
+def _joined(spans: Sequence[PartSpan]) -> tuple[bytes, ...]:
+    subtrees = (each for span in spans for each in sized_subtrees(span.first_line, span.size, span.subtrees))
+    return join_subtrees(spans[0].first_line, subtrees)

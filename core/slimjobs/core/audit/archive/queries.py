@@ -1,0 +1,138 @@
+"""Answers history queries from an archive. Each builds a small history store of the records that it needs."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, closing, contextmanager
+from functools import cached_property
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from slimjobs.core.audit.archive.history import build_history
+from slimjobs.core.audit.archive.index.files import temporary_file_errors
+from slimjobs.core.audit.archive.selection import RunSelection, enqueuing_only, has_waited, in_batches
+from slimjobs.core.audit.archive.view import ArchiveView
+from slimjobs.core.node.history.conditions import ALL_ROWS
+from slimjobs.core.node.history.reader import HistoryReader
+from slimjobs.core.node.history.rendering import ChangeJson, HistoryRunDetailJson, HistoryRunJson
+from slimjobs.core.node.history.schema import STORE_NAME
+from slimjobs.eventlog.events.cluster import DependencyChanged
+from slimjobs.eventlog.events.record import TYPE_NAMES, Record
+from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.projections.history import views
+from slimjobs.projections.history.rows import NO_TRIGGER, POSITION_BITS, StoredRun, StoredTrigger
+from slimjobs.projections.history.rules import CHANGE_EVENTS
+from slimjobs.projections.runs.effective import effective
+
+_CHANGE_TYPES: Final = frozenset(TYPE_NAMES[kind] for kind in CHANGE_EVENTS - {DependencyChanged})
+
+
+class _Batch(NamedTuple):
+    """The history of some `runs` of a list. The next batch has those before `first_seq`, unless that is 0."""
+
+    history: HistoryReader
+    runs: set[str]
+    first_seq: int
+
+
+class ArchiveQueries:
+    """Implements `HistoryLookups` for an administrator. All methods also raise `ArchiveError`."""
+
+    def __init__(self, view: ArchiveView) -> None:
+        self._view, self._stack = view, ExitStack()
+        self._batch_stack = self._stack.enter_context(ExitStack())
+        self._batch: _Batch | None = None
+        self._continuation: tuple[views.RunFilter, int | None] | None = None
+
+    def close(self) -> None:
+        self._stack.close()
+
+    def run(self, run: RunId) -> views.HistoryResult[HistoryRunDetailJson | None]:
+        selection = self._select(run)
+        with self._history(selection.records()) as history:
+            row = history.row(run).value
+            if row is None or not has_waited(row) or (declared := history.tables.definition(row.definition)) is None:
+                return history.run(run)
+            trigger = next(iter(history.tables.at(StoredTrigger, "triggers", [row.seq])), NO_TRIGGER)
+        selection.add_wait(row, effective(declared.definition, trigger.overrides))
+        with self._history(selection.records()) as history:
+            return history.run(run)
+
+    def row(self, run: RunId) -> views.HistoryResult[StoredRun | None]:
+        """The row's counts of other runs are not valid."""
+        with self._history(self._select(run).records()) as history:
+            return history.row(run)
+
+    def output(self, run: RunId, attempt: int | None = None) -> views.HistoryResult[views.HistoryOutput | None]:
+        with self._history(self._select(run).records()) as history:
+            return history.output(run, attempt)
+
+    def runs(
+        self, where: views.RunFilter, limit: int, before: int | None = None
+    ) -> views.HistoryResult[list[HistoryRunJson]]:
+        """A page has runs of one batch of parts. It may be empty although more follow."""
+        if self._batch is None or self._continuation != (where, before):
+            self._batch = self._open_batch(where, before)
+        history, runs, first_seq = self._batch
+        page = history.runs(where, limit, before)
+        has_more = page.next is not None and page.next > first_seq
+        self._continuation = (where, page.next) if has_more else None
+        own = [each for each in page.value if each.id in runs]  # relatives are listed with their own batch
+        return replace(page, value=own, next=page.next if has_more else first_seq or None)
+
+    def changes(
+        self, where: views.ChangeFilter, limit: int, before: int | None = None
+    ) -> views.HistoryResult[list[ChangeJson]]:
+        return self._all_changes.changes(where, limit, before)
+
+    # Each change shows the value that it replaces, which may be of any age.
+    @cached_property
+    def _all_changes(self) -> HistoryReader:
+        records = self._view.records(self._view.with_types(_CHANGE_TYPES), lambda line: line.type in _CHANGE_TYPES)
+        return self._stack.enter_context(self._history((index, enqueuing_only(each, ())) for index, each in records))
+
+    def _select(self, run: RunId) -> RunSelection:
+        runs = {run_id_text(run)}
+        return RunSelection(self._view, runs, self._view.enqueuing(runs))
+
+    def _open_batch(self, where: views.RunFilter, before: int | None) -> _Batch:
+        view = self._view
+        last = view.tree.last_part if before is None else view.part_of(before - 1 >> POSITION_BITS)
+        runs, origins = next(in_batches(view, self._origins(where, last)), (set(), [0]))
+        self._batch_stack.close()
+        history = self._batch_stack.enter_context(self._history(RunSelection(view, runs, origins).records()))
+        if next(self._origins(where, origins[-1] - 1), None) is None:
+            return _Batch(history, runs, 0)
+        return _Batch(history, runs, view.tree.path_to(origins[-1] - 1)[-1].index + 1 << POSITION_BITS)
+
+    def _origins(self, where: views.RunFilter, last: int) -> Iterator[int]:
+        """The parts up to `last` that may enqueue a matching run, newest first."""
+        if where.group is not None:
+            group = [run_id_text(where.group)]
+            return reversed([each for each in self._view.naming(group, self._view.enqueuing(group)) if each <= last])
+        from_ms = max(where.from_ms or 0, where.active_at or 0)
+        to_ms = min(each for each in (where.to_ms, where.active_at, sys.maxsize) if each is not None)
+        return self._view.origins_in(from_ms, to_ms, last)
+
+    @contextmanager
+    def _history(self, records: Iterable[tuple[int, Record]]) -> Iterator[HistoryReader]:
+        with ExitStack() as stack:
+            with temporary_file_errors():
+                path = Path(stack.enter_context(TemporaryDirectory(prefix="slimjobs-history-"))) / STORE_NAME
+                connection = build_history(records, path, *self._extent)
+            yield HistoryReader(stack.enter_context(closing(connection)), ALL_ROWS)
+
+    @cached_property
+    def _extent(self) -> tuple[views.HistoryStart, int]:
+        """Where the archive's history begins, and the time of its last record."""
+        view, start = self._view, views.HistoryStart()
+        if (last := view.last_line(view.last_index)) is None:
+            return start, 0
+        if any(gap.first == 1 for gap in view.gaps()):
+            first = view.part(view.tree.path(lambda span: span.times is not None)[-1].first_part).keys[0]
+            start = views.HistoryStart(first.index, first.at, True)
+        return start, last.at

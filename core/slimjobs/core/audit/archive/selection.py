@@ -1,0 +1,143 @@
+"""Selects the records from which some runs get the same rows of the history as from the whole archive.
+
+A row depends on the run's own events, on its definition, and on its relatives: retries, group, items and parent. To
+explain a wait, the history also needs the runs that were unfinished meanwhile, and what restricted the queue.
+A selected run comes with all its events, or it would seem to hold its slot for ever.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Collection, Iterable, Iterator
+from itertools import takewhile
+from typing import Final
+
+from msgspec.structs import replace
+
+from slimjobs.core.audit.archive.index.entries import EntryType, LineKeys
+from slimjobs.core.audit.archive.view import ArchiveView, merged
+from slimjobs.eventlog.events.cluster import Checkpoint, ClockReset
+from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.eventlog.events.record import Record
+from slimjobs.eventlog.events.runs import RunDue, RunEnqueued, run_id_text
+from slimjobs.projections.history.rows import StoredRun
+from slimjobs.projections.queues.history import pools_of
+
+BATCH_PARTS: Final = 64
+BATCH_RUNS: Final = 1000
+
+_NO_EVENT: Final = Checkpoint()
+"""Replaces the `RunEnqueued` of other runs, so that positions stay. The history skips the events of unknown runs."""
+
+
+def in_batches(view: ArchiveView, origins: Iterable[int]) -> Iterator[tuple[set[str], list[int]]]:
+    """Divide parts into batches that fit in memory. Yields the runs that each enqueues, and its parts."""
+    runs, numbers = set[str](), []
+    for number in origins:
+        numbers.append(number)
+        runs.update(line.run for line in view.part(number).keys if line.run and line.type == "RunEnqueued")
+        if len(numbers) == BATCH_PARTS or len(runs) >= BATCH_RUNS:
+            yield runs, numbers
+            runs, numbers = set(), []
+    if numbers:
+        yield runs, numbers
+
+
+def has_waited(row: StoredRun) -> bool:
+    """Whether a run was due, and did not leave its queue in the same record."""
+    due = [0, *(each.index for each in row.events if isinstance(each.event, RunDue))]
+    return not row.is_delayed and (len(row.events) < len(due) or row.events[len(due) - 1].index > due[:2][-1])
+
+
+class RunSelection:
+    """These runs, which the parts `origins` enqueue, and their relatives. All methods raise `ArchiveError`."""
+
+    def __init__(self, view: ArchiveView, runs: set[str], origins: Iterable[int]) -> None:
+        self._view = view
+        self._runs: set[str] = set()
+        self._parts = set(view.with_types(["ClockReset"]))
+        self._whole_parts: set[int] = set()  # all runs that these enqueue are selected
+        self._versions: set[int] = set()
+        originals, later, earlier = self._add(runs, origins)
+        while originals := originals - self._runs:  # a try has the caller and the schedule of the first one
+            originals, _, _ = self._add(originals, view.enqueuing(originals))
+        self._add(later.keys() - self._runs, set(later.values()))
+        earlier -= self._runs
+        self._add(earlier, view.enqueuing(earlier))
+
+    def _add(self, runs: set[str], origins: Iterable[int]) -> tuple[set[str], dict[str, int], set[str]]:
+        """Returns the runs that these repeat; their retries and items, with their parts; their groups and parents."""
+        self._runs |= runs
+        originals, earlier, later = set[str](), set[str](), dict[str, int]()
+        items: dict[str, dict[str, int]] = {}
+        for number in self._view.naming(runs, origins):
+            main = ""  # the run of the event that a further line belongs to
+            for line in self._view.part(number).keys:
+                run = line.run or ""
+                if line.type in ("RunEnqueued", "FollowUpEnqueued"):
+                    main = run
+                elif line.type in ("RunRetried", "GroupHasItem") and main in runs:
+                    (originals if line.type == "RunRetried" else earlier).add(run)
+                if run not in runs:
+                    continue
+                self._parts.add(number)
+                match line.type:
+                    case "RunEnqueued":
+                        self._versions.add(line.version)
+                    case "RunRetried":
+                        later[main] = number
+                    case "RunIsFollowUp":
+                        earlier.add(main)
+                    case "GroupHasItem":
+                        items.setdefault(run, {})[main] = number
+                    case "GroupEnded":  # it has the counts
+                        items.pop(run, None)
+        for each in items.values():
+            later |= each
+        return originals, later, earlier
+
+    def add_wait(self, row: StoredRun, definition: Definition) -> None:
+        """Add what explains the wait of a selected run, whose effective definition this is."""
+        view, events = self._view, list(row.later_events())
+        dues = sum(isinstance(each.event, RunDue) for each in events)
+        left_index, left_at = (events[dues].index, events[dues].at) if dues < len(events) else (sys.maxsize,) * 2
+        times = [left_at, *([each.at for each in events[:dues]] or (row.recorded_at, row.enqueued_at))]
+        for index, record in view.records(view.with_types(["ClockReset"]), lambda line: line.type == "ClockReset"):
+            for event in record.events:
+                if isinstance(event, ClockReset) and row.index <= index <= left_index:
+                    times += event.from_ms, event.to_ms
+        for runs, origins in in_batches(view, view.origins_in(min(times), max(times))):
+            self._whole_parts.update(origins)
+            self._parts.update(view.naming(runs, origins))
+            lines = (line for number in origins for line in view.part(number).keys)
+            self._versions.update(line.version for line in lines if line.type == "RunEnqueued")
+        queue, queued_in = row.queue or row.job, view.parts_between(row.index, left_index)
+        subjects = [f"pause/{queue}", f"limit/{queue}", *(f"dependency/{name}" for name in definition.depends_on)]
+        subjects += (f"{kind}/{pool}" for pool in pools_of(definition) for kind in ("pool", "pool-pause"))
+        for subject in subjects:
+            self._add_changes(subject, queued_in)
+
+    def _add_changes(self, subject: str, within: range) -> None:
+        """Add the changes of a subject in these parts, and the last one before them."""
+        found = takewhile(lambda number: number < within.stop, self._view.tree.find_texts(EntryType.NAME, [subject]))
+        for number in reversed(list(found)):
+            self._parts.add(number)
+            if number < within.start and any(line.subject == subject for line in self._view.part(number).keys):
+                return
+
+    def records(self) -> Iterator[tuple[int, Record]]:
+        """The selected records, in order."""
+        declaring = self._view.tree.find_texts(EntryType.NAME, (f"version/{each}" for each in self._versions))
+        for number in merged(sorted(self._parts), declaring):
+            for index, record in self._view.records([number], self._is_wanted):
+                yield index, record if number in self._whole_parts else enqueuing_only(record, self._runs)
+
+    def _is_wanted(self, line: LineKeys) -> bool:
+        return bool(self._whole_parts) or line.run in self._runs or line.type in ("DefinitionDeclared", "ClockReset")
+
+
+def enqueuing_only(record: Record, runs: Collection[str]) -> Record:
+    events = (
+        _NO_EVENT if type(each) is RunEnqueued and run_id_text(each.run) not in runs else each for each in record.events
+    )
+    return replace(record, events=tuple(events))

@@ -39,11 +39,13 @@ def image_lines(*arguments):
 
 def query_results(export, folder):
     (folder / "runs.csv").write_text(export)
-    [queries] = documents.blocks("docs/operations/audit.md", "sql")
+    [block] = documents.blocks("docs/operations/audit.md", "sql")
+    load, *queries = block.split("\n\n")
     with duckdb.connect(config={"autoinstall_known_extensions": False}) as database:
         database.execute("SET file_search_path = ?", [str(folder)])
         database.execute("SET TimeZone = 'UTC'")
-        return [database.sql(each).project("COLUMNS(*)::VARCHAR").fetchall() for each in queries.split("\n\n")]
+        database.execute(load)
+        return [database.sql(each).project("COLUMNS(*)::VARCHAR").fetchall() for each in queries]
 
 
 @pytest.fixture
@@ -120,7 +122,11 @@ def test_queries_of_the_manual(directory, tmp_path):
         ("report", NEW, "2", "2023-11-14 23:13:20+00", "2023-11-15 00:13:20+00"),
     ]
     assert (late, failures) == ([("report", run_id_text(run_of(1)), "00:10:00")], [(CUSTOMER, "1")])
-    assert query_results(export.partition("\n")[0], tmp_path) == [[], [], []]
+    header, _, rows = export.partition("\n")
+    assert query_results(header, tmp_path) == [[], [], []]
+    # By default, DuckDB guesses the quoting and the types from the first rows.
+    plain = f"{run_id_text(run_of(9))},name,2024{',' * (header.count(',') - 2)}\n"
+    assert query_results(f"{header}\n{plain * 30_000}{rows}", tmp_path) == [images, late, failures]
 
 
 @pytest.mark.slow

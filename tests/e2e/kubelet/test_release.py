@@ -74,6 +74,8 @@ def test_job_runs_with_readable_output(nodes):
     run = nodes.trigger("greet")
     assert nodes.result("greet", run)["Status"] == "Succeeded"
     assert nodes.output("greet", run) == "hello\n"
+    [pod] = nodes.pods_of(run)
+    assert pod["status"]["containerStatuses"][0]["imageID"].endswith(nodes.result("greet", run)["ImageDigest"])
 
 
 def test_missing_secret_fails_run_at_start_deadline(nodes):

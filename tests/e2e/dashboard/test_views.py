@@ -60,7 +60,7 @@ def test_accessible_and_fits(page, shown, name, request):
         assert (theme, page.evaluate(VIOLATIONS), page.evaluate(OVERFLOWING)) == (theme, [], [])
 
 
-def test_overview_shows_problems_and_jobs(page, shown):
+def test_overview_shows_problems_and_jobs(page, shown, failing_requests):
     visit(page, shown.views()["overview"])
     expect(page.get_by_role("heading", level=2).first).to_have_text("Needs attention")
     expect(card(page, "Needs attention")).to_contain_text(re.compile(r"export-invoices failed in \d+ of its last 20"))
@@ -110,7 +110,7 @@ def test_job_shows_definition_charts_and_changes(page, shown):
         expect(lane.locator(".mark.busy")).to_have_count(1)
 
 
-def test_schedule_shows_instants_and_ledger(page, shown):
+def test_schedule_shows_instants_and_ledger(page, shown, failing_requests):
     visit(page, shown.views()["scheduled-job"])
     expect(card(page, "Schedules").locator(".instants li")).to_have_count(4)
     expect(row(card(page, "Schedules"), "On time").first).to_contain_text("Succeeded")
@@ -118,7 +118,7 @@ def test_schedule_shows_instants_and_ledger(page, shown):
     expect(card(page, "Next runs").get_by_role("listitem").first).to_contain_text(":30:00 UTC+5:30")
     listed = row(card(page, "Past runs"), "On time").first.get_by_role("link")
     listed.click()
-    expect(card(page, "Output")).to_be_visible()
+    expect(card(page, "Output")).to_contain_text("The output is gone")
     fact(page, "Schedule").get_by_role("link").click()
     expect(page).to_have_url(shown.views()["schedule"])
     page.get_by_role("link", name="All its runs").click()

@@ -114,9 +114,21 @@ async def test_broken_reload_still_revokes(file, mock_clock, nursery):
     assert await reloaded() == (0, "alice", None)
 
 
-@pytest.mark.parametrize("end", ["\nread", "\r\n\n# note\n  Trigger a # why: b", " operate\ndeploy-*"])
+@pytest.mark.parametrize(
+    "end",
+    [
+        "\nread",
+        "\r\n\n# note\n  Trigger a # why: b",
+        " operate\ndeploy-*",
+        "\nread,trigger",
+        '\n"read"',
+        "\n\u00a0read",
+        f"\nread bob:{FIRST[::-1]}",
+        " operate\na-*, b",
+    ],
+)
 def test_slipped_role_or_jobs_disable_the_token(file, end):
-    file.write_text(f"alice:{FIRST}\nci:{SECOND}{end}\n")
+    file.write_text(f"alice:{FIRST}\nci:{SECOND}{end}\n", "utf-8")
     tokens = AccessTokens(file)
     assert (name_of(tokens, FIRST), name_of(tokens, SECOND)) == ("alice", None)
     assert "line 2" in tokens.problems[0]

@@ -6,7 +6,7 @@
     proxy TOKEN                     the token by which that proxy proves itself
 
 An invalid line must not widen anybody's rights. So it also disables the line above if it looks like that line's end,
-and an invalid line of a user or group still matches, but gives no role.
+and an invalid line of a user or group still matches the name that it has, but gives no role.
 
 No message quotes the file, since any part of a wrong line may be a secret.
 """
@@ -128,13 +128,14 @@ def _split(content: bytes) -> Iterator[_Line]:
 
 def _continues(line: _Line, following: _Line) -> bool:
     """Whether the next line looks like a role or jobs that were meant to limit this valid one."""
-    text = following.text.partition(b"#")[0]
-    if line.kind is LineKind.PROXY or following.kind is not LineKind.TOKEN or b":" in text:
+    begins_token = b":" in following.text and _NAME.fullmatch(following.name)
+    if line.kind is LineKind.PROXY or following.kind is not LineKind.TOKEN or begins_token:
         return False
-    word = text.lower().split()[0]
+    if (word := _PATTERN.search(following.name.lower())) is None:
+        return False
     if not line.words:
-        return word in _ROLES
-    return len(line.words) == 1 and _ROLES[line.words[0]] not in _FOR_ALL_JOBS and bool(_PATTERN.fullmatch(word))
+        return word[0] in _ROLES
+    return len(line.words) == 1 and _ROLES[line.words[0]] not in _FOR_ALL_JOBS
 
 
 def _stray_character(line: bytes) -> str:

@@ -32,6 +32,8 @@ def test_names_of_jobs_programs_and_images_hide_nothing(name, message):
         'StartDeadlineExceeded: configmap "db" not found',
         'the only attempt failed: Error (secret "db" not found)',
         'secrets "db" is forbidden',
+        r'CreateContainerConfigError: "secret \"db\" not found"',
+        'Error:configmap "db" not found',
         "couldn't find key a in Secret jobs/db",
         "Unable to retrieve some image pull secrets (db)",
         'MountVolume.SetUp failed for volume "db" : failed to sync secret cache',

@@ -21,7 +21,7 @@ _KIND: Final = r"(?:[Ss]ecret|[Cc]onfig[ ]?[Mm]ap|secretproviderclass)s?"
 
 _CONFIDENTIAL: Final = re.compile(
     rf"""
-      ^{_KIND}\s | [\s(\[]{_KIND}(?![\w/-]|\.\w)           # a word: secret "db" not found
+      (?<![\w/.-]){_KIND}\s | [\s(\[]{_KIND}(?![\w/-]|\.\w)   # a word: secret "db" not found
     | \]\.{_KIND} | "{_KIND}\\?": | {_KIND}(?:Key|Name|Ref|Volume|Env|Pro) | PullSecret   # a field of a pod
     | (?:/namespaces/[\w-]+/|kubernetes\.io[/~]){_KIND}    # the URL of an object, or the path of a volume
     | (?i:admission[ ]?(?:webhook|policy))

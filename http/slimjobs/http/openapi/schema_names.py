@@ -17,6 +17,7 @@ from slimjobs.core.configuration.rendering import (
     VariableJson,
 )
 from slimjobs.core.machine.requests.queries import MemberRole, MemberRow
+from slimjobs.core.node.backups.api import SnapshotPage
 from slimjobs.core.node.backups.document import BackupHead
 from slimjobs.core.node.event_feed.records import RecordPage, StoredRecord
 from slimjobs.core.node.history import rendering
@@ -55,6 +56,7 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     rendering.PercentilesJson: "Percentiles",
     rendering.RecentJson: "RecentOutcomes",
     RecordPage: "RecordPage",
+    SnapshotPage: "SnapshotPage",
     StoredRecord: "StoredRecord",
     RequeueJson: "Requeue",
     ResourcesJson: "Resources",

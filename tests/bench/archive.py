@@ -5,25 +5,16 @@ python -m tests.bench.archive [RUNS ...]      other sizes than those of `make be
 
 import json
 import os
-import subprocess
 import sys
 import tempfile
-import time
 from pathlib import Path
 
 from slimjobs.eventlog.events.runs import run_id_text
+from tests.bench.archive_questions import run
 from tests.bench.table import Row, print_table
 from tests.core.node.history.support.month import write_month
-from tests.support.nodes import MEASURED
 
 SIZES = (100_000, 1_000_000)
-
-
-def run(*arguments):
-    """The output of a command, its seconds, and its peak memory."""
-    began = time.perf_counter()
-    result = subprocess.run([sys.executable, "-c", MEASURED, *map(str, arguments)], capture_output=True, check=True)
-    return result.stdout, time.perf_counter() - began, f"{int(result.stderr.split()[-1]) / 1024:.0f} MiB"
 
 
 def measure_size(runs):
@@ -32,16 +23,26 @@ def measure_size(runs):
         data.mkdir()
         sample = write_month(data, runs)
         run("audit", "keygen", key)
-        summary, writing, writing_peak = run("archive", archive, "--key", key, "--directory", data, "--json")
-        _, verifying, verifying_peak = run("audit", "verify", archive, "--key", f"{key}.pub")
-        proof, proving, _ = run("audit", "prove", archive, run_id_text(sample[0]))
+        summary, writing = run("archive", archive, "--key", key, "--directory", data, "--json")
+        _, verifying = run("audit", "verify", archive, "--key", f"{key}.pub")
+        proof, proving = run("audit", "prove", archive, run_id_text(sample[0]))
         lines = json.loads(summary)["Lines"]
         size = sum(os.path.getsize(path) for path in archive.glob("*/*/*"))
+        index_size = sum(os.path.getsize(path) for path in Path(f"{archive}.index").glob("*/*/*/*/*"))
     rows = [
-        Row("archive", f"{lines / writing:,.0f} events/s, {writing_peak}", "at least 50,000; flat memory"),
-        Row("verify", f"{lines / verifying:,.0f} events/s, {verifying_peak}", "at least 50,000; flat memory"),
+        Row(
+            "archive",
+            f"{lines / writing.seconds:,.0f} events/s, {writing.mebibytes:.0f} MiB",
+            "at least 50,000; flat memory",
+        ),
+        Row(
+            "verify",
+            f"{lines / verifying.seconds:,.0f} events/s, {verifying.mebibytes:.0f} MiB",
+            "at least 50,000; flat memory",
+        ),
         Row("size", f"{size / runs:.0f} bytes a run, with {lines / runs:.1f} events", "at most 150"),
-        Row("proof", f"{len(proof) / 1024:.1f} KiB, in {proving:.1f} s", "under 16 KiB"),
+        Row("size of the index", f"{index_size / size:.0%} of the archive", "under 25%"),
+        Row("proof", f"{len(proof) / 1024:.1f} KiB, in {proving.seconds:.1f} s", "under 16 KiB"),
     ]
     return [row._replace(what=f"{runs:,} runs: {row.what}") for row in rows]
 

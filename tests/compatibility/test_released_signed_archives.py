@@ -2,8 +2,17 @@
 
 import pytest
 
-from tests.compatibility.public_surface import SLIMJOBS
+from slimjobs.core.audit.archive.archiver import Archiver, ArchiverOptions
+from slimjobs.core.audit.archive.index.indexer import Indexer
+from slimjobs.core.audit.archive.keys import read_signing_key
+from slimjobs.core.audit.archive.sources import DirectorySource
+from slimjobs.core.audit.archive.stores import DirectoryStore
+from slimjobs.core.audit.archive.view import open_view
+from tests.compatibility.mixed_versions.builds import THIRD_CODE, extract_release
+from tests.compatibility.public_surface import SLIMJOBS, Installation
 from tests.compatibility.releases import Archive, differences, expectations
+from tests.core.audit.archive.support.archives import files_of
+from tests.core.audit.archive.support.indexes import assert_same_history
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize(("release", "name", "expected"), expectations("signed"))]
 
@@ -27,6 +36,31 @@ def test_archive_and_proof_are_verified_and_read(release, name, expected, tmp_pa
     SLIMJOBS.assert_prints(expected["commands"], "--archive", tmp_path / "archive")
 
 
+@pytest.fixture(scope="module")
+def released_command(tmp_path_factory):
+    tree = tmp_path_factory.mktemp("released")
+    return Installation(extract_release(tree, release=THIRD_CODE).write_script(tree))
+
+
+def test_index_changes_neither_archive_nor_answers(release, name, expected, tmp_path, monkeypatch, released_command):
+    monkeypatch.setattr("slimjobs.core.audit.archive.index.tree.RANGE_PARTS", 1)  # these archives have few parts
+    folder, log = release.unpack(name, tmp_path / "signed"), Archive(release, expected["log"])
+    before, key = files_of(folder / "archive"), read_signing_key(folder / "test-only.key")
+    store, index = DirectoryStore(folder / "archive"), DirectoryStore(folder / "archive.index")
+    source = DirectorySource(log.unpack(tmp_path / "data") / log.nodes[0])
+    source.refresh()
+    list(Indexer(Archiver(store, key, source, ArchiverOptions()), index).steps())
+
+    assert files_of(folder / "archive") == before
+    verified = released_command.json("audit", "verify", store.location, "--key", folder / "test-only.key.pub")
+    assert differences(expected["verify"], [verified]) == []
+    with open_view(store, index, key.verifiers) as view:
+        assert view.indexed_parts == verified["Parts"]
+        assert_same_history(view, store, tmp_path, 20)
+    replayed = SLIMJOBS.json("replay", "--archive", store.location)
+    assert replayed == SLIMJOBS.json("replay", "--at", verified["LastIndex"], "--directory", source.location)
+
+
 def test_archive_is_continued_from_its_upgraded_node(release, name, expected, tmp_path):
     folder, log = release.unpack(name, tmp_path / "signed"), Archive(release, expected["log"])
     [released], [released_proof] = expected["verify"], expected["verify_proof"]
@@ -43,5 +77,6 @@ def test_archive_is_continued_from_its_upgraded_node(release, name, expected, tm
     assert (continued["Archive"], continued["Gaps"]) == (released["Archive"], released["Gaps"])
     assert continued["Lines"] > released["Lines"]
     assert continued["Compared"]
+    assert len(continued["Index"]["SignedSnapshots"]) == len(released["Gaps"])
     assert prove(folder, f"{job}/{new_run}")["Events"][-1]["type"] == "RunSucceeded"
     assert differences(released_proof["Events"], prove(folder, expected["run"])["Events"]) == []

@@ -166,3 +166,6 @@ def test_dropped_entries_become_a_signed_gap(made, tmp_path):
         [problem] = [each for each in running.client.request("GET", "/jobs/status").body["Problems"] if "gap" in each]
     assert f"has a gap: the log entries {last + 1} to " in problem
     assert f"signed gap: the entries {last + 1} to " in succeeds("audit", "verify", target, "--key", made.public)
+    replayed = slimjobs("replay", "--job", "fail", "--json", "--archive", str(target))
+    assert (replayed.returncode, "a node's snapshot" in replayed.stderr) == (0, True), replayed.stderr
+    assert len(json.loads(replayed.stdout)) == 1

@@ -3,9 +3,12 @@
 import pytest
 
 from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveMismatch
+from slimjobs.core.audit.archive.index.files import open_index_store
 from slimjobs.core.audit.archive.stores import open_store
 from slimjobs.core.audit.archive.verification import verify_archive
 from tests.core.audit.archive.support.archives import KEY, MemoryLog, archive
+from tests.core.audit.archive.support.days import days_of_runs
+from tests.core.audit.archive.support.indexes import IndexedArchive
 from tests.core.audit.archive.support.s3_mock import mock_s3
 
 pytestmark = pytest.mark.slow
@@ -39,3 +42,9 @@ def test_added_key_is_found_however_it_is_spelled(server):
         server.objects = original | {f"jobs/{key}": b"forged"}
         with pytest.raises(ArchiveAltered, match="was added"):
             verify_archive(store, KEY.verifiers)
+
+
+def test_index_is_beside_the_prefix_of_its_archive(server):
+    indexed = IndexedArchive(days_of_runs(3), open_store(LOCATION), open_index_store(f"{LOCATION}/", None))
+    assert indexed.copy().add_index().verify().parts == 1
+    assert {key.partition("/")[0] for key in server.objects} == {"jobs", "jobs.index"}

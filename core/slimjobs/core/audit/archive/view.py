@@ -149,7 +149,8 @@ class ArchiveView:
             file = parts.read_required(self._store, name := parts.part_name(parts.EVENTS, number))
             if sha256(file).digest() != self.tree.path_to(number)[-1].sha256:
                 reader.check_file(file, parts.read_manifest(self._store, number, None))
-                raise ArchiveAltered(f"{name} is not the file that was indexed")
+                advice = "If the archive was continued without its last parts, move its index away"
+                raise ArchiveAltered(f"{name} is not the file that was indexed. {advice}")
             self._cached_bytes += len(file)
         self._files[number] = file
         while self._cached_bytes > CACHED_FILE_BYTES:

@@ -111,8 +111,8 @@ class IndexedArchive:
 
     def verify(self):
         keys = self.archiver.key.verifiers
-        files, head, _ = find_index(self.store, self.index, keys, print)
-        verify_archive(self.store, keys, index=(comparison := IndexComparison(files, head, keys)))
+        found = find_index(self.store, self.index, keys, print)
+        verify_archive(self.store, keys, index=(comparison := found and IndexComparison(*found[:2], keys)))
         return comparison.result
 
 
@@ -124,7 +124,7 @@ def all_pages(read, limit=40):
     return rows, page.start, page.at
 
 
-def assert_same_history(view, store, folder, samples):
+def assert_same_history(view, store, folder, samples, *chosen):
     """Compare lists, changes, and the details and proofs of some runs with those from all records."""
     rng, records = Random(0), read_records(store)
     events = [event for _, record in records for event in record.events]
@@ -147,7 +147,7 @@ def assert_same_history(view, store, folder, samples):
             assert all_pages(partial(indexed.runs, where)) == all_pages(partial(scanned.runs, where)), where
         changes = [all_pages(partial(each.changes, ChangeFilter())) for each in (indexed, scanned)]
         assert changes[0] == changes[1]
-        for run in (runs[0], *rng.sample(runs, min(samples, len(runs))), *groups[-1:]):
+        for run in (*chosen, *rng.sample(runs, min(samples, len(runs))), *groups[-1:]):
             assert indexed.run(run).value == scanned.run(run).value
             if (output := scanned.output(run).value) is not None:
                 assert indexed.output(run).value == output

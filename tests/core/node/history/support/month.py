@@ -33,7 +33,7 @@ def write_month(directory, runs, *, level=EVENT_LEVEL, with_snapshot=True):
     node, state, sample = node_id(storage.incarnation), State(), []
     storage.write_hard_state(HardState(1, node))
     entries = [Entry(1, 1, EntryKind.CONFIGURATION, encode_membership(Membership((node,))))]
-    for index, record in enumerate(_records(node, runs, sample, level), 2):
+    for index, record in enumerate(finished_runs(node, runs, sample, level), 2):
         entries.append(Entry(index, 1, EntryKind.RECORD, encode_record(record)))
         apply(state, index, entries[-1].payload, record)
         if len(entries) == 256:
@@ -50,15 +50,16 @@ def write_month(directory, runs, *, level=EVENT_LEVEL, with_snapshot=True):
     return sample
 
 
-def _records(node, runs, sample, level):
-    rng, began = Random(runs), time.time_ns() // 1_000_000 - SPAN_MS - 600_000
+def finished_runs(node, runs, sample, level, span_ms=SPAN_MS):
+    """The records of a period that ends now. Appends the ids of some runs to `sample`."""
+    rng, began = Random(runs), time.time_ns() // 1_000_000 - span_ms - 600_000
     yield Record(began, "founding", (ClusterFounded("month"), MemberNamed(NODE, node)))
     if level > 1:
         yield Record(began, "membership", (LevelRaised(level),))
     definition = Definition(command=("/bin/true",), visibility=Visibility.PUBLIC)
     declared = (DefinitionDeclared(number, job, Source.CONFIGURATION, definition) for number, job in enumerate(JOBS, 1))
     yield Record(began, "internal", tuple(declared))
-    step = SPAN_MS // runs
+    step = span_ms // runs
     for number in range(runs):
         run, job, at = rng.randbytes(10), rng.randrange(len(JOBS)), began + number * step
         if number % max(1, runs // 100) == 0:

@@ -16,6 +16,8 @@ from slimjobs.core.audit.archive.stores import open_store
 from slimjobs.core.audit.archive.view import ArchiveView, open_view
 from slimjobs.core.node.history.api import HistoryError
 from slimjobs.deploy.cli.archive import archive_errors, warn
+from slimjobs.deploy.cli.client import Row
+from slimjobs.deploy.cli.offline import plain_json
 from slimjobs.deploy.cli.offline_history import OfflineHistory
 from slimjobs.deploy.cli.options import MAX_MS, MIN_TIME_MS, ArchiveLocation
 from slimjobs.deploy.cli.tables import utc_time
@@ -31,11 +33,11 @@ def open_archive(archive: ArchiveLocation) -> Iterator[ArchiveView]:
     """Also converts the errors of reading it. With a public key, says how far the signed checkpoint reaches."""
     with archive_errors(), ExitStack() as stack:
         keys = None if archive.public_key is None else read_keys(archive.public_key)[0]
-        store, index = open_store(archive.location), open_index_store(archive.location, archive.index)
+        store, index = open_store(archive.location), open_index_store(archive.location, archive.index_location)
         with progress("parts") as report:
             view = stack.enter_context(open_view(store, index, keys, report, warn))
-        if archive.index is not None and not view.indexed_parts:
-            warn(f"{archive.index} has no usable index of this archive, so all parts were read")
+        if archive.index_location is not None and not view.indexed_parts:
+            warn(f"{archive.index_location} has no usable index of this archive, so all parts were read")
         if keys is not None:
             when = "" if (last := view.last_line(view.last_index)) is None else f", {utc_time(last.at)}"
             warn(f"verifying against the checkpoint of {keys[0].label}, which reaches index {view.last_index}{when}")
@@ -43,6 +45,14 @@ def open_archive(archive: ArchiveLocation) -> Iterator[ArchiveView]:
             yield view
         except replay.NoState as error:
             raise CommandError(ExitCode.FAILED, f"{error}. {_advice(view, error.gap)}") from None
+
+
+class _ArchivedHistory(OfflineHistory):
+    _queries: ArchiveQueries
+
+    def run_without_waits(self, run_id: str) -> Row | None:
+        detail = self._find(self._queries.run_without_waits, run_id)
+        return None if detail is None else plain_json(detail)
 
 
 @contextmanager
@@ -53,7 +63,7 @@ def open_archived_history(archive: ArchiveLocation) -> Iterator[OfflineHistory]:
             if view.last_line(gap.first - 1) is not None:
                 warn(f"{replay.describe_gap(view, gap)}; runs around it may be missing or incomplete")
         try:
-            yield OfflineHistory(queries, archive.location)
+            yield _ArchivedHistory(queries, archive.location)
         except HistoryError as error:
             raise CommandError(ExitCode.FAILED, str(error)) from None
 

@@ -233,7 +233,7 @@ def _duration(from_ms: int, to_ms: int) -> str:
 
 def _failure(source: HistorySource, run: Row, tail: int) -> list[str]:
     """A failed run with its reason, its caller and the end of its output."""
-    detail = JobRun(source.run(run["Id"]) or run)
+    detail = JobRun(source.run_without_waits(run["Id"]) or run)
     ran = _duration(run["StartTimestamp"], run["FinishTimestamp"])
     ended = local_time(run["FinishTimestamp"], dated=True)
     outcome = status_text(run).lower() if is_for_terminal() else "failed"

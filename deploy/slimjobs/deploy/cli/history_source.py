@@ -63,6 +63,10 @@ class HistorySource(ABC):
     def output(self, run_id: str, attempt: int | None, tail: int | None) -> Iterator[bytes]:
         """The output of an attempt, by default of the last one that has any. Raises `OutputNotFound`."""
 
+    def run_without_waits(self, run_id: str) -> Row | None:
+        """Like `run`, but `Waits` is not valid. To explain a wait, an archive must read all of that period."""
+        return self.run(run_id)
+
     def missing_periods(self) -> Sequence[tuple[int, int]]:
         """The periods that the history lacks, including the time before it begins."""
         return self.gaps or ([(0, self.begins_at)] if self.begins_at else [])

@@ -177,7 +177,7 @@ class ArchiveLocation(NamedTuple):
     """The values of `--archive`, `--index` and `--public-key`. Commands get them in the place of a data directory."""
 
     location: str
-    index: str | None = None
+    index_location: str | None = None
     public_key: Path | None = None
 
     def __str__(self) -> str:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, closing, contextmanager
-from functools import cached_property
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, nullcontext
+from functools import cached_property, lru_cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
@@ -47,11 +47,15 @@ class ArchiveQueries:
         self._batch_stack = self._stack.enter_context(ExitStack())
         self._batch: _Batch | None = None
         self._continuation: tuple[views.RunFilter, int | None] | None = None
+        self._last_run = lru_cache(1)(self._run_with_waits)  # `show` asks twice
 
     def close(self) -> None:
         self._stack.close()
 
     def run(self, run: RunId) -> views.HistoryResult[HistoryRunDetailJson | None]:
+        return self._last_run(run)
+
+    def _run_with_waits(self, run: RunId) -> views.HistoryResult[HistoryRunDetailJson | None]:
         selection = self._select(run)
         with self._history(selection.records()) as history:
             row = history.row(run).value
@@ -62,13 +66,18 @@ class ArchiveQueries:
         with self._history(selection.records()) as history:
             return history.run(run)
 
+    def run_without_waits(self, run: RunId) -> views.HistoryResult[HistoryRunDetailJson | None]:
+        """Its `waits` are not valid."""
+        with self._history_of(run) as history:
+            return history.run(run)
+
     def row(self, run: RunId) -> views.HistoryResult[StoredRun | None]:
         """The row's counts of other runs are not valid."""
-        with self._history(self._select(run).records()) as history:
+        with self._history_of(run) as history:
             return history.row(run)
 
     def output(self, run: RunId, attempt: int | None = None) -> views.HistoryResult[views.HistoryOutput | None]:
-        with self._history(self._select(run).records()) as history:
+        with self._history_of(run) as history:
             return history.output(run, attempt)
 
     def runs(
@@ -94,6 +103,11 @@ class ArchiveQueries:
     def _all_changes(self) -> HistoryReader:
         records = self._view.records(self._view.with_types(_CHANGE_TYPES), lambda line: line.type in _CHANGE_TYPES)
         return self._stack.enter_context(self._history((index, enqueuing_only(each, ())) for index, each in records))
+
+    def _history_of(self, run: RunId) -> AbstractContextManager[HistoryReader]:
+        if self._batch is not None and run_id_text(run) in self._batch.runs:  # a list asks about each of its rows
+            return nullcontext(self._batch.history)
+        return self._history(self._select(run).records())
 
     def _select(self, run: RunId) -> RunSelection:
         runs = {run_id_text(run)}

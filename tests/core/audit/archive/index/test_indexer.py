@@ -71,6 +71,7 @@ def test_indexer_yields_to_one_that_fetched_another_snapshot(archive):
     assert archive.add_index().verify().signed_snapshots == [10]
 
 
+@pytest.mark.slow
 def test_changed_file_is_refused_or_not_read(archive):
     def answers():
         with archive.view() as view, closing(ArchiveQueries(view)) as queries:
@@ -166,4 +167,4 @@ def test_format_is_unchanged(monkeypatch):
     archive = IndexedArchive(days_of_runs(170)).copy(per_part=1).add_index()
     assert archive.verify().recomputed_snapshots == 1
     name = max(name for name in archive.index.files if "heads" in name)
-    assert f"{name} {hashlib.sha256(archive.index.files[name]).hexdigest()[:16]}" == "GOLD"
+    assert hashlib.sha256(archive.index.files[name]).hexdigest()[:16] == "8156f87f50f4c55d"

@@ -8,6 +8,8 @@ from functools import partial
 from pathlib import Path
 from random import Random
 
+from msgspec.structs import replace
+
 from slimjobs.core.audit.archive import replay, selection
 from slimjobs.core.audit.archive.archiver import Archiver, ArchiverOptions
 from slimjobs.core.audit.archive.history import build_history
@@ -27,7 +29,7 @@ from slimjobs.core.node.event_feed.records import RecordPage, StoredRecord
 from slimjobs.core.node.history.conditions import ALL_ROWS
 from slimjobs.core.node.history.reader import HistoryReader
 from slimjobs.eventlog.events.record import encode_record
-from slimjobs.eventlog.events.runs import GroupEnqueued, RunEnqueued, run_id_text
+from slimjobs.eventlog.events.runs import GroupEnqueued, RunEnqueued, parse_run_id, run_id_text
 from slimjobs.eventlog.raft import Membership
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.requests import SnapshotHeader
@@ -145,6 +147,9 @@ def assert_same_history(view, store, folder, samples, *chosen):
         scanned = HistoryReader(connection, ALL_ROWS)
         for where in filters:
             assert all_pages(partial(indexed.runs, where)) == all_pages(partial(scanned.runs, where)), where
+        for listed in indexed.runs(RunFilter(), samples).value:
+            run = parse_run_id(listed.id)
+            assert replace(indexed.run_without_waits(run).value, waits=[]) == replace(scanned.run(run).value, waits=[])
         changes = [all_pages(partial(each.changes, ChangeFilter())) for each in (indexed, scanned)]
         assert changes[0] == changes[1]
         for run in (*chosen, *rng.sample(runs, min(samples, len(runs))), *groups[-1:]):

@@ -1,13 +1,20 @@
 """The signed archives and proofs of a released version can be verified, read and continued."""
 
+from pathlib import Path
+
 import pytest
 
 from slimjobs.core.audit.archive.archiver import Archiver, ArchiverOptions
+from slimjobs.core.audit.archive.index.forms import digested_state
 from slimjobs.core.audit.archive.index.indexer import Indexer
+from slimjobs.core.audit.archive.index.snapshots import encode_state
 from slimjobs.core.audit.archive.keys import read_signing_key
+from slimjobs.core.audit.archive.replay import state_at_index
 from slimjobs.core.audit.archive.sources import DirectorySource
 from slimjobs.core.audit.archive.stores import DirectoryStore
 from slimjobs.core.audit.archive.view import open_view
+from slimjobs.deploy.cli.log import state_at
+from slimjobs.projections.snapshot import snapshot_frames
 from tests.compatibility.mixed_versions.builds import THIRD_CODE, extract_release
 from tests.compatibility.public_surface import SLIMJOBS, Installation
 from tests.compatibility.releases import Archive, differences, expectations
@@ -49,7 +56,8 @@ def test_index_changes_neither_archive_nor_answers(release, name, expected, tmp_
     store, index = DirectoryStore(folder / "archive"), DirectoryStore(folder / "archive.index")
     source = DirectorySource(log.unpack(tmp_path / "data") / log.nodes[0])
     source.refresh()
-    list(Indexer(Archiver(store, key, source, ArchiverOptions()), index).steps())
+    archiver = Archiver(store, key, source, ArchiverOptions())
+    list(Indexer(archiver, index).steps())
 
     assert files_of(folder / "archive") == before
     verified = released_command.json("audit", "verify", store.location, "--key", folder / "test-only.key.pub")
@@ -57,8 +65,8 @@ def test_index_changes_neither_archive_nor_answers(release, name, expected, tmp_
     with open_view(store, index, key.verifiers) as view:
         assert view.indexed_parts == verified["Parts"]
         assert_same_history(view, store, tmp_path, 20)
-    replayed = SLIMJOBS.json("replay", "--archive", store.location)
-    assert replayed == SLIMJOBS.json("replay", "--at", verified["LastIndex"], "--directory", source.location)
+        logged = digested_state(snapshot_frames(state_at(Path(source.location), view.last_index)), archiver.digest_key)
+        assert encode_state(state_at_index(view, view.last_index)) == encode_state(logged)
 
 
 def test_archive_is_continued_from_its_upgraded_node(release, name, expected, tmp_path):

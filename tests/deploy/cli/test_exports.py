@@ -43,7 +43,7 @@ def query_results(export, folder):
     load, *queries = block.split("\n\n")
     with duckdb.connect(config={"autoinstall_known_extensions": False}) as database:
         database.execute("SET file_search_path = ?", [str(folder)])
-        database.execute("SET TimeZone = 'UTC'")
+        database.execute("SET TimeZone = 'Asia/Tokyo'")
         database.execute(load)
         return [database.sql(each).project("COLUMNS(*)::VARCHAR").fetchall() for each in queries]
 
@@ -118,8 +118,8 @@ def test_queries_of_the_manual(directory, tmp_path):
     export = output_of("history", "--csv", "--all-columns", "--directory", directory)
     images, late, failures = query_results(export, tmp_path)
     assert images == [
-        ("report", OLD, "1", "2023-11-14 22:13:20+00", "2023-11-14 22:13:20+00"),
-        ("report", NEW, "2", "2023-11-14 23:13:20+00", "2023-11-15 00:13:20+00"),
+        ("report", OLD, "1", "2023-11-14T22:13:20.000Z", "2023-11-14T22:13:20.000Z"),
+        ("report", NEW, "2", "2023-11-14T23:13:20.000Z", "2023-11-15T00:13:20.000Z"),
     ]
     assert (late, failures) == ([("report", run_id_text(run_of(1)), "00:10:00")], [(CUSTOMER, "1")])
     header, _, rows = export.partition("\n")

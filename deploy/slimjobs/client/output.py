@@ -20,6 +20,7 @@ _CAUSES: Final = {
     "disk": "the runner's disk was short of space, or failed",
     "engine": "the container engine or the kubelet did not keep it",
 }
+_RUNNER_AWAY: Final = "this is only the kept end: the rest of this output cannot be reached now"
 _NO_POSITION: Final = "a part of this output may be missing: it cannot be resumed where the connection broke"
 
 
@@ -56,7 +57,7 @@ class AttemptOutput:
             yield from self._read_kept(headers, b"".join(blocks))
             return
         parts = self._parts(blocks) if headers.get_content_type() == _NDJSON else ((each, None) for each in blocks)
-        if self._delivered and self._position is None:
+        if self.responses > 1 and self._position is None:
             parts = self._without_delivered(parts)
         for content, position in parts:
             self._position = position
@@ -94,7 +95,7 @@ class AttemptOutput:
             yield kept
         if "X-SlimFaas-Truncated" in headers:
             key = headers.get("X-SlimFaas-Left-Out-By", "KeepFailedOutputBytes or KeepSucceededOutputBytes")
-            self._on_notice(describe_kept_end(key))
+            self._on_notice(_RUNNER_AWAY if key == "unreachable" else describe_kept_end(key))
 
     def _parts(self, blocks: Iterable[bytes]) -> Iterator[tuple[bytes, str | None]]:
         """Each content, and the position after it."""

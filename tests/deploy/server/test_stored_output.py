@@ -139,7 +139,7 @@ def test_kept_end_stands_in_while_the_runner_is_away(tmp_path):
         runner.kill()
         text, headers = get(served.client, f"/runs/{run.id}/logs?timestamps=true")
         shown = [headers[f"X-SlimFaas-{name}"] for name in ("Output", "Timestamps", "Left-Out-By")]
-        assert (text, shown) == (WHOLE[-4096:], ["kept", "false", "KeepFailedOutputBytes"])
+        assert (text, shown) == (WHOLE[-4096:], ["kept", "false", "unreachable"])
         with pytest.raises(RequestRefused, match="cannot be deleted now"):
             served.client.delete_logs(run)
     with with_shared_runner(tmp_path, Node) as (served, _):

@@ -36,7 +36,7 @@ class WrittenOutput(NamedTuple):
     at_ms: int
 
     def times(self) -> _Track:
-        return _Track(encode_mark(0, self.at_ms, has_loss=False))
+        return _Track(encode_mark(0, self.at_ms, flags=0))
 
     def gap_cause(self) -> str:
         return ""

@@ -77,7 +77,7 @@ HEADERS: Final[Mapping[str, Schema]] = {
         "schema": {"type": "string"},
     },
     LEFT_OUT_BY: {
-        "description": "The setting or key that limited it, or `disk` or `engine`.",
+        "description": "The setting or key that limited it, or `disk`, `engine` or `unreachable`.",
         "schema": {"type": "string"},
     },
     HAS_TIMES: {

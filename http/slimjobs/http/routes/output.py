@@ -133,7 +133,8 @@ async def _any_output(
     is_wanted = kept is not None and kept.attempt == (attempt or run.attempts)
     if kept is not None and not kept.error and (is_wanted or not isinstance(missing, OutputUnavailable)):
         has_succeeded = run.status is HistoryStatus.SUCCEEDED and kept.attempt == run.attempts
-        return kept_response(arguments, kept, _KEEP_SUCCEEDED if has_succeeded else _KEEP_FAILED)
+        key = _KEEP_SUCCEEDED if has_succeeded else _KEEP_FAILED
+        return kept_response(arguments, kept, "unreachable" if isinstance(missing, OutputUnavailable) else key)
     if missing is not None:
         return _problem(missing, context)
     return plain_problem(404, why_no_output(run, attempt, kept, context.rights), context.path)

@@ -163,19 +163,26 @@ def test_crash_at_any_call_of_the_system_loses_nothing(tmp_path):
         assert not os.listdir(path / "outputs")
 
 
-def test_damaged_store_is_set_aside_and_a_newer_one_left_alone(tmp_path):
+def test_damaged_store_is_replaced_and_a_newer_one_left_alone(tmp_path):
     (tmp_path / STORE_NAME).write_bytes(noise(8192))
     disk = Disk(tmp_path)
     disk.outputs.retire(run := disk.ended(b"a"), [1])
     with pytest.raises(OSError, match="not a database"):
         disk.upkeep()
     disk.upkeep()
-    assert (disk.read(run), (tmp_path / "stored-output.damaged").exists()) == (b"a", True)
+    assert disk.read(run) == b"a"
     with closing(sqlite3.connect(tmp_path / STORE_NAME)) as newer:
         newer.execute("PRAGMA user_version = 2")
     with pytest.raises(OSError, match="format 2 is newer"):
         Disk(tmp_path, max_stored=0).upkeep()
     assert disk.read(run) == b"a"
+
+
+def test_expiry_on_a_full_disk_frees_the_space_at_once(tmp_path):
+    disk = Disk(tmp_path, total=10 * MIB)
+    disk.foreign = 8 * MIB
+    disk.outputs.retire(disk.ended(bytes(MIB)), [1])
+    assert disk.used() == 0
 
 
 def test_damaged_block_is_a_gap(tmp_path):

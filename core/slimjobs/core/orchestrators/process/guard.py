@@ -525,12 +525,12 @@ class TimedOutput:
         if self._marked and abs(at_ms - self._marked[0]) < MARK_INTERVAL_MS and self._marked[1] == self.flags:
             return
         self._times = self._times or OutputRing(self._times_path, self._times_limit)
-        self._times.write(encode_mark(self._text.written, at_ms, has_loss=self.flags))
+        self._times.write(encode_mark(self._text.written, at_ms, self.flags))
         self._marked = at_ms, self.flags
 
 
-def encode_mark(position: int, at_ms: int, *, has_loss: bool) -> bytes:
-    return position.to_bytes(8) + at_ms.to_bytes(7) + bytes([has_loss])
+def encode_mark(position: int, at_ms: int, flags: int) -> bytes:
+    return position.to_bytes(8) + at_ms.to_bytes(7) + bytes([flags])
 
 
 def _whole_marks(limit: int) -> int:

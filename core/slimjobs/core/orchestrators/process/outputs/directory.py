@@ -122,7 +122,7 @@ class Outputs:
         """An output that is stored or waits for that. Raises `OutputMissing`."""
         with self._renaming:
             label = self._waiting.get((uid, attempt))
-        if label is not None:
+        if label is not None and label.expires_at > self._now_ms():
             with suppress(FileNotFoundError):
                 return self._open_waiting(label)
         if (stored := self._store.open(uid, attempt, self._now_ms())) is None:
@@ -132,9 +132,15 @@ class Outputs:
         return stored
 
     def retire(self, run: RunObject, attempts: Iterable[int]) -> None:
-        """Have the outputs of these ended attempts stored, or remove them if the job stores none."""
+        """Have the outputs of these ended attempts stored, or remove them if the job stores none.
+
+        Without any room for a store they go at once: runs may be expiring early because the log waits for their space.
+        """
+        room = 0
+        with suppress(OSError):
+            room = _spare_bytes(self._volume()) + self._store.size()
         for attempt in attempts:
-            if run.program.store_output_days:
+            if run.program.store_output_days and room + allocated_bytes(self.path(run.uid, attempt)) > 0:
                 self._enqueue(run, attempt, stored_until(run, self._now_ms()))
             else:
                 self._remove_live(run.uid, attempt)
@@ -167,7 +173,7 @@ class Outputs:
     def upkeep(self, objects: Iterable[RunObject]) -> Iterator[bool]:
         """Do what is due now. It yields between short steps, so that a closing runner need not wait for all."""
         volume = self._volume()
-        spare = volume.free - volume.allowance - min(volume.total // 2, RESERVE_BYTES)
+        spare = _spare_bytes(volume)
         self._enqueue_large(objects, -spare)
         sizes = {label: allocated_bytes(self._waiting_path(label)) for label in self._waiting_labels()}
         limit = self._limit(volume, spare + sum(sizes.values()))
@@ -251,6 +257,10 @@ class Outputs:
 def stored_until(run: RunObject, now_ms: int) -> int:
     """Until when the outputs of an object are stored, in Unix ms."""
     return (run.ended_at_ms or now_ms) + run.program.store_output_days * DAY_MS
+
+
+def _spare_bytes(volume: Volume) -> int:
+    return volume.free - volume.allowance - min(volume.total // 2, RESERVE_BYTES)
 
 
 def _written(files: OutputFiles) -> OutputFiles:

@@ -167,8 +167,8 @@ class OutputStore:
             except sqlite3.Error as error:
                 self.close()
                 if getattr(error, "sqlite_errorcode", 0) & 0xFF in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB):
-                    damaged = self._path.replace(self._path.with_suffix(".damaged"))
-                    _log.error("the stored output is damaged, and was set aside", path=str(damaged), error=str(error))
+                    self._path.unlink()  # set aside, it would escape the limits and every request to delete output
+                    _log.error("the stored output is damaged, and was removed", path=str(self._path), error=str(error))
                 raise OSError(f"{self._path.name}: {error}") from error
 
     def _connect(self) -> sqlite3.Connection:

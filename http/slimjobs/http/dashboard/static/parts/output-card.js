@@ -30,6 +30,7 @@ const BADGES = { stored: "Stored", kept: "Kept copy" };
 const CAUSES = {
   disk: "The runner's disk was short of space, or failed.",
   engine: "The container engine or the kubelet did not keep it.",
+  unreachable: "The rest cannot be reached now.",
   kept: "",
 };
 

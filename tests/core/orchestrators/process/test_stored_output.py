@@ -158,6 +158,8 @@ def test_crash_at_any_call_of_the_system_loses_nothing(tmp_path):
     assert any((path / f"{STORE_NAME}-journal").exists() for path, _ in copies)
     for path, uids in copies:
         restarted = Disk(path, uids=uids)
+        if uids:  # the object still exists, so it expires again
+            restarted.outputs.retire(run, [1])
         restarted.upkeep()
         assert (restarted.read(older), restarted.read(run, timestamps=True)) == (b"older\n", expected)
         assert not os.listdir(path / "outputs")

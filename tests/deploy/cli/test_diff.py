@@ -79,6 +79,34 @@ def test_values_of_variables_are_compared_but_not_printed(file, options, old, ne
     assert "secret" not in output
 
 
+@pytest.mark.parametrize(
+    ("old", "new", "code", "words"),
+    [
+        ("{name: B, value: secret-1}", "B=secret", 2, "Environments[0] (line 9, column 20): expected an object"),
+        ("[{name: D, value: secret-1}]", "D=secret", 2, "expected an array"),
+        ("B, value: secret-1", "B, value:secret", 2, "space after ':'"),
+        ("B, value: secret-1", "B, value: a,secret", 2, "contains ',' in quotes"),
+        ("B, value: secret-1", "B, vaule: secret", 2, "did you mean 'value'"),
+        ("B, value: secret-1", "B, value: !%c0%80secret ", 2, "begins with '!' in quotes"),
+        ("{Default: secret-1}", "secret", 2, "expected a declaration"),
+        ("Z: {Default: secret-1}", "Z=secret", 2, "cannot be the name"),
+        ("DAY: secret-1", "DAY:secret", 2, "is not the name"),
+        ("{name: C, value: secret-1}", "C=secret", 1, "(hidden)"),
+        ("[{name: C, value: secret-1}]", "{C: secret}", 1, "(hidden)"),
+        ("C, value: secret-1", "C, Value: secret", 1, "(hidden)"),
+        ("{spec:", "{metadata: {labels: {env: staging}}, spec:", 1, '"staging"'),
+    ],
+)
+def test_variable_in_a_wrong_form_is_not_printed(file, old, new, code, words):
+    found, output = run(JOBS.replace(old, new), "--against", file)
+    assert (found, words in output, "secret" in output) == (code, True, False), output
+
+
+def test_syntax_error_in_json_prints_no_variable(file):
+    code, output = run('{"Configurations": {"a": {"Environments": [{"value": secret}]}}}', "--against", file)
+    assert (code, "needs double quotes" in output, "secret" in output) == (2, True, False)
+
+
 def test_every_failure_exits_with_2(file):
     [port] = free_ports(1)
     for text, options, words in (

@@ -7,7 +7,7 @@ service of another version. Kinds, actions and fields have the names that `slimj
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -147,11 +147,25 @@ def _mark_secrets(kind: str, key: str, value: Any) -> object:
         return {name: _Secret(each) for name, each in value.items()}
     if key == "Parameters":
         return {name: _mark_key(each, "Default") for name, each in value.items()}
-    return _mark_key(value, "value") if key in ("Environments", "PodTemplate") else value
+    if key == "Environments":
+        return _mark_variables(value)
+    if key == "PodTemplate":  # a probe's headers have values too
+        return _mark_key(_mark_key(value, "value"), "env", _mark_variables)
+    return value
 
 
-def _mark_key(value: object, secret: str) -> object:
+def _mark_variables(value: object) -> object:
+    """Only Kubernetes validates a PodTemplate, so a variable may have another form, such as `NAME=value`."""
+    if isinstance(value, list):
+        return list(map(_mark_variables, value))
+    if isinstance(value, str) and "=" not in value:  # a label such as `env: staging`
+        return value
+    is_variable = isinstance(value, dict) and value.keys() <= {"name", "value", "valueFrom"}
+    return _mark_key(value, "value") if is_variable else _Secret(value)
+
+
+def _mark_key(value: object, secret: str, mark: Callable[[object], object] = _Secret) -> object:
     """The value with that of this key marked, at any depth."""
     if isinstance(value, dict):
-        return {key: _Secret(each) if key == secret else _mark_key(each, secret) for key, each in value.items()}
-    return [_mark_key(each, secret) for each in value] if isinstance(value, list) else value
+        return {key: mark(each) if key == secret else _mark_key(each, secret, mark) for key, each in value.items()}
+    return [_mark_key(each, secret, mark) for each in value] if isinstance(value, list) else value

@@ -12,6 +12,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration import readers
+from slimjobs.core.json.credentials import is_hidden_key
 from slimjobs.core.json.tree import JsonLocation, printable
 from slimjobs.eventlog.events.definitions import Parameter, ParameterType, ParameterValue
 from slimjobs.projections.runs.parameters import MAX_PARAMETER_INTEGER, canonical_text, typed_value
@@ -34,7 +35,7 @@ def read_parameters(location: JsonLocation) -> tuple[Parameter, ...]:
     for name, member in location.members():
         if not re.fullmatch(PARAMETER_NAME, name):
             rule = "use at most 128 letters, digits and '_', and start with no digit"
-            member.error(f"'{printable(name)}' cannot be the name of a variable: {rule}", at_key=True)
+            member.error(f"'{_shown(name, member)}' cannot be the name of a variable: {rule}", at_key=True)
         elif re.fullmatch(_RESERVED_NAME, name):
             member.error(f"the name '{name}' is reserved for the variables that the service sets", at_key=True)
         elif name.upper() in declared:
@@ -45,6 +46,10 @@ def read_parameters(location: JsonLocation) -> tuple[Parameter, ...]:
     elif error := size_error(ParameterValue(each.name, each.default) for each in declared.values()):
         location.error(error)
     return tuple(declared.values())
+
+
+def _shown(name: str, member: JsonLocation) -> str:
+    return "..." if is_hidden_key(member.path, name) else printable(name)
 
 
 def _read_parameter(name: str, location: JsonLocation) -> Parameter:
@@ -107,7 +112,7 @@ def read_parameter_values(location: JsonLocation) -> tuple[ParameterValue, ...] 
             location.error(f"must have at most {MAX_PARAMETERS} parameters")
             break
         if not re.fullmatch(PARAMETER_NAME, name):
-            member.error(f"'{printable(name)}' is not the name of a parameter", at_key=True)
+            member.error(f"'{_shown(name, member)}' is not the name of a parameter", at_key=True)
         elif name in values:
             member.error(f"'{name}' is given twice", at_key=True)
         elif member.value is not None:

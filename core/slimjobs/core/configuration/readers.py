@@ -16,7 +16,7 @@ from typing import Final, Generic, TypeVar
 import msgspec
 
 from slimjobs.core.configuration.nearest import did_you_mean
-from slimjobs.core.json.credentials import is_hidden_key
+from slimjobs.core.json.credentials import holds_variables, is_hidden_key
 from slimjobs.core.json.tree import JsonLocation, JsonMembers, JsonNumber, printable, to_builtins
 
 MAX_INTEGER: Final = 2**31 - 1  # Kubernetes stores counts and seconds as int32
@@ -115,6 +115,10 @@ class Field(msgspec.Struct, Generic[_T_co], frozen=True):
 
 def report_unknown(member: JsonLocation, noun: str, key: str, known: Collection[str]) -> None:
     """Report an unknown key, with the most similar known one, or with all of them if they are few."""
+    if member.value is None and member.parent and holds_variables(member.parent.path):  # YAML's `{value: a,b}`
+        advice = "put text that contains ',' in quotes, and a space after ':'"
+        member.parent.error(f"has an unknown {noun} without a value; {advice}")
+        return
     if is_hidden_key(member.path, key):
         member.error(f"unknown {noun} '...'", at_key=True)
         return

@@ -1,4 +1,7 @@
-"""Keeps the URL and secret of a webhook out of errors. A mistake can put them anywhere, even into a key."""
+"""Keeps the URL and secret of a webhook, and the values of variables, out of the errors of a configuration.
+
+A mistake can put them anywhere, even into a key.
+"""
 
 from __future__ import annotations
 
@@ -7,18 +10,25 @@ from collections.abc import Sequence
 from typing import Final
 
 _PLAIN_KEY: Final = r"(?:[A-Za-z0-9_-]{1,24}|[a-z0-9._-]{1,40})"  # a known key or a name, but hardly a secret
+_NAME: Final = r"[\w.-]*"  # not `NAME=value` or `NAME:value`
 _CREDENTIAL: Final = r"""(https?://|whsec_)[^\s"']+"""
 
 
 def may_hold_credentials(path: Sequence[str | int]) -> bool:
     """Whether an error at this path of the configuration must not quote the value that it found."""
     keys = [str(step).casefold() for step in path]
-    return keys[:1] in (["webhooks"], ["webhook"]) or keys[2:3] == ["notify"]
+    return keys[:1] in (["webhooks"], ["webhook"]) or keys[2:3] == ["notify"] or holds_variables(path)
+
+
+def holds_variables(path: Sequence[str | int]) -> bool:
+    """Whether this path leads into the variables or parameters of a configuration's job or schedule."""
+    keys = [str(step).casefold() for step in path]
+    return keys[:1] in (["configurations"], ["schedules"]) and bool({"environments", "parameters", "env"} & {*keys[2:]})
 
 
 def is_hidden_key(path: Sequence[str | int], key: str | int) -> bool:
     """Whether an error at this path must not quote this key."""
-    return may_hold_credentials(path) and not re.fullmatch(_PLAIN_KEY, str(key))
+    return may_hold_credentials(path) and not re.fullmatch(_NAME if holds_variables(path) else _PLAIN_KEY, str(key))
 
 
 def shown_path(path: Sequence[str | int]) -> list[str | int]:

@@ -22,6 +22,7 @@ MIN_VALUE_SIZE: Final = 16
 
 _LOADER: Final = yaml.CBaseLoader if yaml.__with_libyaml__ else yaml.BaseLoader
 _MERGE: Final = "<<"
+_NO_TAGS: Final = "tags and includes are not supported; put text that begins with '!' in quotes"
 _PASTED_SPACE: Final = re.compile(r"(?m)^[ -]*([\w<.-]+:)?\xa0")
 _UNQUOTED_CRON: Final = re.compile(r"(?i)\bSchedule: +(\*[\w*/,-]*(?: +[\w*?][\w*?/,#-]*){4}(?<!,)|@\w+)")
 
@@ -90,6 +91,9 @@ class _Builder:
         except yaml.reader.ReaderError as error:
             character = chr(error.character)
             raise self.stop(self.text.find(character), f"YAML does not allow the character {character}") from None
+        except UnicodeDecodeError:  # libyaml accepts %-escapes in a tag that are not UTF-8, and gives no position
+            escape = re.search("(?i)%[c-f][0-9a-f]%", self.text)
+            raise self.stop(escape.start() if escape else 0, _NO_TAGS) from None
         return root
 
     def stop(self, at: int, message: str) -> StopParsing:
@@ -103,7 +107,7 @@ class _Builder:
         if isinstance(event, yaml.AliasEvent):
             return self.alias(event.anchor, at)
         if event.tag is not None:
-            raise self.stop(at, "tags and includes are not supported; put text that begins with '!' in quotes")
+            raise self.stop(at, _NO_TAGS)
         if isinstance(event, yaml.ScalarEvent):
             value = event.value if event.style or event.value not in NULLS else None
             offsets = Offsets(value=at) if event.style else _UnquotedOffsets(value=at)

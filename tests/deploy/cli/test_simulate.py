@@ -11,6 +11,8 @@ from slimjobs.deploy.cli.simulate import simulate
 from slimjobs.deploy.exits import CommandError
 from slimjobs.deploy.simulation import forecast
 from slimjobs.testing import Simulation
+from tests.support import nodes
+from tests.support.processes import until
 
 MINUTE, START = 60_000, 1_893_456_000_000
 HOURLY = {"Schedule": "0 * * * *"}
@@ -130,6 +132,15 @@ def test_wrong_options_are_named(options, message):
     code, output = run(SHARED_POOL, options)
     assert code == 2
     assert message in output
+
+
+@pytest.mark.slow
+def test_sigterm_leaves_no_files(tmp_path):
+    (file := tmp_path / "jobs.json").write_text(json.dumps(configuration({"a": HOURLY}, a={})))
+    with nodes.started([*nodes.SLIMJOBS, "simulate", str(file), "--for", "4000d"], TMPDIR=str(tmp_path)) as process:
+        until(lambda: any(tmp_path.glob("*/*")), "the simulation has files")
+        process.terminate()
+        assert (process.wait(), list(tmp_path.iterdir())) == (143, [file])
 
 
 def test_limit_counts_follow_ups(monkeypatch):

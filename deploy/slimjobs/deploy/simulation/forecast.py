@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import dataclasses
+import os
+import shutil
+import signal
 import sys
 from collections import Counter, defaultdict
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import closing
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -117,8 +120,8 @@ async def forecast(scenario: Scenario, seed: int, report: Callable[[int], None])
         scenario.settings, retention_days=len(period) / DAY_MS + 30, retention_bytes=sys.maxsize
     )
     with (
-        TemporaryDirectory(prefix="slimjobs-simulation-") as directory,
-        closing(SimulationEngine(Path(directory), settings, period.start, seed)) as engine,
+        _temporary_directory() as directory,
+        closing(SimulationEngine(directory, settings, period.start, seed)) as engine,
     ):
         await engine.configure(scenario.configuration)
         for job, behaviour in scenario.behaviours.items():
@@ -131,6 +134,22 @@ async def forecast(scenario: Scenario, seed: int, report: Callable[[int], None])
         jobs = await _job_forecasts(engine, observer, scenario)
     pools = [PoolForecast(name, state.pools.slots.get(name), observer.pool_peaks[name]) for name in pool_names(state)]
     return Forecast(seed, observer.findings.in_order(), jobs, pools)
+
+
+@contextmanager
+def _temporary_directory() -> Iterator[Path]:
+    """Also removed at SIGTERM, with which a pipeline cancels a step."""
+
+    def end(number: int, _: object) -> None:
+        shutil.rmtree(directory, ignore_errors=True)
+        os._exit(128 + number)  # an exception could arrive inside trio's scheduler
+
+    with TemporaryDirectory(prefix="slimjobs-simulation-") as directory:
+        previous = signal.signal(signal.SIGTERM, end)
+        try:
+            yield Path(directory)
+        finally:
+            signal.signal(signal.SIGTERM, previous)
 
 
 def _scheduled_runs(state: State, period: range) -> int:

@@ -1,5 +1,6 @@
 """`ReplaceQueued`: who replaces whom, the bound of a debounce, and the place that a replacement takes over."""
 
+import tracemalloc
 from random import Random
 
 import pytest
@@ -127,3 +128,20 @@ def test_snapshot_restores_places_out_of_order():
     log.state = restored
     new = log.enqueue("fib", keys[260])
     assert order(log).index(new) == 260
+
+
+@pytest.mark.parametrize("caller", ["admin", "external"], ids=["replaced", "spared"])
+def test_short_batch_does_not_hold_the_earlier_runs_decoded(caller):
+    log, dense = busy(), Overrides(args=("ab",) * 1000)
+    log.configure({"fib": replace(JOB, allowed_overrides=("Args", "ConcurrencyKey")), "default": JOB})
+    keys = [f"key{number}" for number in range(40)]
+    send(log, "admin", *(replace(dense, concurrency_key=key) for key in keys))
+    requests = tuple(RunRequest(run_of(100 + at), "fib", Overrides(concurrency_key=key)) for at, key in enumerate(keys))
+    tracemalloc.start()
+    try:
+        decision = decide_trigger(log.state, Trigger(requests, caller == "admin"), log.limits, False, log.now)
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert len(decision.events) == len(keys) * (2 if caller == "admin" else 1)
+    assert peak < 5 * dense.decoded_bytes

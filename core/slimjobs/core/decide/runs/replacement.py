@@ -18,8 +18,9 @@ from slimjobs.core.decide.commands import Trigger
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.errors import FieldError, Invalid
 from slimjobs.core.decide.runs.eviction import with_cancellation_evictions
+from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import CANCELLED, RunDue, RunEnqueued, RunFailed
+from slimjobs.eventlog.events.runs import CANCELLED, RunDue, RunEnqueued, RunFailed, RunId
 from slimjobs.projections.queues.lanes import replaceable_runs
 from slimjobs.projections.runs.replacement import replaces
 from slimjobs.projections.state import State, queued_numbers, unpack_queued
@@ -33,14 +34,14 @@ MAX_REPLACED: Final = 1000
 
 def with_replacements(
     state: State, command: Trigger, events: list[Event], limits: Limits, wall_ms: int
-) -> tuple[list[Event], Sequence[RunEnqueued]] | Invalid:
+) -> tuple[list[Event], Sequence[RunId]] | Invalid:
     """The trigger's events with the replacements, and the runs that these remove from the present queues."""
     new = {event.run: event for event in events if type(event) is RunEnqueued and _may_replace(state, event)}
     if not new:
         return events, ()
     queued: dict[tuple[str, str], list[RunEnqueued]] = {}
     cancelled: list[tuple[str, RunFailed]] = []
-    leaving: list[RunEnqueued] = []
+    leaving: list[RunId] = []
     for event in (new[each.run] for each in command.runs if each.run in new):  # the last of a batch wins
         subject = event.job, event.overrides.concurrency_key or ""
         earlier = queued.get(subject) or list(_queued_runs(state, event.definition, *subject))
@@ -49,7 +50,7 @@ def with_replacements(
         queued[subject] = [*(each for each in earlier if each not in replaced), new[event.run]]
         queue = state.versions[event.definition].name
         cancelled += ((queue, RunFailed(each.run, CANCELLED, replaced_by=event.run)) for each in replaced)
-        leaving += (each for each in replaced if each.run not in new)
+        leaving += (each.run for each in replaced if each.run not in new)
         if len(cancelled) > MAX_REPLACED:
             return Invalid(
                 (FieldError("", f"a request may replace at most {MAX_REPLACED} runs; send smaller batches"),)
@@ -73,9 +74,11 @@ def _may_replace(state: State, event: RunEnqueued) -> bool:
 
 
 def _queued_runs(state: State, definition: int, job: str, key: str) -> Iterator[RunEnqueued]:
+    """The runs that may be replaced, with only the key of their input. The rest can take 20 times its stored size."""
     for run in replaceable_runs(state.queue_of(definition), job, key):
-        packed = state.queued[run]
-        yield unpack_queued(packed).enqueued(run, queued_numbers(packed).definition)
+        queued = unpack_queued(packed := state.queued[run])
+        queued.overrides, queued.path = Overrides(concurrency_key=queued.overrides.concurrency_key), ""
+        yield queued.enqueued(run, queued_numbers(packed).definition)
 
 
 # Only a run of the same owner passes on its bound. Otherwise an external caller could shorten an administrator's delay.

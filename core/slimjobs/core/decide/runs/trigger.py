@@ -29,7 +29,7 @@ from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.queues.order import band_of
 from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE
 from slimjobs.projections.runs.listing import oldest_tombstone
-from slimjobs.projections.state import DEFAULT_DEFINITION, State, Version, caller_bytes
+from slimjobs.projections.state import DEFAULT_DEFINITION, State, Version, caller_bytes, queued_numbers, unpack_queued
 
 _TRY_LATER = "Nothing was enqueued; try again once some have started."
 
@@ -236,7 +236,7 @@ def over_limits(
     resolved: ResolvedRequest,
     limits: Limits,
     wall_ms: int,
-    leaving: Sequence[RunEnqueued] = (),
+    leaving: Sequence[RunId] = (),
 ) -> errors.Refusal | None:
     """The refusal if the queues or the idempotency keys have no room for these runs, in place of `leaving`.
 
@@ -264,9 +264,10 @@ def over_limits(
         total = shown_total(command.rights, len(state.groups))
         usage = f"{total} groups are unfinished{_batch_note(groups)}; the limit is {limits.groups}"
         return errors.QueueFull.of(usage, "Nothing was enqueued; try again once some have ended.")
-    for each in leaving:
-        counts[state.versions[each.definition].name] -= 1
-        size -= caller_bytes(each.overrides, each.path)
+    for run in leaving:
+        queued = unpack_queued(packed := state.queued[run])
+        counts[state.versions[queued_numbers(packed).definition].name] -= 1
+        size -= caller_bytes(queued.overrides, queued.path)
     if state.queued_bytes + size > limits.queued_bytes:
         total = shown_total(command.rights, state.queued_bytes, "too many")
         usage = f"The overrides and paths of the queued runs take {total} bytes"

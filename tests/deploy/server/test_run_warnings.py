@@ -18,7 +18,8 @@ def served(tmp_path_factory):
     plain = {"Command": ["sh", "-c", 'echo done; printf %s "$0" > "$SLIMFAAS_RESULT_FILE"'], "KeepResult": True}
     variables = [{"name": name, "valueFrom": {"file": str(root / name)}} for name in ("USER", "PW")]
     dump = {**plain, "Environments": variables, "Visibility": "Public", "TtlSecondsAfterFinished": 3600}
-    with node(root / "data", {"plain": plain, "dump": dump, "all": {"GroupOf": ["plain"]}}) as running:
+    jobs = {"plain": plain, "dump": dump, "sized": {**plain, "Resources": {"Limits": {"memory": "1Gi"}}}}
+    with node(root / "data", jobs | {"all": {"GroupOf": ["plain", "sized"]}}) as running:
         yield running.ready()
 
 
@@ -57,3 +58,10 @@ def test_group_warns_of_null_items_and_of_a_key_without_a_cap(served, route):
         assert text in warning
         assert "Warnings" not in post(served, f"/{route}/plain", **body)
     assert "Warnings" not in post(served, f"/{route}/all")
+
+
+@pytest.mark.parametrize("route", ["job", "dry-run"])
+def test_memory_of_items_gets_one_warning_that_names_only_the_group(served, route):
+    items = [{"Name": "plain"}, *[{"Name": "sized", "Resources": {"Limits": {"memory": "512m"}}}] * 2]
+    [warning] = post(served, f"/{route}/all", Items=items)["Warnings"]
+    assert ("512Mi" in warning, "sized" in warning) == (True, False)

@@ -6,7 +6,7 @@ Each warning begins with the job's name.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from functools import lru_cache, partial
 from typing import Final, NamedTuple
@@ -179,15 +179,21 @@ def job_warnings(
             yield InputWarning(f"{name}: {key} {effect}", severity)
     template = definition.pod_template if viewer.is_admin else None
     images, amounts = ((), ()) if template is None else _images_and_amounts(template)
-    for resource, amount in (*definition.resources.requests.items(), *definition.resources.limits.items(), *amounts):
-        if resource in _SIZE_RESOURCES and (advice := _unit_advice(amount)):
-            yield InputWarning(f"{name}: its {resource} {advice}")
+    resources = definition.resources
+    yield from size_warnings(name, (*resources.requests.items(), *resources.limits.items(), *amounts))
     for image in (definition.image, *definition.images_whitelist, *images):
         if not image.isascii():
             shown = visible(shortened(image, 200))
             yield strict_warning(
                 f"{name}: the image '{shown}' cannot be pulled: names of images have only ASCII characters"
             )
+
+
+def size_warnings(name: str, amounts: Iterable[tuple[str, str]]) -> Iterator[InputWarning]:
+    """Warn of requests and limits, given as resource and amount, that probably have the wrong unit."""
+    for resource, amount in amounts:
+        if resource in _SIZE_RESOURCES and (advice := _unit_advice(amount)):
+            yield InputWarning(f"{name}: its {resource} {advice}")
 
 
 @lru_cache(maxsize=4)  # each run of a batch may ask

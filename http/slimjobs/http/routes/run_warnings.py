@@ -8,7 +8,8 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.combinations import key_warnings
-from slimjobs.core.configuration.job_warnings import job_warnings
+from slimjobs.core.configuration.job_warnings import job_warnings, size_warnings
+from slimjobs.core.decide.commands import ItemRequest
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.projections.runs.effective import effective
@@ -34,4 +35,14 @@ def run_warnings(api: ApiContext, context: RequestContext, runs: Iterable[tuple[
             found |= dict.fromkeys(each.text for each in key_warnings(version.name, definition, rest))
         if len(found) >= MAX_WARNINGS:
             break
+    return tuple(found)
+
+
+def item_warnings(group: str, items: Iterable[ItemRequest]) -> tuple[str, ...]:
+    """The warnings about the items' own sizes. They say nothing of the items' jobs, which the caller may not see."""
+    found: dict[str, None] = {}
+    for item in items:
+        if (resources := item.overrides.resources) is not None and len(found) < MAX_WARNINGS:
+            amounts = *resources.requests.items(), *resources.limits.items()
+            found |= dict.fromkeys(each.text for each in size_warnings(f"{group}, an item", amounts))
     return tuple(found)

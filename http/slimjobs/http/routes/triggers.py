@@ -39,7 +39,7 @@ from slimjobs.http.routes.creation import REPLAYABLE, CreatedJson, created, not_
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
 from slimjobs.http.routes.parameters import JOB, KEY, Id, Parameter, RouteArguments, in_path
 from slimjobs.http.routes.query_warnings import query_warnings
-from slimjobs.http.routes.run_warnings import run_warnings
+from slimjobs.http.routes.run_warnings import item_warnings, run_warnings
 from slimjobs.http.routes.trigger_bodies import (
     BATCH_ITEM,
     MAX_BATCH,
@@ -240,7 +240,7 @@ async def _send_single(
         [requested], reply = command.runs, await send(command)
         if not isinstance(reply.value, RunsAccepted | DryRun):
             return reply, requested.run, ()
-        warnings = run_warnings(api, context, [(job, requested.overrides)])
+        warnings = run_warnings(api, context, [(job, requested.overrides)]) + item_warnings(job, requested.items)
         if has_null_items and takes_items(api, context, job):  # Go and SQL write an empty list like that
             warnings += (f"{job}: Items is null, which is not an empty list: each job of the group runs once",)
         return reply, requested.run, warnings

@@ -11,7 +11,7 @@ from slimjobs.core.machine.requests.queries import ShowRun, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Expire, Phase, Unavailable, Unobserved
 from slimjobs.core.supervisor.foreign_jobs import ABANDONED_TTL_SECONDS
-from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.queues import QueueLimitChanged
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import BackupRestored
@@ -282,3 +282,21 @@ def test_only_former_clusters_hold_slots_in_a_shared_runner():
     flush(world)
     assert [each.cluster for each in state.foreign_clusters] == ["recovered", "restored"]
     assert state.held_slots() == {"fib": 2}
+
+
+@pytest.mark.parametrize("is_listed", [True, False], ids=["after the first list", "before it"])
+@pytest.mark.parametrize("key_cap", [1, 2])
+def test_running_job_holds_a_slot_of_every_key(is_listed, key_cap):
+    job = msgspec.structs.replace(definition(9), number_parallel_per_key=key_cap)
+    world = World({"fib": job}, MachineSettings(installation=OURS))
+    world.settle_node()
+    old, keyed = foreign(world), [new_run() for _ in range(key_cap)]
+    if is_listed:
+        flush(world)
+    world.request(Trigger(tuple(RunRequest(run, "fib", Overrides(concurrency_key="acme")) for run in keyed), True))
+    without_key = trigger(world)
+    assert started(world) == {*keyed[:-1], without_key}
+    [why] = world.request(ShowRun("fib", keyed[-1], True)).why
+    assert (why.kind, "1 by a running Job from before" in why.detail) == (WhyKind.KEY, True)
+    world.orchestrator.vanish(old.name)
+    assert started(world) == {*keyed, without_key}

@@ -75,10 +75,9 @@ def _effects_failing(state: State, event: cluster.EffectsFailing) -> None:
 
 def _foreign_jobs_changed(state: State, event: ForeignJobsChanged) -> None:
     state.foreign_clusters = event.clusters
-    for queue in state.queues.values():
-        set_predecessors(state, queue, 0)
-    for held in event.held:
-        set_predecessors(state, state.queues[held.definition], held.slots)
+    held = dict.fromkeys(state.queues, 0) | {each.definition: each.slots for each in event.held}
+    for name, slots in held.items():
+        set_predecessors(state, state.queues[name], slots)
 
 
 def _reset_clock(state: State, at: int) -> None:

@@ -44,6 +44,7 @@ def set_predecessors(state: State, queue: Queue, slots: int) -> None:
     """Sets the number of slots that Jobs of earlier clusters hold."""
     _count_in_pools(state, queue, slots - queue.predecessors)
     queue.predecessors = slots
+    queue.keys.set_cap(queue.keys.cap, slots)
     state.changed_queues.add(queue.name)
 
 
@@ -53,7 +54,7 @@ def set_shared_limits(state: State, queue: Queue, pool: str | None, key_cap: int
     _count_in_pools(state, queue, -taken)
     queue.pools = (POOL_OF_ALL,) if pool is None or pool == POOL_OF_ALL else (pool, POOL_OF_ALL)
     _count_in_pools(state, queue, taken)
-    queue.keys.set_cap(key_cap)
+    queue.keys.set_cap(key_cap, queue.predecessors)
     state.changed_queues.add(queue.name)
 
 

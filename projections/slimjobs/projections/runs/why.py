@@ -130,7 +130,8 @@ def _cap_reason(state: State, queue: Queue) -> Why:
 def _key_reason(state: State, queue: Queue, key: str | None, place: int, since: int) -> Why:
     holders = [run for run, each in queue.holders.items() if each == key]
     holders.sort(key=lambda run: (state.active[run].admission if run in state.active else 0, run))
-    detail = f"{key_detail(len(holders), queue.keys.cap or 0)}{_by_deleted(_count_deleted(state, holders))}."
+    others = _by_deleted(_count_deleted(state, holders)) + _by_predecessors(queue.predecessors)
+    detail = f"{key_detail(len(holders) + queue.predecessors, queue.keys.cap or 0)}{others}."
     if ahead := queue.keys.blocked(queue.lanes, place, key):
         detail += f" Runs with this key ahead in the queue: {ahead}."
     return Why(WhyKind.KEY, detail, since, tuple(map(run_id_text, holders[:MAX_IDS])))
@@ -184,6 +185,11 @@ def why_held_back(queue: Queue, predecessors: int) -> Why:
 def why_held_back_by_pool(pool: str, predecessors: int) -> Why:
     """The same as `why_held_back`, for the slots of a pool."""
     return Why(WhyKind.POOL, f"All slots of the pool '{pool}' are held{_by_predecessors(predecessors)}.")
+
+
+def why_held_back_by_key(predecessors: int) -> Why:
+    """The same as `why_held_back`, for the slots of a concurrency key."""
+    return Why(WhyKind.KEY, f"All slots for its ConcurrencyKey are held{_by_predecessors(predecessors)}.")
 
 
 def _by_predecessors(count: int) -> str:

@@ -207,7 +207,7 @@ def random_trigger(builder, rng):
 
 
 def random_step(builder, rng):
-    state, kind = builder.state, rng.randrange(20)
+    state, kind = builder.state, rng.randrange(21)
     if kind < 6:
         random_trigger(builder, rng)
     elif kind < 12 and state.active:
@@ -220,6 +220,7 @@ def random_step(builder, rng):
         builder.observe_gone(next(iter(state.deleted)))
     elif kind == 15:
         random_configuration(builder, rng)
+        builder.append((ForeignJobsChanged((), tuple(HeldSlots(*each) for each in state.held_slots().items())),))
     elif kind == 16:
         builder.depend("web", ready=rng.random() < 0.7)
     elif kind == 17:
@@ -227,6 +228,9 @@ def random_step(builder, rng):
     elif kind == 18:
         builder.state = restore(snapshot_frames(state))
         builder.new_leader()
+    elif kind == 19:
+        held = (HeldSlots(name, rng.randint(1, 2)) for name in sorted(state.current) if rng.random() < 0.3)
+        builder.append((ForeignJobsChanged((), tuple(held)),))
     else:
         builder.wait(1)
         builder.append(restrictions.end_due_restrictions(state, builder.now))
@@ -250,6 +254,6 @@ def test_admission_equals_the_naive_model(seed, monkeypatch):
             assert sum(each.waiting_for_key for each in gauges.definitions) == len(blocked)
     model.assert_matches(builder.state)
     check_indexes(builder.state)
-    builder.append(tuple(map(PoolResumed, builder.state.pools.pauses)))
+    builder.append((*map(PoolResumed, builder.state.pools.pauses), ForeignJobsChanged((), ())))
     builder.drain()
     assert (len(builder.state.queued), builder.state.pool_use) == (0, {})

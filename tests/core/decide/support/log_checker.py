@@ -208,7 +208,7 @@ class LogChecker:
     def idle_slots(self, observed: Collection[str]) -> Iterator[run_events.RunId]:
         """Runs that wait although they could start and a slot is free. Between records there must be none."""
         for name, queue in self.queues.items():
-            held = len(self.holders.get(name, ()))
+            held = len(self.holders.get(name, ())) + self.pools.predecessors.get(name, 0)
             if held < self.caps[name] and self.restrictions.allows(name, held):
                 yield from (run for run in queue if self.could_start(run, observed) and self.pools.allows(run))
 

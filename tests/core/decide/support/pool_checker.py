@@ -54,7 +54,8 @@ class PoolChecker:
         name, key = self.log.queue_of(run), self._key(run)
         if key is None or (cap := self.latest[name].number_parallel_per_key) is None:
             return True
-        return sum(self._key(each) == key for each in self.log.holders.get(name, ())) < cap
+        held = sum(self._key(each) == key for each in self.log.holders.get(name, ()))
+        return held + self.predecessors.get(name, 0) < cap
 
     def pools_allow(self, run, *, with_predecessors=True):
         for pool in self._pools(run):

@@ -11,6 +11,7 @@ Admission looks only at `State.changed_queues`, and there only at the first cand
 from __future__ import annotations
 
 import heapq
+from collections import Counter
 from collections.abc import Collection, Iterator
 from functools import cmp_to_key
 from itertools import islice
@@ -92,6 +93,18 @@ def without_slot(state: State, queue: Queue, predecessors: int) -> list[RunId]:
     unbound = [run for run in queue.holders if run in state.active and not state.active[run].uid]
     bound = len(queue.holders) - len(unbound)
     return unbound[max(queue.unpaused_cap - predecessors - bound, 0) :]
+
+
+def without_key_slot(state: State, queue: Queue, predecessors: int) -> Iterator[RunId]:
+    """The same as `without_slot`, for the cap per key. Each Job of an earlier cluster counts for every key."""
+    if queue.keys.cap is None:
+        return
+    unbound = {run: key for run, key in queue.holders.items() if run in state.active and not state.active[run].uid}
+    taken = Counter(key for run, key in queue.holders.items() if run not in unbound)
+    for run, key in unbound.items():
+        taken[key] += 1
+        if key is not None and taken[key] + predecessors > queue.keys.cap:
+            yield run
 
 
 def without_pool_slot(state: State, pool: str, predecessors: int) -> list[RunId]:

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
-from slimjobs.core.decide.runs.admission import without_pool_slot, without_slot
+from slimjobs.core.decide.runs.admission import without_key_slot, without_pool_slot, without_slot
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.outbox import Outbox
@@ -25,7 +25,7 @@ from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged, HeldSlots
 from slimjobs.eventlog.events.levels import blocking
 from slimjobs.eventlog.events.names import object_prefix
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.projections.runs.why import why_held_back, why_held_back_by_pool
+from slimjobs.projections.runs.why import why_held_back, why_held_back_by_key, why_held_back_by_pool
 from slimjobs.projections.state import State
 from slimjobs.projections.views import Why
 
@@ -68,12 +68,13 @@ class Predecessors:
             self._next_record_ns = now.monotonic_ns + RECORD_INTERVAL_NS
         else:
             self._is_record_due = event.clusters != state.foreign_clusters
-        reasons: dict[RunId, Why] = {}  # the admitted runs that exceed a pool or the cap
+        reasons: dict[RunId, Why] = {}  # the admitted runs that exceed a pool or a cap
         for pool in state.pools.slots:
             if count := sum(each for name, each in held.items() if pool in state.queues[name].pools):
                 reasons.update(dict.fromkeys(without_pool_slot(state, pool, count), why_held_back_by_pool(pool, count)))
         for name, count in held.items():
             queue = state.queues[name]
+            reasons.update(dict.fromkeys(without_key_slot(state, queue, count), why_held_back_by_key(count)))
             reasons.update(dict.fromkeys(without_slot(state, queue, count), why_held_back(queue, count)))
         supervisor.hold_back(reasons)
 

@@ -6,7 +6,8 @@ import pytest
 
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from tests.compatibility.public_surface import SLIMJOBS, wait_for
-from tests.compatibility.releases import FIRST_RELEASE, Archive
+from tests.compatibility.releases import FIRST_RELEASE, THIRD_RELEASE, Archive
+from tests.support.nodes import slimjobs
 
 EXTERNAL = {"Origin": "https://elsewhere.example"}
 WAITING = "The configuration is not active yet. Event level 2 is required for AllowedOverrides"
@@ -59,3 +60,16 @@ def test_configuration_with_allowed_overrides_waits_until_the_hold_is_lifted(fro
         [problem] = problems(node)
         assert problem.startswith("The schedule greet/xofdo5xnr6aypel4 has no recorded author")
         assert node.process.stop() == 0
+
+
+@pytest.mark.slow
+def test_diff_ignores_what_the_held_level_leaves_out(tmp_path):
+    archive = Archive(THIRD_RELEASE, "stopped.tar.gz")
+    file = archive.unpack(tmp_path) / "jobs.json"
+    configuration = json.loads(file.read_text())
+    configuration["Configurations"]["quiet"] = {"Command": ["true"], "KeepSucceededOutputBytes": 0}
+    file.write_text(json.dumps(configuration))
+    with SLIMJOBS.open_archive(archive, tmp_path, SlimData__HoldEventLevel="true") as nodes:
+        [node] = nodes.values()
+        wait_for(lambda: "quiet" in [each["Name"] for each in node.get("/jobs/status")["Definitions"]], "the new job")
+        assert slimjobs("diff", str(file), SLIMJOBS_URL=node.url).stdout.startswith("no differences")

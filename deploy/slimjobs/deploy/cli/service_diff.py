@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+import msgspec
+
 from slimjobs.client import Client
 from slimjobs.core.audit.configuration_diff import (
     DEFINITION_DEFAULTS,
@@ -20,6 +22,7 @@ from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL, without_optional
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Rights, Role
 from slimjobs.projections.runs.listing import MAX_STATUS_ROWS
@@ -43,7 +46,9 @@ class ServiceDiff:
         self._configuration = configuration
         self._viewer = _viewer(client)
         time_zone = client.request("GET", "/schedule-preview?schedule=%40daily&count=1").body["TimeZone"]
-        self._proposed = stored_declarations(configuration, time_zone, self._viewer)
+        level = _event_level(client, self._viewer)
+        stored = msgspec.structs.replace(configuration, definitions=without_optional(configuration.definitions, level))
+        self._proposed = stored_declarations(stored, time_zone, self._viewer)
         status = client.request("GET", "/jobs/status?rows=0").body
         self._jobs: dict[str, Row] = {each["Name"]: each for each in status["Definitions"] if not each["Removed"]}
         self._pools: dict[str, Row] = {each["Name"]: each for each in status.get("Pools", ())}
@@ -139,6 +144,13 @@ class ServiceDiff:
 def _timing(subject: Subject, declared: Declarations) -> tuple[object, ...]:
     """A new schedule continues a removed one for which this is equal."""
     return subject.job, declared[subject].get("Expression"), declared[subject].get("TimeZone")
+
+
+def _event_level(client: Client, viewer: Rights) -> int:
+    """Only an administrator can read the level. For others, a key that a lower level leaves out is a difference."""
+    return (
+        int(client.request("GET", "/cluster").body.get("EventLevel", FIRST_LEVEL)) if viewer.is_admin else EVENT_LEVEL
+    )
 
 
 def _viewer(client: Client) -> Rights:

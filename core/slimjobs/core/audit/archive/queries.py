@@ -59,7 +59,8 @@ class ArchiveQueries:
         selection = self._select(run)
         with self._history(selection.records()) as history:
             row = history.row(run).value
-            if row is None or not has_waited(row) or (declared := history.tables.definition(row.definition)) is None:
+            declared = None if row is None else history.tables.definition(row.definition)
+            if row is None or declared is None or not has_waited(self._view, row):
                 return history.run(run)
             trigger = next(iter(history.tables.at(StoredTrigger, "triggers", [row.seq])), NO_TRIGGER)
         selection.add_wait(row, effective(declared.definition, trigger.overrides))

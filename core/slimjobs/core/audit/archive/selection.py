@@ -43,10 +43,17 @@ def in_batches(view: ArchiveView, origins: Iterable[int]) -> Iterator[tuple[set[
         yield runs, numbers
 
 
-def has_waited(row: StoredRun) -> bool:
-    """Whether a run was due, and did not leave its queue in the same record."""
-    due = [0, *(each.index for each in row.events if isinstance(each.event, RunDue))]
-    return not row.is_delayed and (len(row.events) < len(due) or row.events[len(due) - 1].index > due[:2][-1])
+def has_waited(view: ArchiveView, row: StoredRun) -> bool:
+    """False if a run never became due, or left its queue in that same record before any other was admitted."""
+    if row.is_delayed:
+        return False
+    events = list(row.later_events())
+    due_index = next((each.index for each in events if isinstance(each.event, RunDue)), row.index)
+    left = next((each for each in events if not isinstance(each.event, RunDue)), None)
+    if left is None or left.index > due_index:
+        return True
+    lines = view.part(view.part_of(left.index)).keys
+    return any(line.index == left.index and line.event < left.position and line.type == "RunAdmitted" for line in lines)
 
 
 class RunSelection:

@@ -11,7 +11,9 @@ from slimjobs.core.audit.archive.index.snapshots import encode_state
 from slimjobs.core.audit.archive.proofs import prove_run
 from slimjobs.core.audit.archive.queries import ArchiveQueries
 from slimjobs.core.audit.archive.view import open_view
-from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.record import Record
+from slimjobs.eventlog.events.runs import RunAdmitted, RunEnqueued, run_id_text
 from slimjobs.projections.history.views import RunFilter
 from tests.core.audit.archive.support import indexes
 from tests.core.audit.archive.support.archives import AT, read_records, run_id
@@ -32,6 +34,14 @@ def test_run_that_waited_a_month_is_explained_as_by_a_scan(tmp_path, monkeypatch
     assert run.wait_milliseconds >= 30 * DAY_MS
     assert {wait.kind for wait in run.waits} >= {"Dependency", "Paused", "Cap"}
     assert len(run.retries) == 1
+
+
+def test_run_can_be_overtaken_within_its_first_record():
+    low, high = run_id(1), run_id(2)
+    enqueued = RunEnqueued(low, "daily", 1), RunEnqueued(high, "daily", 1, Overrides(priority=1))
+    records = [*days_of_runs(0), (2, Record(AT, "internal", (*enqueued, RunAdmitted(high), RunAdmitted(low))))]
+    with indexes.IndexedArchive(records).copy().view() as view, closing(ArchiveQueries(view)) as queries:
+        assert [wait.kind for wait in queries.run(low).value.waits] == ["Ahead"]
 
 
 def test_archive_without_an_index_gives_the_same_answers(tmp_path):

@@ -35,6 +35,9 @@ SLICE_EVENTS: Final = 1000
 CHANGE_WEIGHT: Final = 50
 """An event that is not about a run counts as this many, since its row may have a large previous value too."""
 
+BYTES_PER_WEIGHT: Final = 512
+"""So many bytes of decoded overrides count as a further event."""
+
 CHANGE_EVENTS: Final = frozenset(
     kind for kind, rule in RULES.items() if rule is not None and kind not in runs.RULES and not hasattr(kind, "run")
 )
@@ -58,6 +61,8 @@ def slices(located: Iterable[Located]) -> Iterator[list[Located]]:
     for each in located:
         events.append(each)
         weight += CHANGE_WEIGHT if type(each[3]) in CHANGE_EVENTS else 1
+        if type(event := each[3]) is RunEnqueued:
+            weight += event.overrides.decoded_bytes // BYTES_PER_WEIGHT
         if weight >= SLICE_EVENTS:
             yield events
             events, weight = [], 0

@@ -51,7 +51,9 @@ class Components:
         self.outbox = outbox = Outbox(start.id)
         self.disk = DiskGauge(writable_bytes, settings.request_timeout_seconds)
         self.journal = journal = Journal(state, raft, self.disk)
-        self.supervisor = supervisor = Supervisor(desired_of(state), settings.installation)
+        self.supervisor = supervisor = Supervisor(
+            desired_of(state), settings.installation, stores_output=settings.has_runner
+        )
         self.reports = reports = MemberReports(raft, outbox, settings)
         self.members = members = Members(
             raft=raft,

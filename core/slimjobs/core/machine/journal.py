@@ -92,6 +92,8 @@ class Journal:
         self.quorum_lacks_space = False
         self.observed: set[str] = set()
         self.is_admission_due = False
+        self.configuration_due_ms = 0
+        """After this leader has raised the level: until when it expects the keys that the lower one left out."""
         self.entries_since_checkpoint = 0
         self.bytes_since_checkpoint = 0
         self._restart_timed_checkpoints()

@@ -66,6 +66,8 @@ class EffectProgress(msgspec.Struct, gc=False):
     error_since_ms: int = -1
     rejected: str = ""
     stop_by_ns: int | None = None
+    deleted_uid: str = ""
+    """The object whose deletion the orchestrator has answered, even if it was missing."""
 
 
 _NO_PROGRESS = EffectProgress()
@@ -89,8 +91,9 @@ class Supervisor:
     and why.
     """
 
-    def __init__(self, desired: Desired, installation: str | None = None) -> None:
+    def __init__(self, desired: Desired, installation: str | None = None, *, stores_output: bool = False) -> None:
         self.desired = desired
+        self._stores_output = stores_output
         self.cache = JobCache()
         self.foreign = ForeignJobs(installation)
         self.output_reads = OutputReads()
@@ -152,6 +155,8 @@ class Supervisor:
         if (failure := self._failure(effect, outcome)) is not None:
             self._schedule_retry(run, failure, now_ns, now_ms)
             return
+        if isinstance(effect, ports.Delete):
+            progress.deleted_uid = effect.uid
         match outcome:
             case ports.Rejected(detail):
                 progress.rejected = detail
@@ -327,6 +332,12 @@ class Supervisor:
         progress = self._progress.get(run, _NO_PROGRESS)
         return progress.accepted in (Step.DELETE, Step.STOP) and progress.accepted_uid == desired.uid
 
+    def may_have_stored_output(self, run: RunId) -> bool:
+        """Whether the run's object went without a `Delete`, as by its TTL. Only a `Delete` then removes its output."""
+        desired, progress = self.desired.runs.get(run), self._progress.get(run, _NO_PROGRESS)
+        is_gone = self._stores_output and self.cache.get(run).gone
+        return is_gone and desired is not None and desired.uid != progress.deleted_uid
+
     def step(self, run: RunId, now_ns: int) -> Step:
         """The next step for a run; NOTHING while an effect is in flight or a retry is not due yet."""
         desired, seen = self.desired.runs.get(run), self.cache.get(run)
@@ -338,6 +349,8 @@ class Supervisor:
         if progress.rejected and desired is not None and desired.phase is DesiredPhase.EXISTS:
             return Step.NOTHING
         step = plan(desired, seen, self._accepted(run, _target_uid(desired, seen)))
+        if desired is not None and desired.phase is DesiredPhase.GONE and self.may_have_stored_output(run):
+            step = Step.DELETE
         if step is Step.CREATE and run in self.held_back:
             step = Step.NOTHING
         if step in (Step.EXPIRE, Step.CHECK_ORPHAN) and self.output_reads.is_pending(run):

@@ -65,6 +65,9 @@ MAX_REASON_LENGTH = 500
 BACKUP_WAIT_NS = 30_000_000_000
 """How long a leader holds schedules back for the backup that a new cluster expects. It may never be restored."""
 
+CONFIGURATION_WAIT_MS = 5000
+"""How long nodes may take to propose their configuration again at a new event level. They check every second."""
+
 INTENDED_SKIPS = frozenset({SkipReason.PAUSED, SkipReason.OVERLAP})
 
 NOT_LEADING = Term(0)
@@ -323,6 +326,7 @@ class Leader:
         if level > self._journal.state.level and self._journal.record(
             (LevelRaised(level),), causes.MEMBERSHIP, now.wall_ms
         ):
+            self._journal.configuration_due_ms = self._journal.state.at + CONFIGURATION_WAIT_MS
             text = "raising the event level; older versions can no longer run in this cluster"
             self._outbox.log(text, event_level=level)
 

@@ -28,7 +28,7 @@ from slimjobs.core.ports import SIDECARS_TO_STOP, Job, Phase
 from slimjobs.core.supervisor.plan import Step
 from slimjobs.core.supervisor.supervisor import RunLookup, Supervisor
 from slimjobs.eventlog.events import causes
-from slimjobs.eventlog.events.definitions import Overrides, Visibility
+from slimjobs.eventlog.events.definitions import Definition, Overrides, Visibility
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunFailed, RunId, job_object_name
 from slimjobs.projections.runs.effective import effective
@@ -189,6 +189,8 @@ class RunReconciler:
             return (RunFailed(run, "CreateRejected", detail),)
         if self._supervisor.cache.still_runs(run):
             return ()
+        if run in state.deleted and self._supervisor.may_have_stored_output(run):
+            return ()
         return events_for_observation(state, run, self._supervisor.cache.get(run))
 
     def _start(self, run: RunId, step: Step, now: Now) -> None:
@@ -227,7 +229,7 @@ def lookup_in(journal: Journal, service_variables: Variables) -> RunLookup:
             definition=definition,
             chosen=chosen,
             context=context,
-            store_output_days=store_output_days(definition, state.level),
+            store_output_days=_days_to_store(journal, active.job, definition),
         )
 
     def ttl(run: RunId) -> int | None:
@@ -243,3 +245,13 @@ def lookup_in(journal: Journal, service_variables: Variables) -> RunLookup:
         return None if left is None else job_object_name(left.job, run)
 
     return RunLookup(job, ttl, object_name)
+
+
+def _days_to_store(journal: Journal, job: str, definition: Definition) -> int:
+    """A run's definition may be from an event level that left `StoreOutputDays` out, so the job's present 0 counts."""
+    state = journal.state
+    if definition.store_output_days is None:
+        present = state.definition_for(job)
+        if state.at < journal.configuration_due_ms or (present and present.definition.store_output_days == 0):
+            return 0
+    return store_output_days(definition, state.level)

@@ -108,6 +108,8 @@ class CommandExecutor:
         decision = self._gate.refusal(command, message.actor, level) or self._decide(command, now)
         if isinstance(decision, Decision):
             decision = self._gate.refusal(command, message.actor, level, decision.events) or decision
+        if type(command) is Configure and isinstance(decision, Decision) and not command.only_first:
+            journal.configuration_due_ms = 0
         if not isinstance(decision, Decision):
             self._hold(request, decision)
         elif type(decision.result) is Transferred:

@@ -10,6 +10,7 @@ from contextlib import closing
 
 import pytest
 from msgspec.structs import replace
+from structlog.testing import capture_logs
 
 from slimjobs.core import ports
 from slimjobs.core.orchestrators.process import open_runner
@@ -17,6 +18,7 @@ from slimjobs.core.orchestrators.process.guard import TimedOutput
 from slimjobs.core.orchestrators.process.outputs import store
 from slimjobs.core.orchestrators.process.outputs.directory import DAY_MS, RESERVE_BYTES, STORE_NAME, Outputs, times_path
 from slimjobs.core.orchestrators.process.outputs.reading import OutputReader
+from slimjobs.core.orchestrators.process.run_drivers import RunnerContext
 from slimjobs.core.orchestrators.process.states import Program, RunObject
 from slimjobs.core.output_port import OutputBytes, OutputQuery, OutputSelection
 from slimjobs.eventlog.storage.files import Volume
@@ -169,15 +171,31 @@ def test_damaged_store_is_replaced_and_a_newer_one_left_alone(tmp_path):
     (tmp_path / STORE_NAME).write_bytes(noise(8192))
     disk = Disk(tmp_path)
     disk.outputs.retire(run := disk.ended(b"a"), [1])
-    with pytest.raises(OSError, match="not a database"):
+    with capture_logs() as logged, pytest.raises(OSError, match="not a database"):
         disk.upkeep()
+    assert [each["event"] for each in logged] == ["the stored output is damaged, and was removed"]
     disk.upkeep()
     assert disk.read(run) == b"a"
     with closing(sqlite3.connect(tmp_path / STORE_NAME)) as newer:
         newer.execute("PRAGMA user_version = 2")
+        newer.executescript("PRAGMA writable_schema = ON; UPDATE sqlite_master SET sql = sql || ' NEW SYNTAX'")
     with pytest.raises(OSError, match="format 2 is newer"):
         Disk(tmp_path, max_stored=0).upkeep()
     assert disk.read(run) == b"a"
+
+
+@pytest.mark.parametrize("is_lasting", [False, True])
+def test_store_is_removed_only_if_a_second_look_confirms_the_damage(tmp_path, monkeypatch, is_lasting):
+    disk, path = Disk(tmp_path), tmp_path / STORE_NAME
+    run = disk.expired(b"a")
+    intact, close = path.read_bytes(), store.OutputStore.close
+    path.write_bytes(intact[:8192].ljust(len(intact), b"\0"))
+    if not is_lasting:  # as if the disk had failed one read
+        monkeypatch.setattr(store.OutputStore, "close", lambda self: (close(self), path.write_bytes(intact)))
+    disk = Disk(tmp_path)
+    with pytest.raises(OSError, match="malformed"):
+        disk.read(run)
+    assert disk.read(run) == (None if is_lasting else b"a")
 
 
 def test_expiry_on_a_full_disk_frees_the_space_at_once(tmp_path):
@@ -226,6 +244,18 @@ async def test_expiry_stores_and_deletion_does_not(open_world, tmp_path):
         await world.delete(collected)  # a deletion that lost the race with the TTL
         await world.runner.delete_output(surplus.uid)
         assert [await stored(world, job) for job in jobs] == [None] * 3
+
+
+async def test_expiry_during_a_deletion_stores_nothing(open_world, tmp_path, monkeypatch):
+    async def expire_instead(context, name, uid):
+        assert await context.expire(name, uid)
+        return False
+
+    async with open_world(tmp_path) as world:
+        job = await world.run(replace(script_job("echo a"), store_output_days=1))
+        monkeypatch.setattr(RunnerContext, "remove", expire_instead)
+        await world.delete(job)
+        assert await stored(world, job) is None
 
 
 async def test_attempts_that_the_object_has_forgotten_are_stored(open_world, tmp_path):

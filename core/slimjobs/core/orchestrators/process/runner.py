@@ -12,7 +12,7 @@ from __future__ import annotations
 import time
 import uuid
 from collections.abc import AsyncIterator, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from functools import partial
 from pathlib import Path
 from typing import Final, Protocol
@@ -268,9 +268,13 @@ class ProcessRunner:
         return await self._change(effect, *steps)
 
     async def _delete(self, effect: ports.Delete) -> ports.Outcome:
-        if not effect.has_expired:  # the collector may have been faster, and a crash must not leave the output behind
-            with suppress(OSError):  # a store that fails must not keep a process from being stopped
-                await trio.to_thread.run_sync(self._context.outputs.delete, effect.uid, ())
+        if not effect.has_expired:  # the collector may be faster, and a crash must not leave the output behind
+            run = self._context.store.get(effect.name, effect.uid)
+            ended = [each.number for each in run.attempts] if run is not None and run.removable else []
+            try:
+                await trio.to_thread.run_sync(self._context.outputs.delete, effect.uid, ended)
+            except OSError as error:  # a store that fails must not keep a process from being stopped
+                _log.error("cannot remove the stored output of a deleted run", name=effect.name, error=str(error))
         # An idle object is removed at once, even from a full disk. Any other is marked, and removed after its end.
         remove = self._context.expire if effect.has_expired else self._context.remove
         if await remove(effect.name, effect.uid):

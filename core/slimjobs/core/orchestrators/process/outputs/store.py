@@ -10,7 +10,7 @@ import sqlite3
 import threading
 import zlib
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -166,7 +166,7 @@ class OutputStore:
                     yield db
             except sqlite3.Error as error:
                 self.close()
-                if getattr(error, "sqlite_errorcode", 0) & 0xFF in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB):
+                if _reports_damage(error) and _is_damaged(self._path):
                     self._path.unlink()  # set aside, it would escape the limits and every request to delete output
                     _log.error("the stored output is damaged, and was removed", path=str(self._path), error=str(error))
                 raise OSError(f"{self._path.name}: {error}") from error
@@ -177,12 +177,30 @@ class OutputStore:
             self._path.touch(PRIVATE_FILE_MODE)
         if self._connection is None:
             db = self._connection = sqlite3.connect(self._path, check_same_thread=False)
-            db.executescript("PRAGMA cache_size = -256; PRAGMA secure_delete = ON; PRAGMA synchronous = EXTRA")
+            # First, since other statements parse the schema, and report unknown syntax as damage.
             if (found := db.execute("PRAGMA user_version").fetchone()[0]) > FORMAT:
                 raise sqlite3.NotSupportedError(f"format {found} is newer than {FORMAT}")
+            db.executescript("PRAGMA cache_size = -256; PRAGMA secure_delete = ON; PRAGMA synchronous = EXTRA")
             if not found:
                 db.executescript(_SCHEMA)
         return self._connection
+
+
+def _reports_damage(error: sqlite3.Error) -> bool:
+    return getattr(error, "sqlite_errorcode", 0) & 0xFF in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB)
+
+
+def _is_damaged(path: Path) -> bool:
+    """Check the whole file. SQLite also reports a failed read (EIO) as damage, for which this raises OSError."""
+    with path.open("rb") as file:
+        while file.read(CHUNK_BYTES):
+            pass
+    try:
+        with closing(sqlite3.connect(path)) as db:
+            db.execute("PRAGMA cache_size = -256")
+            return db.execute("PRAGMA integrity_check(1)").fetchall() != [("ok",)]
+    except sqlite3.Error as error:
+        return _reports_damage(error)
 
 
 _OLDEST_OF_LARGEST: Final = "WHERE job = (SELECT job FROM jobs ORDER BY size DESC LIMIT 1) ORDER BY id"

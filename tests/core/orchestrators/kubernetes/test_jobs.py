@@ -12,7 +12,7 @@ import trio
 from trio.testing import assert_no_checkpoints
 
 from slimjobs.core import ports
-from slimjobs.core.orchestrators.kubernetes import observer
+from slimjobs.core.orchestrators.kubernetes import observer, outputs
 from slimjobs.core.orchestrators.kubernetes.jobs import KubernetesJobs
 from slimjobs.core.orchestrators.kubernetes.observer import GATHER_FROM_RUNS, gather_seconds
 from slimjobs.core.orchestrators.kubernetes.outputs import MAX_CONCURRENT_STREAMS
@@ -313,6 +313,28 @@ async def test_output_that_resembles_a_kubelet_error_is_passed_on(api, jobs, wri
     api.responses["GET", PODS] = listing(pod_json("Failed", container(ended(1))))
     api.responses["GET", f"{PODS}/pod-1/log"] = CannedResponse(200, written)
     assert await output(jobs) == written
+
+
+@pytest.mark.parametrize(
+    ("afterwards", "is_complete"),
+    [
+        ([container(running())], False),
+        ([container(ended())], True),
+        ([container(running(20), ended(1), restarts=1)], True),
+        ([], True),
+    ],
+)
+async def test_followed_log_is_complete_only_if_its_container_has_ended(
+    api, jobs, monkeypatch, afterwards, is_complete
+):
+    monkeypatch.setattr(outputs, "EXIT_CHECK_PAUSES", (0, 0), raising=False)
+    before = listing(pod_json("Running", container(running())))
+    after = listing(*(pod_json("Running", each) for each in afterwards))
+    api.respond_with(CannedResponse(200, job_json()), before, CannedResponse(200, b"a\n"), before, after)
+    chunks = jobs.output(NAME, UID, None, None, follow=True)
+    assert await anext(chunks) == b"a\n"
+    with pytest.raises(StopAsyncIteration if is_complete else ports.OutputUnavailable):
+        await anext(chunks)
 
 
 async def test_output_readers_do_not_block_effects(api: ApiServer, jobs: KubernetesJobs) -> None:

@@ -9,6 +9,7 @@ import pytest
 
 from slimjobs.core.orchestrators.kubernetes.objects import Annotations, PodObject
 from slimjobs.core.orchestrators.kubernetes.outputs import ContainerRef, OutputRequest, find_container, log_path
+from slimjobs.core.output_port import OutputPosition, OutputSelection
 from slimjobs.core.ports import OutputMissing
 from tests.core.orchestrators.kubernetes.support.objects import (
     NAME,
@@ -104,3 +105,9 @@ def test_log_path_has_the_requested_options(previous: bool, tail_lines: int | No
     wanted = OutputRequest(NAME, UID, None, tail_lines, follow)
     path = log_path("demo", ContainerRef("pod-1", "main", previous), wanted)
     assert path == f"/api/v1/namespaces/demo/pods/pod-1/log?{query}&timestamps=true"
+
+
+@pytest.mark.parametrize(("since_ns", "query"), [(0, ""), (65_900_000_000, "&sinceTime=1970-01-01T00%3A01%3A03Z")])
+def test_resumed_read_begins_shortly_before_its_position(since_ns: int, query: str) -> None:
+    wanted = OutputRequest(NAME, UID, 1, None, False, selection=OutputSelection(OutputPosition(4, since_ns)))
+    assert log_path("demo", ContainerRef("pod-1", "main", False), wanted).endswith(f"=main{query}&timestamps=true")

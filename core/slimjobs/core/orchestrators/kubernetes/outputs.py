@@ -6,6 +6,7 @@ Implements the port's `output`. Nothing is stored here: when Kubernetes has remo
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
+from datetime import UTC, datetime
 from typing import Final, NamedTuple, TypeVar
 from urllib.parse import urlencode
 
@@ -29,6 +30,12 @@ MAX_CONCURRENT_STREAMS: Final = 100
 
 TIMEOUT_SECONDS: Final = 5.0
 """The limit for finding an output, since its reader waits."""
+
+EXIT_CHECK_PAUSES: Final = (0, 0.5, 1, 1.5, 3, 4)
+"""Seconds before each look at a pod whose followed log has ended. Its status lags behind the container's exit."""
+
+_OVERLAP_SECONDS: Final = 2
+"""A resumed read begins this much earlier, since the times of stdout and stderr are not strictly in order."""
 
 _MISSING_STATUSES: Final = frozenset({400, 404})
 """The API server knows that there is no such output: the container has not started, or the pod is gone."""
@@ -117,10 +124,13 @@ class _Source:
                 await send(part)
 
         try:
-            path = log_path(self._namespace, await self._find_container(), self._request)
+            ref, running = await self._find_container()
+            path = log_path(self._namespace, ref, self._request)
             idle_seconds = None if self._request.follow else IDLE_SECONDS
             async with self._api.stream(path, idle_seconds=idle_seconds) as chunks:
                 await pass_on_output(chunks, send_parts)
+            if self._request.follow and running is not None:
+                await self._confirm_exit(ref, running)
             await send_parts(b"")
         except OutputMissing as missing:
             await send(missing)
@@ -129,21 +139,43 @@ class _Source:
         except NoResponse as error:
             await send(OutputUnavailable(str(error)))
 
-    async def _find_container(self) -> ContainerRef:
+    async def _confirm_exit(self, ref: ContainerRef, running: int) -> None:
+        """The kubelet also ends a followed log cleanly after an error of its own. The reader must then resume."""
+        for seconds in EXIT_CHECK_PAUSES:
+            await trio.sleep(seconds)
+            if _running_instance(await self._list_pods(), ref) != running:
+                return
+        raise OutputUnavailable("the kubelet has ended the output, although the container still runs")
+
+    async def _find_container(self) -> tuple[ContainerRef, int | None]:
+        """The container of the attempt, and its `_running_instance`."""
         name, uid, attempt, _, _, starts, _ = self._request
         response = await self._get(objects.jobs_path(self._namespace, name))
         job = None if response.status == 404 else _decode(response, objects.JobObject)
         if job is None or job.metadata.uid != uid:
             raise OutputMissing(f"{name} is gone, and so is its output")
-        query = urlencode({"labelSelector": f"{objects.OWNER_UID}={uid}"})
-        pods = _decode(await self._get(f"{objects.pods_path(self._namespace)}?{query}"), objects.PodList).items
+        pods = await self._list_pods()
         lost = kubernetes_attempts.pod_counts(job).lost(
             len(pods), sum(pod.status.phase in kubernetes_attempts.TERMINAL_PHASES for pod in pods)
         )
-        return find_container(name, pods, lost, attempt, starts)
+        ref = find_container(name, pods, lost, attempt, starts)
+        return ref, _running_instance(pods, ref)
+
+    async def _list_pods(self) -> Sequence[objects.PodObject]:
+        query = urlencode({"labelSelector": f"{objects.OWNER_UID}={self._request.uid}"})
+        return _decode(await self._get(f"{objects.pods_path(self._namespace)}?{query}"), objects.PodList).items
 
     async def _get(self, path: str) -> ApiResponse:
         return await self._api.get(path, timeout_seconds=TIMEOUT_SECONDS)
+
+
+def _running_instance(pods: Sequence[objects.PodObject], ref: ContainerRef) -> int | None:
+    """The container's number of restarts, or None if it does not run."""
+    pod = next((each for each in pods if each.metadata.name == ref.pod), None)
+    if ref.previous or pod is None or pod.status.phase in kubernetes_attempts.TERMINAL_PHASES:
+        return None
+    running = {each.name: each.restart_count for each in pod.status.container_statuses if each.state.running}
+    return running.get(ref.container)
 
 
 async def pass_on_output(chunks: AsyncIterator[bytes], send: Send[bytes]) -> None:
@@ -174,6 +206,9 @@ def log_path(namespace: str, ref: ContainerRef, request: OutputRequest) -> str:
         query["follow"] = "true"
     if request.tail_lines is not None:
         query["tailLines"] = request.tail_lines
+    if (position := request.selection.position) and position.since_ns:
+        since = datetime.fromtimestamp(position.since_ns // 10**9 - _OVERLAP_SECONDS, UTC)
+        query["sinceTime"] = f"{since:%Y-%m-%dT%H:%M:%SZ}"
     return f"{objects.pods_path(namespace, ref.pod)}/log?{urlencode(query)}&timestamps=true"
 
 

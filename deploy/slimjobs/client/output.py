@@ -10,7 +10,7 @@ from email.message import Message
 from itertools import chain
 from typing import Final
 
-from slimjobs.client.errors import RequestRefused, ResponseLost, ServerTooOld
+from slimjobs.client.errors import ClientError, RequestRefused, ResponseLost, ServerTooOld
 from slimjobs.client.transport import HttpTransport, with_query
 
 _NDJSON: Final = "application/x-ndjson"
@@ -44,10 +44,15 @@ class AttemptOutput:
         self.responses = 0
         self._position: str | None = None
         self._delivered = self._checksum = 0
+        self._was_interrupted = False
 
     def read(self, path: str) -> Iterator[bytes]:
         """What is new in one response of a route for output. After a `ClientError`, another call resumes."""
-        headers, blocks = self._request(path)
+        try:
+            headers, blocks = self._request(path)
+        except ClientError as error:  # the tail moves on meanwhile, even if nothing has arrived yet
+            self._was_interrupted |= self._follow and error.is_temporary
+            raise
         self.responses += 1
         self.attempt = int(headers.get("X-SlimFaas-Attempt", 0)) or self.attempt
         if headers.get("X-SlimFaas-Timestamps") == "false":
@@ -57,7 +62,7 @@ class AttemptOutput:
             yield from self._read_kept(headers, b"".join(blocks))
             return
         parts = self._parts(blocks) if headers.get_content_type() == _NDJSON else ((each, None) for each in blocks)
-        if self.responses > 1 and self._position is None:
+        if (self.responses > 1 or self._was_interrupted) and self._position is None:
             parts = self._without_delivered(parts)
         for content, position in parts:
             self._position = position

@@ -8,6 +8,8 @@ from datetime import datetime
 import pytest
 
 from slimjobs.client import AccessDenied, Client, NotFound, RequestInvalid, RequestRefused, ServerTooOld
+from slimjobs.client.output import AttemptOutput
+from slimjobs.client.watch import RunWatch
 from slimjobs.core.configuration.definitions import store_output_days
 from slimjobs.core.configuration.jobs import read_configuration
 from tests.client.support.relay import PASS, cut_after, refuse_with, relay
@@ -130,6 +132,33 @@ def test_follower_that_has_passed_the_limit_resumes_without_gap_or_repeat(served
             text += block.decode()
             (tmp_path / str(text.count("\n"))).touch()
     assert (re.subn(r"(?m)^\S+Z ", "", text), gaps) == ((WHOLE, 10000 * timestamps), [])
+
+
+@pytest.mark.parametrize("marker", [b"", b"\r\n\r\n"])
+def test_tail_that_breaks_before_its_first_byte_has_a_notice(served, marker):
+    run, notices = served.client.wait(served.client.trigger("count", ["3"])).ref, []
+    with relay(served, cut_after(marker)) as proxy:
+        transport = Client(proxy.url).transport
+        output = AttemptOutput(transport, notices.append, attempt=1, tail=1, follow=True)
+        assert b"".join(RunWatch(transport, run, None).follow(output, 60)) == b"3\n"
+    assert ["may be missing" in each for each in notices] == [True]
+
+
+@pytest.mark.slow
+def test_deleting_the_output_of_a_group_covers_all_tries_of_its_items(tmp_path):
+    item = {"Command": ["sh", "-c"], "Requeue": {"Times": 1, "DelaySeconds": 1}, "TtlSecondsAfterFinished": 0}
+    jobs = {"item": item | {"KeepFailedOutputBytes": 0, "StoreOutputDays": 1}, "all": {"GroupOf": ["item"]}}
+    with node(tmp_path / "data", jobs) as served:
+        client, items = served.client, [{"Args": ["echo a"]}, {"Args": ["echo a; false"]}]
+        group = client.wait(client.trigger("all", items=items)).ref
+        until(lambda: not list(client.current_runs("item")), "the items have expired")
+        client.delete(group)
+        tries = list(client.runs(job="item"))
+        assert [client.logs(each) for each in tries] == ["a\n"] * 3
+        assert slimjobs("logs", "--delete", group.id, SLIMJOBS_URL=served.url).returncode == 0
+        for each in tries:
+            with pytest.raises(NotFound):
+                client.logs(each)
 
 
 @pytest.mark.slow

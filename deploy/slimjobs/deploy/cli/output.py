@@ -31,7 +31,7 @@ OUTAGE_SECONDS: Final = 60.0
 @click.option("--tail", type=click.IntRange(min=0), help="Only the last lines.")
 @click.option("--attempt", type=click.IntRange(min=1), help="Number of the attempt [the latest].")
 @click.option("--timestamps", is_flag=True, help="Start each line with the time at which it was printed.")
-@click.option("--delete", is_flag=True, help="Remove the stored output of an expired run instead.")
+@click.option("--delete", is_flag=True, help="Remove the stored output of an expired run, or of a group's items.")
 @history_options
 def show_output(
     run: str,
@@ -60,7 +60,8 @@ def show_output(
     elif delete:
         if follow or timestamps or tail is not None or attempt:
             raise click.UsageError("--delete removes the output of all attempts, and takes no option that reads it.")
-        connect(url).delete_logs(run_argument(run))
+        client = connect(url)
+        _delete_stored(client, client.get(run_argument(run)))
         _notify(f"no output of {run} is stored any more; an end that the history keeps stays")
     else:
         client = connect(url)
@@ -77,6 +78,31 @@ def show_output(
                     raise
                 output.attempt = output.attempt if output.responses else attempt
                 _show_past(source, run, output, refused)
+
+
+def _delete_stored(client: Client, run: JobRun) -> None:
+    """Remove what is stored of a run or, for a group, of all tries of its items."""
+    if run.progress is None:
+        client.delete_logs(run)
+        return
+    refusals = []
+    for each in _tries_of_items(client, run):
+        try:
+            client.delete_logs(each)
+        except RequestRefused as refused:
+            if refused.status != 409:
+                raise
+            refusals.append(each.id)
+    if refusals:
+        problem = f"items that have not expired keep their output: {len(refusals):,}, such as {refusals[0]}"
+        raise CommandError(ExitCode.FAILED, problem, "Delete those runs, or repeat this after their TTL.")
+
+
+def _tries_of_items(client: Client, group: JobRun) -> Iterator[JobRun]:
+    for last in client.runs(group=group.id):
+        yield (each := last)
+        while each.requeues and each.retry_of:
+            yield (each := client.get(each.retry_of))
 
 
 def _reference(client: Client, run: str) -> RunRef:

@@ -21,7 +21,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/node/selection.py",
         "run, where, caller)",
         "run, where, Rights(True, None))",
-        ("http/test_role_table.py::test_role_gets_exactly_its_routes_and_jobs[operate]",),
+        ("http/test_role_table.py::test_role_gets_exactly_its_routes_and_jobs[token-operate]",),
     ),
     Mutant(
         "trigger-role-sees-runs-of-others",

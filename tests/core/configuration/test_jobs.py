@@ -133,6 +133,7 @@ def test_definition_keys_are_case_insensitive() -> None:
         allow_reference_overrides=True,
         allowed_overrides=("Args",),
         keep_failed_output_bytes=100,
+        store_output_days=0,  # follows from the TTL of 0
         start_deadline_seconds=90,
         stop_sidecars=True,
     )

@@ -31,7 +31,7 @@ async def no_history(_first_index):
 async def back_up(log, meanwhile):
     """A backup of the log. `meanwhile` gets the node's machine after the request was accepted."""
     machine = SimpleNamespace(settled=log.storage.last_index, state=log.builder.state)
-    node = SimpleNamespace(history=SimpleNamespace(export_before=no_history))
+    node = SimpleNamespace(history=SimpleNamespace(export_before=no_history), wall_ms=log.builder.state.at)
     blocks = await FullBackups(node, machine, log.source()).open(machine.settled)
     meanwhile(machine)
     return BlockReader(io.BytesIO(b"".join([block async for block in blocks])).read)

@@ -17,7 +17,7 @@ MARGIN_MS: Final = 60_000
 # Other braces are left alone: the queries of log stores are full of them.
 _PLACEHOLDER: Final = r"(?i)%7B([a-z]\w*)%7D"
 
-_RESERVED: Final = ":/?#[]@!$&'()*+,;=%"
+_RESERVED: Final = ":/?#[]@!$&'(),;*+=%"
 
 
 class LogsUrl(NamedTuple):

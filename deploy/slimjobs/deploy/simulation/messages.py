@@ -68,36 +68,36 @@ class Open(msgspec.Struct, frozen=True):
     horizon_seconds: int
 
 
-class SetBehaviour(msgspec.Struct, frozen=True, tag=True):
+class SetBehaviour(msgspec.Struct, frozen=True, tag="SetBehaviour"):
     job: str
     behaviour: Behaviour
 
 
-class Advance(msgspec.Struct, frozen=True, tag=True):
+class Advance(msgspec.Struct, frozen=True, tag="Advance"):
     duration_ms: int
 
 
-class Outage(msgspec.Struct, frozen=True, tag=True):
+class Outage(msgspec.Struct, frozen=True, tag="Outage"):
     duration_ms: int
 
 
-class Reload(msgspec.Struct, frozen=True, tag=True):
+class Reload(msgspec.Struct, frozen=True, tag="Reload"):
     configuration: GivenConfiguration
 
 
-class LoseResponses(msgspec.Struct, frozen=True, tag=True):
+class LoseResponses(msgspec.Struct, frozen=True, tag="LoseResponses"):
     count: int
 
 
-class ReadClock(msgspec.Struct, frozen=True, tag=True):
+class ReadClock(msgspec.Struct, frozen=True, tag="ReadClock"):
     pass
 
 
-class ListAttempts(msgspec.Struct, frozen=True, tag=True):
+class ListAttempts(msgspec.Struct, frozen=True, tag="ListAttempts"):
     pass
 
 
-class ListNotifications(msgspec.Struct, frozen=True, tag=True):
+class ListNotifications(msgspec.Struct, frozen=True, tag="ListNotifications"):
     pass
 
 

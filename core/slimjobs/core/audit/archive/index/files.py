@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import re
-import sqlite3
 import zlib
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -138,6 +137,8 @@ class TemporaryObjects:
     """The `ObjectStore` of a reader: the stored objects, and those that it makes for parts that are not indexed."""
 
     def __init__(self, stored: ObjectStore | None) -> None:
+        import sqlite3  # only readers need it, and the archiver has little memory
+
         self._stored = stored
         self._database = sqlite3.connect("")  # in memory while it is small, and then in a file without a name
         self._database.execute("CREATE TABLE objects (digest PRIMARY KEY, content)")
@@ -161,6 +162,8 @@ class TemporaryObjects:
 @contextmanager
 def temporary_file_errors() -> Iterator[None]:
     """Convert the errors of a reader's temporary files into `ArchiveUnavailable`."""
+    import sqlite3
+
     try:
         yield
     except (OSError, sqlite3.Error) as error:

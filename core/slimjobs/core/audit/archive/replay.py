@@ -41,9 +41,10 @@ def gap_before(view: ArchiveView, index: int) -> ArchiveGap | None:
 def state_at_index(view: ArchiveView, index: int) -> State:
     gap = gap_before(view, index)
     snapshots = view.snapshots.between(0 if gap is None else gap.last, min(index, view.last_index))
-    if gap is not None and not snapshots:
-        raise NoState(view, gap)
-    state = view.snapshots.load(snapshots[-1]) if snapshots else State()
+    if (state := view.snapshots.load_first(reversed(snapshots))) is None:
+        if gap is not None:
+            raise NoState(view, gap)
+        state = State()
     for each, record in view.records_between(state.index + 1, index):
         apply(state, each, b"", record)
     return state
@@ -77,9 +78,9 @@ def unbroken_log_until(view: ArchiveView, until_ms: int) -> UnbrokenLog:
 def oldest_state(view: ArchiveView, log: UnbrokenLog) -> State:
     if log.gap is None:
         return State()
-    if not (snapshots := view.snapshots.between(log.gap.last, log.last)):
+    if (state := view.snapshots.load_first(view.snapshots.between(log.gap.last, log.last))) is None:
         raise NoState(view, log.gap)
-    return view.snapshots.load(snapshots[0])
+    return state
 
 
 # A later snapshot would be quicker, but its next instants were computed at run time, which the audit must not trust.

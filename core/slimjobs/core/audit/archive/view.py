@@ -16,7 +16,7 @@ from itertools import groupby
 from typing import Final, NamedTuple
 
 from slimjobs.core.audit.archive import parts, reader
-from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveUnavailable
+from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveError, ArchiveUnavailable
 from slimjobs.core.audit.archive.index.entries import EntryType, LineKeys, OpenRuns, keys_of
 from slimjobs.core.audit.archive.index.files import IndexFiles, IndexHead, TemporaryObjects
 from slimjobs.core.audit.archive.index.snapshots import SnapshotCatalog
@@ -183,19 +183,48 @@ def open_view(
 ) -> Iterator[ArchiveView]:
     """A view of all parts that exist now. With keys, the first must have signed its checkpoint and the index.
 
-    Raises `ArchiveError`.
+    Without keys, a damaged index is only a warning, and the parts are read instead. Raises `ArchiveError`.
     """
-    files, head, signer = find_index(store, index, keys, warn) or (None, IndexHead(), None)
-    if keys is not None and signer is not None and signer != keys[0]:
-        warn(f"the index is not used: it is signed by the replaced key {signer.label}")
-        files, head = None, IndexHead()
+
+    def on_index_error(error: ArchiveError) -> None:
+        if keys is not None and isinstance(error, ArchiveAltered):
+            raise error
+        warn(f"reading parts instead of the index: {error}")
+
+    def rebuild(error: ArchiveError) -> None:  # the tree depends only on the parts, so it gets the same hashes
+        on_index_error(error)
+        builder = TreeBuilder(IndexTree(objects), OpenRuns())
+        for part in reader.read_parts(store, keys):
+            builder.add(part)
+
+    try:
+        found = find_index(store, index, keys, warn)
+    except ArchiveAltered as error:
+        on_index_error(error)
+        found = None
+    files, head, signer = found or (None, IndexHead(), None)
     with closing(TemporaryObjects(files)) as objects:
-        view = ArchiveView(store, IndexTree(objects, head.roots), SnapshotCatalog(objects, head.catalogs))
-        if files is None:
-            view.extend(reader.read_parts(store, keys, progress))
-        else:
-            last = parts.last_part(store, [parts.EVENTS])
-            view.extend(reader.read_parts_after(store, view.check_end(files), last, keys, progress))
+        view = ArchiveView(store, IndexTree(objects), SnapshotCatalog(objects, ()))
+        following = reader.read_parts(store, keys, progress)
+        if keys is not None and signer is not None and signer != keys[0]:
+            warn(f"the index is not used: it is signed by the replaced key {signer.label}")
+        elif files is not None:
+            try:
+                snapshots = SnapshotCatalog(files, head.catalogs, on_index_error)
+                indexed = ArchiveView(store, IndexTree(objects, head.roots), snapshots)
+                end = indexed.check_end(files)
+            except ArchiveError as error:
+                on_index_error(error)
+            else:
+                view, objects.rebuild = indexed, rebuild
+                following = reader.read_parts_after(store, end, _last_part(store), keys, progress)
+        view.extend(following)
         if keys is not None:
             reader.check_current(open_note(view.checkpoint, keys, "the newest checkpoint"), keys[0])
         yield view
+
+
+def _last_part(store: ArchiveStore) -> int:
+    """Cheaper than listing all three folders. A part counts if it has lost its events but has a manifest."""
+    last = parts.last_part(store, [parts.EVENTS])
+    return last + (store.read(parts.part_name(parts.MANIFESTS, last + 1)) is not None)

@@ -11,7 +11,9 @@ from slimjobs.core.audit.archive.archiver import Archiver, ArchiverOptions
 from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveMismatch
 from slimjobs.core.audit.archive.index import entries, indexer
 from slimjobs.core.audit.archive.index.files import open_index_store
+from slimjobs.core.audit.archive.index.snapshots import encode_state
 from slimjobs.core.audit.archive.keys import generate_key
+from slimjobs.core.audit.archive.proofs import prove_run
 from slimjobs.core.audit.archive.queries import ArchiveQueries
 from slimjobs.core.audit.archive.view import open_view
 from slimjobs.eventlog.events.runs import run_id_text
@@ -92,6 +94,35 @@ def test_changed_file_is_refused_or_not_read(archive):
                     archive.verify()
             store.files[name] = content
     assert refused == {"events", "heads", "objects"}
+
+
+@pytest.mark.slow
+def test_reader_without_a_key_does_without_any_damaged_file_of_the_index(monkeypatch):
+    def answers(index):
+        with open_view(archive.store, index, warn=warnings.append) as view:
+            return prove_run(view, run_id_text(WAITING)), encode_state(replay.state_at_index(view, 60))
+
+    shrink_index(monkeypatch)
+    archive, warnings = IndexedArchive(days_of_runs(30)).copy(per_part=3).add_index(), []
+    expected, files = answers(None), archive.index.files
+    for name, content in files.items():
+        assert answers(MemoryStore(files | {name: content[:-20]})) == expected, name
+    assert {kind for kind in ("heads/", "objects/") for each in warnings if kind in each} == {"heads/", "objects/"}
+    assert answers(MemoryStore({name: file for name, file in files.items() if "heads/" in name})) == expected
+
+
+def test_reader_without_a_key_ignores_the_index_of_a_longer_copy(archive):
+    copy = MemoryStore({name: file for name, file in archive.store.files.items() if parts.part_number(name) < 6})
+    warnings = []
+    with open_view(copy, archive.add_index().index, warn=warnings.append) as view:
+        assert (view.indexed_parts, view.tree.last_part, len(warnings)) == (0, 5, 1)
+
+
+def test_loss_of_the_newest_events_is_noticed_as_without_an_index():
+    archive = IndexedArchive(days_of_runs(3)).copy().add_index()
+    del archive.store.files[name := parts.part_name(parts.EVENTS, archive.archiver.manifest.part)]
+    with pytest.raises(ArchiveAltered, match=f"{name} is missing"), archive.view():
+        pass
 
 
 def test_signed_index_that_hides_a_run_is_detected(archive, monkeypatch):

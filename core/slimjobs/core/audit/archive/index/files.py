@@ -9,14 +9,14 @@ from __future__ import annotations
 import os
 import re
 import zlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from hashlib import sha256
 from typing import Final, Protocol, TypeVar
 
 import msgspec
 
-from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveMismatch, ArchiveUnavailable
+from slimjobs.core.audit.archive.errors import ArchiveAltered, ArchiveError, ArchiveMismatch, ArchiveUnavailable
 from slimjobs.core.audit.archive.keys import SigningKey, VerifierKey, open_note
 from slimjobs.core.audit.archive.parts import ArchiveCreated
 from slimjobs.core.audit.archive.stores import MAX_FILE_BYTES, ArchiveStore, open_store
@@ -134,12 +134,16 @@ class IndexFiles:
 
 
 class TemporaryObjects:
-    """The `ObjectStore` of a reader: the stored objects, and those that it makes for parts that are not indexed."""
+    """The `ObjectStore` of a reader: the stored objects, and those that it makes for parts that are not indexed.
+
+    `rebuild` gets the error of the first stored object that cannot be read. It raises that, or puts the objects again.
+    """
 
     def __init__(self, stored: ObjectStore | None) -> None:
         import sqlite3  # only readers need it, and the archiver has little memory
 
         self._stored = stored
+        self.rebuild: Callable[[ArchiveError], None] | None = None
         self._database = sqlite3.connect("")  # in memory while it is small, and then in a file without a name
         self._database.execute("CREATE TABLE objects (digest PRIMARY KEY, content)")
 
@@ -150,7 +154,14 @@ class TemporaryObjects:
         for (content,) in self._database.execute("SELECT content FROM objects WHERE digest = ?", (digest,)):
             return bytes(content)
         assert self._stored is not None
-        return self._stored.get(digest)
+        try:
+            return self._stored.get(digest)
+        except ArchiveError as error:
+            rebuild, self.rebuild = self.rebuild, None
+            if rebuild is None:
+                raise
+            rebuild(error)
+        return self.get(digest)
 
     def put(self, content: bytes) -> bytes:
         digest = sha256(content).digest()

@@ -6,13 +6,13 @@ every later release folds the same lines into the same bytes.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import cached_property
 from typing import Final
 
 import msgspec
 
-from slimjobs.core.audit.archive.errors import ArchiveMismatch
+from slimjobs.core.audit.archive.errors import ArchiveError, ArchiveMismatch
 from slimjobs.core.audit.archive.index.files import ObjectStore, decode_object
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.record import CHAIN_START
@@ -39,17 +39,31 @@ def encode_state(state: State) -> bytes:
     return b"".join(snapshot_frames(state))
 
 
-class SnapshotCatalog:
-    """`digests` are those of the catalog's objects. All methods raise `ArchiveError`."""
+def _raise(error: ArchiveError) -> None:
+    raise error
 
-    def __init__(self, objects: ObjectStore, digests: Iterable[bytes]) -> None:
-        self._objects, self.digests = objects, list(digests)
+
+class SnapshotCatalog:
+    """`digests` are those of the catalog's objects. All methods raise `ArchiveError`.
+
+    `on_error` gets the error of an object that cannot be read. If it returns, that object is left out.
+    """
+
+    def __init__(
+        self, objects: ObjectStore, digests: Iterable[bytes], on_error: Callable[[ArchiveError], None] = _raise
+    ) -> None:
+        self._objects, self.digests, self._on_error = objects, list(digests), on_error
 
     @cached_property
     def all(self) -> list[ArchivedSnapshot]:
         """Oldest first."""
-        lists = (decode_object(self._objects.get(digest), list[ArchivedSnapshot]) for digest in self.digests)
-        return [snapshot for each in lists for snapshot in each]
+        snapshots: list[ArchivedSnapshot] = []
+        for digest in self.digests:
+            try:
+                snapshots += decode_object(self._objects.get(digest), list[ArchivedSnapshot])
+            except ArchiveError as error:
+                self._on_error(error)
+        return snapshots
 
     def between(self, first: int, last: int) -> list[ArchivedSnapshot]:
         return [each for each in self.all if first <= each.index <= last]
@@ -60,6 +74,16 @@ class SnapshotCatalog:
         full = len(self.all) // CATALOG_SNAPSHOTS
         self.all.append(ArchivedSnapshot(state.index, state.at, state.level, len(content), self._objects.put(content)))
         self.digests[full:] = [self._objects.put(msgspec.json.encode(self.all[full * CATALOG_SNAPSHOTS :]))]
+
+    def load_first(self, candidates: Iterable[ArchivedSnapshot]) -> State | None:
+        """See `load`. None if no candidate can be read."""
+        for snapshot in candidates:
+            try:
+                return self.load(snapshot)
+            except ArchiveError as error:
+                self._on_error(error)
+                self.all.remove(snapshot)
+        return None
 
     def load(self, snapshot: ArchivedSnapshot) -> State:
         """Also raises `UnreadableSnapshot`."""

@@ -136,7 +136,7 @@ prometheusRule:
 # Runs the archiver (docs/operations/audit.md), if there is a destination. It shares the nodes' image, security contexts,
 # priorityClassName, nodeSelector and tolerations.
 archive:
-  destination: "" # s3://BUCKET/PREFIX, or a directory in /archive
+  destination: "" # s3://BUCKET/PREFIX, or a directory in /archive, such as /archive/jobs; the index goes beside it
   keySecret: "" # name of a Secret whose key `key` is the private key file
   claim: "" # name of a PersistentVolumeClaim, which is mounted at /archive
   environmentSecret: "" # name of a Secret with variables, such as AWS_ACCESS_KEY_ID

@@ -72,6 +72,7 @@ def fill(machine):
         "/job/{name}": ["/job/report", "/job/held", "/job/fail"],
         "/job/{name}/{id}": [f"/job/{job}/{run}" for job, run in listed],
         "/job-schedules/{name}": ["/job-schedules/report"],
+        "/job-schedules": ["/job-schedules?owner=ci"],
         "/job-schedules/{name}/{id}": [f"/job-schedules/report/{schedule}"],
         "/job-schedules/{name}/{id}/fires": [f"/job-schedules/report/{schedule}/fires"],
         "/schedule-preview": [f"/schedule-preview?schedule=@daily&from={now}"],

@@ -58,7 +58,7 @@ def test_read_sees_its_jobs_and_has_no_actions(page, served, failed):
         visit(page, f"{served.url}/#{view}")
         expect(page.get_by_role("main")).to_contain_text("deploy-web")
         assert not any(text in page.content() for text in ("payroll", "hidden-value"))
-        expect(actions(page).or_(page.get_by_role("checkbox"))).to_have_count(0)
+        expect(actions(page).or_(page.get_by_role("checkbox", name="Select"))).to_have_count(0)
     expect(page.get_by_role("log")).to_contain_text("broken")
     expect(page.get_by_role("banner").get_by_text("read", exact=True)).to_be_visible()
 

@@ -119,7 +119,7 @@ async def test_ten_thousand_predecessor_jobs_take_under_five_mib(tmp_path, monke
         try:
             first = await next_list(observations)
             await api.forget(JOBS, "too old")
-            foreign.observe("successor", await next_list(observations))
+            foreign.observe("successor", await next_list(observations), ())
             gc.collect()
             kept, _ = tracemalloc.get_traced_memory()
         finally:

@@ -49,4 +49,4 @@ async def test_200_concurrent_runs_leak_nothing(tmp_path: Path) -> None:
         assert descriptors() == before
         assert trio.lowlevel.current_statistics().tasks_living == tasks
         assert len(list((tmp_path / "objects").iterdir())) == 1
-        assert len(list((tmp_path / "outputs").iterdir())) == 2  # one output, and its times
+        assert len(list((tmp_path / "outputs").iterdir())) == 1

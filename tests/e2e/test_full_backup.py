@@ -1,6 +1,7 @@
 """Three nodes are backed up under load, lose all volumes, and give the same answers after a recovery."""
 
 import json
+import shlex
 import shutil
 import threading
 import time
@@ -10,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 from slimjobs.http.routes.table import ROUTES
+from tests.compatibility.releases import differences
 from tests.deploy.cluster.support.machines import cluster
 from tests.support.nodes import slimjobs
 from tests.support.processes import until
@@ -192,7 +194,12 @@ def test_answers_are_equal_after_the_loss_of_all_volumes(tmp_path):
         assert log_between(first, snapshot + 1, last) == [
             [each for each in items if index_of(each) > snapshot] for items in old_log
         ]
+        # The shared runner still has the jobs of the lost cluster. The problem gives the command that deletes them.
+        [problem] = until(lambda: send(first, "GET", "/jobs/status")["Problems"], "the old jobs are reported")
+        done = slimjobs(*shlex.split(problem.partition("If that cluster is gone: slimjobs ")[2]))
+        assert done.returncode == 0, done.stderr
+        until(lambda: not send(first, "GET", "/jobs/status")["Problems"], "the old jobs are gone")
         for machine in nodes.machines:
             found = answers(machine, paths)
-            assert {path: (body, expected[path]) for path, body in found.items() if body != expected[path]} == {}
+            assert found == expected, differences(expected, found)
             assert events_of_load(machine, accepted, last) == load

@@ -112,6 +112,8 @@ async def test_successor_observes_only_its_installation(tmp_path):
 @pytest.mark.slow
 async def test_ten_thousand_predecessor_jobs_take_under_five_mib(tmp_path, monkeypatch):
     monkeypatch.setattr(watch, "MAX_PAGE_BYTES", 32 << 20)  # this server has no pages
+    async with jobs_of(api_with([job_and_pod(0)]), tmp_path, lambda: Ownership("successor", "blue")) as jobs:
+        await next_list(jobs.observe())  # the first request loads modules, which must not count
     api, foreign = api_with(map(job_and_pod, range(10_000))), ForeignJobs("blue")
     async with jobs_of(api, tmp_path, lambda: Ownership("successor", "blue")) as jobs:
         observations = jobs.observe()

@@ -20,7 +20,6 @@ from slimjobs.core.audit.archive.verification import LogComparison, verify_archi
 from slimjobs.core.audit.archive.view import find_index
 from slimjobs.core.text_files import TextFileError, read_text_file
 from slimjobs.deploy.cli.archive import archive_errors, warn
-from slimjobs.deploy.cli.archive_source import open_archive
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.offline import parse_job_name
 from slimjobs.deploy.cli.options import (
@@ -152,6 +151,8 @@ def prove(archive: str, run: str, output: Path | None, index: str | None, public
 
     Whoever has the public key can check the result with 'slimjobs audit verify'.
     """
+    from slimjobs.deploy.cli.archive_source import open_archive  # loads the history, which the others do not need
+
     name, run_id = split_name_and_id(run, list_command="history") if "/" in run else (None, run)
     expected_job = None if name is None else parse_job_name(name)
     if parse_run_id(run_id) is None:

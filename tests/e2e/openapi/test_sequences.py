@@ -27,7 +27,7 @@ ONE: Final = {"cpu": "1", "memory": "1"}
 OPEN: Final = {
     "Image": "any/image",
     "ImagesWhitelist": ["*"],
-    "Command": ["/bin/true"],
+    "Command": ["/bin/sh", "-c", "sleep 1"],  # slow, or the largest batches would keep a processor busy
     "NumberParallelJob": 2,
     "Resources": {"Requests": ONE, "Limits": ONE},
 }

@@ -8,14 +8,17 @@ Calls block, and each request has its own connection. Any node can answer, so th
 repeats a write only if that cannot apply it twice; by default, triggers get an idempotency key for this. Results are
 read-only views of the service's JSON, which tolerate older and newer servers.
 
+deploy/client/pyproject.toml packages these files a second time, as `slimjobs_client`. So their imports are relative,
+and they use nothing that needs Linux.
+
 The names exported here are public; the modules are not. Read `client`, then `transport` (failover and retries), `watch`
 and `events` (streams that resume), `arguments` and `values` (what callers pass), `results` and `errors`.
 """
 
-from slimjobs.client.arguments import Instant, RunFilters, RunLike, TriggerOptions
-from slimjobs.client.client import Client
-from slimjobs.client.connector import Connector
-from slimjobs.client.errors import (
+from .arguments import Instant, RunFilters, RunLike, TriggerOptions
+from .client import Client
+from .connector import Connector
+from .errors import (
     AccessDenied,
     ClientError,
     Conflict,
@@ -31,7 +34,7 @@ from slimjobs.client.errors import (
     UnexpectedServer,
     WaitTimeout,
 )
-from slimjobs.client.results import (
+from .results import (
     DryRunResult,
     FollowUpRun,
     GroupProgress,
@@ -44,7 +47,7 @@ from slimjobs.client.results import (
     RunRef,
     WaitCause,
 )
-from slimjobs.client.transport import ClientResponse
+from .transport import ClientResponse
 
 __all__ = [
     "AccessDenied",

@@ -7,10 +7,10 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import UTC, date, datetime, timedelta
 from typing import Final, SupportsIndex, TypedDict
 
-from slimjobs.client import values
-from slimjobs.client.errors import InvalidArgument
-from slimjobs.client.results import EPOCH, JobRun, RunRef
-from slimjobs.client.values import Text
+from . import values
+from .errors import InvalidArgument
+from .results import EPOCH, JobRun, RunRef
+from .values import Text
 
 Instant = datetime | timedelta | int
 """A time: an aware `datetime`, Unix milliseconds, or a `timedelta` from now."""

@@ -13,16 +13,16 @@ from datetime import datetime
 from email.message import Message
 from typing import Final, Unpack
 
-from slimjobs.client import arguments, transport, values
-from slimjobs.client.arguments import Instant, RunFilters, RunLike, TriggerOptions
-from slimjobs.client.connector import Connector
-from slimjobs.client.errors import ClientError, InvalidArgument, LimitReached, NotFound, RequestRefused, ServerTooOld
-from slimjobs.client.events import read_events
-from slimjobs.client.gaps import describe_gap, gaps_in_period
-from slimjobs.client.output import AttemptOutput
-from slimjobs.client.results import DryRunResult, GroupProgress, JobRun, LogEvent, Pool, QueueState, RetryCount, RunRef
-from slimjobs.client.values import Seconds, Text
-from slimjobs.client.watch import RunWatch, history_output_path, read_run, run_path
+from . import arguments, transport, values
+from .arguments import Instant, RunFilters, RunLike, TriggerOptions
+from .connector import Connector
+from .errors import ClientError, InvalidArgument, LimitReached, NotFound, RequestRefused, ServerTooOld
+from .events import read_events
+from .gaps import describe_gap, gaps_in_period
+from .output import AttemptOutput
+from .results import DryRunResult, GroupProgress, JobRun, LogEvent, Pool, QueueState, RetryCount, RunRef
+from .values import Seconds, Text
+from .watch import RunWatch, history_output_path, read_run, run_path
 
 DEFAULT_URL: Final = "http://127.0.0.1:5000"
 URL_VARIABLE: Final = "SLIMJOBS_URL"

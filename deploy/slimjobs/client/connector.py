@@ -8,8 +8,8 @@ from collections.abc import Callable, Mapping
 from functools import cached_property
 from os import PathLike
 
-from slimjobs.client.errors import InvalidArgument
-from slimjobs.client.values import wrong_type
+from .errors import InvalidArgument
+from .values import wrong_type
 
 
 class Connector:

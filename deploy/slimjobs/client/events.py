@@ -10,9 +10,9 @@ from contextlib import closing
 from email.message import Message
 from typing import Final
 
-from slimjobs.client.errors import ClientError, refusal
-from slimjobs.client.results import LogEvent
-from slimjobs.client.transport import Backoff, HttpTransport, JsonObject
+from .errors import ClientError, refusal
+from .results import LogEvent
+from .transport import Backoff, HttpTransport, JsonObject
 
 COMPLETE_FROM: Final = "X-SlimFaas-Complete-From"
 

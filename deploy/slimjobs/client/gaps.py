@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime, timedelta
 from typing import Final
 
-from slimjobs.client.results import EPOCH
+from .results import EPOCH
 
 HISTORY_FROM: Final = "x-slimfaas-history-from"
 HISTORY_GAPS: Final = "x-slimfaas-history-gaps"

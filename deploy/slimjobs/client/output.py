@@ -10,8 +10,8 @@ from email.message import Message
 from itertools import chain
 from typing import Final
 
-from slimjobs.client.errors import ClientError, RequestRefused, ResponseLost, ServerTooOld
-from slimjobs.client.transport import HttpTransport, with_query
+from .errors import ClientError, RequestRefused, ResponseLost, ServerTooOld
+from .transport import HttpTransport, with_query
 
 _NDJSON: Final = "application/x-ndjson"
 _ACCEPT: Final = {"Accept": f"{_NDJSON}, text/plain;q=0.5"}

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, ClassVar, Final, Generic, NamedTuple, Self, TypeVar, overload
 
-from slimjobs.client.transport import JsonObject
+from .transport import JsonObject
 
 FINAL_STATUSES: Final = frozenset({"Succeeded", "Failed", "Deleted"})
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)

@@ -23,10 +23,10 @@ from contextlib import ExitStack, closing, contextmanager
 from email.message import Message
 from typing import Any, Final, NamedTuple, TypeVar
 
-from slimjobs.client import errors
-from slimjobs.client.connector import Connector
-from slimjobs.client.json_reader import JsonReader, MalformedJson
-from slimjobs.client.values import Text, to_list, to_text
+from . import errors
+from .connector import Connector
+from .json_reader import JsonReader, MalformedJson
+from .values import Text, to_list, to_text
 
 INDEX_HEADER: Final = "X-SlimFaas-Index"
 KEY_HEADER: Final = "Idempotency-Key"

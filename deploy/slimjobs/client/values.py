@@ -12,7 +12,7 @@ from datetime import timedelta
 from typing import Any, SupportsFloat
 from uuid import UUID
 
-from slimjobs.client.errors import InvalidArgument
+from .errors import InvalidArgument
 
 Text = str | int | UUID | os.PathLike[str]
 """A string, or a value that has one obvious form as text."""

@@ -12,10 +12,10 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from slimjobs.client.errors import ClientError, NotFound, RequestRefused, WaitTimeout
-from slimjobs.client.output import AttemptOutput
-from slimjobs.client.results import GroupProgress, JobRun, RunRef
-from slimjobs.client.transport import Backoff, HttpTransport, quote_segment
+from .errors import ClientError, NotFound, RequestRefused, WaitTimeout
+from .output import AttemptOutput
+from .results import GroupProgress, JobRun, RunRef
+from .transport import Backoff, HttpTransport, quote_segment
 
 POLL_SECONDS: Final = 20.0
 PROGRESS_SECONDS: Final = 1.0

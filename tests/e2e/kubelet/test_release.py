@@ -2,6 +2,9 @@
 
 import json
 import secrets
+from base64 import b64decode
+from contextlib import closing
+from datetime import datetime, timedelta
 
 import pytest
 
@@ -22,6 +25,12 @@ TRUSTED = {"metadata": {"annotations": {"SlimFaas/DefaultTrust": "Trusted"}}}
 JOBS = {
     "greet": {**BUSYBOX, "Command": ["echo", "hello"]},
     "talkative": {**BUSYBOX, "Command": ["sh", "-c", f"echo working; {UNTIL_SIGTERM}"]},
+    # containerd splits a line at 16 KiB, and gives each piece a time.
+    "uneven": {
+        **BUSYBOX,
+        "Command": ["sh", "-c", "echo one; sleep 4; printf '%040000d\\n' 2; sleep 1; printf three >&2"],
+    },
+    "counter": {**BUSYBOX, "Command": ["sh", "-c", "trap exit TERM; while sleep 0.2; do echo $((n += 1)); done"]},
     "no-variable": {
         **BUSYBOX,
         "StartDeadlineSeconds": 15,
@@ -75,7 +84,49 @@ def test_job_runs_with_readable_output(nodes):
     assert nodes.result("greet", run)["Status"] == "Succeeded"
     assert nodes.output("greet", run) == "hello\n"
     [pod] = nodes.pods_of(run)
-    assert pod["status"]["containerStatuses"][0]["imageID"].endswith(nodes.result("greet", run)["ImageDigest"])
+    image_id = pod["status"]["containerStatuses"][0]["imageID"]
+    assert nodes.result("greet", run)["ImageDigest"] == image_id[image_id.index("sha256:") :]
+
+
+def test_output_has_times_and_resumes_at_each_position(nodes):
+    def read(query):
+        body = b"".join(nodes.client().stream(f"/runs/{run}/logs?{query}", {"Accept": "application/x-ndjson"}))
+        *parts, end = filter(None, map(json.loads, body.splitlines()))
+        assert end == {"End": True}
+        assert [part for part in parts if "LeftOutBy" in part] == []
+        return parts
+
+    def text(parts):
+        return b"".join(b64decode(part["Content"]) for part in parts).decode()
+
+    run, lines = nodes.trigger("uneven"), ["one", f"{2:040000}", "three"]
+    eventually(lambda: nodes.request("GET", f"/job/uneven/{run}")["Attempts"], "it has started")
+    followed = read("follow=true")
+    assert text(followed).splitlines() == lines
+    for count, part in enumerate(followed, 1):
+        assert text(read(f"attempt=1&position={part['Position']}")) == text(followed[count:])
+
+    timed = [line.split(" ") for line in nodes.client().logs(run, timestamps=True).splitlines()]
+    assert [line for _, line in timed] == lines
+    assert {len(time) for time, _ in timed} == {len("2026-03-01T02:30:00.120Z")}
+    [pod] = nodes.pods_of(run)
+    created = datetime.fromisoformat(pod["metadata"]["creationTimestamp"])
+    first, second, third = (datetime.fromisoformat(time) for time, _ in timed)
+    assert created <= first < second <= third
+    assert second >= created + timedelta(seconds=4)
+
+
+def test_followed_output_survives_restart_of_all_pods(nodes):
+    run, gaps = nodes.trigger("counter"), []
+    with closing(nodes.client().follow_logs(run, on_gap=lambda *gap: gaps.append(gap))) as chunks:
+        followed, old = next(chunks), nodes.pods()
+        nodes.delete_pods()
+        nodes.until_ready(3, without=old)
+        written = nodes.log(*nodes.pods_of(run)).encode()
+        while len(followed) <= len(written):
+            followed += next(chunks)
+    nodes.request("POST", f"/runs/{run}/cancel")
+    assert (followed[: len(written)], gaps) == (written, [])
 
 
 def test_missing_secret_fails_run_at_start_deadline(nodes):

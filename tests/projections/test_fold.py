@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 import tracemalloc
 from collections.abc import Iterable
 
@@ -27,6 +26,7 @@ from slimjobs.projections.state import Run, RunHead, State
 from tests.core.decide.support.index_checker import check_indexes
 from tests.core.decide.support.log_builder import FIB, JOBS, LogBuilder, WrittenRecord
 from tests.projections.support.random_logs import STEPS, history_of, image
+from tests.support.work import lines_of
 
 
 def fold(state: State, log: Iterable[WrittenRecord]) -> State:
@@ -180,11 +180,9 @@ def test_tombstones_are_bounded() -> None:
 
 
 @pytest.mark.slow
-def test_expiring_100000_keys_takes_under_a_second() -> None:
+def test_expiring_100000_keys_takes_little_work_for_each() -> None:
     state = State()
     for number in range(100_000):
         state.keys.add(KeyUsed(number.to_bytes(16, "big"), bytes(16), b""), 0)
-    started = time.process_time()
-    begin_record(state, Index(1), DEFAULT_KEY_LIFETIME_MS)
-    assert time.process_time() - started < 1.0
+    assert lines_of(lambda: begin_record(state, Index(1), DEFAULT_KEY_LIFETIME_MS)) < 30 * 100_000
     assert not state.keys

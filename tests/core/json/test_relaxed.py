@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import time
 from typing import Any
 
 import pytest
@@ -13,6 +12,7 @@ from hypothesis import strategies as st
 from slimjobs.core.configuration.readers import read_array
 from slimjobs.core.json.relaxed import MAX_CHARACTERS, MAX_DEPTH, MAX_PROBLEMS, RelaxedDocument
 from slimjobs.core.json.tree import JsonNumber, UnreadableJson, to_builtins
+from tests.support.work import lines_of
 
 
 def read(text: str | bytes) -> Any:  # Any: whatever JSON holds, compared with literals
@@ -143,14 +143,13 @@ def test_size_and_problems_are_bounded() -> None:
 
 
 @pytest.mark.slow
-def test_one_mebibyte_parses_quickly() -> None:
+def test_one_mebibyte_takes_little_work_for_each_character() -> None:
     entry = {"Image": "registry/image:latest", "Args": ["42", "x"], "BackoffLimit": 1, "Limits": {"cpu": "1"}}
     text = json.dumps({f"job-{number}": entry for number in range(9000)}, indent=1)
     assert len(text) > 1024 * 1024
-    started = time.process_time()
-    document = RelaxedDocument(text)
-    assert document.problems == []
-    assert time.process_time() - started < 5
+    problems = []
+    assert lines_of(lambda: problems.extend(RelaxedDocument(text).problems)) < 10 * len(text)
+    assert problems == []
 
 
 json_values = st.recursive(

@@ -5,10 +5,6 @@ Work is counted in executed lines of the product, which also finds a loop that c
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Callable
-from types import FrameType
-
 import pytest
 from msgspec.structs import replace
 
@@ -21,6 +17,7 @@ from tests.core.machine.support.cluster_steps import NAMES, all_ready, is_caught
 from tests.core.machine.support.requests import trigger
 from tests.simulation.engine.cluster_world import ClusterWorld, Host
 from tests.simulation.engine.world import definition
+from tests.support.work import lines_of
 
 SLEEP_AFTER_SECONDS = 5
 LEAP_DAY = Plan("0 0 29 2 *", "Europe/Paris")
@@ -49,23 +46,6 @@ def idle_cluster(count: int) -> ClusterWorld:
     world.run_for(2)
     assert is_caught_up(world)
     return world
-
-
-def lines_of(work: Callable[[], object]) -> int:
-    lines = 0
-
-    def count(frame: FrameType, event: str, _: object) -> Callable[..., object] | None:
-        nonlocal lines
-        lines += event == "line"
-        return count if frame.f_globals["__name__"].startswith("slimjobs.") else None
-
-    previous = sys.gettrace()
-    sys.settrace(count)
-    try:
-        work()
-    finally:
-        sys.settrace(previous)
-    return lines
 
 
 def idle_lines(world: ClusterWorld, host: Host) -> tuple[int, int]:

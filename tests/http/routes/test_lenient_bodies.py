@@ -153,11 +153,16 @@ def test_comment_cannot_hide_values_from_the_limit():
 @pytest.mark.slow
 @pytest.mark.parametrize("unit", [b"#\n", b"/*", b"/**/", b'"', b'\\"', b"/", b" ", b"[ ", b",       ]", b'"\n'])
 def test_lenient_reading_is_bounded(unit):
+    def seconds(bodies):
+        started = time.thread_time()
+        for each in bodies:
+            with pytest.raises(JsonSyntaxError):
+                parse_body(each)
+        return time.thread_time() - started
+
+    # The work of a regular expression cannot be counted. If it were quadratic, the ratio would approach 1,024.
     body = b"#\n?" + unit * ((1 << 20) // len(unit))
-    started = time.process_time()
-    with pytest.raises(JsonSyntaxError):
-        parse_body(body)
-    assert time.process_time() - started < 2
+    assert seconds([body]) < 20 * seconds([body[:1024]] * 1024)
     part = body[: 1 << 17]  # tracing is slow
     tracemalloc.start()
     try:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import time
-
 import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
@@ -11,6 +9,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.queues.order import CHUNK_SIZE, ORDINAL_BITS, Band, PlaceSet, QueueOrder
+from tests.support.work import lines_of
 
 
 def run_of(ordinal: int) -> RunId:
@@ -122,10 +121,9 @@ def test_queue_reads_stay_fast_behind_waiting_run() -> None:
     order, last = Band(), 1_000_000 * CHUNK_SIZE
     for ordinal in (0, last):
         order.join(ordinal, run_of(ordinal))
-    started = time.process_time()
+    assert lines_of(lambda: [order.run_at(ordinal) for ordinal in order.after(-1)]) < 100
     assert list(order.after(-1)) == [0, last]
     assert [order.run_at(ordinal) for ordinal in order.after(-1)] == [run_of(0), run_of(last)]
-    assert time.process_time() - started < 0.01
 
 
 @pytest.mark.slow

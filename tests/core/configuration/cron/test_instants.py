@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import time
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from itertools import islice
@@ -12,6 +11,7 @@ import pytest
 
 from slimjobs.core.configuration.cron import CronExpression, Timetable, parse_cron
 from tests.core.configuration.support.wall_clock import brute_force_instants, ms
+from tests.support.work import lines_of
 
 
 def utc(text: str) -> int:
@@ -141,28 +141,24 @@ def test_instants_match_brute_force(zone: str) -> None:
 @pytest.mark.parametrize(
     "text", ["0 0 29 2 *", "59 23 31 12 *", "0 0 29 2 0", "* * * * *", "7 3 */31 1 *", "0 2 * * *"]
 )
-def test_next_instant_takes_under_10_ms(text: str) -> None:
+def test_next_instant_takes_little_work(text: str) -> None:
     timetable = Timetable(parse_cron(text), "Europe/Paris")
-    at, elapsed = utc("2026-03-01 00:00"), list[float]()
-    for _ in range(20):
-        started = time.process_time()
-        following = timetable.next_after(at)
-        elapsed.append(time.process_time() - started)
-        assert following is not None
-        at = following
-    assert sorted(elapsed)[10] < 0.010
+    instants = [utc("2026-03-01 00:00")]
+    lines = [lines_of(lambda: instants.append(timetable.next_after(instants[-1])), "croniter") for _ in range(20)]
+    assert None not in instants
+    assert sorted(lines)[10] < 20_000
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("text", ["* * * * *", "*/7 3,4 * * *", "* * * 1 *", "30 2 * * *", "0 0 29 2 *", "0 0 1 * 1"])
-def test_count_and_latest_are_fast_over_years(text: str) -> None:
+def test_count_and_latest_take_little_work_over_years(text: str) -> None:
     timetable = Timetable(parse_cron(text), "Europe/Paris")
     first = timetable.next_after(utc("2024-01-01 00:00"))
     assert first is not None
-    started = time.process_time()
     last = timetable.latest(utc("2026-07-03 12:34"), first)
     counted = timetable.count(first, last)
-    assert time.process_time() - started < 0.5
+    lines = lines_of(lambda: timetable.count(first, timetable.latest(utc("2026-07-03 12:34"), first)), "croniter")
+    assert lines < 100_000, "these years have 1.3 million minutes"
     if counted < 20_000:
         found = list(timetable.upto(first - 1, utc("2026-07-03 12:34")))
         assert (counted, last) == (len(found), found[-1])

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import time
-
 import msgspec
 import pytest
 
@@ -17,6 +15,7 @@ from slimjobs.eventlog.events.definitions import Definition, Overrides, Visibili
 from slimjobs.eventlog.events.runs import DEFAULT_KEY_LIFETIME_MS, KeyUsed, RunAdmitted, RunEnqueued
 from slimjobs.projections.runs import tables
 from tests.core.decide.support.log_builder import DEFAULT, DEFAULT_LIMITS, FIB, LogBuilder, run_of
+from tests.support.work import lines_of
 
 DAY = DEFAULT_KEY_LIFETIME_MS / 1000
 PRIVATE = Definition(command=("secret",))
@@ -241,15 +240,15 @@ def test_key_limit_refuses_only_keyed_requests() -> None:
     assert isinstance(builder.trigger("fib"), Decision)
 
 
-@pytest.mark.slow
-def test_key_limit_refusal_is_fast() -> None:
-    builder = builder_of(Limits(idempotency_keys=100_000))
-    for number in range(100_000):
-        builder.state.keys.add(KeyUsed(number.to_bytes(16, "big"), bytes(16), b""), builder.now)
-    started = time.process_time()
-    for _ in range(100):
+def test_work_of_a_key_limit_refusal_does_not_grow_with_the_keys() -> None:
+    def lines(count: int) -> int:
+        builder = builder_of(Limits(idempotency_keys=count))
+        for number in range(count):
+            builder.state.keys.add(KeyUsed(number.to_bytes(16, "big"), bytes(16), b""), builder.now)
         assert isinstance(builder.trigger("fib", key=key("a")), errors.TooManyKeys)
-    assert time.process_time() - started < 0.1
+        return lines_of(lambda: builder.trigger("fib", key=key("a")))
+
+    assert lines(10_000) == lines(10)
 
 
 def test_expired_keys_free_capacity_without_a_record() -> None:

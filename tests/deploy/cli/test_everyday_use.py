@@ -1,6 +1,7 @@
 """What somebody who writes jobs meets first: `status`, `wait`, a job's latest run, and readable output."""
 
 import json
+import re
 import sys
 
 import pytest
@@ -17,6 +18,7 @@ DEFINITIONS = {
     **dict.fromkeys(("greet", "sixteenlettersok", "later", "unused"), ECHO),
     **dict.fromkeys(("exit", "nightly"), EXIT),
     "flaky": {"Command": ["sh", "-c", "echo boom; exit 1"], "Requeue": {"Times": 1, "DelaySeconds": 3000}},
+    "again": {"Command": ["false"], "Requeue": {"Times": 1, "DelaySeconds": 3000}},
     "colours": {"Command": ["sh", "-c", COLOURS], "BackoffLimit": 0},
     "python": {"Command": [sys.executable, "-c", "import os; print('begun'); os._exit(0)"]},
 }
@@ -111,6 +113,25 @@ def test_status_lists_a_failure_until_the_next_success(served, command):
     command("run", "--wait", "nightly", 0)
     jobs = json.loads(command("status", "--json", code=1).out)["Jobs"]
     assert (jobs["later"], jobs.get("nightly")) == (["paused: repairs"], None)
+
+
+def test_status_names_the_next_try_on_a_terminal(served, command, monkeypatch):
+    def line(*options):
+        return re.search(r"again\W+(.*?); slimjobs show (\w+)", command("status", *options, code=1).out).groups()
+
+    run = served.client.trigger("again")
+    RunWatch(served.client.transport, run, None, 30).until(lambda state: state.has_ended)
+    next_try = served.client.get(run).requeued_as
+    piped = line()
+    assert (piped[0].startswith("last run failed at "), piped[1]) == (True, run.id)
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    assert line("--json")[0].startswith("last run failed at ")
+    assert re.fullmatch(r"a try failed at .*, and the next is due at \d.*", line()[0])
+    served.client.pause_queue("again")
+    command("start", next_try)
+    assert line()[0].endswith(", and the next is queued")
+    command("cancel", next_try)
+    assert line()[0].startswith("last run failed at ")
 
 
 def test_failure_list_drops_colours_and_overwritten_text(command):

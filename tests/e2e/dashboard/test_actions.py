@@ -21,7 +21,6 @@ JOBS = {
     "late": SUCCEEDS,
     "retried": FAILS,
     "again": FAILS,
-    "flaky": {**FAILS, "Command": ["/bin/sh", "-c", "exit $0"]},
     "requeued": {"Command": ["false"], "Requeue": {"Times": 1, "DelaySeconds": 3000}, "ReplaceQueued": True},
     "stopped": SLEEPS,
     "selected": WAITS,
@@ -191,13 +190,6 @@ def test_failure_is_found_read_and_retried(page, served):
     retry = runs_of(served, "retried")[0]
     expect(fact(page, "Retried as")).to_have_text(retry["Id"])
     assert (retry["RetryOf"], retry["Args"]) == (failed, ["an argument"])
-
-
-def test_last_success_does_not_hide_failures(page, served):
-    for code in "1010":
-        ended(served, "flaky", code)
-    visit(page, served.url)
-    expect(card(page, "Needs attention")).to_contain_text("flaky failed in 2 of its last 4 runs")
 
 
 def test_overview_retries_failure(page, served):

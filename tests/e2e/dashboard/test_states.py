@@ -245,5 +245,6 @@ def test_overdue_job_says_when_it_last_succeeded(page, tmp_path):
         expect(page.locator(".notice")).to_have_text(re.compile(r"^A success was expected by .* The last one was at "))
         expect(page.get_by_text("Job overdue").first).to_be_visible()
         visit(page, f"{own.url}/#/")
-        expect(card(page, "Needs attention")).to_contain_text("Job 'nightly' is overdue")
+        expect(card(page, "Needs attention").get_by_role("listitem")).to_contain_text("nightly is overdue. A success")
+        expect(card(page, "Needs attention").get_by_role("link")).to_have_attribute("href", "#/nightly")
         page.goto("about:blank")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Iterator
 
 import click
@@ -10,7 +11,7 @@ import click
 from slimjobs.client import Client, RequestRefused
 from slimjobs.deploy.cli.client import Row, connect
 from slimjobs.deploy.cli.options import client_options
-from slimjobs.deploy.cli.run_text import job_notes
+from slimjobs.deploy.cli.run_text import is_for_terminal, job_notes
 from slimjobs.deploy.cli.service_status import read_jobs
 from slimjobs.deploy.cli.tables import local_time, print_line, with_local_times
 from slimjobs.deploy.exits import CommandError, ExitCode
@@ -26,7 +27,12 @@ def status(url: str, as_json: bool) -> None:
     """
     client = connect(url)
     problems: list[str] = []
-    failures = _last_failures(client, problems)
+    # Scripts match the released wording, so only people are told of a next try.
+    is_for_people = is_for_terminal() and not as_json
+    failures = {
+        name: _failure_text(run, _next_try(client, run) if is_for_people else None)
+        for name, run in _last_failures(client, problems).items()
+    }
     jobs: dict[str, list[str]] = {}
     running = queued = 0
     with client.transport.read_json("/jobs/status") as reader:
@@ -56,9 +62,33 @@ def _last_failures(client: Client, problems: list[str]) -> dict[str, Row]:
     return {each["Job"]: run for each in recent for run in each["Runs"] if run["Status"] == "Failed"}
 
 
-def _job_problems(job: Row, failure: Row | None) -> Iterator[str]:
+def _next_try(client: Client, failure: Row) -> Row | None:
+    """The unfinished try that follows a failed one, if the history can tell."""
+    try:
+        requeued_as = client.get(failure["Id"]).requeued_as
+        following = client.get(requeued_as) if requeued_as else None
+    except RequestRefused:
+        return None
+    return None if following is None or following.has_ended else dict(following.raw)
+
+
+def _failure_text(failure: Row, next_try: Row | None) -> str:
+    ended, advice = local_time(failure["FinishTimestamp"]), f"slimjobs show {failure['Id']}"
+    if next_try is None:
+        return f"last run failed at {ended}; {advice}"
+    due = next_try.get("NotBeforeTimestamp", -1)
+    if next_try["Status"] != "Queued":
+        progress = "has started"
+    elif due > time.time() * 1000:
+        progress = f"is due at {local_time(due)}"
+    else:
+        progress = "is queued"
+    return f"a try failed at {ended}, and the next {progress}; {advice}"
+
+
+def _job_problems(job: Row, failure: str | None) -> Iterator[str]:
     if failure is not None:
-        yield f"last run failed at {local_time(failure['FinishTimestamp'])}; slimjobs show {failure['Id']}"
+        yield failure
     if stuck := next((run for run in job["Active"] if run["Status"] == "ImagePullBackOff"), None):
         yield f"its image cannot be pulled; slimjobs show {stuck['Id']}"
     yield from job_notes(job)

@@ -24,7 +24,7 @@ import {
 } from "../parts/jobs.js";
 import { periodChoice, periodOf, rangeOf, statsSource, totals } from "../parts/period.js";
 import { poolsCard } from "../parts/pools.js";
-import { problemList } from "../parts/problems.js";
+import { loadNextTries, problemList } from "../parts/problems.js";
 import { ACTIVE, RUN_COLUMNS, dueAt, runsTable } from "../parts/runs.js";
 import {
   ago,
@@ -100,7 +100,8 @@ const jobsTable = (jobs, recentOf, rateOf, period, emptyText) =>
 
 function failuresTable(runs, period) {
   const { run, job, args, status: outcome } = RUN_COLUMNS;
-  const retry = (each) => button("Retry", () => retryRun(each), { kind: "small", label: `Retry ${each.Id}` });
+  const retry = (each) =>
+    !each.Retried && button("Retry", () => retryRun(each), { kind: "small", label: `Retry ${each.Id}` });
   const failed = runs
     .filter((each) => statusOf(each) === "Failed")
     .sort((one, other) => other.FinishTimestamp - one.FinishTimestamp);
@@ -154,6 +155,12 @@ async function loadState(known = []) {
   return { ...state, inputs: isKnown ? known : await getJson("runs", { id: ids.join() }).catch(() => known) };
 }
 
+/** The latest outcomes of each job, and the tries that follow failures. The outcomes are shown without those too. */
+async function loadRecent(known) {
+  const jobs = await getJson("jobs/recent", { limit: STRIP_LENGTH });
+  return { jobs, nextTries: await loadNextTries(jobs).catch(() => known) };
+}
+
 function oldestCard({ Definitions: jobs, inputs }, kind) {
   const { job, args, status: state, run } = RUN_COLUMNS;
   const input = { ...args, cell: ({ Id: id }) => args.cell(inputs.find((each) => each.Id === id) ?? {}) };
@@ -165,7 +172,7 @@ function oldestCard({ Definitions: jobs, inputs }, kind) {
 export function overview(query) {
   const period = periodOf(query);
   const state = new Source(() => loadState(state.value?.inputs));
-  const recent = new Source(() => getJson("jobs/recent", { limit: STRIP_LENGTH }), 4 * SECOND);
+  const recent = new Source(() => loadRecent(recent.value?.nextTries), 4 * SECOND);
   const stats = statsSource(period);
   const failures = new Source(
     () => getJson("runs", { status: "Failed", from: rangeOf(period).from, limit: 4 * MAX_RUNS }),
@@ -179,11 +186,11 @@ export function overview(query) {
 
   function draw() {
     const jobs = state.value.Definitions.filter(isInUse);
-    const recentOf = (name) => recent.value?.find((each) => each.Job === name)?.Runs ?? [];
+    const recentOf = (name) => recent.value?.jobs.find((each) => each.Job === name)?.Runs ?? [];
     const names = new Set(jobs.map((job) => job.Name));
     const rowsByJob = Map.groupBy(stats.value?.rows ?? [], (row) => (names.has(row.Job) ? row.Job : DEFAULT_JOB));
     const rateOf = (job) => failureRate(job, rowsByJob.get(job.Name) ?? [], stats.value?.from);
-    const problems = problemList(state.value, recentOf);
+    const problems = problemList(state.value, recentOf, recent.value?.nextTries);
     const search =
       jobs.length > MAX_UNFILTERED_JOBS &&
       h("input", {
@@ -212,6 +219,7 @@ export function overview(query) {
           loaded(stats, (value) => outcomesChart(value, stepUrl), "for-chart"),
         ),
       ),
+      oldestCard(state.value, RUNNING),
       card(
         "Jobs",
         search,
@@ -229,7 +237,6 @@ export function overview(query) {
         link(runsUrl({ status: "Failed" }), "All failed runs"),
         loaded(failures, (runs) => failuresTable(runs, period)),
       ),
-      oldestCard(state.value, RUNNING),
       oldestCard(state.value, QUEUED),
     ];
   }

@@ -8,7 +8,7 @@ import { h } from "../lib/dom.js";
 import { SECOND, elapsed, fullTime, now, number } from "../lib/format.js";
 import { isExternal, may, mayUse } from "../lib/service.js";
 import { Source } from "../lib/source.js";
-import { runsUrl } from "../lib/urls.js";
+import { runUrl, runsUrl } from "../lib/urls.js";
 import { definitionFacts } from "../parts/definition.js";
 import { failedItemsCard, loadFailedItems, progressCard } from "../parts/groups.js";
 import { OutputCard } from "../parts/output-card.js";
@@ -69,9 +69,18 @@ async function loadRun(id, knownJob, before) {
   return { ...run, failedItems: await loadFailedItems(run), live: isGone ? null : await loadLive(run.Job) };
 }
 
+/** Leads to the run that has taken over the work of this one, if there is one. */
+function successorButton(run) {
+  const id = run.Retries.at(-1) ?? run.RequeuedAs ?? run.ReplacedBy;
+  const name = id === run.RequeuedAs ? "next try" : id === run.ReplacedBy ? "replacement" : "retry";
+  return id && h("a", { class: "button primary", href: runUrl(run.Job, id) }, `Open ${name}`);
+}
+
 function controls(run) {
   // External callers see the cause only of what an external caller did, and may retry only that.
   const canRetry = hasEnded(run) && (isExternal() ? run.LogEvents[0]?.Cause === "external" : may("operate"));
+  const successor = successorButton(run);
+  const retryText = run.Progress ? "Retry failed items" : run.Retries.length ? "Retry again" : "Retry";
   return [
     mayUse("operate") && run.live && button("Delete", () => deleteRun(run)),
     mayUse("trigger") && !hasEnded(run) && button("Cancel", () => cancelRun(run)),
@@ -79,9 +88,8 @@ function controls(run) {
     may("operate") && isDelayed(run) && button("Start now", () => startRun(run), { kind: "primary" }),
     canRetry &&
       !(run.Progress && run.Progress.Failed === 0) &&
-      button(run.Progress ? "Retry failed items" : "Retry", () => retryRun(run, true), {
-        kind: run.Status !== "Succeeded" && "primary",
-      }),
+      button(retryText, () => retryRun(run, true), { kind: run.Status !== "Succeeded" && !successor && "primary" }),
+    successor,
   ];
 }
 

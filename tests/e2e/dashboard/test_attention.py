@@ -1,0 +1,77 @@
+"""The overview lists what `slimjobs status` lists, and each line leads to its subject."""
+
+import json
+import re
+import subprocess
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.e2e.dashboard.support.browser import card, fact, row, visit
+from tests.e2e.dashboard.support.jobs import FAILS, SUCCEEDS, ended, post, runs_of
+from tests.support.nodes import SLIMJOBS, node
+from tests.support.processes import environment, until
+
+BROKEN = [f"broken-{number}" for number in range(7)]
+JOBS = {
+    **dict.fromkeys(BROKEN, FAILS),
+    "fixed": {**FAILS, "Command": ["/bin/sh", "-c", '! mkdir "$0"']},
+    "again": {"Command": ["false"], "Requeue": {"Times": 1, "DelaySeconds": 3000}},
+    "paused": SUCCEEDS,
+    "limited": {**SUCCEEDS, "NumberParallelJob": 3},
+}
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("attention")
+    with node(directory / "data", JOBS) as running:
+        client = running.ready().client
+        client.wait_all([client.trigger(job) for job in BROKEN])
+        assert client.wait(client.retry(ended(running, "fixed", str(directory / "once")))).succeeded
+        client.trigger("again")
+        until(lambda: len(runs_of(running, "again")) == 2, "the next try is queued")
+        client.pause_queue("paused")
+        client.limit_queue("limited", 1)
+        post(running, "/pools/all/pause")
+        yield running
+
+
+def test_lines_are_those_of_status_and_failures_hide_no_pause(page, served):
+    command = [*SLIMJOBS, "status", "--json", "--url", served.url]
+    status = json.loads(subprocess.run(command, env=environment({}), capture_output=True, check=False).stdout)
+    visit(page, served.url)
+    attention = card(page, "Needs attention")
+    for text in ("paused is paused", "limited is limited to 1 slot", "The pool all is paused"):
+        expect(attention.get_by_text(text)).to_be_visible()
+    attention.get_by_text("2 more").click()
+    jobs = attention.locator("li p > a:first-child").all_inner_texts()
+    assert sorted(jobs) == sorted(status["Jobs"]) == sorted(JOBS.keys() - {"fixed"})
+    expect(attention.locator("li:has(a)")).to_have_count(len(jobs) + len(status["Problems"]))
+    expect(page.get_by_role("heading", level=2)).to_contain_text(["Needs attention", "Running", "Jobs"])
+
+
+def test_retried_run_leads_to_its_retry(page, served):
+    retry, failed = (run["Id"] for run in runs_of(served, "fixed"))
+    visit(page, served.url)
+    failure = row(card(page, "Latest failures"), failed)
+    expect(failure).to_contain_text("Retried")
+    expect(failure.get_by_role("button")).to_have_count(0)
+    failure.get_by_role("link", name=failed).click()
+    expect(page.get_by_role("button", name="Retry again")).to_be_visible()
+    expect(page.locator(".page-header .primary")).to_have_text("Open retry")
+    page.get_by_role("link", name="Open retry").click()
+    expect(page.get_by_role("heading", level=1)).to_contain_text(retry)
+
+
+def test_next_try_is_named_until_it_is_cancelled(page, served):
+    next_try, failed = (run["Id"] for run in runs_of(served, "again"))
+    visit(page, served.url)
+    line = card(page, "Needs attention").locator("li", has_text="again")
+    expect(line).to_contain_text(re.compile(r"Its next try is due in \d+ (min|h)"))
+    line.get_by_role("link", name="Open failure").click()
+    page.get_by_role("link", name="Open next try").click()
+    expect(fact(page, "Retry of")).to_have_text(failed)
+    served.client.cancel(next_try)
+    visit(page, served.url)
+    expect(line).to_have_text(re.compile(r"^again failed [^.]*\.Open failure$"))

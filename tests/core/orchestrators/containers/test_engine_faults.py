@@ -13,6 +13,7 @@ from slimjobs.core.orchestrators.containers.runner import open_container_runner,
 from slimjobs.core.orchestrators.errors import EngineAddressInvalid
 from slimjobs.core.orchestrators.process import runner as process_runner
 from slimjobs.core.orchestrators.shared import listening
+from slimjobs.eventlog.events.definitions import Resources
 from tests.core.orchestrators.process.support.world import QUICK, open_world, until, watched
 from tests.core.orchestrators.shared.support.shared_world import free_address
 from tests.core.orchestrators.support.contract import endings, shell
@@ -29,12 +30,17 @@ class MockEngine:
         self.started = {"Status": "exited", "FinishedAt": LONG_AGO}
         self.minimum, self.reserved_name = "1.24", None
         self.image = 200, {"RepoDigests": None}
+        self.log_path, self.refusals, self.oom_response = "/id-json.log", {}, (200, b"")
 
     def count(self, action):
         return sum(path.endswith(action) for path in self.requests)
 
     def respond(self, method, path, query, body):
         self.requests.append(path)
+        if message := self.refusals.get(path.removeprefix(f"/v{self.version}")):
+            return 500, {"message": message}
+        if path.endswith("/events") and "oom" in query:
+            return self.oom_response
         if path == "/version":
             return 200, {"MinAPIVersion": self.minimum}
         if path.endswith(f"/images/{IMAGE_ID}/json"):
@@ -51,10 +57,11 @@ class MockEngine:
                 "Image": IMAGE_ID,
                 "State": state,
                 "Config": json.loads(body),
+                "HostConfig": json.loads(body)["HostConfig"],
             }
         elif path.endswith("/start"):
             self.container["State"] |= self.started
-            self.container["LogPath"] = "/id-json.log"
+            self.container["LogPath"] = self.log_path
         elif method == "DELETE":
             self.container = None
         elif path.endswith(("/containers/json", "/logs")):
@@ -72,15 +79,16 @@ class MockEngine:
             if (action := path.rpartition("/")[2]) in self.lose and status == 200:
                 self.lose.remove(action)
             else:
-                response = f"HTTP/1.1 {status} \r\nApi-Version: {self.version}\r\n\r\n{json.dumps(value)}"
-                await stream.send_all(response.encode())
+                response = f"HTTP/1.1 {status} \r\nApi-Version: {self.version}\r\n\r\n"
+                await stream.send_all(response.encode() + (b"" if value == b"" else json.dumps(value).encode()))
         except trio.BrokenResourceError:
             pass
 
     @asynccontextmanager
-    async def world(self, directory):
+    async def world(self, directory, settings=QUICK):
+        environment = {"DOCKER_HOST": f"unix://{self.path}", "DOCKER_CONFIG": str(directory)}
         async with (
-            open_container_runner(directory, QUICK, {"DOCKER_HOST": f"unix://{self.path}"}) as runner,
+            open_container_runner(directory, settings, environment) as runner,
             watched(runner) as world,
         ):
             yield world
@@ -212,6 +220,52 @@ async def test_exit_before_the_deadline_counts_although_it_is_noticed_after_it(m
     monkeypatch.setattr(process_runner, "wall_clock_ms", lambda: later_ms)
     async with mock.world(tmp_path) as world:
         assert (await world.ended(job)).phase is ports.Phase.SUCCEEDED
+
+
+@pytest.mark.parametrize(
+    ("response", "reason"), [((200, {"Action": "oom"}), "OOMKilled"), ((200, b""), "Error"), ((403, None), "Error")]
+)
+async def test_memory_kill_that_docker_learns_of_after_the_exit(mock, tmp_path, response, reason):
+    mock.started["ExitCode"], mock.oom_response = 137, response
+    async with mock.world(tmp_path) as world:
+        job = await world.run(shell("true", resources=Resources(limits={"memory": "16Mi"})))
+    assert endings(job) == [(137, reason)]
+
+
+@pytest.mark.parametrize(
+    ("message", "is_advised"),
+    [
+        ("crun: the requested cgroup controller `cpu` is not available: OCI runtime error", True),
+        ("opening file `cpu.max` for writing: Permission denied", True),
+        ("executable file `cpu` not found", False),
+    ],
+)
+async def test_cpu_limit_that_cannot_be_set_gets_advice_and_is_not_dropped(mock, tmp_path, message, is_advised):
+    mock.refusals["/containers/id/start"] = message
+    async with mock.world(tmp_path) as world:
+        job = await world.run(shell("true", resources=Resources(limits={"cpu": "1"})))
+        assert message.encode() in await world.output(job)
+    assert (endings(job), mock.count("/start")) == ([(128, "StartError")], 1)
+    assert ("Delegate=" in job.detail) == is_advised
+
+
+@pytest.mark.parametrize(
+    ("configuration", "is_advised"),
+    [
+        ({"credsStore": "desktop", "auths": {"registry.example": {}}}, True),
+        ({"credHelpers": {"registry.example": "pass"}}, True),
+        ({"credHelpers": {"other.example": "pass"}, "credsStore": None}, False),
+        ({"credsStore": "desktop", "auths": {"registry.example": {"username": "a", "password": "b"}}}, False),
+    ],
+)
+async def test_failed_pull_names_an_unused_credential_helper(mock, tmp_path, configuration, is_advised):
+    (tmp_path / "config.json").write_text(json.dumps(configuration))
+    mock.refusals["/images/create"] = "access denied"
+    async with mock.world(tmp_path) as world:
+        job = await world.start(shell("true", image="registry.example/a"))
+        detail = (await world.reached(job, ports.Phase.WAITING_FOR_IMAGE)).detail
+    assert "access denied" in detail
+    assert ("credential helper" in detail) == is_advised
 
 
 async def test_process_runner_does_not_run_a_container_job(mock, tmp_path):

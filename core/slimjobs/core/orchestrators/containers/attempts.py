@@ -15,24 +15,13 @@ import structlog
 import trio
 
 from slimjobs.core.orchestrators.containers import engine, objects, programs, results
+from slimjobs.core.orchestrators.containers.exits import CONTAINER_LOST, START_FORGOTTEN, read_exit, start_error
 from slimjobs.core.orchestrators.containers.mounts import mount_warnings
 from slimjobs.core.orchestrators.containers.output import OutputCopy
 from slimjobs.core.orchestrators.process import orphans, states
 from slimjobs.core.orchestrators.process.attempt_files import secret_warnings
 
 _log = structlog.get_logger("slimjobs.runner")
-
-START_ERROR: Final = states.Exit(128, "StartError")
-"""The engine could not create or start the container. Kubernetes reports the same."""
-
-CONTAINER_LOST: Final = states.Exit(None, "ContainerLost")
-"""The container was removed from outside, or the engine does not know whether it started or how it ended."""
-
-START_FORGOTTEN: Final = msgspec.structs.replace(
-    CONTAINER_LOST,
-    detail="Docker died while it started the container. The program may have run or still run, so it is not retried",
-    is_final=True,
-)
 
 LATE_START_SECONDS: Final = 5.0
 """How long a request to start whose response was lost may take to show."""
@@ -41,15 +30,6 @@ INSPECTION_SECONDS: Final = 30.0
 _FOLLOW_AFTER_SECONDS: Final = 0.25
 
 T = TypeVar("T")
-
-
-def exit_of(state: objects.EngineState) -> states.Exit:
-    """How a container that does not run has ended."""
-    # One that was running when its host went down may have the code 0, but no end.
-    if not state.has_ended or state.finished_at.year == 1 or state.exit_code < 0:
-        return CONTAINER_LOST
-    reason = "Completed" if not state.exit_code else "OOMKilled" if state.oom_killed else "Error"
-    return states.Exit(state.exit_code, reason, at_ms=round(state.finished_at.timestamp() * 1000))
 
 
 class ContainerAttempt:
@@ -92,8 +72,8 @@ class ContainerAttempt:
         self._on_output()
 
     def fail(self, action: str, cause: object) -> None:
-        """Let the attempt end with `START_ERROR`."""
-        self.failure = START_ERROR, f"slimjobs: cannot {action} the container: {cause}\n".encode()
+        """Let the attempt end with `StartError`."""
+        self.failure = start_error(str(cause)), f"slimjobs: cannot {action} the container: {cause}\n".encode()
 
     async def start(self, container: str, runner_closing: trio.Event) -> None:
         """Send the one request to start, if this attempt has created the container."""
@@ -181,7 +161,7 @@ class ContainerAttempt:
             with suppress(engine.EngineError):
                 await self._engine.call("POST", f"/containers/{found.id}/wait", seconds=INSPECTION_SECONDS)
             found = await self._inspect(found.id)
-        return CONTAINER_LOST if found is None else exit_of(found.state)
+        return CONTAINER_LOST if found is None else await read_exit(self._engine, found, was_killed=self._kill.is_set())
 
     async def _inspect(self, container: str) -> objects.InspectedContainer | None:
         return await _until_done("inspect", self._engine.inspect, container)

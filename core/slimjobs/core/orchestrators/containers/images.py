@@ -23,6 +23,12 @@ MAX_LOGINS_BYTES: Final = 1 << 20
 STALL_SECONDS: Final = 600.0
 """A pull that reports no progress for this long is started again."""
 
+_LATEST_HINT: Final = " (the tag 'latest' is always pulled; give a local image another tag)"
+_HELPER_HINT: Final = (
+    " (no login was sent: slimjobs does not run the credential helper in config.json's credsStore or credHelpers;"
+    " for a private image, use 'docker pull' or put the login under 'auths')"
+)
+
 _HUB: Final = "docker.io"
 _REFERENCE: Final = re.compile(
     r"(?P<repository>(?:(?:[A-Za-z0-9][A-Za-z0-9.-]*|\[[0-9a-fA-F:]+\])(?::[0-9]+)?/)?"
@@ -97,18 +103,28 @@ class _Login(msgspec.Struct):
     identitytoken: str = ""
 
 
-class _Logins(msgspec.Struct):
+class _Logins(msgspec.Struct, rename="camel"):
     auths: dict[str, _Login] | None = None
+    creds_store: str | None = None
+    cred_helpers: dict[str, str] | None = None
+
+
+def _read_logins(path: Path) -> _Logins:
+    try:
+        content = read_text_file(path, MAX_LOGINS_BYTES) if path.exists() else b""
+        return msgspec.json.decode(content.strip() or b"{}", type=_Logins)
+    except (OSError, TextFileError, msgspec.DecodeError, UnicodeDecodeError) as error:
+        raise PullFailed(f"the credentials in {path} cannot be read: {error}") from None
+
+
+def _has_credential_helper(path: Path, registry: str) -> bool:
+    logins = _read_logins(path)
+    return bool(logins.creds_store) or registry in map(_registry, logins.cred_helpers or ())
 
 
 def read_credentials(path: Path, registry: str) -> dict[str, str]:
     """The credentials for a registry, as the engine takes them; empty if there are none. Raises `PullFailed`."""
-    try:
-        content = read_text_file(path, MAX_LOGINS_BYTES) if path.exists() else b""
-        logins = msgspec.json.decode(content.strip() or b"{}", type=_Logins).auths or {}
-    except (OSError, TextFileError, msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise PullFailed(f"the credentials in {path} cannot be read: {error}") from None
-    for address, login in logins.items():
+    for address, login in (_read_logins(path).auths or {}).items():
         if _registry(address) == registry and login != _Login():
             user, _, password = login.auth.decode(errors="replace").partition(":")
             return {
@@ -164,8 +180,10 @@ class ImagePuller:
                         for line in lines:
                             _check_progress(line)
         except EngineRefusal as refusal:
-            hint = " (the tag 'latest' is always pulled; give a local image another tag)"
-            return f"{refusal}{hint if image.is_always_pulled else ''}"
+            error = str(refusal)
+            if not login and await trio.to_thread.run_sync(_has_credential_helper, self._credentials, image.registry):
+                error += _HELPER_HINT
+            return error + (_LATEST_HINT if image.is_always_pulled else "")
         return f"the pull made no progress for {STALL_SECONDS:.0f} s" if stall.cancelled_caught else ""
 
 

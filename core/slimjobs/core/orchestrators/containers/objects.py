@@ -53,6 +53,7 @@ class ContainerConfig(_Part, frozen=True):
 
 class HostConfig(_Part, frozen=True):
     network_mode: str = ""
+    memory: int = 0  # the limit in bytes; 0 for none
 
 
 class NetworkEndpoint(_Part, frozen=True):

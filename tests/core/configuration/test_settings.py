@@ -68,6 +68,8 @@ def test_defaults_on_a_laptop() -> None:
         max_output_bytes=2**25,
         max_stored_output_bytes=2**30,
         forward_output=False,
+        no_new_privileges=True,
+        pass_proxy_variables=False,
         backoff_seconds=10.0,
         grace_seconds=30.0,
         max_clock_skew_seconds=5.0,

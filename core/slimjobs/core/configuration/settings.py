@@ -349,6 +349,18 @@ class Settings:
         "30",
         "time that the runner waits between SIGTERM and SIGKILL",
     )
+    no_new_privileges: bool = setting(
+        "SlimFaas__NoNewPrivileges",
+        kinds.BOOLEAN,
+        "true",
+        "Docker orchestrator: setuid programs gain no privileges in jobs; Docker's snap needs false",
+    )
+    pass_proxy_variables: bool = setting(
+        "SlimFaas__PassProxyVariables",
+        kinds.BOOLEAN,
+        "false",
+        "Docker orchestrator: jobs get the runner's proxy variables, such as HTTPS_PROXY",
+    )
     max_clock_skew_seconds: float = setting(
         "SlimFaas__MaxClockSkewSeconds",
         kinds.number("seconds", above_zero=True),

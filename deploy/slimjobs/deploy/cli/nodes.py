@@ -59,6 +59,8 @@ def serve(file: str | None, **flags: str | None) -> None:
         "forward_output",
         "backoff_seconds",
         "grace_seconds",
+        "no_new_privileges",
+        "pass_proxy_variables",
         "log_level",
         "log_format",
     ),

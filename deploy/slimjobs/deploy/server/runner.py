@@ -63,6 +63,8 @@ def runner_settings(settings: Settings) -> RunnerSettings:
         settings.max_output_bytes,
         settings.max_stored_output_bytes,
         settings.forward_output,
+        settings.no_new_privileges,
+        settings.pass_proxy_variables,
     )
 
 

@@ -6,20 +6,25 @@ import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.configuration.jobs import read_configuration
-from slimjobs.core.orchestrators.containers import creation, programs
+from slimjobs.core.orchestrators.containers import creation, programs, proxies
 from slimjobs.core.orchestrators.containers.own_container import Placement, own_container_id
 from slimjobs.core.orchestrators.expansion import expand
+from slimjobs.core.orchestrators.process import RunnerSettings
 from slimjobs.core.orchestrators.process.states import RunObject
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Resources
 from tests.core.orchestrators.support.contract import job_of
 
 ON_HOST = Placement()
 IN_COMPOSE = Placement("app", ("app_default",), "0123abcd", "app-slimfaas-1")
+DEFAULTS, WITH_PROXIES = RunnerSettings(), RunnerSettings(pass_proxy_variables=True)
+PROXY = "http://proxy.example:3128"
+PROXIES = {"HTTP_PROXY": PROXY, "http_proxy": PROXY}
+RUNNER_VARIABLES = PROXIES | {"OTHER_PROXY": "a", "FTP_PROXY": ""}
 
 
-def request_for(job, placement=ON_HOST, **secrets):
+def request_for(job, placement=ON_HOST, settings=DEFAULTS, environment=RUNNER_VARIABLES, **secrets):
     run = RunObject(job.name, "uid", job.cluster, job.run, job.path, programs.program(job))
-    return creation.create_request(run, "runner", placement, secrets, 2**25)
+    return creation.create_request(run, "runner", placement, secrets, settings, environment)
 
 
 def variables(request):
@@ -61,6 +66,33 @@ def test_plain_job_keeps_the_images_defaults_and_gets_nothing_of_the_host():
         "NetworkMode": "bridge",
         "Binds": (),
     }
+
+
+@pytest.mark.parametrize(
+    ("runners", "own", "expected"),
+    [
+        ({}, {}, PROXIES | dict.fromkeys(("no_proxy", "NO_PROXY"), "app-slimfaas-1,db")),
+        ({"NO_PROXY": ".lan"}, {}, PROXIES | dict.fromkeys(("no_proxy", "NO_PROXY"), ".lan,app-slimfaas-1,db")),
+        ({"no_proxy": "*"}, {}, PROXIES | {"no_proxy": "*"}),
+        ({}, {"HTTP_PROXY": "", "NO_PROXY": "a"}, {"HTTP_PROXY": "", "NO_PROXY": "a"}),
+    ],
+)
+def test_proxy_variables_spare_the_node_and_dependencies_and_yield_to_the_jobs(runners, own, expected):
+    job = job_of(depends_on=("db",), environments=tuple(EnvironmentVariable(*each) for each in own.items()))
+    job = replace(job, context=(("SLIMJOBS_URL", "http://0123abcd:5000"),))
+    given = variables(request_for(job, IN_COMPOSE, WITH_PROXIES, RUNNER_VARIABLES | runners))
+    assert {name: value for name, value in given.items() if not name.startswith("SLIM")} == expected
+
+
+@pytest.mark.parametrize(
+    ("url", "logins"), [(PROXY, set()), ("http://a@p:1", set()), ("http://a:b@c@p:1", {"a:b@c"}), ("a:b@p", {"a:b"})]
+)
+def test_login_of_a_proxy(url, logins):
+    assert proxies.logins({"HTTP_PROXY": url}) == logins
+
+
+def test_hosts_of_several_nodes():
+    assert proxies.hosts_in("http://a,https://b:1/jobs,http://[fd00::1]:5000") == ["a", "b", "fd00::1"]
 
 
 def test_program_has_no_command_for_a_host():

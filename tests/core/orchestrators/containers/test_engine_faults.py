@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 import trio
+from msgspec.structs import replace
 
 from slimjobs.core import ports
 from slimjobs.core.orchestrators.containers import attempts, engine
@@ -266,6 +267,17 @@ async def test_failed_pull_names_an_unused_credential_helper(mock, tmp_path, con
         detail = (await world.reached(job, ports.Phase.WAITING_FOR_IMAGE)).detail
     assert "access denied" in detail
     assert ("credential helper" in detail) == is_advised
+
+
+@pytest.mark.parametrize(
+    ("root", "confined", "is_advised"),
+    [("/var/snap/docker/common", True, True), ("/var/snap/docker/common", False, False), ("/var/lib", True, False)],
+)
+async def test_failure_on_dockers_snap_names_the_setting(mock, tmp_path, root, confined, is_advised):
+    mock.started["ExitCode"], mock.log_path = 255, f"{root}/id-json.log"
+    async with mock.world(tmp_path, replace(QUICK, no_new_privileges=confined)) as world:
+        job = await world.run(shell("true"))
+    assert ("SlimFaas__NoNewPrivileges=false" in job.detail) == is_advised
 
 
 async def test_process_runner_does_not_run_a_container_job(mock, tmp_path):

@@ -14,7 +14,7 @@ import msgspec
 import structlog
 import trio
 
-from slimjobs.core.orchestrators.containers import engine, objects, programs, results
+from slimjobs.core.orchestrators.containers import engine, objects, programs, proxies, results
 from slimjobs.core.orchestrators.containers.exits import CONTAINER_LOST, START_FORGOTTEN, read_exit, start_error
 from slimjobs.core.orchestrators.containers.mounts import mount_warnings
 from slimjobs.core.orchestrators.containers.output import OutputCopy
@@ -121,7 +121,8 @@ class ContainerAttempt:
         # The files of the secrets may have changed since the container was created.
         variables = dict(each.partition("=")[::2] for each in found.config.env or ())
         values = {name: variables.get(name, "") for name, _ in run.program.secret_files}
-        secrets = [value.encode() for value in values.values()]
+        logins = proxies.logins(proxies.inherited_variables(variables, run.program))
+        secrets = [value.encode() for value in (*values.values(), *logins)]
         with closing(
             await trio.to_thread.run_sync(OutputCopy, output, limit, self.output_flags, secrets, self._on_output)
         ) as copy:

@@ -7,9 +7,11 @@ from collections.abc import Mapping
 from typing import Final
 
 from slimjobs.core import job_context
+from slimjobs.core.orchestrators.containers import proxies
 from slimjobs.core.orchestrators.containers.own_container import Placement
 from slimjobs.core.orchestrators.containers.programs import ContainerSpec, spec_of
 from slimjobs.core.orchestrators.expansion import expand
+from slimjobs.core.orchestrators.process.run_drivers import RunnerSettings
 from slimjobs.core.orchestrators.process.states import RunObject
 from slimjobs.eventlog.events.runs import run_id_text
 
@@ -20,6 +22,7 @@ UID_LABEL: Final = "slimfaas-object-uid"
 ATTEMPT_LABEL: Final = "slimfaas-attempt"
 
 RESULT_FILE: Final = "/slimfaas-result"
+NO_NEW_PRIVILEGES: Final = "no-new-privileges"
 
 _CPU_PERIOD_MICROSECONDS: Final = 100_000
 _MIN_MILLICORES: Final = 10  # the kernel's smallest quota is 1 ms
@@ -39,17 +42,28 @@ def networks_of(spec: ContainerSpec, placement: Placement) -> tuple[str, ...]:
 
 
 def create_request(
-    run: RunObject, runner: str, placement: Placement, secrets: Mapping[str, str], max_output_bytes: int
+    run: RunObject,
+    runner: str,
+    placement: Placement,
+    secrets: Mapping[str, str],
+    settings: RunnerSettings,
+    environment: Mapping[str, str],
 ) -> dict[str, object]:
+    """`environment` is the runner's own."""
     spec = spec_of(run.program)
     network = networks_of(spec, placement)[0]
-    variables = _environment(run, _context(run, placement, network), secrets)
+    context = _context(run, placement, network)
+    if settings.pass_proxy_variables:
+        nodes = proxies.hosts_in(context.get(job_context.URL_VARIABLE, ""))
+        with_exceptions = proxies.with_direct_hosts(environment, (*nodes, *spec.depends_on))
+        context |= proxies.inherited_variables(with_exceptions, run.program)
+    variables = _environment(run, context, secrets)
     host: dict[str, object] = {
         "RestartPolicy": {"Name": "no"},
-        "SecurityOpt": ["no-new-privileges"],
+        "SecurityOpt": [NO_NEW_PRIVILEGES] if settings.no_new_privileges else [],
         "NetworkMode": network,
         "Binds": spec.options.mounts,
-        "LogConfig": _log_config(max_output_bytes),
+        "LogConfig": _log_config(settings.max_output_bytes),
     }
     if spec.memory_bytes:
         host |= {"Memory": spec.memory_bytes, "MemorySwap": spec.memory_bytes}  # the sum of both, so no swap

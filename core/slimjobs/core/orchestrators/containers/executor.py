@@ -19,6 +19,7 @@ from slimjobs.core.orchestrators.process import attempt_files, states
 from slimjobs.core.orchestrators.process.attempts import write_output
 from slimjobs.core.orchestrators.process.executor import Report
 from slimjobs.core.orchestrators.process.outputs.directory import Outputs
+from slimjobs.core.orchestrators.process.run_drivers import RunnerSettings
 from slimjobs.core.orchestrators.process.store import ObjectStore
 
 _log = structlog.get_logger("slimjobs.runner")
@@ -42,7 +43,8 @@ class ContainerExecutor:
         store: ObjectStore,
         outputs: Outputs,
         closing: trio.Event,
-        backoff_seconds: float,
+        settings: RunnerSettings,
+        environment: Mapping[str, str],
         runner: str,
         puller: images.ImagePuller,
         own: OwnContainer,
@@ -51,7 +53,8 @@ class ContainerExecutor:
         self._store = store
         self._outputs = outputs
         self._closing = closing
-        self._backoff_seconds = backoff_seconds
+        self._settings = settings
+        self._environment = environment
         self._engine = client
         self._runner = runner
         self._puller = puller
@@ -89,7 +92,7 @@ class ContainerExecutor:
                 attempt.fail("create", refusal)
             except images.PullFailed as error:
                 await report(states.IMAGE_PULL_BACK_OFF, str(error))
-                seconds = retries.backoff(next(failed_pulls), self._backoff_seconds)
+                seconds = retries.backoff(next(failed_pulls), self._settings.backoff_seconds)
                 await trio.sleep(min(max(seconds, engine.RETRY_SECONDS), MAX_PULL_BACKOFF_SECONDS))
             except engine.EngineError as error:
                 await report("EngineUnavailable", str(error))
@@ -194,7 +197,7 @@ class ContainerExecutor:
         async with self._creating:
             placement, secrets = await self._own.placement(), await _read_secrets(run.program)
             attempt.secrets = [value.encode() for value in secrets.values()]
-            request = creation.create_request(run, self._runner, placement, secrets, self._outputs.max_bytes)
+            request = creation.create_request(run, self._runner, placement, secrets, self._settings, self._environment)
             container = await self._create_named(creation.container_name(run), request)
             for network in creation.networks_of(programs.spec_of(run.program), placement)[1:]:
                 await self._engine.call("POST", f"/networks/{network}/connect", {"Container": container})

@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.orchestrators.containers import engine, objects
+from slimjobs.core.orchestrators.containers import creation, engine, objects
 from slimjobs.core.orchestrators.process.states import Exit
 
 CONTAINER_LOST: Final = Exit(None, "ContainerLost")
@@ -28,6 +28,10 @@ _CPU_ADVICE: Final = (
     "the engine cannot limit the CPU. Remove the job's cpu limit, "
     "or for a rootless engine set 'Delegate=cpu memory pids' in systemd's user@.service"
 )
+_SNAP_ADVICE: Final = (
+    "Docker's snap cannot start programs with no-new-privileges. "
+    "If the output says 'operation not permitted', set SlimFaas__NoNewPrivileges=false"
+)
 
 
 def start_error(message: str) -> Exit:
@@ -44,7 +48,17 @@ async def read_exit(client: engine.Engine, container: objects.InspectedContainer
         return CONTAINER_LOST
     is_oom = state.oom_killed or (not was_killed and await _is_late_oom(client, container))
     reason = "Completed" if not state.exit_code else "OOMKilled" if is_oom else "Error"
-    return Exit(state.exit_code, reason, at_ms=round(state.finished_at.timestamp() * 1000))
+    detail = _SNAP_ADVICE if _may_be_refused_by_snap(container) else ""
+    return Exit(state.exit_code, reason, detail, at_ms=round(state.finished_at.timestamp() * 1000))
+
+
+def _may_be_refused_by_snap(container: objects.InspectedContainer) -> bool:
+    """AppArmor refuses to execute the program after the start has succeeded. runc then exits with 1 or 255."""
+    return (
+        container.state.exit_code in (1, 255)
+        and container.log_path.startswith("/var/snap/docker/")
+        and creation.NO_NEW_PRIVILEGES in (container.host_config.security_opt or ())
+    )
 
 
 async def _is_late_oom(client: engine.Engine, container: objects.InspectedContainer) -> bool:

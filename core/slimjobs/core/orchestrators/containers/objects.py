@@ -54,6 +54,7 @@ class ContainerConfig(_Part, frozen=True):
 class HostConfig(_Part, frozen=True):
     network_mode: str = ""
     memory: int = 0  # the limit in bytes; 0 for none
+    security_opt: list[str] | None = None
 
 
 class NetworkEndpoint(_Part, frozen=True):

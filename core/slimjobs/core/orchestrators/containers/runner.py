@@ -33,8 +33,8 @@ async def open_container_runner(
 ) -> AsyncIterator[runner.ProcessRunner]:
     """Like `open_runner`, but containers go on after the block, and the next runner of the directory adopts them.
 
-    `environment` names the engine, which need not be reachable yet, and the credentials. `own_container` is the id of
-    the container that this process is in. Raises `EngineAddressInvalid`, `DamagedObject`, OSError.
+    `environment` names the engine, which need not be reachable yet, the credentials and the proxies. `own_container` is
+    the id of the container that this process is in. Raises `EngineAddressInvalid`, `DamagedObject`, OSError.
     """
     client = engine.Engine(engine.socket_path(environment))
     store, outputs, budget = await runner.load_directory(directory, settings, volume, runner.wall_clock_ms)
@@ -46,7 +46,8 @@ async def open_container_runner(
         store=store,
         outputs=outputs,
         closing=closing,
-        backoff_seconds=settings.backoff_seconds,
+        settings=settings,
+        environment=environment,
         runner=await trio.to_thread.run_sync(runner_id, directory),
         puller=images.ImagePuller(client, images.credentials_path(environment)),
         own=own,

@@ -40,6 +40,8 @@ class RunnerSettings(msgspec.Struct, frozen=True):
     max_output_bytes: int = 32 * 1024 * 1024
     max_stored_output_bytes: int = 1024 * 1024 * 1024
     forward_output: bool = False
+    no_new_privileges: bool = True
+    pass_proxy_variables: bool = False
 
 
 @dataclass(frozen=True)

@@ -15,6 +15,9 @@ RESULT_VARIABLE: Final = "SLIMFAAS_RESULT_FILE"
 URL_VARIABLE: Final = "SLIMJOBS_URL"
 CERTIFICATE_VARIABLE: Final = "SlimFaas__HttpTlsCertificate"
 
+NOTIFICATION_VARIABLES: Final = ("SLIMFAAS_NOTIFICATION", "SLIMFAAS_NOTIFICATION_TEXT")
+"""A notification as JSON and as text, for the job that receives it."""
+
 CONTEXT_VARIABLES: Final = frozenset(
     {
         NAME_VARIABLE,

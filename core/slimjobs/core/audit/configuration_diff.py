@@ -15,6 +15,7 @@ import msgspec
 from slimjobs.core.configuration.jobs import Configuration
 from slimjobs.core.configuration.rendering import render_definition, render_overrides
 from slimjobs.core.configuration.schedules import STARTING_DEADLINE_SECONDS
+from slimjobs.core.configuration.webhooks import http_webhooks, receiving_jobs
 from slimjobs.core.decide.schedules.management import with_declared_ids
 from slimjobs.core.json.leaves import changed_leaves, leaves
 from slimjobs.eventlog.events.definitions import Definition, Source
@@ -97,7 +98,9 @@ def stored_declarations(configuration: Configuration, time_zone: str, viewer: Ri
 def all_declarations(configuration: Configuration, time_zone: str) -> Declarations:
     """Also the webhooks and dependencies, which each node takes from its own file."""
     declared = stored_declarations(configuration, time_zone, ADMINISTRATOR)
-    for name, webhook in configuration.webhooks.items():
+    for name, job in receiving_jobs(configuration.webhooks).items():
+        declared[Subject("Webhook", "", name)] = {"Job": job}
+    for name, webhook in http_webhooks(configuration.webhooks).items():
         credentials = {each.key: each.text for each in (webhook.url, webhook.secret) if each is not None}
         declared[Subject("Webhook", "", name)] = {**credentials, "Format": webhook.format.value}
     for name, service in configuration.services.items():
@@ -141,7 +144,7 @@ def _compare_key(kind: str, key: str, before: object, after: object) -> list[Fie
 def _mark_secrets(kind: str, key: str, value: Any) -> object:
     if value is None:
         return None
-    if kind == "Webhook" and key != "Format":  # a secret may be written where the name of its file belongs
+    if kind == "Webhook" and key not in ("Format", "Job"):  # a secret may be written where its file's name belongs
         return _Secret(value)
     if key == "Parameters" and kind == "Schedule":
         return {name: _Secret(each) for name, each in value.items()}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import chain
 from typing import Final, NamedTuple
 
@@ -54,13 +54,17 @@ def _read_names(location: JsonLocation, limit: int, too_many: str) -> tuple[str,
 
 def follow_up_errors(definitions: Mapping[str, Definition], jobs: Iterable[str]) -> Iterator[FollowUpError]:
     """The errors in the follow-ups of these jobs. `definitions` has them and all possible targets."""
+
+    def successors(job: str) -> Iterable[str]:
+        return started_jobs(definitions[job]) if job in definitions else ()
+
     for job in jobs:
         parent = definitions[job]
         for key, targets in _links(parent).items():
             for target in targets:
                 if target not in definitions:
                     yield FollowUpError(job, key, f"'{target}' is not defined{did_you_mean(target, definitions)}")
-                elif path := _path(definitions, target, job):
+                elif path := shortest_path(successors, target, job):
                     links = "groups and follow-ups" if key == "GroupOf" else "follow-ups"
                     yield FollowUpError(job, key, f"{links} must not form a cycle: {' -> '.join((job, *path))}")
                 elif error := visibility_error(parent, target, definitions[target]):
@@ -71,6 +75,11 @@ def follow_up_errors(definitions: Mapping[str, Definition], jobs: Iterable[str])
 
 def _links(definition: Definition) -> dict[str, tuple[str, ...]]:
     return {"OnSuccess": definition.on_success, "OnFailure": definition.on_failure, "GroupOf": definition.group_of}
+
+
+def started_jobs(definition: Definition) -> Iterable[str]:
+    """The follow-ups and items of a job."""
+    return chain(*_links(definition).values())
 
 
 def _parameter_error(parent: Definition, name: str, target: Definition) -> str:
@@ -90,13 +99,13 @@ def visibility_error(parent: Definition, name: str, target: Definition) -> str:
     )
 
 
-def _path(definitions: Mapping[str, Definition], start: str, end: str) -> list[str]:
+def shortest_path(successors: Callable[[str], Iterable[str]], start: str, end: str) -> list[str]:
     """A shortest chain of links from one job to another, including both ends; empty if there is none."""
     parents, pending = {start: ""}, deque([start])
     while pending and end not in parents:
         job = pending.popleft()
-        for target in chain(*_links(definitions[job]).values()):
-            if target in definitions and target not in parents:
+        for target in successors(job):
+            if target not in parents:
                 parents[target] = job
                 pending.append(target)
     path = [end] if end in parents else []

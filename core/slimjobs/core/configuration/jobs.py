@@ -21,11 +21,18 @@ from slimjobs.core.configuration.names import (
     pool_name_error,
     unknown_pool_error,
 )
+from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.configuration.readers import IntegerReader, JsonObject, Reader, known_keys
 from slimjobs.core.configuration.schedules import DeclaredSchedule, read_schedules
 from slimjobs.core.configuration.services import Service, read_service
 from slimjobs.core.configuration.texts import ConfigurationText
-from slimjobs.core.configuration.webhooks import MAX_WEBHOOKS, Webhook, read_webhooks, unknown_webhook_errors
+from slimjobs.core.configuration.webhooks import (
+    MAX_WEBHOOKS,
+    Webhooks,
+    read_webhooks,
+    receiving_jobs,
+    unknown_webhook_errors,
+)
 from slimjobs.core.json.relaxed import MAX_CHARACTERS, MAX_PROBLEMS, ConfigurationProblem, RelaxedDocument
 from slimjobs.core.json.tree import JsonLocation, JsonMembers
 from slimjobs.eventlog.events.definitions import Definition, Source
@@ -49,7 +56,7 @@ class Configuration(msgspec.Struct, frozen=True):
     schedules: Mapping[str, tuple[DeclaredSchedule, ...]] = {}
     services: Mapping[str, Service] = {}
     default_is_built_in: bool = True
-    webhooks: Mapping[str, Webhook] = {}
+    webhooks: Webhooks = {}
     pools: Mapping[str, int] = {}
 
     def source_of(self, name: str) -> Source:
@@ -189,6 +196,19 @@ def _name_errors(sections: Mapping[str, Mapping[str, Any]]) -> Iterator[_NameErr
     # A follow-up must be defined in this configuration. A CronJob may be deleted at any time, and a misspelt name would
     # silently run Default.
     for job, key, text in (*follow_up_errors(definitions, definitions), *group_errors(definitions)):
+        yield _NameError("Configurations", job, (job, key), text)
+    if receivers := receiving_jobs(webhooks):
+        yield from _receiver_errors(definitions, receivers)
+
+
+def _receiver_errors(definitions: Mapping[str, Definition], receivers: Mapping[str, str]) -> Iterator[_NameError]:
+    from slimjobs.core.configuration.receivers import public_sender_errors, receiver_error  # most nodes never need it
+
+    for webhook, job in receivers.items():
+        if error := receiver_error(job, definitions.get, receivers):
+            hint = "" if job in definitions else did_you_mean(job, definitions)
+            yield _NameError("Webhooks", webhook, (webhook, "Job"), error + hint)
+    for job, key, text in public_sender_errors(definitions, receivers):
         yield _NameError("Configurations", job, (job, key), text)
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import binascii
 import enum
 import re
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Final
 from urllib.parse import SplitResult, urlsplit
 
@@ -19,6 +19,7 @@ from slimjobs.core.configuration import readers
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.json.tree import JsonLocation, JsonMembers
 from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
+from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
 
 MAX_WEBHOOKS: Final = 16
 MAX_URL_CHARACTERS: Final = 4096
@@ -28,7 +29,9 @@ SECRET_PREFIX: Final = "whsec_"
 
 _NAME: Final = r"[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?"
 _NAME_RULE: Final = "a webhook's name has at most 40 lower-case letters, digits and '-'"
-_KEYS: Final = readers.known_keys("Url", "UrlFile", "UrlVariable", "Secret", "SecretFile", "SecretVariable", "Format")
+_KEYS: Final = readers.known_keys(
+    "Url", "UrlFile", "UrlVariable", "Secret", "SecretFile", "SecretVariable", "Format", "Job"
+)
 _NOTIFY_KEYS: Final = readers.known_keys("Webhook", "On", "OutputLines")
 _OUTCOMES: Final = [outcome.value for outcome in NotifyOutcome]
 
@@ -56,6 +59,25 @@ class Webhook(msgspec.Struct, frozen=True):
     url: Credential
     secret: Credential | None
     format: WebhookFormat
+
+
+class JobWebhook(msgspec.Struct, frozen=True):
+    """A receiver that is a job. Each notification starts one run of it."""
+
+    job: str
+
+
+Webhooks = Mapping[str, Webhook | JobWebhook]
+
+
+def receiving_jobs(webhooks: Webhooks) -> dict[str, str]:
+    """The job of each webhook that has one."""
+    return {name: each.job for name, each in webhooks.items() if isinstance(each, JobWebhook)}
+
+
+def http_webhooks(webhooks: Webhooks) -> dict[str, Webhook]:
+    """The webhooks that have a URL."""
+    return {name: each for name, each in webhooks.items() if isinstance(each, Webhook)}
 
 
 def parse_url(text: str) -> SplitResult:
@@ -86,9 +108,9 @@ def parse_secrets(text: str) -> tuple[bytes, ...]:
     return keys
 
 
-def read_webhooks(location: JsonLocation) -> dict[str, Webhook | None]:
+def read_webhooks(location: JsonLocation) -> dict[str, Webhook | JobWebhook | None]:
     """The webhooks by name; None for an invalid one."""
-    webhooks: dict[str, Webhook | None] = {}
+    webhooks: dict[str, Webhook | JobWebhook | None] = {}
     for name, member in location.members():
         if not re.fullmatch(_NAME, name):
             member.error(_NAME_RULE, at_key=True)
@@ -96,12 +118,23 @@ def read_webhooks(location: JsonLocation) -> dict[str, Webhook | None]:
     return webhooks
 
 
-def _read_webhook(location: JsonLocation) -> Webhook | None:
+def _read_webhook(location: JsonLocation) -> Webhook | JobWebhook | None:
     fields = readers.JsonObject(location, _KEYS)
+    if "Job" in fields.members and fields.members["Job"].value is not None:
+        return _read_job_webhook(fields)
     kind = fields.get_or("Format", readers.one_of(WebhookFormat), WebhookFormat.STANDARD)
     url = _read_credential(fields, "Url", parse_url, is_required=True)
     secret = _read_credential(fields, "Secret", parse_secrets, is_required=False)
     return None if url is None else Webhook(url, secret, kind)
+
+
+def _read_job_webhook(fields: readers.JsonObject) -> JobWebhook | None:
+    for key, member in fields.members.items():
+        if key != "Job" and member.value is not None:
+            member.error(f"a webhook with 'Job' makes no requests, so it cannot have '{key}'", at_key=True)
+    invalid = f"expected the name of a job: {JOB_NAME_RULE}"
+    job = fields.get("Job", readers.checked_string(lambda text: None if job_name(text) else invalid))
+    return None if job is None else JobWebhook(job.lower())
 
 
 def _read_credential(

@@ -12,6 +12,7 @@ from slimjobs.core.machine.requests.queries import Query
 from slimjobs.core.ports import DiscoveryEvent, Observation, Outcome
 from slimjobs.core.supervisor.output_reads import OutputRead
 from slimjobs.eventlog.events.actors import Actor
+from slimjobs.eventlog.events.definitions import EnvironmentVariable
 from slimjobs.eventlog.events.notifications import NotificationId
 from slimjobs.eventlog.storage.requests import DiskResponse
 from slimjobs.eventlog.transport.hello import PeerConnected, PeerDisconnected
@@ -90,6 +91,8 @@ class DeliveryEnded(msgspec.Struct, frozen=True):
     notification: NotificationId
     error: str = ""
     retry_after_seconds: int = 0
+    variables: tuple[EnvironmentVariable, ...] = ()
+    """For a webhook with `Job`, nothing was sent. The leader has yet to enqueue a run with these variables."""
 
 
 class WebhooksLoaded(msgspec.Struct, frozen=True):
@@ -101,6 +104,8 @@ class WebhooksLoaded(msgspec.Struct, frozen=True):
     names: frozenset[str]
     problems: tuple[str, ...] = ()
     rate_limited: frozenset[str] = frozenset()
+    jobs: dict[str, str] = {}
+    """The job of each webhook that has one."""
 
 
 class TokensLoaded(msgspec.Struct, frozen=True):

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
 import trio
 
-from slimjobs.core.configuration.webhooks import Webhook, WebhookFormat
+from slimjobs.core.configuration.webhooks import JobWebhook, WebhookFormat, Webhooks, http_webhooks, receiving_jobs
 from slimjobs.core.machine.inputs import DeliveryEnded, WebhooksLoaded
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.configuration_source import ConfigurationSource
@@ -28,12 +27,12 @@ class WebhookTask:
         self._source = source
         self._links = links
         self._sender: WebhookSender | None = None
-        self._loaded: Mapping[str, Webhook] | None = None
+        self._loaded: Webhooks | None = None
         self._reported: WebhooksLoaded | None = None
         self._lock = trio.Lock()
 
     @property
-    def _configured(self) -> Mapping[str, Webhook]:
+    def _configured(self) -> Webhooks:
         return {} if self._source.configuration is None else self._source.configuration.webhooks
 
     async def run(self) -> None:
@@ -49,11 +48,13 @@ class WebhookTask:
                 self._sender.close_idle()
 
     async def send(self, started: StartDelivery) -> DeliveryEnded:
-        """Make one request."""
+        """Make one request, or render the message for a job."""
         if self._loaded != self._configured:
             await self._reload()
-        if self._sender is None or started.webhook not in (self._loaded or ()):
+        if self._sender is None or (webhook := (self._loaded or {}).get(started.webhook)) is None:
             return DeliveryEnded(started.webhook, started.id, "it is not in the leader's configuration")
+        if isinstance(webhook, JobWebhook):
+            return await self._sender.render(started)
         return await self._sender.send(started)
 
     async def _reload(self) -> None:
@@ -62,7 +63,7 @@ class WebhookTask:
             if webhooks and self._sender is None:
                 from slimjobs.core.node.notifications.sender import WebhookSender  # most nodes never need it
 
-                self._sender = WebhookSender(self._node.history, self._links)
+                self._sender = WebhookSender(self._node.history, self._links, lambda: self._node.wall_ms)
             problems = () if self._sender is None else await self._sender.reload(webhooks)
             self._loaded = webhooks
             if (loaded := webhooks_loaded(webhooks, problems)) != self._reported:
@@ -70,7 +71,7 @@ class WebhookTask:
                 self._node.report_webhooks(loaded)
 
 
-def webhooks_loaded(webhooks: Mapping[str, Webhook], problems: tuple[str, ...] = ()) -> WebhooksLoaded:
+def webhooks_loaded(webhooks: Webhooks, problems: tuple[str, ...] = ()) -> WebhooksLoaded:
     """What the machine needs to know of these webhooks."""
-    slack = frozenset(name for name, each in webhooks.items() if each.format is WebhookFormat.SLACK)
-    return WebhooksLoaded(frozenset(webhooks), problems, slack)
+    slack = frozenset(name for name, each in http_webhooks(webhooks).items() if each.format is WebhookFormat.SLACK)
+    return WebhooksLoaded(frozenset(webhooks), problems, slack, receiving_jobs(webhooks))

@@ -14,7 +14,7 @@ from slimjobs.core.configuration.jobs import Configuration
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.configuration.settings import OrchestratorKind
 from slimjobs.core.configuration.severity import InputWarning, strict_warning
-from slimjobs.core.configuration.webhooks import WebhookFormat
+from slimjobs.core.configuration.webhooks import WebhookFormat, http_webhooks
 from slimjobs.core.decide.commands import RunRequest
 from slimjobs.core.decide.overrides.references import defined_variables, first_container, is_confidential
 from slimjobs.core.decide.overrides.unsafe_variables import is_unsafe
@@ -149,7 +149,7 @@ def _doubtful_secrets(configuration: Configuration) -> Iterator[InputWarning]:
 # Only a warning, since the files and variables may exist only where the nodes run.
 def _doubtful_webhooks(configuration: Configuration) -> Iterator[InputWarning]:
     """Webhooks whose URL or secret cannot be read here, or whose receiver cannot verify the sender."""
-    for name, webhook in configuration.webhooks.items():
+    for name, webhook in http_webhooks(configuration.webhooks).items():
         try:
             load_endpoint(webhook)
         except WebhookError as error:

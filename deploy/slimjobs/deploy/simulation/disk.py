@@ -3,16 +3,22 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
 
+from slimjobs.core.node.history.api import HistoryQueries
+from slimjobs.core.node.history.conditions import ALL_ROWS
 from slimjobs.core.node.history.limits import BoundedWriter, NodeState
 from slimjobs.core.node.history.live import LiveHistory
+from slimjobs.core.node.history.reader import HistoryReader
 from slimjobs.deploy.simulation.timeline import SECOND, Timeline
 from slimjobs.eventlog.storage.errors import DiskFailed
 from slimjobs.eventlog.storage.files import Buffer, DirectoryOnDisk, Volume
 
 VOLUME: Final = Volume(1 << 40, 1 << 40)
+
+_T = TypeVar("_T")
 
 
 class VirtualDirectory(DirectoryOnDisk):
@@ -58,6 +64,12 @@ class OnDemandHistory(LiveHistory):
             self._index, has_more = self._step(node)
             self._is_starting = self._is_rebuilding = False
         self._report()
+
+    def read_now(self, query: Callable[[HistoryQueries], _T]) -> _T:
+        """Query all committed records as an administrator, without letting another task move the time."""
+        self.catch_up()
+        with self._connections.borrow() as connection:
+            return query(HistoryReader(connection, ALL_ROWS))
 
     def close(self) -> None:
         self._close()

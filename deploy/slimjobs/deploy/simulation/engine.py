@@ -11,7 +11,7 @@ from slimjobs.core.configuration.nearest import nearest
 from slimjobs.core.configuration.settings import Settings
 from slimjobs.core.node.notification_links import NotificationLinks
 from slimjobs.deploy.simulation.disk import VirtualDirectory
-from slimjobs.deploy.simulation.messages import Behaviour, SentNotification, SimulationError
+from slimjobs.deploy.simulation.messages import Behaviour, SimulationError
 from slimjobs.deploy.simulation.node import Surroundings, VirtualNode
 from slimjobs.deploy.simulation.receiver import NotificationReceiver
 from slimjobs.deploy.simulation.runner import VirtualRunner
@@ -56,16 +56,12 @@ class SimulationEngine:
     async def outage(self, duration_ms: int) -> None:
         """Kill the node, and start another on its directory after this time."""
         check_time(self._timeline.now_ms + duration_ms)
-        await self.notifications()
         self.node.kill()
         self.world.runner.on_node_killed()
         self._timeline.run_for(duration_ms * MILLISECOND)
         self.world.runner.on_node_started()
         self.node = VirtualNode(self.world)
         await self.node.configure(self._configuration)
-
-    async def notifications(self) -> list[SentNotification]:
-        return await self.world.receiver.received(self.node.history)
 
     def close(self) -> None:
         self.node.kill()

@@ -169,7 +169,6 @@ class VirtualNode(MachineService):
         """Move from one due time to the next, but not beyond `end_ms`. Other requests are served in between."""
         end_ns = None if end_ms is None else end_ms * MILLISECOND
         while not (is_done() or self.killed.is_set()):
-            await self._world.receiver.received(self.history)
             await trio.lowlevel.checkpoint()
             if not is_done():  # another request may have moved the time meanwhile
                 due_ns = min(each for each in (self._wake_ns, self._timeline.next_ns, end_ns) if each is not None)
@@ -211,7 +210,7 @@ class VirtualNode(MachineService):
             case ReadOutput():
                 self._post(self._read_output(output))
             case outputs.StartDelivery():
-                self._post(self._world.receiver.accept(output, self.wall_ms))
+                self._post(self._world.receiver.accept(output, self._history, self.wall_ms))
             case outputs.Observe(watch):
                 self._start_watch(watch)
             case outputs.SaveSnapshot():

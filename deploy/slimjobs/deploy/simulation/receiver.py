@@ -2,49 +2,42 @@
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Mapping
+from functools import partial
 
 import msgspec
-import trio
 
-from slimjobs.core.configuration.webhooks import Webhook, WebhookFormat
+from slimjobs.core.configuration.webhooks import JobWebhook, WebhookFormat, Webhooks
 from slimjobs.core.machine.inputs import DeliveryEnded
 from slimjobs.core.machine.outputs import StartDelivery
-from slimjobs.core.node.history.api import HistoryService
 from slimjobs.core.node.notification_links import NotificationLinks
-from slimjobs.core.node.notifications.messages import message_body
+from slimjobs.core.node.notifications.messages import message_body, message_variables
 from slimjobs.core.node.notifications.sender import kept_output
+from slimjobs.deploy.simulation.disk import OnDemandHistory
 from slimjobs.deploy.simulation.messages import SentNotification
 from slimjobs.deploy.simulation.runner import utc
+from slimjobs.eventlog.events.notifications import NotificationId
 
 
 class NotificationReceiver:
-    """A body may quote output, which takes a query of the history. So it is written later, by `received`."""
+    """A webhook with `Job` starts its runs as on a real node."""
 
     def __init__(self, links: NotificationLinks) -> None:
-        self.webhooks: Mapping[str, Webhook] = {}
+        self.webhooks: Webhooks = {}
         self._links = links
-        self._accepted: deque[tuple[StartDelivery, WebhookFormat, int]] = deque()
-        self._received: list[SentNotification] = []
-        self._lock = trio.Lock()
+        self._received: dict[NotificationId, SentNotification] = {}
 
-    def accept(self, delivery: StartDelivery, now_ms: int) -> DeliveryEnded:
-        self._accepted.append((delivery, self.webhooks[delivery.webhook].format, now_ms))
-        return DeliveryEnded(delivery.webhook, delivery.id)
+    @property
+    def received(self) -> list[SentNotification]:
+        """All notifications so far. One that a job's full queue has refused is listed once, with its first attempt."""
+        return list(self._received.values())
 
-    async def received(self, history: HistoryService) -> list[SentNotification]:
-        """All notifications so far. Call it before time moves, or the history may have dropped their output."""
-        if self._accepted:
-            async with self._lock:
-                while self._accepted:
-                    self._received.append(await self._render(history, *self._accepted[0]))
-                    self._accepted.popleft()
-        return self._received
-
-    async def _render(
-        self, history: HistoryService, delivery: StartDelivery, kind: WebhookFormat, at_ms: int
-    ) -> SentNotification:
-        notification = delivery.notification
-        body = message_body(notification, kind, self._links, await kept_output(history, notification))
-        return SentNotification(delivery.webhook, notification.job, utc(at_ms), msgspec.json.decode(body))
+    def accept(self, delivery: StartDelivery, history: OnDemandHistory, now_ms: int) -> DeliveryEnded:
+        name, notification = delivery.webhook, delivery.notification
+        if (webhook := self.webhooks.get(name)) is None:
+            return DeliveryEnded(name, delivery.id, "it is not in the configuration")
+        output = history.read_now(partial(kept_output, notification)) if notification.output_lines else None
+        kind = WebhookFormat.STANDARD if isinstance(webhook, JobWebhook) else webhook.format
+        body = msgspec.json.decode(message_body(notification, kind, self._links, output))
+        self._received.setdefault(delivery.id, SentNotification(name, notification.job, utc(now_ms), body))
+        variables = message_variables(notification, self._links, output) if isinstance(webhook, JobWebhook) else ()
+        return DeliveryEnded(name, delivery.id, variables=variables)

@@ -117,7 +117,7 @@ class _Service:
             case messages.ListAttempts():
                 return engine.world.runner.attempts
             case messages.ListNotifications():
-                return await engine.notifications()
+                return engine.world.receiver.received
             case messages.SetBehaviour(job, behaviour):
                 engine.set_behaviour(job, behaviour)
             case messages.Advance(duration_ms):

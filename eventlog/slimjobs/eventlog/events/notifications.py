@@ -32,7 +32,10 @@ class GiveUpReason(enum.StrEnum):
 @event("NotificationDelivered", archive="run job notification webhook outcome")
 @added(2)
 class NotificationDelivered(msgspec.Struct, frozen=True, array_like=True, tag=66, gc=False):
-    """The receiver responded with 2xx. `run` is the run that it was about, if any. It may have expired by now."""
+    """The receiver responded with 2xx. Or it is a job, and this record enqueues its run with the id `notification`.
+
+    `run` is the run that it was about, if any. It may have expired by now.
+    """
 
     run: RunId | None
     job: str

@@ -22,6 +22,9 @@ EXTERNAL_OWNER: Final = "(external)"
 NETWORK_OWNER: Final = "(network)"
 """Any caller that is known only by its address."""
 
+NOTIFICATION_OWNER: Final = "(notification)"
+"""The input is a notification for a webhook with `Job`."""
+
 ACCOUNT_OWNER: Final = "(account {})"
 
 USER_OWNER: Final = "(user {})"

@@ -3,6 +3,7 @@
 import json
 import socket
 import threading
+import time
 from base64 import b64encode
 
 import msgspec
@@ -37,8 +38,8 @@ SKIPPED = Notification(
 
 
 class Sender(WebhookSender):
-    def __init__(self):
-        super().__init__(NoHistory(), NotificationLinks())
+    def __init__(self, wall_ms=lambda: time.time_ns() // 10**6):
+        super().__init__(NoHistory(), NotificationLinks(), wall_ms)
 
     async def configure(self, **webhook):
         return await self.configure_all({"ops": webhook})
@@ -61,6 +62,15 @@ async def sender():
     made = Sender()
     yield made
     made.close_idle()
+
+
+async def test_times_come_from_the_clock_of_the_node(server):
+    sender = Sender(lambda: AT)
+    await sender.configure(Url=server.url)
+    server.response = b"HTTP/1.1 503 Busy\r\nRetry-After: Tue, 14 Nov 2023 22:14:20 GMT\r\nContent-Length: 0\r\n\r\n"
+    ended = await sender.send(StartDelivery("ops", bytes(10), FAILED))
+    sender.close_idle()
+    assert (server.requests[0].headers["webhook-timestamp"], ended.retry_after_seconds) == (str(AT // 1000), 60)
 
 
 async def test_request_is_signed(sender, server):

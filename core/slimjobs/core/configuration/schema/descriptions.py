@@ -6,7 +6,7 @@ from typing import Final
 
 JOB_KEYS: Final = {
     "ActiveDeadlineSeconds": "The timeout for all attempts of a run together.",
-    "AllowPublicParents": "Whether a public job may name this private job in OnSuccess, OnFailure or GroupOf.",
+    "AllowPublicParents": "Whether public jobs may start this job through OnSuccess, OnFailure, GroupOf or Notify.",
     "AllowReferenceOverrides": "Kubernetes: whether a trigger may add references to Secrets and ConfigMaps.",
     "AllowedOverrides": "What external callers may override, such as Args or Environments/REPORT_*.",
     "Args": "The arguments that follow the command. A trigger may replace them.",

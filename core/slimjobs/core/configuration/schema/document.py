@@ -172,7 +172,7 @@ def _webhook() -> _Schema:
         keys[key] = _key(_STRING, f"The {noun}.")
         keys[f"{key}File"] = _key(_STRING, f"A file with the {noun}.")
         keys[f"{key}Variable"] = _key(_STRING, f"A variable of the node with the {noun}.")
-    return _object(**keys)
+    return _object(**keys, Job=_key(_STRING, "A private job to run for each notification, instead of a request."))
 
 
 def _key(schema: _Schema, description: str, default: object = None) -> _Schema:

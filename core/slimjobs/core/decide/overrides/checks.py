@@ -29,6 +29,7 @@ from slimjobs.core.decide.overrides.external import external_violations, unliste
 from slimjobs.core.decide.overrides.images import allowed_images, image_allowed
 from slimjobs.core.decide.overrides.parameters import parameter_errors
 from slimjobs.core.decide.overrides.references import OPEN_REFERENCES
+from slimjobs.core.job_context import NOTIFICATION_VARIABLES
 from slimjobs.core.json.strict import pointer_token
 from slimjobs.eventlog.events.definitions import (
     Definition,
@@ -45,7 +46,10 @@ _INTEGER_FIELDS: Final = tuple(
     (field, field.read) for field in OVERRIDE_FIELDS if isinstance(field.read, IntegerReader)
 )
 
-_ADDED_VARIABLES: Final = ("TRACEPARENT", "TRACESTATE", PARENT_VARIABLE)
+LEADER_VARIABLES: Final = (PARENT_VARIABLE, *NOTIFICATION_VARIABLES)
+"""The overrides of the runs that the leader starts by itself."""
+
+_ADDED_VARIABLES: Final = ("TRACEPARENT", "TRACESTATE", *LEADER_VARIABLES)
 
 UNBOUNDED_AT_ZERO: Final = frozenset({"cpu", "memory", "ephemeral-storage"})
 

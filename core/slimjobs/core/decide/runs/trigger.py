@@ -15,7 +15,7 @@ from slimjobs.core.decide import access, errors
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.error_list import ErrorList
-from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, check
+from slimjobs.core.decide.overrides.checks import LEADER_VARIABLES, NO_VIOLATIONS, check
 from slimjobs.core.decide.overrides.violations import is_nothing_to_run
 from slimjobs.core.decide.runs.group_items import GroupItems, forbid_items
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, previously_skipped, too_many_keys
@@ -205,10 +205,12 @@ def _definition_to_check(requested: RunRequest, definition: Definition) -> Defin
 
 
 def _chosen_overrides(requested: RunRequest) -> Overrides:
-    """The overrides to check. The retry of a follow-up has a variable that the service has set."""
+    """The overrides to check. A retry also repeats the variables that the leader has set."""
     if not requested.owner or requested.retry_of is None or not requested.overrides.environments:
         return requested.overrides
-    chosen = tuple(each for each in requested.overrides.environments if each.name != PARENT_VARIABLE or each.value_from)
+    chosen = tuple(
+        each for each in requested.overrides.environments if each.name not in LEADER_VARIABLES or each.value_from
+    )
     return msgspec.structs.replace(requested.overrides, environments=chosen)
 
 

@@ -125,7 +125,7 @@ class Leader:
         self._scheduler = Scheduler(journal, timetables, memory, settings)
         self.services = ServiceTracker(journal, outbox, settings.owns_services)
         self.discovery = DefinitionDiscovery(journal, timetables, settings)
-        self.notifier = Notifier(journal, outbox, problems, self._reconciler.may_keep_output, settings)
+        self.notifier = Notifier(journal, outbox, problems, memory, self._reconciler.may_keep_output, settings)
         self._restrictions_due = StateCache(_restrictions_due_ms)
         self._checkpoints = checkpoints
         self._compaction = compaction

@@ -9,6 +9,9 @@ connection however many notifications wait for it. A notification that failed ha
 those that were not tried yet, so one that the receiver always rejects holds back no others.
 
 A rate-limited webhook always gets one request at a time, and the next a second after the response.
+
+For a webhook with `Job`, a request only renders the message, which may need the history. The notification is delivered
+by the record that enqueues the run. Such a webhook also gets one request at a time, which keeps its runs in order.
 """
 
 from __future__ import annotations
@@ -19,6 +22,7 @@ from typing import Final
 
 from slimjobs.core.machine.inputs import DeliveryEnded, Now
 from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.memory_gauge import MemoryGauge
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.machine.problems.known import KnownProblems
@@ -69,20 +73,24 @@ class _Receiver:
     def __init__(self) -> None:
         self.in_flight: set[NotificationId] = set()
         self.delivered: dict[NotificationId, None] = {}
+        self.rendered: list[DeliveryEnded] = []  # for its job, and not enqueued yet
         self.retries: dict[NotificationId, tuple[int, int]] = {}
         self.failures: int | None = None
         self.paused_until_ns = 0
         self.error = ""
 
-    def back_off(self, failed: DeliveryEnded, now_ns: int) -> None:
-        """Delay the notification that has failed, and the webhook."""
-        key = failed.notification
+    def postpone(self, key: NotificationId, now_ns: int) -> None:
+        """Delay only the notification that has failed."""
         failures = self.retries.get(key, (0, 0))[0] + 1
         self.retries[key] = failures, now_ns + _backoff_ns(key, failures, MAX_NOTIFICATION_BACKOFF_SECONDS)
+
+    def back_off(self, key: NotificationId, error: str, now_ns: int) -> None:
+        """Delay the notification that has failed, and the webhook."""
+        self.postpone(key, now_ns)
         if now_ns >= self.paused_until_ns:  # requests that fail together count once
             self.failures = (self.failures or 0) + 1
             self.paused_until_ns = now_ns + _backoff_ns(key, self.failures, MAX_WEBHOOK_BACKOFF_SECONDS)
-            self.error = failed.error if self.failures >= FAILURES_TO_RECORD else ""
+            self.error = error if self.failures >= FAILURES_TO_RECORD else ""
 
 
 class Notifier:
@@ -93,12 +101,15 @@ class Notifier:
         journal: Journal,
         outbox: Outbox,
         problems: KnownProblems,
+        memory: MemoryGauge,
         may_keep_output: Callable[[RunId], bool],
         settings: MachineSettings,
     ) -> None:
         self._journal = journal
         self._outbox = outbox
         self._problems = problems
+        self._memory = memory
+        self._image_required = settings.image_required
         self._may_keep_output = may_keep_output
         self._max_pending = settings.max_pending_notifications
         self._deadline_ms = settings.notification_deadline_seconds * 1000
@@ -108,11 +119,14 @@ class Notifier:
         """Take the result of a request, even one of an earlier term."""
         receiver = self._receivers[ended.webhook]
         receiver.in_flight.remove(ended.notification)
+        if ended.variables:
+            receiver.rendered.append(ended)
+            return
         if not ended.error:
             receiver.delivered[ended.notification] = None
             receiver.failures, receiver.error = 0, ""
         else:
-            receiver.back_off(ended, now.monotonic_ns)
+            receiver.back_off(ended.notification, ended.error, now.monotonic_ns)
         requested_seconds = min(ended.retry_after_seconds, MAX_NOTIFICATION_BACKOFF_SECONDS)
         pause_seconds = max(requested_seconds, RATE_LIMIT_SECONDS if self._is_rate_limited(ended.webhook) else 0)
         receiver.paused_until_ns = max(receiver.paused_until_ns, now.monotonic_ns + pause_seconds * _SECOND_NS)
@@ -120,6 +134,10 @@ class Notifier:
     def _is_rate_limited(self, webhook: str) -> bool:
         loaded = self._problems.webhooks
         return loaded is not None and webhook in loaded.rate_limited
+
+    @property
+    def _jobs(self) -> dict[str, str]:
+        return {} if self._problems.webhooks is None else self._problems.webhooks.jobs
 
     def run(self, now: Now) -> None:
         """Record what has ended, and start the requests that are due. Nothing is sent while records find no space."""
@@ -130,6 +148,9 @@ class Notifier:
             return
         for name in queues.keys() - self._receivers.keys():
             self._receivers[name] = _Receiver()
+        for queue in queues.values():
+            while rendered := self._receivers[queue.name].rendered:
+                self._enqueue_run(queue, rendered.pop(0), now)
         for events in (self._results, self._expired, self._released, self._overflow):
             while batch := tuple(islice(events(now), EVENTS_PER_RECORD)):
                 if not self._journal.record(batch, causes.NOTIFICATIONS, now.wall_ms):
@@ -139,6 +160,34 @@ class Notifier:
             if queue.pending:
                 self._send(queue, self._receivers[queue.name], now)
 
+    def _enqueue_run(self, queue: WebhookQueue, rendered: DeliveryEnded, now: Now) -> None:
+        """Deliver a notification to the webhook's job, or back off."""
+        from slimjobs.core.decide.runs.receivers import DeliveryRefused, decide_delivery  # most nodes never need it
+
+        journal, receiver, key = self._journal, self._receivers[queue.name], rendered.notification
+        if key not in queue.pending:  # another leader has ended it meanwhile
+            return
+        decided = decide_delivery(
+            state=journal.state,
+            delivered=_delivered(queue, key),
+            variables=rendered.variables,
+            receivers=self._jobs,
+            limiter=self._memory.decide_new_work,
+            image_required=self._image_required,
+            wall_ms=now.wall_ms,
+        )
+        if isinstance(decided, DeliveryRefused):
+            if decided.affects_all:
+                receiver.back_off(key, decided.error, now.monotonic_ns)
+            else:  # external callers must not be able to hold back the alerts of private jobs
+                receiver.postpone(key, now.monotonic_ns)
+                receiver.error = decided.error
+        elif journal.append(decided, causes.NOTIFICATIONS, now.wall_ms, new_work=True) is None:
+            receiver.back_off(key, "the log's disk is full", now.monotonic_ns)
+        else:
+            receiver.failures, receiver.error = 0, ""
+            self._forget(decided)
+
     def _results(self, _: Now) -> Iterator[Event]:
         for queue in self._journal.state.notifications.queues.values():
             receiver = self._receivers[queue.name]
@@ -147,9 +196,7 @@ class Notifier:
                 receiver.error = ""
             if receiver.error and not receiver.delivered and receiver.error != queue.error:
                 yield WebhookFailing(queue.name, receiver.error)
-            for key in receiver.delivered:
-                sent = unpack_notification(queue.pending[key])
-                yield NotificationDelivered(sent.run, sent.job, key, queue.name, sent.outcome)
+            yield from (_delivered(queue, key) for key in receiver.delivered)
 
     # A request in flight may still succeed, and ends within its timeout.
     def _expired(self, now: Now) -> Iterator[Event]:
@@ -191,7 +238,9 @@ class Notifier:
         if now.monotonic_ns < receiver.paused_until_ns:
             return
         shared = sum(len(each.in_flight) - 1 for each in self._receivers.values() if each.in_flight)
-        is_concurrent = receiver.failures == 0 and not self._is_rate_limited(queue.name)
+        is_concurrent = (
+            receiver.failures == 0 and not self._is_rate_limited(queue.name) and queue.name not in self._jobs
+        )
         free = (not receiver.in_flight) + (SHARED_REQUESTS - shared if is_concurrent else 0)
         free = min(free, REQUESTS_PER_WEBHOOK - len(receiver.in_flight))
         untried = (key for key in queue.pending if key not in receiver.retries)
@@ -248,6 +297,11 @@ def _backoff_ns(key: NotificationId, failures: int, max_seconds: int) -> int:
     """Exponential back-off from 1 s to `max_seconds`, shortened by up to a quarter."""
     full_ns = min(1 << min(failures - 1, 16), max_seconds) * _SECOND_NS
     return full_ns - SplitMix64(int.from_bytes(key) + failures).below(full_ns // 4)
+
+
+def _delivered(queue: WebhookQueue, key: NotificationId) -> NotificationDelivered:
+    pending = unpack_notification(queue.pending[key])
+    return NotificationDelivered(pending.run, pending.job, key, queue.name, pending.outcome)
 
 
 def _given_up(queue: WebhookQueue, key: NotificationId, reason: GiveUpReason) -> NotificationGivenUp:

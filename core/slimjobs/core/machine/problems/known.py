@@ -40,6 +40,7 @@ class KnownProblems:
     ) -> None:
         self._limits = settings.limits
         self._shared_runner = settings.shared_runner
+        self._image_required = settings.image_required
         self.wall_ms = 0
         self.stalled = StalledWork(settings)
         self._unavailable_reason = unavailable_reason
@@ -106,6 +107,10 @@ class KnownProblems:
             yield from revoked_owner_problems(state, self._token_names)
         yield from archive_problems(state)
         yield from webhook_problems(state, self._webhooks_in_use(state), self.webhooks, self.wall_ms)
+        if self.webhooks is not None and self.webhooks.jobs and state.configured:
+            from slimjobs.core.machine.problems.receivers import receiver_problems  # most nodes never need it
+
+            yield from receiver_problems(state, self.webhooks.jobs, self._image_required, self.wall_ms)
         for row in state.foreign_clusters or self.of_foreign_jobs:
             yield _describe_foreign_jobs(row, self._shared_runner)
 

@@ -1,4 +1,7 @@
-"""The body and the headers of a request, by version 1.0.0 of Standard Webhooks (https://www.standardwebhooks.com)."""
+"""What a receiver gets: the body and headers of a request, or the variables of a run.
+
+Requests follow version 1.0.0 of Standard Webhooks (https://www.standardwebhooks.com).
+"""
 
 from __future__ import annotations
 
@@ -12,9 +15,10 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.webhooks import WebhookFormat
+from slimjobs.core.job_context import NOTIFICATION_VARIABLES
 from slimjobs.core.node.notification_links import NotificationLinks
 from slimjobs.core.retries import describe_attempt
-from slimjobs.eventlog.events.definitions import NotifyOutcome
+from slimjobs.eventlog.events.definitions import EnvironmentVariable, NotifyOutcome
 from slimjobs.eventlog.events.notifications import JobOverdue, NotificationId
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
@@ -45,22 +49,28 @@ def message_body(
     notification: Notification, kind: WebhookFormat, links: NotificationLinks, output: bytes | None
 ) -> bytes:
     """The JSON to post. `output` is what was kept of the run's last attempt, if anything."""
-    link, logs = links.dashboard(notification), links.log_store(notification)
-    lines = None if output is None else _last_lines(output, notification.output_lines)
     if kind is WebhookFormat.SLACK:
-        text = "\n".join(filter(None, (_sentence(notification), link, logs and f"Logs: {logs}", lines)))
+        text = _text(notification, links, output)
         return msgspec.json.encode({"text": text.translate(_SLACK_ESCAPES), "mrkdwn": False})
     data = _data(notification)
     if notification.outcome in _STATUSES:
         data["Outcome"] = notification.outcome
-    if link:
+    if link := links.dashboard(notification):
         data["Url"] = link
-    if logs:
+    if logs := links.log_store(notification):
         data["LogsUrl"] = logs
     if notification.output_lines:
-        data["Output"] = lines
+        data["Output"] = _last_lines(output, notification.output_lines)
     timestamp = _time(notification.at, "milliseconds")
     return msgspec.json.encode({"type": _TYPES[notification.outcome], "timestamp": timestamp, "data": data})
+
+
+def message_variables(
+    notification: Notification, links: NotificationLinks, output: bytes | None
+) -> tuple[EnvironmentVariable, ...]:
+    """The standard JSON and the plain text, for a receiver that is a job."""
+    body = message_body(notification, WebhookFormat.STANDARD, links, output).decode()
+    return tuple(map(EnvironmentVariable, NOTIFICATION_VARIABLES, (body, _text(notification, links, output))))
 
 
 def message_headers(key: NotificationId, body: bytes, secrets: Sequence[bytes], seconds: int) -> list[tuple[str, str]]:
@@ -74,8 +84,16 @@ def message_headers(key: NotificationId, body: bytes, secrets: Sequence[bytes], 
     return headers
 
 
-def _last_lines(output: bytes, count: int) -> str:
+def _text(notification: Notification, links: NotificationLinks, output: bytes | None) -> str:
+    link, logs = links.dashboard(notification), links.log_store(notification)
+    lines = _last_lines(output, notification.output_lines)
+    return "\n".join(filter(None, (_sentence(notification), link, logs and f"Logs: {logs}", lines)))
+
+
+def _last_lines(output: bytes | None, count: int) -> str | None:
     """The end of the output as text, without colours and other control characters."""
+    if output is None:
+        return None
     text = re.sub(_TERMINAL_CODES, "", output.decode(errors="replace")).rstrip()
     return "\n".join(text[-MAX_OUTPUT_CHARACTERS:].splitlines()[-count:])
 

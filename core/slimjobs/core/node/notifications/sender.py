@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
-import time
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 import h11
 import trio
 
-from slimjobs.core.configuration.webhooks import Webhook
+from slimjobs.core.configuration.webhooks import Webhook, Webhooks, http_webhooks
 from slimjobs.core.machine.inputs import DeliveryEnded
 from slimjobs.core.machine.outputs import StartDelivery
-from slimjobs.core.node.history.api import HistoryError, HistoryService
+from slimjobs.core.node.history.api import HistoryError, HistoryQueries, HistoryService
 from slimjobs.core.node.notification_links import NotificationLinks
 from slimjobs.core.node.notifications.connection import CONNECTION_ERRORS, ReceiverConnection, connect, describe_failure
 from slimjobs.core.node.notifications.endpoints import Endpoint, WebhookError, load_endpoint
-from slimjobs.core.node.notifications.messages import message_body, message_headers
+from slimjobs.core.node.notifications.messages import message_body, message_headers, message_variables
 from slimjobs.core.node.notifications.retry_after import retry_after_seconds
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.projections.notifications.tables import Notification, RunEnding
@@ -42,18 +42,21 @@ class WebhookSender:
     pending, so that they reach the next URL of their webhook.
     """
 
-    def __init__(self, history: HistoryService, links: NotificationLinks) -> None:
+    def __init__(self, history: HistoryService, links: NotificationLinks, wall_ms: Callable[[], int]) -> None:
         self._history = history
         self._links = links
+        self._wall_ms = wall_ms
         self._reading = trio.Lock()
         self._endpoints: dict[str, Endpoint | str] = {}
         self._gone: set[Endpoint] = set()
         self._idle: list[tuple[Endpoint, ReceiverConnection]] = []
         self._threads: dict[str, trio.CapacityLimiter] = defaultdict(lambda: trio.CapacityLimiter(1))
 
-    async def reload(self, webhooks: Mapping[str, Webhook]) -> tuple[str, ...]:
+    async def reload(self, webhooks: Webhooks) -> tuple[str, ...]:
         """Read the URLs and secrets again, and close idle connections. Returns why some webhooks cannot be used."""
-        self._endpoints = await trio.to_thread.run_sync(_load_endpoints, webhooks, abandon_on_cancel=True)
+        self._endpoints = await trio.to_thread.run_sync(
+            _load_endpoints, http_webhooks(webhooks), abandon_on_cancel=True
+        )
         self._gone.intersection_update(self._endpoints.values())
         for name in self._threads.keys() - webhooks.keys():
             del self._threads[name]
@@ -85,23 +88,28 @@ class WebhookSender:
             self._gone.add(endpoint)
             return DeliveryEnded(started.webhook, started.id, _GONE)
         hint = ", and redirects are not followed" if 300 <= response.status_code < 400 else ""
-        retry_after = retry_after_seconds(dict(response.headers).get(b"retry-after", b""), time.time())
+        retry_after = retry_after_seconds(dict(response.headers).get(b"retry-after", b""), self._wall_ms() / 1000)
         error_text = f"it responded with status {response.status_code}{hint}"
         return DeliveryEnded(started.webhook, started.id, error_text, retry_after)
 
+    async def render(self, started: StartDelivery) -> DeliveryEnded:
+        """Prepare a notification for a webhook with `Job`. The machine then enqueues the run."""
+        variables = message_variables(started.notification, self._links, await self._output(started.notification))
+        return DeliveryEnded(started.webhook, started.id, variables=variables)
+
     # One query at a time leaves the history's other reader to callers.
     async def _output(self, notification: Notification) -> bytes | None:
-        if not notification.output_lines:
+        if not notification.output_lines or notification.run is None:
             return None
-        with trio.move_on_after(OUTPUT_SECONDS):
+        with trio.move_on_after(OUTPUT_SECONDS), suppress(HistoryError):
             async with self._reading:
-                return await kept_output(self._history, notification)
+                return await self._history.read(partial(kept_output, notification), viewer=ADMINISTRATOR)
         return None
 
     async def _post(self, endpoint: Endpoint, started: StartDelivery) -> h11.Response:
         notification = started.notification
         body = message_body(notification, endpoint.format, self._links, await self._output(notification))
-        headers = message_headers(started.id, body, endpoint.keys, int(time.time()))
+        headers = message_headers(started.id, body, endpoint.keys, self._wall_ms() // 1000)
         deadline = trio.current_time() + TIMEOUT_SECONDS
 
         async def post_on(connection: ReceiverConnection) -> h11.Response:
@@ -126,15 +134,11 @@ class WebhookSender:
         return await post_on(connection)
 
 
-async def kept_output(history: HistoryService, notification: Notification) -> bytes | None:
-    """The kept output of the run's last attempt, if it is wanted and the history has it."""
-    if notification.output_lines and isinstance(ending := notification.details, RunEnding):
-        with suppress(HistoryError):
-            found = await history.read(
-                lambda queries: queries.output(ending.run, ending.attempts), viewer=ADMINISTRATOR
-            )
-            return None if found.value is None or found.value.error else found.value.output
-    return None
+def kept_output(notification: Notification, queries: HistoryQueries) -> bytes | None:
+    """The kept output of the run's last attempt, if the history has it."""
+    ending = notification.details
+    found = queries.output(ending.run, ending.attempts).value if isinstance(ending, RunEnding) else None
+    return None if found is None or found.error else found.output
 
 
 def _load_endpoints(webhooks: Mapping[str, Webhook]) -> dict[str, Endpoint | str]:

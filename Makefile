@@ -3,6 +3,7 @@
 # and for container jobs busybox-static, docker-registry, containernetworking-plugins, iptables, procps and uidmap.
 # It, `make e2e-oldest` and `make test-newest` need micromamba. `make e2e-kubelet` needs that too, root, and the
 # packages that it names.
+# `make dist` needs git and micromamba, and `make lint-workflow` micromamba.
 # `make bench` needs wrk and the git history; its section `nomad` also needs micromamba, root and iproute2, and
 # `containers` what `make e2e` needs.
 #
@@ -20,6 +21,8 @@
 #   make e2e-kubelet      run them, the chart and the image with a real kubelet and containerd, in namespaces of their own
 #   make screenshots      take the images of docs/reference/dashboard.md   (ARGS="--all DIRECTORY" for every view, width and theme)
 #   make image            build the container image   (ENGINE=podman, ARGS="--platform ...")
+#   make dist             build the wheels, the sdist and the chart into dist/, and run a job from each Python package
+#   make lint-workflow    check the GitHub workflow with actionlint
 #   make format           format the code
 #   make lock             update the lock files
 #   make clean            remove the virtual environment, builds and caches, but not ./data
@@ -51,10 +54,14 @@ OLDEST := 1.30.3
 KUBELET := 1.34.3
 COREDNS := 1.8.4
 NOMAD := 1.11.3
+HELM := 4.2.0
+ACTIONLINT := 1.7.12
 NEWEST_PYTHON := 3.14
 OLDEST_PREFIX := $(abspath $(VENV))/kubernetes-server-$(OLDEST)
 KUBELET_PREFIX := $(abspath $(VENV))/kubernetes-node-$(KUBELET)-coredns-$(COREDNS)
 NOMAD_PREFIX := $(abspath $(VENV))/nomad-$(NOMAD)
+HELM_PREFIX := $(abspath $(VENV))/helm-$(HELM)
+ACTIONLINT_PREFIX := $(abspath $(VENV))/actionlint-$(ACTIONLINT)
 PYTHON_PREFIX := $(abspath $(VENV))/python-$(NEWEST_PYTHON)
 NEWEST_VENV := $(abspath $(VENV))/newest
 
@@ -62,7 +69,8 @@ ENGINE ?= docker
 SEEDS ?= 100
 FIRST ?= 0
 
-.PHONY: help demo test test-slow test-newest soak sim mutants e2e e2e-oldest e2e-kubelet screenshots image format lock bench clean
+.PHONY: help demo test test-slow test-newest soak sim mutants e2e e2e-oldest e2e-kubelet screenshots image \
+	dist lint-workflow format lock bench clean
 
 help:
 	@sed -n 's/^#   make/make/p' Makefile
@@ -123,6 +131,17 @@ screenshots: $(VENV)/.tools
 
 image:
 	$(ENGINE) build --file deploy/Dockerfile --tag "$$(sed -n 's/^ *image: //p' deploy/kubernetes/base/nodes.yaml)" $(ARGS) .
+
+dist: $(VENV)/.tools $(HELM_PREFIX)/.installed
+	rm -rf dist
+	$(BIN)/python -m hatchling build --directory dist
+	cd deploy/client && "$(abspath $(BIN))/python" -m hatchling build --target wheel --directory ../../dist
+	$(HELM_PREFIX)/bin/helm package deploy/chart --destination dist
+	$(HELM_PREFIX)/bin/helm lint --strict --quiet --kube-version $(OLDEST) dist/*.tgz
+	$(BIN)/python -m pytest tests/release $(ARGS)
+
+lint-workflow: $(ACTIONLINT_PREFIX)/.installed
+	$(ACTIONLINT_PREFIX)/bin/actionlint .github/workflows/*.yaml
 
 format: $(VENV)/.tools
 	$(BIN)/ruff check --fix
@@ -187,6 +206,14 @@ $(KUBELET_PREFIX)/.installed: $(VENV)/.locked
 
 $(NOMAD_PREFIX)/.installed: $(VENV)/.locked
 	@$(CONDA) $(@D) nomad==$(NOMAD)
+	@touch $@
+
+$(HELM_PREFIX)/.installed: $(VENV)/.locked
+	@$(CONDA) $(@D) kubernetes-helm==$(HELM)
+	@touch $@
+
+$(ACTIONLINT_PREFIX)/.installed: $(VENV)/.locked
+	@$(CONDA) $(@D) actionlint==$(ACTIONLINT)
 	@touch $@
 
 $(PYTHON_PREFIX)/.installed: $(VENV)/.locked

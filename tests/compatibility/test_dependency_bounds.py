@@ -80,6 +80,11 @@ def test_every_dependency_has_a_lower_bound():
     assert [name for name, requirement in DECLARED.items() if lower_bound(requirement) is None] == []
 
 
+def test_libraries_whose_internals_we_use_have_an_upper_bound():
+    names = ("flask", "h2", "hypercorn", "kubernetes", "pyyaml", "quart", "quart-trio", "werkzeug")
+    assert [name for name in names if not any(each.operator in ("<", "==") for each in DECLARED[name].specifier)] == []
+
+
 @pytest.mark.slow
 def test_lower_bounds_can_be_installed_together(lowest_environment):
     """A bound that the resolver has to exceed would go untested."""

@@ -59,7 +59,7 @@ class DefinitionJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 @schema_name("Run")
 class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """One run with all its details."""
+    """One run with all its details. `ScheduledTimestamp` is the instant that it is for, if any."""
 
     id: str
     name: str
@@ -96,6 +96,7 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
     exit_code: int | msgspec.UnsetType = msgspec.UNSET
     logs_url: str | msgspec.UnsetType = msgspec.UNSET
     image_digest: str | msgspec.UnsetType = msgspec.UNSET
+    scheduled_timestamp: int | msgspec.UnsetType = msgspec.UNSET
 
 
 @schema_name("Schedule")
@@ -217,6 +218,7 @@ def run_json(detail: views.RunDetail, viewer: Rights) -> RunJson:
         **msgspec.structs.asdict(row_json(detail.row, viewer)),
         job=detail.job,
         path=detail.path,
+        scheduled_timestamp=msgspec.UNSET if detail.scheduled_at is None else detail.scheduled_at,
         parameters=visible_values(detail.parameters, viewer),
         definition=definition_json(detail.definition, viewer),
         events=[

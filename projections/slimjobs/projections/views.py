@@ -138,7 +138,7 @@ class FollowUp(msgspec.Struct, frozen=True, rename="pascal"):
 
 @added(2, "parent", "follow_ups", optional=True)
 @added(3, "parameters", optional=True)
-@added(4, "warnings", optional=True)
+@added(4, "warnings", "scheduled_at", optional=True)
 class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
     """The details of one run. `definition` is the effective one. `uid` is empty until the run is bound."""
 
@@ -153,6 +153,7 @@ class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
     follow_ups: tuple[FollowUp, ...] = ()
     parameters: tuple[tuple[str, str], ...] = ()
     warnings: tuple[str, ...] = ()  # of its attempts
+    scheduled_at: int | None = None  # the instant that it is for
 
 
 @added(4, "added_by", optional=True)

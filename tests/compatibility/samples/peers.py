@@ -472,6 +472,7 @@ VIEWS = {
     ),
     "RunDetail/stopping": RunDetail(FAILED, "fib", "", "uid", DEFINITION, (), (Why(WhyKind.STOPPING, "cancelled"),)),
     "RunDetail/warnings": RunDetail(FAILED, "fib", "", "uid", DEFINITION, (), (), warnings=("empty",)),
+    "RunDetail/scheduled": RunDetail(FAILED, "fib", "", "", Definition(), (), (), scheduled_at=AT),
     "RunDetail/digest": RunDetail(
         FAILED, "fib", "", "uid", DEFINITION, (RunEvent(7, AT, "AttemptStarted", "attempt 1", "sha256:ab"),), ()
     ),

@@ -288,6 +288,7 @@ def detail_of_run(state: State, run: runs.RunId, observed: Collection[str], now_
             why_queued(state, run, observed),
             parent=parent_of(state.cluster, run, queued.job, queued.overrides),
             parameters=tuple(parameter_values(version.definition, queued.overrides).items()),
+            scheduled_at=queued.scheduled_at,
         )
     found = state.active_or_finished(run)
     if found is None:
@@ -306,6 +307,7 @@ def detail_of_run(state: State, run: runs.RunId, observed: Collection[str], now_
         parameters=tuple(parameter_values(definition, found.overrides).items()),
         follow_ups=follow_ups_of(each.event for each in found.events),
         warnings=attempt_warnings(each.event for each in found.events),
+        scheduled_at=found.scheduled_at,
     )
 
 

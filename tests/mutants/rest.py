@@ -41,8 +41,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "rest-group-retry-ignores-work-under-way",
         "http/routes/run_actions.py",
-        "if (refusal := refuse_group_retry(source)) is not None:",
-        "if (refusal := None) is not None:",
+        "refusal = refuse_group_retry(source)",
+        "refusal = None",
         CALLERS,
     ),
     Mutant(

@@ -73,6 +73,9 @@ UNFINISHED: Final = tuple(status for status in views.HistoryStatus if status not
 
 DRY_RUN: Final = switch("dryRun", "Only count the runs.")
 INCLUDE_RETRIED: Final = switch("includeRetried", "Also retry unsuccessful runs that have a retry already.")
+SKIP_RETRIED: Final = switch(
+    "skipRetried", "Refuse an unsuccessful run that has a retry already, or whose work another run has taken over."
+)
 
 
 @schema_name("Count")
@@ -104,7 +107,7 @@ bulk_group: Final = RouteGroup(
     "Run an ended run again",
     ResponseSpec(202, "The new run was enqueued.", {JSON_TYPE: (CreatedJson, CreatedJson(examples.ID))}, REPLAYABLE),
     refusals=(*ENQUEUE, errors.UnknownRun, errors.WrongState, 503),
-    parameters=(RUN, KEY),
+    parameters=(RUN, SKIP_RETRIED, KEY),
     description="The new run has the same overrides and path, without `NotBefore`, and today's definition. An external "
     "caller may retry only runs that were triggered externally. "
     "A group is repeated with its items that have not succeeded, in it or in a retry. It is refused while a "
@@ -126,26 +129,41 @@ async def retry_run(api: ApiContext, context: RequestContext, arguments: RouteAr
         refusal = errors.Forbidden("External callers may retry only runs that were triggered externally.")
         return refusal_response(refusal, context.path)
     key = idempotency_key(arguments[KEY], f"/runs/{arguments[RUN]}/retry", context, None)
-    if not source.is_group:
-        return _retried(api, context, source, await send_retry(api, context, found, views.RetrySkips(), key))
-    return await one_at_a_time(api, context, partial(_retry_group, api, context, run, key))
+    skips = views.RetrySkips(retried=arguments[SKIP_RETRIED], done_items=source.is_group)
+    if skips == views.RetrySkips():
+        return _retried(api, context, source, await send_retry(api, context, found, skips, key))
+    retry = partial(_retry_undone_work, api, context, run, skips, key)
+    return await (one_at_a_time(api, context, retry) if source.is_group else retry())
 
 
-async def _retry_group(
-    api: ApiContext, context: RequestContext, run: RunId, key: IdempotencyKey | None
+async def _retry_undone_work(
+    api: ApiContext, context: RequestContext, run: RunId, skips: views.RetrySkips, key: IdempotencyKey | None
 ) -> HttpResponse:
+    """Retry a run unless `skips` leaves it out. If another request retries its work meanwhile, decide again."""
     selections = 0
     while True:
         selections += 1
         if isinstance(found := await _find(api, context, run), HttpResponse):
             return found
         [source] = found.value.sources
-        if (refusal := refuse_group_retry(source)) is not None:
+        refusal = refuse_group_retry(source)
+        if refusal is None and skips.retried:
+            refusal = await _refuse_second_retry(api, context, source)
+        if refusal is not None:
             reply = await replay_or_refuse(api, context, key, refusal)
         else:
-            reply = await send_retry(api, context, found, views.RetrySkips(done_items=True), key)
+            reply = await send_retry(api, context, found, skips, key)
         if reply.value != errors.SELECTION_OUTDATED or selections == MAX_SELECTIONS:
             return _retried(api, context, source, reply)
+
+
+async def _refuse_second_retry(
+    api: ApiContext, context: RequestContext, source: views.RetrySource
+) -> errors.WrongState | None:
+    where, skips = views.RunFilter(ids=(source.id,)), views.RetrySkips(retried=True)
+    counts = (await api.read_history(context, lambda history: history.retry_counts(where, skips))).value
+    rule = "it has a retry already, or another run has taken over its work"
+    return None if counts.taken else errors.WrongState(source.id, source.status, source.reason, rule)
 
 
 def _retried(api: ApiContext, context: RequestContext, source: views.RetrySource, reply: Reply) -> HttpResponse:

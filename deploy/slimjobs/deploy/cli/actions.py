@@ -12,10 +12,10 @@ import click
 
 from slimjobs.client import Client, RequestRefused, RetryCount, RunFilters
 from slimjobs.deploy.cli.client import connect
+from slimjobs.deploy.cli.confirmation import confirm, counted, needs_yes
 from slimjobs.deploy.cli.filters import TIMES, HistoryFilter, RunOptions, period_options, run_filter, run_options
 from slimjobs.deploy.cli.options import RUN_ID, client_options, combine_options, run_argument
 from slimjobs.deploy.cli.trigger import report_new_run
-from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 
 PAST_TENSE: Final = {"retry": "retried", "cancel": "cancelled", "delete": "deleted"}
@@ -161,12 +161,12 @@ def _act_on_all(
         count = act(dry_run=dry_run, **filters) if yes or dry_run else _confirm_and_act(client, verb, act, where)
     except RequestRefused as refused:
         if done := refused.problem.get("Count"):
-            print_stderr(f"slimjobs: {_runs(done)} {PAST_TENSE[verb]} before this error; repeat it for the others")
+            print_stderr(f"slimjobs: {counted(done)} {PAST_TENSE[verb]} before this error; repeat it for the others")
         raise
     if as_json:
         click.echo(json.dumps(_count_json(count)))
     else:
-        click.echo(f"{_runs(count)} {'would be ' if dry_run else ''}{PAST_TENSE[verb]}")
+        click.echo(f"{counted(count)} {'would be ' if dry_run else ''}{PAST_TENSE[verb]}")
         _report_skipped(count)
 
 
@@ -180,9 +180,9 @@ def _report_skipped(count: int) -> None:
     if not isinstance(count, RetryCount):
         return
     if count.skipped_retried:
-        print_stderr(f"slimjobs: left out {_runs(count.skipped_retried)} with a retry; --include-retried adds them")
+        print_stderr(f"slimjobs: left out {counted(count.skipped_retried)} with a retry; --include-retried adds them")
     if count.skipped_cancelled:
-        cancelled = _runs(count.skipped_cancelled, "cancelled run")
+        cancelled = counted(count.skipped_cancelled, "cancelled run")
         print_stderr(f"slimjobs: left out {cancelled}; --reason Cancelled selects them")
 
 
@@ -191,17 +191,12 @@ def _confirm_and_act(client: Client, verb: str, act: Callable[..., int], where: 
     count = act(dry_run=True, **(filters or where.for_client()))
     if not sys.stdin.isatty():
         _report_skipped(count)
-        raise CommandError(
-            ExitCode.USAGE,
-            f"{_runs(count)} would be {PAST_TENSE[verb]}; stdin is not a terminal, so confirm with --yes",
-        )
+        raise needs_yes(f"{counted(count)} would be {PAST_TENSE[verb]}")
     if not count:
         return count  # with the numbers of the runs that were left out
     if filters is None:
         return 0
-    click.echo(f"{verb.capitalize()} {_runs(count)}? [y/N] ", nl=False, err=True)
-    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
-        raise CommandError(ExitCode.FAILED, "nothing was changed")
+    confirm(f"{verb.capitalize()} {counted(count)}?")
     return act(**filters)
 
 
@@ -213,7 +208,3 @@ def _without_later_runs(client: Client, where: HistoryFilter) -> RunFilters | No
         return None
     until = max(newest.raw["InQueueTimestamp"], where.since or 0) + 1
     return where._replace(until=min(until, where.until or until)).for_client()
-
-
-def _runs(count: int, noun: str = "run") -> str:
-    return f"{count:,} {noun}{'' if count == 1 else 's'}"

@@ -45,6 +45,7 @@ SECTIONS: Final = {
         LazyCommand("list", "cli.runs:list_command", "List the current runs of a job, or all jobs."),
         LazyCommand("show", "cli.runs:show_run", "Show a run and why it waits, or a job's latest run."),
         LazyCommand("logs", "cli.output:show_output", "Print the output of a run, or of a job's latest run."),
+        LazyCommand("result", "cli.result:show_result", "Print the result of a run, or those of a group's items."),
         LazyCommand("retry", "cli.actions:retry", "Run ended runs again."),
         LazyCommand("start", "cli.actions:start", "Start a delayed run now."),
         LazyCommand("cancel", "cli.actions:cancel", "Stop runs, and keep their output."),

@@ -6,7 +6,7 @@ import os
 import re
 import time
 from collections.abc import Callable, Mapping
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
@@ -77,6 +77,23 @@ class InstantParameter(TimeParameter):
     """An absolute time only. A duration is refused, because in other options it means that long ago."""
 
     accepts_durations = False
+
+
+class DayParameter(click.ParamType[date]):
+    """A calendar day, without a time or a zone."""
+
+    name = "day"
+    years = range(1974, 9000)
+    """From `MIN_TIME_MS` to the last instant of a schedule."""
+
+    def convert(self, value: str | date, param: click.Parameter | None, ctx: click.Context | None) -> date:
+        try:
+            day = value if isinstance(value, date) else date.fromisoformat(value)
+        except ValueError:
+            self.fail(f"'{value}' is not a valid day such as 2026-03-01", param, ctx)
+        if day.year not in self.years:
+            self.fail(f"the year must be from {self.years[0]} to {self.years[-1]}", param, ctx)
+        return day
 
 
 class DurationParameter(click.ParamType[int]):

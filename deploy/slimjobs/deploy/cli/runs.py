@@ -157,6 +157,8 @@ def print_run(detail: Row, as_json: bool) -> None:
     print_line(f"  {truncate(run_text.command_text(run.definition or detail))}")
     if actor := run_text.actor_text(detail):
         print_line(f"  triggered by {actor}")
+    if in_words and "ScheduledTimestamp" in detail:
+        print_line(f"  scheduled for {local_time(detail['ScheduledTimestamp'], dated=True)}")
     for line in _details(run):
         print_line(f"  {line}")
     for why in run.why:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Iterator, Sequence
+from datetime import date
 from typing import Final
 
 import click
@@ -15,6 +16,8 @@ from slimjobs.client.transport import quote_segment, with_query
 from slimjobs.deploy.cli import options
 from slimjobs.deploy.cli.client import Row, connect, print_warnings
 from slimjobs.deploy.cli.json_stream import print_array
+from slimjobs.deploy.cli.make_up import make_up_period
+from slimjobs.deploy.cli.make_up_requests import RemoteSchedule, trigger_schedule
 from slimjobs.deploy.cli.run_text import parameter_words
 from slimjobs.deploy.cli.tables import local_time, print_table
 from slimjobs.deploy.streams import print_stderr, printable
@@ -125,16 +128,46 @@ def _change(url: str, schedule: str, method: str, suffix: str, outcome: str, as_
 @click.option(
     "--for", "instant", type=options.InstantParameter(), help="Make up for this missed time; UTC without an offset."
 )
+@click.option("--from", "first", type=options.DayParameter(), help="Make up for a period that begins with this day.")
+@click.option("--to", "last", type=options.DayParameter(), help="The last day of the period.")
+@click.option("--dry-run", is_flag=True, help="Only list what the period needs.")
+@click.option("--yes", "-y", is_flag=True, help="Do not ask. A period needs this if stdin is not a terminal.")
 @options.client_options
-def run_schedule(url: str, schedule: str, instant: int | None, as_json: bool) -> None:
-    """Trigger a schedule's run now, in addition to its regular times.
+def run_schedule(
+    *,
+    url: str,
+    schedule: str,
+    instant: int | None,
+    first: date | None,
+    last: date | None,
+    dry_run: bool,
+    yes: bool,
+    as_json: bool,
+) -> None:
+    """Trigger a schedule's run now, or make up for past times.
 
     With --for, the run gets that time as SLIMFAAS_SCHEDULED_AT, and repeating the command starts no second run.
+
+    --from and --to are days in the schedule's time zone, both included. Each time without a run gets one, and each
+    failed one is retried, oldest first. Cancelled times, and those that the history no longer covers, are only listed.
+    It is safe to repeat.
     """
     name, schedule_id = _name_and_id(schedule)
-    path = f"/job-schedules/{quote_segment(name)}/{quote_segment(schedule_id)}/run"
-    created = connect(url).request("POST", with_query(path, {"for": instant})).body
-    click.echo(json.dumps(created) if as_json else f"{name}/{created['Id']}")
+    if first is None and last is None:
+        if dry_run:
+            raise click.UsageError("--dry-run needs --from and --to.")
+        created, is_new = trigger_schedule(connect(url), name, schedule_id, instant)
+        run = f"{name}/{created['Id']}"
+        if not is_new:
+            print_stderr(f"slimjobs: nothing ran: this time has a run already; `slimjobs retry {run}` repeats it")
+        click.echo(json.dumps(created) if as_json else run)
+    elif first is None or last is None or instant is not None:
+        raise click.UsageError("A period needs both --from and --to, and no --for.")
+    elif first > last:
+        raise click.UsageError("--from must not be after --to.")
+    else:
+        remote = RemoteSchedule(connect(url), name, schedule_id)
+        make_up_period(remote, first, last, dry_run=dry_run, yes=yes, as_json=as_json)
 
 
 @schedules.command("pause")

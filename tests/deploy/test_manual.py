@@ -96,11 +96,14 @@ def read_screen(screen):
     return re.sub(r"(?m)^.*\r|\x1b\[[\d;]*[mK]", "", written.decode().replace("\r\n", "\n"))
 
 
-def test_readme_quick_start_finishes_a_run(tmp_path):
-    [block] = blocks("README.md", "sh")
-    installation, usage = block.split("\n", 1)
+def test_readme_runs_replays_and_simulates(tmp_path):
+    installation, usage = "echo =====\n".join(blocks("README.md", "sh")).split("\n", 1)
     assert installation.endswith("pip install .")  # needs a package index, so the tests' own installation stands in
-    assert "hello Ada\n" in run_in_shell(f"set -e\n{usage}", tmp_path, {})
+    rest, replay, simulation = run_in_shell(f"set -e\n{usage}", tmp_path, {}).split("=====\n")
+    assert "hello Ada\n" in rest
+    grace, ada = re.search(r'"Id":"(\w+)".*greet/(\w+) succeeded', rest, re.S).groups()
+    assert (grace in replay, ada in replay) == (True, False)
+    assert "greet skipped an instant 15 times" in simulation
 
 
 @pytest.mark.parametrize("name", ["getting-started", *RECIPES])

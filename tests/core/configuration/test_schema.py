@@ -26,7 +26,7 @@ def test_copy_is_current():
 
 def test_every_configuration_in_the_manual_is_valid_and_passes():
     section = r'(?m)^(\{\s*")?(Configurations|Schedules|Pools|Webhooks|Dependencies)"?:'
-    examples = [[read("deploy/compose/configuration/jobs.yaml")], re.findall("configuration '(.*)'", read("README.md"))]
+    examples = [[read("deploy/compose/configuration/jobs.yaml")], re.findall("echo '(.*)' > ", read("README.md"))]
     for page in REPOSITORY.glob("docs/**/*.md"):
         blocks = [each["text"] for each in BLOCK.finditer(read(page)) if each["language"] in ("yaml", "json", "jsonc")]
         found = [text for text in blocks if re.search(section, text)]

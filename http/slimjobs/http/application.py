@@ -50,7 +50,7 @@ from slimjobs.http.server.client_stream import CLIENT_STREAM
 # Health checks come from any address, and are exempt from the rate limit.
 PROBES: Final = frozenset({"/health", "/ready"})
 
-# The dashboard loads dozens of files at once and fails without any one of them, so they have their own rate limit.
+# The dashboard's files have their own rate limit, so that a caller's API requests cannot keep the page from loading.
 FILES_PER_SECOND, FILES_BURST = 50, 500
 
 # The status does not become 401: the token may be meant for a gateway, and public jobs need none. A response with any

@@ -1,4 +1,4 @@
-"""What a node offers to its users (REST, benchmarks): the only interface that `http` is written against."""
+"""What a node offers to its users (REST, benchmarks). The history and backups have interfaces of their own."""
 
 from __future__ import annotations
 

@@ -275,7 +275,7 @@ class Settings:
         "SlimFaas__MaxFinishedJobs",
         kinds.integer(unit="jobs"),
         "1000",
-        "ended runs kept per definition, with their Jobs and output; at most 4 MiB in total",
+        "ended runs kept per definition, with their Jobs and live output; fewer if all records exceed 4 MiB of memory",
     )
     notification_deadline_seconds: int = setting(
         "SlimFaas__NotificationDeadlineSeconds",

@@ -11,13 +11,15 @@ from tests.core.node.history.support.month import JOBS, NODE, write_month
 from tests.e2e.support.cgroups import POD_MIB, memory_group
 from tests.support.nodes import SLIMJOBS, Node, configuration
 from tests.support.processes import environment, until
+from tests.timing import HANG_SECONDS
 
 RUNS = 100_000
+SECONDS = 15 * HANG_SECONDS
 
 
 def is_rebuilt(node):
     try:
-        with urllib.request.urlopen(f"{node.url}/runs?limit=1", timeout=30):
+        with urllib.request.urlopen(f"{node.url}/runs?limit=1", timeout=SECONDS):
             return True
     except urllib.error.HTTPError as refusal:
         with refusal:
@@ -38,14 +40,14 @@ def test_rebuild_export_and_backup_fit_the_pod(tmp_path, record_property):
         node.ready()
         record_property("MiB at the start", at_start := pod.take_peak_mib())
         during_rebuild = node.trigger(JOBS[0])
-        until(lambda: is_rebuilt(node), "the history is rebuilt", 300)
+        until(lambda: is_rebuilt(node), "the history is rebuilt", SECONDS)
         record_property("MiB in the rebuild", pod.take_peak_mib())
         request = urllib.request.Request(f"{node.url}/runs", headers={"Accept": "text/csv"})
-        with urllib.request.urlopen(request, timeout=60) as response:
+        with urllib.request.urlopen(request, timeout=SECONDS) as response:
             ids = [row["Id"] for row in csv.DictReader(io.TextIOWrapper(response, "utf-8-sig", newline=""))]
         record_property("MiB in the export", in_export := pod.take_peak_mib())
         command = [*pod.launcher, *SLIMJOBS, "cluster", "backup", backup, "--url", node.url]
-        subprocess.run(command, env=environment(settings), check=True, timeout=120)
+        subprocess.run(command, env=environment(settings), check=True, timeout=SECONDS)
         record_property("MiB in the backup, with its command", pod.take_peak_mib())
         assert (pod.oom_kills, node.popen.poll()) == (0, None)
     assert (ids[0], len(ids), len(set(ids))) == (during_rebuild, RUNS + 1, RUNS + 1)

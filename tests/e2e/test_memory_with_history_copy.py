@@ -10,8 +10,10 @@ from tests.core.node.history.support.month import JOBS, NODE, write_month
 from tests.e2e.support.cgroups import POD_MIB, memory_group
 from tests.support.nodes import SLIMJOBS, Node, configuration
 from tests.support.processes import free_ports, until
+from tests.timing import HANG_SECONDS
 
 RUNS = 100_000
+SECONDS = 15 * HANG_SECONDS
 
 
 def read_store(directory, select):
@@ -46,21 +48,23 @@ def test_migration_and_copy_fit_the_pod(tmp_path, record_property):
             return node
 
         old = start(NODE, SlimData__HoldEventLevel="true").ready()
-        until(lambda: conditions(old) == ["Complete"], "the history is built", 400)
+        until(lambda: conditions(old) == ["Complete"], "the history is built", SECONDS)
         assert read_store(tmp_path / NODE, "PRAGMA user_version") == FIRST_VERSION
         old.kill()
 
         old = start(NODE).ready()
         pods[NODE].take_peak_mib()
         triggered = [old.trigger(JOBS[0]) for _ in range(30)]  # for snapshots at the new level
-        until(lambda: read_store(tmp_path / NODE, "PRAGMA user_version") > FIRST_VERSION, "the store is migrated", 60)
+        until(
+            lambda: read_store(tmp_path / NODE, "PRAGMA user_version") > FIRST_VERSION, "the store is migrated", SECONDS
+        )
         record_property("MiB in the migration", pods[NODE].take_peak_mib())
         old.kill()
 
         peers = ",".join(f"{name}=127.0.0.1:{port}" for name, port in ports.items())
         old, new = (start(name, SlimData__Peers=peers) for name in ports)
         new.ready()
-        until(lambda: conditions(old) == ["Complete"] * 2, "the history is copied", 300)
+        until(lambda: conditions(old) == ["Complete"] * 2, "the history is copied", SECONDS)
         for name, pod in pods.items():
             record_property(f"MiB of {name} in the copy", pod.take_peak_mib())
             assert pod.oom_kills == 0

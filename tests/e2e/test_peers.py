@@ -169,5 +169,5 @@ def test_pod_without_permission_never_starts_alone(namespace: PeersNamespace, tm
     with pod("slimjobs-0", tmp_path / "data", namespace.files, namespace.environment) as node:
         until(lambda: bool(node.logged("cannot read the StatefulSet; retrying")), "the first lookup has failed")
         node.signal(signal.SIGTERM)
-        assert node.exit_code(20) == 0
+        assert node.exit_code() == 0
     assert not (tmp_path / "data").exists()

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import signal
-import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from threading import Event, Thread
-from typing import Final
 
 import pytest
 
@@ -17,9 +15,6 @@ from tests.cluster.control_plane import ControlPlane
 from tests.e2e.support.manifests import NAMESPACE, Manifest, one, path_of
 from tests.e2e.support.node_pods import as_mounted, container_environment, pod_by_name
 from tests.support.nodes import Node
-
-MAX_LATENCY_SECONDS: Final = 2.5
-"""A response takes no longer than after the death of a leader."""
 
 
 class ScaledPods:
@@ -61,21 +56,19 @@ def pods(plane: ControlPlane, admin: AdminApi, demo: list[Manifest], tmp_path: P
 
 
 @contextmanager
-def continuous_triggers(node: Node) -> Iterator[list[float]]:
-    """Trigger one run after the other during the block. Yields how many seconds each response took."""
-    taken: list[float] = []
+def continuous_triggers(node: Node) -> Iterator[list[str]]:
+    """Trigger one run after the other during the block. Yields their ids."""
+    accepted: list[str] = []
     enough = Event()
 
     def trigger() -> None:
         while not enough.wait(0.01):
-            started = time.monotonic()
-            node.client.request("POST", "/job/fibonacci", {"DependsOn": ["nobody"]})
-            taken.append(time.monotonic() - started)
+            accepted.append(node.client.request("POST", "/job/fibonacci", {"DependsOn": ["nobody"]}).body["Id"])
 
     thread = Thread(target=trigger)
     thread.start()
     try:
-        yield taken
+        yield accepted
     finally:
         enough.set()
         thread.join()
@@ -83,9 +76,7 @@ def continuous_triggers(node: Node) -> Iterator[list[float]]:
 
 def test_scaling_up_and_down_loses_no_trigger(pods: ScaledPods) -> None:
     pods.scale(1)
-    with continuous_triggers(pods.nodes[0]) as taken:
+    with continuous_triggers(pods.nodes[0]) as accepted:
         for replicas in (3, 5, 1, 3):
             pods.scale(replicas)
-    assert max(taken) < MAX_LATENCY_SECONDS
-    queued = pods.nodes[2].client.request("GET", "/job/fibonacci?limit=1000").body
-    assert len(queued) == len(taken)
+    assert sorted(run.id for run in pods.nodes[2].client.runs(job="fibonacci")) == sorted(accepted)

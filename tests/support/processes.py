@@ -50,11 +50,15 @@ def free_port() -> int:
 
 
 def until(probe: Callable[[], Any], description: str, seconds: float = HANG_SECONDS, pause: float = 0.01) -> Any:
-    """Poll until `probe` returns something true, and return that. Fail if it does not within this time."""
-    deadline = time.monotonic() + seconds
+    """Poll until `probe` returns something true, and return that. Fail if it does not within this time.
+
+    A long wait polls less often, since the probes take the processor from the work that they wait for.
+    """
+    began = time.monotonic()
     while not (result := probe()):
-        assert time.monotonic() < deadline, f"not within {seconds} s: {description}"
-        time.sleep(pause)
+        waited = time.monotonic() - began
+        assert waited < seconds, f"not within {seconds} s: {description}"
+        time.sleep(max(pause, min(waited / 30, 0.5)))
     return result
 
 

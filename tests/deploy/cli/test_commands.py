@@ -247,7 +247,7 @@ def test_logs_follow_ends_when_run_is_deleted(served: Node) -> None:
     assert following.stdout.readline() == "begun\n"
     deleted = run_command(served, "delete", run_name)
     assert (deleted.returncode, deleted.stdout) == (0, f"{run_name} is deleted\n")
-    assert following.communicate(timeout=10)[0] == ""
+    assert following.communicate(timeout=TIMEOUT_SECONDS)[0] == ""
     assert following.returncode == 0
     assert run_command(served, "show", run_name).stdout.splitlines()[0].endswith("  deleted")
 
@@ -377,7 +377,7 @@ def test_closed_stdout_is_not_an_error(served: Node, command: str) -> None:
     assert reading.stdout is not None
     reading.stdout.close()
     reading.stdout = None
-    assert reading.communicate(timeout=20)[1] == b""
+    assert reading.communicate(timeout=TIMEOUT_SECONDS)[1] == b""
     assert reading.returncode == 0
 
 
@@ -387,7 +387,7 @@ def test_run_logs_keeps_exit_code_if_stdout_closes(served: Node) -> None:
     )
     assert reading.stdout is not None
     reading.stdout.close()
-    assert reading.wait(20) == 1
+    assert reading.wait(TIMEOUT_SECONDS) == 1
 
 
 def test_full_stdout_is_reported_in_one_line(served: Node) -> None:

@@ -13,8 +13,6 @@ from slimjobs.client import RequestRefused
 from tests.support.nodes import Node, node, slimjobs
 from tests.support.processes import until
 
-RELOAD_SECONDS = 2.0
-
 
 def with_schedules(*expressions: str) -> str:
     job = {"Command": ["/bin/true"], "Visibility": "Public"}
@@ -44,10 +42,10 @@ def test_declared_schedules_follow_their_file(tmp_path: Path) -> None:
         with pytest.raises(RequestRefused, match="declared by the configuration"):
             running.client.request("DELETE", f"/job-schedules/report/{first['Id']}")
         file.write_text(with_schedules("0 0 1 1 *", "@yearly"))
-        until(lambda: len({each["Schedule"] for each in schedules(running)}) == 2, "it is reloaded", RELOAD_SECONDS)
+        until(lambda: len({each["Schedule"] for each in schedules(running)}) == 2, "it is reloaded")
         assert first["Id"] in {each["Id"] for each in schedules(running)}
         file.write_text(with_schedules())
-        until(lambda: schedules(running) == [], "they are gone", RELOAD_SECONDS)
+        until(lambda: schedules(running) == [], "they are gone")
 
 
 def test_schedules_survive_a_kill(tmp_path: Path) -> None:

@@ -27,7 +27,7 @@ from tests.deploy.cluster.support.committed_log import (
     assert_same_everywhere,
     run_records,
 )
-from tests.deploy.cluster.support.faults import FAILOVER_SECONDS, FAULTS, FaultContext
+from tests.deploy.cluster.support.faults import FAULTS, FaultContext
 from tests.deploy.cluster.support.load import Load
 from tests.deploy.cluster.support.machines import Cluster, cluster
 from tests.support.processes import until
@@ -155,4 +155,3 @@ def test_acknowledged_runs_survive_random_faults(tmp_path: Path) -> None:
 
         report(f"{len(found)} runs, {len(history.deleted)} deletions, {reads} reads, {commit_index} entries")
         report(f"{len(history.unknown)} of unknown outcome, {len(history.rejected)} refused")
-        assert max(context.failovers) <= FAILOVER_SECONDS

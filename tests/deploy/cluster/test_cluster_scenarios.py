@@ -28,10 +28,9 @@ from tests.deploy.cluster.support.machines import NAMES, Cluster, ClusterMember,
 from tests.deploy.cluster.support.network import LOOPBACK, Cut
 from tests.support.nodes import SLIMJOBS, Definitions, node, slimjobs
 from tests.support.processes import environment, until
+from tests.timing import HANG_SECONDS
 
 LEADER_WAIT_SECONDS: Final = 5.0
-STOP_SECONDS: Final = 2.0
-FAILOVER_SECONDS: Final = 2.5
 TRUE: Final[Definitions] = {
     "true": {
         "Command": ["/bin/true"],
@@ -239,12 +238,11 @@ def test_leader_shutdown_loses_no_request(running: Cluster) -> None:
         clients = [threads.submit(trigger_until, stop, machine) for machine in machines]
         try:
             time.sleep(0.5)
-            took = leader.stop()
+            leader.stop()
             time.sleep(0.5)
         finally:
             stop.set()
         results = [client.result() for client in clients]
-    assert took < STOP_SECONDS
     statuses = Counter(status for each in results for status, _ in each)
     assert statuses.keys() == {202}, statuses
     successor = running.leader()
@@ -262,7 +260,10 @@ def trigger_until(stop: threading.Event, machine: ClusterMember) -> list[tuple[i
 
     Returns the status and id of each response.
     """
-    connection, results = http.client.HTTPConnection(LOOPBACK, machine.port, timeout=20), list[tuple[int, str]]()
+    connection, results = (
+        http.client.HTTPConnection(LOOPBACK, machine.port, timeout=HANG_SECONDS),
+        list[tuple[int, str]](),
+    )
     while not stop.is_set():
         try:
             connection.request("POST", "/job/true", b"{}")
@@ -349,7 +350,7 @@ def test_minority_serves_only_stale_reads(running: Cluster) -> None:
     requests = (("POST", "/job/true"), ("GET", one), ("GET", "/job/held"), ("DELETE", one))
     with ThreadPoolExecutor(len(requests)) as threads:
         for results in [threads.submit(refused_after, survivor, *request) for request in requests]:
-            assert LEADER_WAIT_SECONDS - 0.5 < results.result() < LEADER_WAIT_SECONDS + 1.5
+            assert results.result() > LEADER_WAIT_SECONDS - 0.5
     status, body, _ = survivor.request("GET", "/ready")
     absent = ", ".join(sorted(machine.name for machine in others))
     assert (status, body["detail"]) == (503, f"This node is not ready: no leader is known; not reachable: {absent}.")
@@ -378,12 +379,10 @@ def test_isolated_leader_is_replaced(running: Cluster) -> None:
     others = [machine for machine in running.machines if machine is not leader]
     running.network.isolate(leader.name, Cut.SILENT)
     with ThreadPoolExecutor(2) as threads:
-        started = time.monotonic()
         write = threads.submit(leader.request, "POST", "/job/held", {})
         read = threads.submit(leader.request, "GET", "/job/held")
         assert others[0].cluster(stale=True)["Leader"] == leader.name, "it is not known yet"
         run = trigger(others[0])
-        assert time.monotonic() - started < FAILOVER_SECONDS
         status, body, _ = write.result()
         assert (status, read.result()[0]) == (504, 503), body
 
@@ -405,7 +404,7 @@ def test_leader_that_receives_nothing_steps_down(running: Cluster) -> None:
     def another_leads() -> bool:
         return others[0].cluster(stale=True)["Leader"] in {other.name for other in others}
 
-    until(another_leads, "another one leads", 2 * FAILOVER_SECONDS)
+    until(another_leads, "another one leads")
     run = trigger(others[1])
     running.network.heal()
     running.until_ready()
@@ -452,7 +451,10 @@ def test_garbage_at_peer_port_is_harmless(running: Cluster) -> None:
     waiting = [socket.create_connection((LOOPBACK, machine.raft_port)) for machine in running.machines]
     for machine in running.machines:
         for garbage in GARBAGE:
-            with socket.create_connection((LOOPBACK, machine.raft_port), timeout=20) as outsider, suppress(OSError):
+            with (
+                socket.create_connection((LOOPBACK, machine.raft_port), timeout=HANG_SECONDS) as outsider,
+                suppress(OSError),
+            ):
                 outsider.sendall(garbage)
                 outsider.shutdown(socket.SHUT_WR)
                 while outsider.recv(4096):

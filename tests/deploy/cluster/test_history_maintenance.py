@@ -12,6 +12,7 @@ from slimjobs.eventlog.storage.log_reader import read_log
 from tests.deploy.cluster.support.machines import cluster
 from tests.support.nodes import slimjobs
 from tests.support.processes import until
+from tests.timing import HANG_SECONDS
 
 pytestmark = pytest.mark.slow
 
@@ -55,7 +56,7 @@ def until_conditions(nodes, condition):
 
 
 def metrics(machine):
-    with urllib.request.urlopen(f"http://127.0.0.1:{machine.port}/metrics", timeout=10) as response:
+    with urllib.request.urlopen(f"http://127.0.0.1:{machine.port}/metrics", timeout=HANG_SECONDS) as response:
         return response.read().decode()
 
 

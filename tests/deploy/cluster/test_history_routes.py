@@ -9,6 +9,7 @@ import pytest
 from tests.deploy.cluster.support.machines import cluster
 from tests.support.nodes import slimjobs
 from tests.support.processes import until
+from tests.timing import HANG_SECONDS
 
 DEFINITIONS = {
     "broken": {
@@ -21,7 +22,7 @@ DEFINITIONS = {
 
 
 def text_of(machine, path):
-    with urllib.request.urlopen(f"http://127.0.0.1:{machine.port}{path}", timeout=10) as response:
+    with urllib.request.urlopen(f"http://127.0.0.1:{machine.port}{path}", timeout=HANG_SECONDS) as response:
         return response.read().decode()
 
 

@@ -7,8 +7,9 @@ import pytest
 
 from tests.core.node.notifications.support.receiver import OK, OTHER_SECRET, SECRET, TOKEN, receiver, status
 from tests.deploy.cluster.support.machines import cluster
-from tests.support.nodes import node, slimjobs
+from tests.support.nodes import SLIMJOBS, Node, node, slimjobs
 from tests.support.processes import until
+from tests.timing import HANG_SECONDS
 
 VALUE = "value-of-a-variable"
 BROKEN = {
@@ -20,7 +21,7 @@ BROKEN = {
 
 
 def text_of(port, path):
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=10) as response:
+    with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=HANG_SECONDS) as response:
         return response.read().decode()
 
 
@@ -76,8 +77,11 @@ def test_notifications_survive_the_leader(tmp_path):
 def test_hanging_receiver_delays_nothing(tmp_path):
     file = tmp_path / "jobs.json"
     file.write_text("{}")
-    settings = {"SlimFaas__JobsConfigurationFile": str(file), "SlimFaas__JobsConfiguration": ""}
-    with receiver() as ops, receiver() as hanging, node(tmp_path / "node", **settings) as served:
+    settings = {"SlimFaas__JobsConfigurationFile": str(file), "SlimData__Directory": str(tmp_path / "node")}
+    *python, script = SLIMJOBS
+    no_timeout = "from slimjobs.core.node.notifications import sender; sender.TIMEOUT_SECONDS *= 1000"
+    program = (*python, f"{no_timeout}; {script}")
+    with receiver() as ops, receiver() as hanging, Node(settings, program=program) as served:
         hanging.response = None
         served.ready()
         webhooks = {"ops": {"Url": ops.url}, "hanging": {"Url": hanging.url}, "unset": {"UrlVariable": "UNSET"}}
@@ -86,11 +90,10 @@ def test_hanging_receiver_delays_nothing(tmp_path):
         until(lambda: "Webhook 'unset' cannot be used" in problems(served.port), "the webhooks are loaded")
         until(lambda: '"broken"' in text_of(served.port, "/jobs/status"), "the job is declared")
         runs = {served.trigger("broken") for _ in range(10)}
-        until(lambda: len(ops.requests) == 10, "the healthy receiver has them all", 12)
+        until(lambda: len(ops.requests) == 10, "the healthy receiver has them all")
         assert {each.json["data"]["Id"] for each in ops.requests} == runs
         assert hanging.connections == 1
-        served.popen.terminate()
-        assert served.exit_code(5) == 0
+        assert served.stop() == 0
 
 
 def test_check_warns_of_unusable_and_unsigned_webhooks(tmp_path):

@@ -16,8 +16,9 @@ from slimjobs.deploy.demo.bench import print_results
 from slimjobs.deploy.demo.measurements import Measurement, summarize
 from tests.support.nodes import SLIMJOBS, started
 from tests.support.processes import alive, descendants
+from tests.timing import HANG_SECONDS
 
-BENCH_SECONDS = 60
+BENCH_SECONDS = 5 * HANG_SECONDS
 
 
 def start_bench(directory: Path, *arguments: str, **settings: str) -> AbstractContextManager[subprocess.Popen[str]]:

@@ -14,8 +14,9 @@ import pytest
 from slimjobs.deploy.cli.client import connect
 from tests.support.nodes import SLIMJOBS
 from tests.support.processes import Process, alive, descendants, environment, until
+from tests.timing import HANG_SECONDS
 
-DEMO_SECONDS = 60
+DEMO_SECONDS = 5 * HANG_SECONDS
 PORT = 5000
 
 
@@ -143,7 +144,7 @@ def test_demo_resumes_after_sigkill(tmp_path: Path) -> None:
         assert first.exit_code() == -signal.SIGKILL
         accepted = set(re.findall(r"(\w{16})  accepted", first.stdout))
         assert len(accepted) == 8
-        until(lambda: not any(map(alive, children)), "no child outlives it", 5)
+        until(lambda: not any(map(alive, children)), "no child outlives it")
     with Demo(tmp_path, "--exit-when-done") as second:
         second.wait_for_output("accepted by the other nodes")
         assert re.search(r"Recovered: 8 earlier runs, [1-8] of them not ended yet", second.stdout)
@@ -227,5 +228,5 @@ def test_demo_ends_quietly_if_stdout_closes(tmp_path: Path) -> None:
     process.stdout.readline()
     process.stdout.close()
     process.stdout = None
-    assert process.communicate(timeout=20)[1] == b""
+    assert process.communicate(timeout=DEMO_SECONDS)[1] == b""
     assert process.returncode == 0

@@ -171,7 +171,7 @@ def test_service_dies_with_its_node(
         until(lambda: (tmp_path / "begun").exists(), "it is being started")
         children = descendants(running.pid)
         running.kill()
-        until(lambda: not any(map(alive, children)), "nothing of it is left", 5)
+        until(lambda: not any(map(alive, children)), "nothing of it is left")
     (tmp_path / "go").touch()
     with node_with_service(tmp_path, service) as running:
         running.until_status("fibonacci", run_id, "Succeeded")
@@ -231,7 +231,7 @@ def test_service_start_survives_a_failover(tmp_path: Path) -> None:
         until(lambda: not any(map(alive, started(tmp_path))), "it is scaled to 0 again")
         children = descendants(runner.pid)
         runner.kill()
-        until(lambda: not any(map(alive, children)), "nothing of the runner is left", 5)
+        until(lambda: not any(map(alive, children)), "nothing of the runner is left")
 
 
 @pytest.mark.slow

@@ -16,7 +16,6 @@ from tests.support.processes import memory_mib
 CLIENTS: Final = 300
 TRIGGERS: Final = 30
 MAX_GROWTH_MIB: Final = 20
-END_SECONDS: Final = 5
 
 IDLE_CONNECTIONS, IDLE_ADDRESSES = 3000, 15
 
@@ -34,8 +33,7 @@ def test_node_serves_among_hostile_clients(tmp_path: Path) -> None:
             listed = served.client.request("GET", "/job/fibonacci").body
             assert {run["Id"] for run in listed} == runs | {first}
             assert memory_mib(served.pid) < before + MAX_GROWTH_MIB
-            served.popen.terminate()
-            assert served.popen.wait(END_SECONDS) == 0
+            assert served.stop() == 0
         assert [line for line in served.messages if line.get("level") in ("warning", "error")] == []
 
 

@@ -151,7 +151,7 @@ def test_sigterm_during_lookup_starts_nothing(api: PodApiServer, tmp_path: Path)
     with pod("slimjobs-0", tmp_path / "data", api.service_account, api.environment) as node:
         until(lambda: bool(node.logged("cannot read the StatefulSet; retrying")), "it has asked")
         node.signal(signal.SIGTERM)
-        assert node.exit_code(20) == 0
+        assert node.exit_code() == 0
     assert not (tmp_path / "data").exists()
 
 

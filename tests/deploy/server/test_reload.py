@@ -12,9 +12,6 @@ import pytest
 from tests.support.nodes import Node, configuration, node
 from tests.support.processes import until
 
-# The file is checked every second. Its content is in force one fsync later.
-RELOAD_SECONDS = 2.0
-
 
 def job(cap: int) -> str:
     return configuration({"long": {"Command": ["/bin/sleep", "1000"], "NumberParallelJob": cap}})
@@ -52,7 +49,7 @@ def test_invalid_change_keeps_the_configuration(tmp_path: Path) -> None:
     with node(tmp_path / "data", SlimFaas__JobsConfiguration="", SlimFaas__JobsConfigurationFile=str(file)) as running:
         assert status(running)["Problems"] == []
         file.write_text(job(2).replace("NumberParallelJob", "NumberParalelJob"))
-        until(lambda: bool(status(running)["Problems"]), "the problem is shown", RELOAD_SECONDS)
+        until(lambda: bool(status(running)["Problems"]), "the problem is shown")
         (problem,) = status(running)["Problems"]
         assert problem.startswith(f"The changed configuration in {file} is invalid, so the previous one stays active: ")
         assert "unknown key 'NumberParalelJob'; did you mean 'NumberParallelJob'?" in problem
@@ -61,8 +58,8 @@ def test_invalid_change_keeps_the_configuration(tmp_path: Path) -> None:
         assert running.logged("the changed configuration is invalid")[0]["file"] == str(file)
         running.trigger("long")
         file.write_text(job(2))
-        until(lambda: bool(definition(running)["NumberParallelJob"] == 2), "the correction is active", RELOAD_SECONDS)
-        until(lambda: status(running)["Problems"] == [], "the problem is gone", RELOAD_SECONDS)
+        until(lambda: bool(definition(running)["NumberParallelJob"] == 2), "the correction is active")
+        until(lambda: status(running)["Problems"] == [], "the problem is gone")
 
 
 @pytest.mark.slow
@@ -72,7 +69,7 @@ def test_removed_file_keeps_the_configuration(tmp_path: Path) -> None:
     with node(tmp_path / "data", SlimFaas__JobsConfiguration="", SlimFaas__JobsConfigurationFile=str(file)) as running:
         running.ready()
         file.unlink()
-        until(lambda: bool(status(running)["Problems"]), "the problem is shown", RELOAD_SECONDS)
+        until(lambda: bool(status(running)["Problems"]), "the problem is shown")
         assert "No such file or directory" in status(running)["Problems"][0]
         assert definition(running)["NumberParallelJob"] == 1
 

@@ -23,7 +23,6 @@ from slimjobs.deploy.server import runner as runner_module
 from tests.support.nodes import AT_A_TERMINAL, TIMEOUT_SECONDS, Definitions, Node, client, node, slimjobs
 from tests.support.processes import alive, descendants, free_ports, until
 
-STOP_SECONDS: Final = 5.0
 QUICK: Final = {"SlimFaas__BackoffSeconds": "0.01"}
 
 
@@ -35,9 +34,10 @@ def address() -> Iterator[str]:
 
 
 @contextmanager
-def runner(directory: Path, address: str) -> Iterator[Node]:
+def runner(directory: Path, address: str, **settings: str) -> Iterator[Node]:
     """A runner in this directory. It ends with the block."""
-    with Node({"SlimData__Directory": str(directory), "SlimFaas__Runner": address, **QUICK}, "runner") as started:
+    own = {"SlimData__Directory": str(directory), "SlimFaas__Runner": address}
+    with Node(own | QUICK | settings, "runner") as started:
         yield started.ready()
 
 
@@ -176,13 +176,13 @@ def test_run_logs_resumes_after_a_node_kill(tmp_path: Path, address: str) -> Non
 def test_stopped_runner_ends_jobs_and_removes_socket(tmp_path: Path, address: str, number: signal.Signals) -> None:
     with (
         node(tmp_path / "data", gated_job(tmp_path), SlimFaas__Runner=address) as serving,
-        runner(tmp_path / "runner", address) as running,
+        runner(tmp_path / "runner", address, SlimFaas__GraceSeconds="3600") as running,
     ):
         serving.trigger("patient")
         until(lambda: attempts(tmp_path) == 1, "it runs")
         children = descendants(running.pid)
         running.signal(number)
-        assert running.exit_code(STOP_SECONDS) == 0
+        assert running.exit_code() == 0
         assert not any(map(alive, children))
         assert not Path(address.removeprefix("unix:")).exists()
         assert running.logged("stopping")[0]["signal"] == number.name

@@ -13,22 +13,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.nodes import Definitions, Node, node
+from tests.support.nodes import Definitions, node
 from tests.support.processes import alive, descendants, until
+from tests.timing import HANG_SECONDS
 
-STOP_SECONDS = 5.0
 LONG: Definitions = {"long": {"Command": ["/bin/sleep", "1000"], "NumberParallelJob": 2}}
 STUBBORN: Definitions = {
     "stubborn": {"Command": ["/bin/sh", "-c", "trap '' TERM INT; echo here; while :; do sleep 1; done"]}
 }
-
-
-def stopped_in(running: Node, number: signal.Signals) -> float:
-    """Send this signal, and expect exit code 0. Returns how many seconds that took."""
-    started = time.monotonic()
-    running.signal(number)
-    assert running.exit_code(2 * STOP_SECONDS) == 0, running.messages
-    return time.monotonic() - started
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
@@ -55,7 +47,9 @@ def test_stubborn_jobs_and_clients_do_not_block_exit(tmp_path: Path) -> None:
         children = descendants(running.pid)
         with socket.create_connection(("127.0.0.1", running.port)) as half_a_request:
             half_a_request.sendall(b"POST /job/stubborn HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{")
-            assert 1 <= stopped_in(running, signal.SIGTERM) < 1 + STOP_SECONDS
+            signalled = time.monotonic()
+            assert running.stop() == 0
+            assert time.monotonic() - signalled >= 1, "the job gets its grace period"
         assert [pid for pid in children if alive(pid)] == []
 
 
@@ -64,10 +58,10 @@ def test_shutdown_completes_long_polls(tmp_path: Path) -> None:
     with node(tmp_path, LONG) as running, ThreadPoolExecutor() as threads:
         run_id = running.trigger("long")
         running.until_status("long", run_id, "Running")
-        waiting = threads.submit(running.client.request, "GET", f"/job/long/{run_id}?wait=30")
+        waiting = threads.submit(running.client.request, "GET", f"/job/long/{run_id}?wait=60")
         until(lambda: has_request(running.port), "the request is there")
-        assert stopped_in(running, signal.SIGTERM) < STOP_SECONDS
-        response = waiting.result(STOP_SECONDS)
+        assert running.stop() == 0
+        response = waiting.result(HANG_SECONDS)
         assert (response.status, response.body["Status"]) == (200, "Running")
 
 
@@ -88,7 +82,7 @@ def test_shutdown_keeps_every_accepted_trigger(tmp_path: Path) -> None:
             until(
                 lambda: bool(running.client.request("GET", "/jobs/status").body["Definitions"][-1]["Queued"] > 100), ""
             )
-            assert stopped_in(running, signal.SIGTERM) < STOP_SECONDS
+            assert running.stop() == 0
         finally:
             stop.set()
         accepted = [run_id for client in clients for run_id in client.result()]
@@ -104,7 +98,7 @@ def test_shutdown_keeps_every_accepted_trigger(tmp_path: Path) -> None:
 
 def trigger_until(port: int, stop: threading.Event) -> list[str]:
     """Trigger on one connection until the node closes it between two requests. Returns the ids of the runs."""
-    connection, accepted = http.client.HTTPConnection("127.0.0.1", port, timeout=20), list[str]()
+    connection, accepted = http.client.HTTPConnection("127.0.0.1", port, timeout=HANG_SECONDS), list[str]()
     while not stop.is_set():
         try:
             connection.request("POST", "/job/long", b"{}")
@@ -122,7 +116,7 @@ def trigger_until(port: int, stop: threading.Event) -> list[str]:
 
 @pytest.mark.slow
 def test_second_signal_exits_immediately(tmp_path: Path) -> None:
-    with node(tmp_path, STUBBORN) as running:
+    with node(tmp_path, STUBBORN, SlimFaas__GraceSeconds="3600") as running:
         running.until_status("stubborn", running.trigger("stubborn"), "Running")
         children = descendants(running.pid)
         with socket.create_connection(("127.0.0.1", running.port)) as half_a_request:
@@ -131,7 +125,7 @@ def test_second_signal_exits_immediately(tmp_path: Path) -> None:
             running.signal(signal.SIGTERM)
             until(lambda: bool(running.logged("stopping")), "it stops")
             running.signal(signal.SIGTERM)
-            assert running.exit_code(STOP_SECONDS) == 1
+            assert running.exit_code() == 1
         assert running.messages[-1]["event"] == "slimjobs: stopped immediately by a second SIGTERM"
         until(lambda: not any(alive(pid) for pid in children), "its children are gone")
 

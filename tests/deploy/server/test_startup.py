@@ -24,7 +24,7 @@ from slimjobs.eventlog.raft import Entry, EntryKind, Index
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage
 from tests.support.api_server import write_kubeconfig
-from tests.support.nodes import SLIMJOBS, Node, node, slimjobs
+from tests.support.nodes import SLIMJOBS, TIMEOUT_SECONDS, Node, node, slimjobs
 from tests.support.processes import environment, until
 
 ECHO = {"echo": {"Command": ["/bin/echo"]}}
@@ -273,7 +273,7 @@ def test_node_works_with_any_standard_streams(tmp_path: Path, redirection: str) 
         for number in (0, 1, 2):
             assert os.readlink(f"/proc/{process.pid}/fd/{number}").startswith(("/dev/", "pipe:"))
         process.terminate()
-        assert process.wait(5) == 0
+        assert process.wait(TIMEOUT_SECONDS) == 0
 
 
 @pytest.mark.slow
@@ -289,7 +289,7 @@ def test_node_survives_a_closed_stderr(tmp_path: Path) -> None:
             assert slimjobs("show", "echo/nothing", "--url", url).returncode == 1
         assert slimjobs("run", "echo", "--wait", "--url", url).returncode == 0
         process.terminate()
-        assert process.wait(5) == 0
+        assert process.wait(TIMEOUT_SECONDS) == 0
 
 
 def test_node_stops_before_it_is_ready(tmp_path: Path) -> None:

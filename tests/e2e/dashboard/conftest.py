@@ -4,9 +4,10 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.e2e.dashboard.support.browser import WIDE, chromium
+from tests.timing import HANG_SECONDS
 
 # The page reads every few seconds, and a failover takes seconds.
-expect.set_options(timeout=15_000)
+expect.set_options(timeout=1000 * HANG_SECONDS)
 
 
 @pytest.fixture(scope="module")

@@ -156,7 +156,7 @@ def test_endless_output_does_not_block_page(start, page, served):
     page.goto(f"{served.url}/#/floods/{start('floods')}")
     expect(card(page, "Output")).to_contain_text("This is the end of the output")
     page.wait_for_timeout(2000)
-    page.get_by_role("link", name="slimjobs").click(timeout=3000)
+    page.get_by_role("link", name="slimjobs").click()
     expect(page.get_by_role("heading", name="Overview")).to_be_visible()
 
 

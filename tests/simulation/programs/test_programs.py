@@ -1,6 +1,6 @@
 """The real programs of three nodes under every fault, each seed in two processes with different string hashes.
 
-This takes some fifteen seconds on two cores. `python -m tests.simulation.programs.run` runs any number of seeds.
+`python -m tests.simulation.programs.run` runs any number of seeds.
 """
 
 from __future__ import annotations
@@ -20,9 +20,10 @@ from tests.simulation.programs.run import PROGRAMS
 from tests.simulation.programs.simulation import play
 from tests.simulation.run import main
 from tests.simulation.scenario import Scenario
+from tests.timing import HANG_SECONDS
 
 SEEDS = 10
-TIMEOUT_SECONDS = 240.0
+TIMEOUT_SECONDS = 15 * HANG_SECONDS
 
 
 def start_runner(hashes: str) -> subprocess.Popen[str]:

@@ -15,8 +15,6 @@ from tests.deploy.cluster.support.network import Cut
 from tests.support.processes import until
 
 SUSPEND_SECONDS: Final = 3.0
-FAILOVER_SECONDS: Final = 2.5
-TRANSFER_SECONDS: Final = 3.0
 LOST_DISKS: Final = "lost-disks"
 
 
@@ -28,7 +26,6 @@ class FaultContext:
         self.log = CommittedLog()
         self.random = random.Random(seed)
         self.reports: list[str] = []
-        self.failovers: list[float] = []
 
     def random_node(self) -> ClusterMember:
         return self.random.choice(self.cluster.machines)
@@ -55,7 +52,6 @@ def kill_leader(context: FaultContext) -> None:
     leader.kill()
     took = time.monotonic() - killed_at + context.seconds_without_service()
     context.reports.append(f"{leader.name}; acknowledged again after {took:.2f} s")
-    context.failovers.append(took)
     leader.start()
 
 
@@ -91,14 +87,13 @@ def transfer_leadership(context: FaultContext) -> None:
     status, body, _ = context.random_node().request("POST", "/cluster/transfer", {"To": to.name})
     assert status == 202, body
     context.reports.append(f"{leader.name} to {to.name}")
-    until(lambda: context.cluster.leader() is to, f"{to.name} leads", TRANSFER_SECONDS)
+    until(lambda: context.cluster.leader() is to, f"{to.name} leads")
 
 
 def restart_all(context: FaultContext) -> None:
     """One after the other, as in an upgrade."""
     for machine in context.cluster.machines:
-        took = machine.stop()
-        context.reports.append(f"{machine.name} stopped in {took:.2f} s")
+        machine.stop()
         machine.start()
         context.wait_until_healed()
 

@@ -7,7 +7,6 @@ import os
 import shutil
 import signal
 import sys
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -17,9 +16,10 @@ from tests.deploy.cluster.support.network import LOOPBACK, Network
 from tests.support.http_requests import request, try_request
 from tests.support.nodes import SLIMJOBS, Definitions, Node, configuration
 from tests.support.processes import free_ports, until
+from tests.timing import HANG_SECONDS
 
 NAMES: Final = ("node-0", "node-1", "node-2")
-SETTLE_SECONDS: Final = 30.0
+SETTLE_SECONDS: Final = HANG_SECONDS
 
 
 HttpResult = tuple[int, Any, Mapping[str, str]]
@@ -48,14 +48,11 @@ class ClusterMember:
         self._network.switch_off(self.name)
         self.node.kill()
 
-    def stop(self, seconds: float = SETTLE_SECONDS) -> float:
-        """Stop the process with SIGTERM. It must exit with 0 in this time. Returns how many seconds it took."""
-        started = time.monotonic()
+    def stop(self, seconds: float = SETTLE_SECONDS) -> None:
+        """Stop the process with SIGTERM. It must exit with 0 in this time."""
         code = self.node.stop(seconds)
-        took = time.monotonic() - started
         self._network.switch_off(self.name)
         assert code == 0, (self.name, code, self.node.messages[-5:])
-        return took
 
     @contextmanager
     def suspended(self) -> Iterator[None]:

@@ -1,6 +1,7 @@
 """The Python client against a real node, with a relay that loses its responses."""
 
 import doctest
+import importlib
 import inspect
 import pickle
 import re
@@ -10,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
 from itertools import islice
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -92,6 +94,19 @@ def test_import_loads_only_the_standard_library():
     loaded = subprocess.run([sys.executable, "-c", code], check=True, capture_output=True, text=True).stdout.split()
     foreign = {name for name in loaded if name.partition(".")[0] not in sys.stdlib_module_names}
     assert {name for name in foreign if not name.startswith("slimjobs.client")} == {"slimjobs"}
+
+
+def test_runs_of_the_standalone_client_are_accepted(client, tmp_path, monkeypatch):
+    (tmp_path / "slimjobs_client").symlink_to(Path(inspect.getfile(Client)).parent)
+    monkeypatch.syspath_prepend(tmp_path)
+    standalone = importlib.import_module("slimjobs_client").Client(client.url)
+    ref = standalone.trigger("greet")
+    ended = standalone.wait(ref)
+    for run in (ref, ended):
+        assert client.wait(run).id == ref.id
+        assert [each.id for each in client.runs(ids=run)] == [ref.id]
+        with pytest.raises(InvalidArgument, match="a list of runs"):
+            client.wait_all(run)
 
 
 # Runs -----------------------------------------------------------------------------------------------------------------

@@ -5,7 +5,7 @@ from __future__ import annotations
 import operator
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import UTC, date, datetime, timedelta
-from typing import Final, SupportsIndex, TypedDict
+from typing import Final, SupportsIndex, TypedDict, TypeGuard
 
 from . import values
 from .errors import InvalidArgument
@@ -129,16 +129,22 @@ def run_query(filters: RunFilters, clock: WallClock = system_clock) -> dict[str,
 
 
 def _run_ids(ids: object) -> str:
-    runs = [ids] if isinstance(ids, RunRef | JobRun | str) else values.to_list("ids", ids, "a run or a list of runs")
+    runs = [ids] if is_run(ids) else values.to_list("ids", ids, "a run or a list of runs")
     return ",".join(split_run(each)[1] for each in runs)
+
+
+# `slimjobs.client` and `slimjobs_client` each have their own classes, so a run is recognised by its attributes.
+def is_run(value: object) -> TypeGuard[RunLike]:
+    """Whether a value names one run."""
+    return isinstance(value, str) or all(isinstance(getattr(value, name, None), str) for name in ("job", "id"))
 
 
 def split_run(run: object) -> tuple[str | None, str]:
     """The job of a run, if it is given, and its id."""
-    if isinstance(run, RunRef | JobRun):
-        return run.job, run.id
-    if not isinstance(run, str):
+    if not is_run(run):
         raise values.wrong_type("run", "a RunRef, a JobRun, 'NAME/ID' or an id", run)
+    if not isinstance(run, str):
+        return run.job, run.id
     job, slash, run_id = run.rpartition("/")
     if not run_id or (slash and not job) or "/" in job:
         raise InvalidArgument("", f"'{run}' is neither NAME/ID nor the id of a run")

@@ -160,7 +160,7 @@ class Client:
     def wait_all(self, runs: Iterable[RunLike], timeout: Seconds | None = None) -> list[JobRun]:
         """`wait` for each run, whatever the others' outcomes, and return them in order. `timeout` is for all."""
         given: object = runs
-        if isinstance(given, str | RunRef) or not isinstance(given, Iterable):
+        if arguments.is_run(given) or not isinstance(given, Iterable):
             raise values.wrong_type("runs", "a list of runs", runs)
         deadline = time.monotonic() + (math.inf if timeout is None else values.to_seconds("timeout", timeout))
         refs = [self._ref(run) for run in runs]  # if a generator triggers them, they still run side by side

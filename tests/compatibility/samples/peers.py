@@ -163,6 +163,7 @@ from tests.compatibility.samples.common import (
     WITH_RESULT,
     WITHOUT_KEPT_OUTPUT,
 )
+from tests.eventlog.events.support.samples import WITH_HOOKS
 
 SENDER, RECEIVER = 1 << 59, 2
 ROUTE = {"sender": SENDER, "to": RECEIVER}
@@ -421,6 +422,7 @@ VIEWS = {
     "RunDetail/stored": RunDetail(FAILED, "fib", "", "", Definition(store_output_days=3), (), ()),
     "Status/removed-pool": Status((), (), (PoolStatus("db", 5, 0, 0, None, (), (), removed=True),)),
     "RunDetail/description": RunDetail(FAILED, "fib", "", "", Definition(description="a"), (), ()),
+    **{f"RunDetail/{name}-hook": RunDetail(FAILED, "fib", "", "", each, (), ()) for name, each in WITH_HOOKS.items()},
     "RunDetail/parameters": RunDetail(FAILED, "fib", "", "", WITH_PARAMETERS, (), (), parameters=(("A", "1"),)),
     "RunDetail/delayed": RunDetail(
         RunRow("id", "name", RunStatus.QUEUED, 1, AT, not_before_timestamp=AT + 1, estimated_start_timestamp=AT + 2),

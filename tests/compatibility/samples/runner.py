@@ -75,6 +75,7 @@ from tests.compatibility.samples.common import (
     WITH_RESULT,
     WITHOUT_KEPT_OUTPUT,
 )
+from tests.eventlog.events.support.samples import WITH_HOOKS
 
 TARGET = {"run": RUN, "name": "fib-1", "uid": "uid"}
 IDENTITY = {**TARGET, "cluster": "c1"}
@@ -106,6 +107,7 @@ EFFECTS = {
     "Delete/expired": Delete(**TARGET, has_expired=True),
     "Create/store-key": Create(Job("fib-1", "c1", RUN, "fib", "", Definition(store_output_days=3))),
     "Create/description": Create(Job("fib-1", "c1", RUN, "fib", "", Definition(description="a"))),
+    **{f"Create/{name}-hook": Create(Job("fib-1", "c1", RUN, "fib", "", each)) for name, each in WITH_HOOKS.items()},
     "Create/stored": Create(Job("fib-1", "c1", RUN, "fib", "", Definition(), store_output_days=7)),
     "GiveUp": GiveUp(**TARGET),
     "Stop": Stop(**TARGET),
@@ -258,6 +260,7 @@ REPLIES = {
     ),
     "DefinitionsFound/stored": DefinitionsFound((FoundDefinition("fib", Definition(store_output_days=3)),)),
     "DefinitionsFound/description": DefinitionsFound((FoundDefinition("fib", Definition(description="a")),)),
+    "DefinitionsFound/hooks": DefinitionsFound(tuple(FoundDefinition(*each) for each in WITH_HOOKS.items())),
     "DefinitionsFound/notify": DefinitionsFound((FoundDefinition("fib", NOTIFYING),)),
     "DefinitionsFound/start-deadline": DefinitionsFound(
         (FoundDefinition("fib", Definition(start_deadline_seconds=60, stop_sidecars=True)),)

@@ -42,7 +42,7 @@ SAMPLES = {
     "ImagePullDeadlineSeconds": 5,
     "AllowReferenceOverrides": True,
     "PodTemplate": {"spec": {"serviceAccountName": "confidential"}},
-    "AllowedOverrides": ["Args"],
+    "AllowedOverrides": ["Args", "Parameters"],
     "KeepFailedOutputBytes": 0,
     "KeepSucceededOutputBytes": 100,
     "StoreOutputDays": 3,
@@ -71,6 +71,12 @@ SAMPLES = {
         "CUSTOMER": {"Type": "string", "Required": True},
     },
     "Description": "Exports the orders.",
+    "Hook": {
+        "Signature": "GitHub",
+        "SecretFile": "/confidential",
+        "When": {"/a": "b"},
+        "Parameters": {"CUSTOMER": "/c"},
+    },
     "Priority": -3,
     "NotBefore": 1_800_000_000_000,
 }
@@ -128,7 +134,7 @@ def test_definition_round_trips():
 def test_definition_is_redacted_for_external_callers():
     hidden = {"Args": [], "PodTemplate": None, "Environments": [{"name": "A"}, {"name": "B"}]}
     hidden |= {"OnSuccess": [], "OnFailure": [], "JobMetadata": None, "PodFailurePolicy": None}
-    hidden |= {"WorkingDirectory": None, "Container": None, "GroupOf": ["(hidden)"]}
+    hidden |= {"WorkingDirectory": None, "Container": None, "GroupOf": ["(hidden)"], "Hook": None}
     rendered = as_json(render_definition(full_definition(), viewer=EXTERNAL))
     assert rendered == samples(job_fields.DEFINITION_FIELDS) | hidden
     assert "confidential" not in json.dumps(rendered)

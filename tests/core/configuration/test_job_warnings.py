@@ -27,6 +27,7 @@ FOR_PODS = {
 }
 FOR_BOTH = {
     "Description",
+    "Hook",
     "WorkingDirectory",
     *("Args", "DependsOn", "BackoffLimit", "Visibility", "NumberParallelJob", "TtlSecondsAfterFinished", "Notify"),
     *("MaxQueuedJobs", "ActiveDeadlineSeconds", "AllowedOverrides", "KeepFailedOutputBytes", "OnSuccess", "OnFailure"),

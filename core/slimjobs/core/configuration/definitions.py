@@ -47,6 +47,11 @@ def read_definition(location: JsonLocation) -> Definition:
         source.members["Parameters"].error(f"'{name}' is also a variable of the job; remove one of the two")
     if error := pod_failure_policy_error(definition):
         source.members["PodFailurePolicy"].error(error)
+    if definition.hook is not None:
+        from slimjobs.core.configuration.hooks import hook_errors  # most nodes do not need it
+
+        for error in hook_errors(definition.hook, definition, is_default=is_default):
+            source.members["Hook"].error(error)
     return definition
 
 

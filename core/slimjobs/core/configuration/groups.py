@@ -19,6 +19,7 @@ GROUP_KEYS: Final = frozenset(
         "Description",
         "ExpectSuccessSeconds",
         "GroupOf",
+        "Hook",
         "MaxDelaySeconds",
         "MaxPriority",
         "MaxQueuedJobs",

@@ -30,6 +30,7 @@ from slimjobs.eventlog.events.definitions import (
     MIN_PRIORITY,
     Definition,
     EnvironmentVariable,
+    Hook,
     Overrides,
     ParameterValue,
     Requeue,
@@ -124,6 +125,12 @@ def _read_container(location: JsonLocation) -> bytes | None:
     from slimjobs.core.configuration.container_options import read_container  # most nodes do not need it
 
     return read_container(location)
+
+
+def _read_hook(location: JsonLocation) -> Hook:
+    from slimjobs.core.configuration.hooks import read_hook  # most nodes do not need it
+
+    return read_hook(location)
 
 
 def _read_allowed_override(location: JsonLocation) -> str | None:
@@ -245,6 +252,7 @@ JOB_FIELDS: Final = (
     JobField("Parameters", read_parameters, "SlimFaas/Parameters", only=Definition),
     JobField("Parameters", read_parameter_values, redact=_without_values, only=Overrides),
     JobField("Description", _read_description),
+    JobField("Hook", _read_hook, redact=lambda _: None),  # no annotation: a CronJob must not make nodes read files
     JobField("Priority", readers.IntegerReader(MIN_PRIORITY, MAX_PRIORITY)),
     JobField("NotBefore", readers.read_instant),
     JobField("ConcurrencyKey", read_concurrency_key, redact=lambda _: None),

@@ -17,7 +17,8 @@ _CREDENTIAL: Final = r"""(https?://|whsec_)[^\s"']+"""
 def may_hold_credentials(path: Sequence[str | int]) -> bool:
     """Whether an error at this path of the configuration must not quote the value that it found."""
     keys = [str(step).casefold() for step in path]
-    return keys[:1] in (["webhooks"], ["webhook"]) or keys[2:3] == ["notify"] or holds_variables(path)
+    is_hook = keys[2:3] == ["hook"] and keys[3:4] != ["when"]
+    return keys[:1] in (["webhooks"], ["webhook"]) or keys[2:3] == ["notify"] or is_hook or holds_variables(path)
 
 
 def holds_variables(path: Sequence[str | int]) -> bool:

@@ -133,6 +133,34 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
     output_lines: int | None = None
 
 
+class HookSignature(enum.StrEnum):
+    """The scheme with which a sender signs its requests to a hook."""
+
+    GITHUB = "GitHub"
+    STRIPE = "Stripe"
+    STANDARD = "Standard"
+
+
+@event_part(archive="pointer value:secret")
+class HookCondition(msgspec.Struct, frozen=True, array_like=True):
+    """An entry of `When`: a JSON Pointer, and the text of the value that a body must have there."""
+
+    pointer: str
+    value: str
+
+
+@event_part(archive="signature secret_file secret_variable when parameters")
+class Hook(msgspec.Struct, frozen=True, array_like=True):
+    """How another service's webhook starts a job. A signed one names a file or a variable, never the secret itself."""
+
+    signature: HookSignature | None = None
+    secret_file: str | None = None
+    secret_variable: str | None = None
+    when: tuple[HookCondition, ...] = ()
+    parameters: Mapping[str, str] = {}
+    """The JSON Pointer to each parameter's value, by its name."""
+
+
 @event_part(
     archive=(
         "image images_whitelist resources depends_on environments backoff_limit visibility number_parallel_job "
@@ -142,7 +170,7 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
         "stop_sidecars max_priority max_delay_seconds job_metadata:json pod_failure_policy:json requeue "
         "replace_queued expect_success_seconds working_directory container:json group_of keep_result "
         "keep_succeeded_output_bytes parameters "
-        "pool number_parallel_per_key store_output_days description"
+        "pool number_parallel_per_key store_output_days description hook"
     )
 )
 @added(2, "allowed_overrides", "keep_failed_output_bytes")
@@ -160,6 +188,7 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
 @added(3, "pool", "number_parallel_per_key")
 @added(4, "store_output_days", optional=True)
 @added(4, "description")
+@added(4, "hook")
 class Definition(msgspec.Struct, frozen=True, array_like=True):
     """Everything about a job that may be run. It is complete: no default is defined elsewhere.
 
@@ -209,6 +238,7 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     store_output_days: int | None = None
     """None for the default, which depends on other fields. It is optional, since lower levels store no output."""
     description: str | None = None
+    hook: Hook | None = None
 
 
 @event_part(

@@ -25,6 +25,9 @@ NETWORK_OWNER: Final = "(network)"
 NOTIFICATION_OWNER: Final = "(notification)"
 """The input is a notification for a webhook with `Job`."""
 
+HOOK_OWNER: Final = "(hook)"
+"""The sender of a correctly signed request to a job's hook."""
+
 ACCOUNT_OWNER: Final = "(account {})"
 
 USER_OWNER: Final = "(user {})"

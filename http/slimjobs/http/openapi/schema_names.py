@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from slimjobs.core.configuration.rendering import (
+    HookJson,
     ParameterJson,
     RequeueJson,
     ResourcesJson,
@@ -22,7 +23,14 @@ from slimjobs.core.node.backups.document import BackupHead
 from slimjobs.core.node.event_feed.records import RecordPage, StoredRecord
 from slimjobs.core.node.history import rendering
 from slimjobs.eventlog.events.actors import ActorKind
-from slimjobs.eventlog.events.definitions import NotifyOutcome, ParameterType, RestartPolicy, Source, Visibility
+from slimjobs.eventlog.events.definitions import (
+    HookSignature,
+    NotifyOutcome,
+    ParameterType,
+    RestartPolicy,
+    Source,
+    Visibility,
+)
 from slimjobs.eventlog.events.roles import Role
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.projections.history.views import ChangeTopic, HistoryCondition, HistoryStatus, HistoryWait, JobLoad
@@ -45,6 +53,8 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     rendering.HistoryRunJson: "HistoryRun",
     rendering.HistoryRunDetailJson: "HistoryRunDetail",
     HistoryStatus: "HistoryStatus",
+    HookJson: "Hook",
+    HookSignature: "HookSignature",
     JobLoad: "JobLoad",
     MemberRole: "MemberRole",
     MemberRow: "MemberRow",

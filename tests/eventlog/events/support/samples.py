@@ -7,6 +7,9 @@ from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.events.definitions import (
     Definition,
     EnvironmentVariable,
+    Hook,
+    HookCondition,
+    HookSignature,
     NotifyOutcome,
     Overrides,
     Parameter,
@@ -33,6 +36,12 @@ from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.retention import DropReason, HistoryDropped
 from slimjobs.eventlog.raft.types import Index, NodeId
 
+WITH_HOOKS = {
+    "github": Definition(hook=Hook(HookSignature.GITHUB, "/key", None, (HookCondition("/ref", "a"),), {"A": "/after"})),
+    "stripe": Definition(hook=Hook(HookSignature.STRIPE, secret_variable="KEY")),
+    "standard": Definition(hook=Hook(HookSignature.STANDARD, secret_variable="KEY")),
+    "unsigned": Definition(hook=Hook()),
+}
 AT, CAUSE = 1_700_000_000_000, "test"
 RUN = runs.RunId(b"0123456789")
 SCHEDULE = schedules.ScheduleId(b"abcdefghij")
@@ -240,6 +249,7 @@ EVENTS: tuple[Event, ...] = (
     PoolRetired("db"),
     cluster.DefinitionDeclared(14, "fib", Source.CONFIGURATION, Definition(store_output_days=3)),
     cluster.DefinitionDeclared(14, "fib", Source.CONFIGURATION, Definition(description="Adds numbers.")),
+    *(cluster.DefinitionDeclared(14, "fib", Source.CONFIGURATION, each) for each in WITH_HOOKS.values()),
     schedules.ScheduleAdded(SCHEDULE, "fib", Source.API, schedules.Plan("@daily", "UTC"), AT, administrator="alice"),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

@@ -18,6 +18,7 @@ JOB_KEYS: Final = {
     "Environments": "Variables. Their values are stored, so give secrets by reference.",
     "ExpectSuccessSeconds": "The job is overdue when no run has succeeded for this long.",
     "GroupOf": "Instead of a command: the jobs to run as a group.",
+    "Hook": "Lets the webhook of another service start the job, with POST /hooks/JOB.",
     "Image": "The container image.",
     "ImagePullDeadlineSeconds": "A run fails when its image cannot be pulled for this long.",
     "ImagesWhitelist": "Images that a trigger may choose. * matches any characters.",

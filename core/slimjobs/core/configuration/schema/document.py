@@ -13,7 +13,7 @@ from slimjobs.core.configuration.readers import MAX_INTEGER, IntegerReader
 from slimjobs.core.configuration.schema.descriptions import JOB_KEYS, SCHEDULE_KEYS
 from slimjobs.core.configuration.services import Service
 from slimjobs.core.configuration.webhooks import MAX_OUTPUT_LINES, WebhookFormat
-from slimjobs.eventlog.events.definitions import Definition, NotifyOutcome, ParameterType
+from slimjobs.eventlog.events.definitions import Definition, HookSignature, NotifyOutcome, ParameterType
 
 _Schema = dict[str, Any]
 
@@ -88,6 +88,7 @@ def _shapes() -> dict[str, _Schema]:
         "ConcurrencyKey": _TEXT,
         "Description": {**_STRING, "maxLength": job_fields.MAX_DESCRIPTION_CHARACTERS},
         "Environments": _array(_variable()),
+        "Hook": _hook(),
         "Notify": _array({"anyOf": [_STRING, _subscription()]}),
         "Requeue": _requeue(),
         "Resources": _object(
@@ -127,6 +128,16 @@ def _subscription() -> _Schema:
         Webhook=_key(_STRING, "A name from Webhooks."),
         On=_key(_array(_enum(NotifyOutcome)), "By default Failed, and with ExpectSuccessSeconds also Overdue."),
         OutputLines=_key(_integer(0, MAX_OUTPUT_LINES), "How many of the last lines of output to send.", 0),
+    )
+
+
+def _hook() -> _Schema:
+    return _object(
+        Signature=_key(_enum(HookSignature), "How requests are signed. Without it, they need the right to trigger."),
+        SecretFile=_key(_STRING, "The absolute path of a file with the signing secret."),
+        SecretVariable=_key(_STRING, "A variable of the node with the signing secret."),
+        When=_key(_by_name(_TEXT), "The values that the body must have, by JSON Pointer."),
+        Parameters=_key(_by_name(_STRING), "The JSON Pointer to each parameter's value in the body."),
     )
 
 

@@ -14,6 +14,11 @@ from slimjobs.eventlog.events.definitions import Definition, RestartPolicy
 KUEUE_QUEUE: Final = "kueue.x-k8s.io/queue-name"
 """Kueue starts a Job with this label or annotation by clearing `spec.suspend`, possibly before its run is bound."""
 
+TRACKING_LABELS: Final = ("app.kubernetes.io/instance", "argocd.argoproj.io/instance")
+"""Argo CD prunes an object without an owner if such a label names an application. Our Jobs have no owner, so they
+inherit these labels neither from a CronJob nor from their pods.
+"""
+
 _KINDS: Final = readers.known_keys("labels", "annotations")
 _NAME: Final = "[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?"
 _PREFIX: Final = r"(?=[^/]{1,253}/)[a-z0-9]+((-+|\.)[a-z0-9]+)*"

@@ -180,6 +180,17 @@ def test_kueue_label_of_pods_stays_off_the_job():
     assert [labels.get(key) for key in KUEUE_LABELS] == [None, "42"]
 
 
+@pytest.mark.parametrize("label", ["app.kubernetes.io/instance", "argocd.argoproj.io/instance"])
+def test_tracking_label_of_argo_cd_reaches_only_the_pods(label):
+    written = cron_job(job_metadata={"labels": {label: "shop"}})
+    written["spec"]["jobTemplate"]["spec"]["template"]["metadata"] = {"labels": {label: "shop"}}
+    declared = found_definition(read(written))
+    job = job_of(declared)
+    assert "shop" not in job["metadata"]["labels"].values()
+    assert job["spec"]["template"]["metadata"]["labels"][label] == "shop"
+    assert declared.problems == found().problems
+
+
 def test_variables_keep_their_meaning():
     newer = {"name": "F", "valueFrom": {"fileKeyRef": {"volumeName": "v", "path": "p", "key": "k"}}}
     env = [{"name": "A", "value": "1"}, newer, {"name": "B", "value": "2"}, {"name": "A", "value": "$(B)"}]

@@ -48,6 +48,8 @@ EVICTED = ObservedAttempt(1, ms(1), ms(1), None, "Evicted")
     ("seen", "pods", "phase", "reason", "detail"),
     [
         (job(suspend=True), (), Phase.SUSPENDED, "", ""),
+        (job(suspend=True, kueue_queue="a"), (), Phase.PENDING, "Suspended", "its Job waits in Kueue's queue 'a'"),
+        (job(kueue_queue="a"), (), Phase.PENDING, "", ""),
         (job(condition("Suspended", "JobSuspended"), suspend=True), (), Phase.SUSPENDED, "", ""),
         # Suspended by hand after its release, so it does not wait for that. Kubernetes then forgets about its pods.
         (job(suspend=True, released=True), (), Phase.PENDING, "Suspended", SUSPENDED),

@@ -25,7 +25,7 @@ from slimjobs.core.configuration.job_fields import (
     JOB_SPEC,
     JobField,
 )
-from slimjobs.core.configuration.job_template import metadata_error
+from slimjobs.core.configuration.job_template import TRACKING_LABELS, metadata_error
 from slimjobs.core.configuration.names import job_name_error
 from slimjobs.core.configuration.readers import MAX_INTEGER
 from slimjobs.core.configuration.severity import InputWarning, strict_warning
@@ -226,6 +226,8 @@ def _job_metadata(metadata: _Metadata, warnings: list[InputWarning]) -> dict[str
         for key, value in (entries or {}).items():
             if kind == "annotations" and is_ours(key):
                 continue  # `unknown_annotations` reports these
+            if kind == "labels" and key in TRACKING_LABELS:
+                continue
             if error := metadata_error(kind, key, value):
                 warnings.append(
                     strict_warning(f"{JOB_METADATA}.{kind}: '{printable(key)}' is left off the Jobs: {error}")

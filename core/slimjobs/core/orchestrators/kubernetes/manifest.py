@@ -12,7 +12,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from slimjobs.core.configuration.job_template import KUEUE_QUEUE
+from slimjobs.core.configuration.job_template import KUEUE_QUEUE, TRACKING_LABELS
 from slimjobs.core.job_context import RESULT_VARIABLE
 from slimjobs.core.orchestrators.expansion import escape, without_references
 from slimjobs.core.orchestrators.kubernetes import objects
@@ -51,7 +51,8 @@ def manifest(job: Job, installation: str = "") -> JsonObject:
         spec["podFailurePolicy"] = msgspec.Raw(definition.pod_failure_policy)
     # Admission policies often require labels on every workload, so the Job gets the labels of its pods.
     own = msgspec.json.decode(definition.job_metadata or b"{}", type=dict[str, JsonObject])
-    labels = {**labels, **_recommended_labels(job), **own.get("labels", {})}
+    inherited = {key: value for key, value in labels.items() if key not in TRACKING_LABELS}
+    labels = {**inherited, **_recommended_labels(job), **own.get("labels", {})}
     labels = {key: value for key, value in labels.items() if key not in (KUEUE_QUEUE, objects.INSTALLATION)}
     metadata = {"name": job.name, **own, "labels": {**labels, **_identity_labels(job, installation)}}
     return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec}

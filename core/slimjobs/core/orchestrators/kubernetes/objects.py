@@ -11,6 +11,7 @@ from urllib.parse import quote
 
 import msgspec
 
+from slimjobs.core.configuration.job_template import KUEUE_QUEUE
 from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
 
 JOB_NAME: Final = "slimfaas-job-name"
@@ -56,15 +57,17 @@ class Labels(
         "owner_uid": OWNER_UID,
         "owner_name": OWNER_NAME,
         "installation": INSTALLATION,
+        "kueue_queue": KUEUE_QUEUE,
     },
 ):
-    """The labels that identify an object's owner. Empty if it has none."""
+    """The labels that are read. Each is empty if the object lacks it."""
 
     cluster: str = ""
     run: str = ""
     owner_uid: str = ""
     owner_name: str = ""
     installation: str = ""
+    kueue_queue: str = ""
 
 
 TRUST: Final = "SlimFaas/DefaultTrust"

@@ -119,7 +119,8 @@ def summarize_job(job: objects.JobObject) -> JobSummary | None:
     if owner is None:
         return None
     pods = kubernetes_attempts.pod_counts(job)
-    suspended = job.spec.suspend and not meta.annotations.released
+    # Kueue adds its label where a default queue exists. It would undo our release and kill the pod, so we send none.
+    suspended = job.spec.suspend and not (meta.annotations.released or meta.labels.kueue_queue)
     blocked = None if suspended else _blocked_status(job)
     final = _final_condition(job.status.conditions)
     end, ending = _final_status(final), meta.deletion_timestamp is not None
@@ -241,6 +242,8 @@ def _final_status(final: objects.StatusCondition | None) -> PhaseStatus | None:
 def _blocked_status(job: objects.JobObject) -> PhaseStatus | None:
     if job.metadata.deletion_timestamp is not None:
         return PhaseStatus(Phase.PENDING, "Deleted", "its Job is being deleted")
+    if job.spec.suspend and (queue := job.metadata.labels.kueue_queue):
+        return PhaseStatus(Phase.PENDING, "Suspended", f"its Job waits in Kueue's queue '{queue}'")
     if job.spec.suspend:
         return PhaseStatus(Phase.PENDING, "Suspended", "its Job was suspended from outside")
     if job.spec.parallelism == 0:

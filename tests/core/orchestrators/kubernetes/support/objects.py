@@ -44,11 +44,14 @@ def job_json(
     suspend: bool = False,
     ending: bool = False,
     released: bool = False,
+    kueue_queue: str = "",
     parallelism: int = 1,
     retries: int = 6,
     **status: object,
 ) -> Json:
     meta: dict[str, object] = {"name": NAME, "uid": uid, "creationTimestamp": at(0), "labels": LABELS}
+    if kueue_queue:
+        meta["labels"] = {**LABELS, "kueue.x-k8s.io/queue-name": kueue_queue}
     if released:
         meta["annotations"] = {"SlimFaas/Released": "true"}
     if ending:

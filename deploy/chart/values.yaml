@@ -61,11 +61,11 @@ ingress:
   hosts: [] # as {host: jobs.example.com}, optionally with paths: [{path: /job, pathType: Prefix}]
   tls: [] # as in an Ingress: {secretName: jobs-tls, hosts: [jobs.example.com]}
 
-# Only nodes may connect to the peer port. Nodes may connect only to peers, DNS, and ports 443 and 6443 (for the
-# API server).
+# Only nodes may connect to the peer port. Nodes may connect only to peers, DNS, ports 443 and 6443 (for the
+# API server), and Istio's ports.
 networkPolicy: true
 
-# More egress rules of that NetworkPolicy, for example for DNS on port 5353, or for webhooks on other ports than 443.
+# More egress rules of that NetworkPolicy, for example for webhooks on other ports than 443.
 extraEgress: []
 
 # Accept callers from anywhere that present a token of a service account of this namespace. This needs a ClusterRole,
@@ -100,7 +100,10 @@ podAnnotations:
 
 podLabels: {}
 
-# null removes a key, or a whole context. OpenShift assigns runAsUser, runAsGroup and fsGroup itself: remove those.
+# Leaves runAsUser, runAsGroup and fsGroup out of all pods, since OpenShift assigns them, and allows its DNS port 5353.
+openshift: false
+
+# null removes a key, or a whole context.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001
@@ -149,6 +152,7 @@ archive:
   resources:
     limits:
       memory: 256Mi
+      cpu: 400m # or the request, if that is higher
     requests:
       memory: 128Mi
       cpu: 50m

@@ -96,6 +96,7 @@ CHOSEN: Final[Mapping[str, Any]] = {
     "peersTlsSecret": "peers",
     "podAnnotations": {"example.com/team": "jobs"},
     "podLabels": {"team": "jobs"},
+    "openshift": True,
     "podSecurityContext": {"runAsUser": 1_000_680_000},
     "securityContext": {"readOnlyRootFilesystem": False},
     "priorityClassName": "system-cluster-critical",
@@ -303,6 +304,34 @@ def test_security_contexts_can_be_unset() -> None:
     (pod, container), ids = contexts(), dict.fromkeys(("runAsUser", "runAsGroup", "fsGroup"))
     assert contexts(podSecurityContext=ids) == ({key: pod[key] for key in pod.keys() - ids.keys()}, container)
     assert contexts(podSecurityContext=None, securityContext=None) == (None, None)
+
+
+def test_openshift_assigns_the_ids_of_all_pods_and_has_its_own_dns_port() -> None:
+    helpers = {key: CHOSEN[key] for key in ("archive", "backup")}
+    ids = dict.fromkeys(("runAsUser", "runAsGroup", "fsGroup"))
+    expected = release("slimfaas", "jobs", podSecurityContext=ids, **helpers)
+    ports = one(expected, "NetworkPolicy", "slimfaas")["spec"]["egress"][1]["ports"]
+    ports += [{"port": 5353, "protocol": protocol} for protocol in ("UDP", "TCP")]
+    assert release("slimfaas", "jobs", openshift=True, **helpers) == expected
+
+
+def test_istio_has_its_ports_and_learns_of_https() -> None:
+    objects = release("slimfaas", "jobs", httpsSecret="certificate")
+    policy = one(objects, "NetworkPolicy", "slimfaas")["spec"]
+    inbound, outbound = (
+        {each["port"] for rule in policy[direction] if rule.keys() == {"ports"} for each in rule["ports"]}
+        for direction in ("ingress", "egress")
+    )
+    assert (inbound, outbound) == ({"slimfaas", 15008, 15020}, {53, 443, 6443, 15008, 15012})
+    [port] = one(objects, "Service", "slimfaas")["spec"]["ports"]
+    assert (port["name"], port["appProtocol"]) == ("http", "https"), "users' Ingresses refer to the name"
+
+
+@pytest.mark.parametrize(("requested", "limit"), [("50m", "400m"), (0.1, "400m"), ("500m", "500m"), (1, 1)])
+def test_default_cpu_limit_of_archiver_is_not_below_its_request(requested, limit) -> None:
+    objects = release("slimfaas", "jobs", archive=CHOSEN["archive"] | {"resources": {"requests": {"cpu": requested}}})
+    [container] = one(objects, "Deployment", "slimfaas-archiver")["spec"]["template"]["spec"]["containers"]
+    assert container["resources"]["limits"] == {"memory": "256Mi", "cpu": limit}
 
 
 def test_upgrade_with_reused_values_changes_nothing(tmp_path: Path) -> None:

@@ -17,6 +17,7 @@ import pytest
 from tests.cluster.control_plane import ControlPlane
 from tests.e2e.support.fault_world import SECONDS, TEMPLATE, FaultWorld, after, world
 from tests.e2e.support.namespaces import await_account
+from tests.e2e.support.platforms import job_policy, mutation
 from tests.e2e.support.proxy import RETRY_AFTER_SECONDS, DropResponse, Hold, HoldResponse, Refuse, Rule
 from tests.e2e.support.recorder import RUN
 from tests.e2e.support.webhooks import silent_webhook
@@ -140,26 +141,10 @@ def test_restart_adopts_created_job(one: FaultWorld) -> None:
 @contextmanager
 def _policy(one: FaultWorld, field: str, value: object, condition: str = "true") -> Iterator[None]:
     """Let the API server write this into the `spec` of all Jobs for which the condition holds."""
-    path, metadata = "/apis/admissionregistration.k8s.io/v1/mutatingadmissionpol", {"metadata": {"name": "own-ideas"}}
-    rule = {"apiGroups": ["batch"], "apiVersions": ["v1"], "operations": ["CREATE", "UPDATE"], "resources": ["jobs"]}
-    here = {"matchLabels": {"kubernetes.io/metadata.name": one.namespace}}
-    expression = f"Object{{spec: Object.spec{{{field}: {json.dumps(value)}}}}}"
-    policy = {
-        "reinvocationPolicy": "Never",
-        "matchConstraints": {"resourceRules": [rule], "namespaceSelector": here},
-        "matchConditions": [{"name": "condition", "expression": condition}],
-        "mutations": [{"patchType": "ApplyConfiguration", "applyConfiguration": {"expression": expression}}],
-    }
-    assert one.admin.post(f"{path}icies", {**metadata, "spec": policy}).status == 201
-    assert one.admin.post(f"{path}icybindings", {**metadata, "spec": {"policyName": "own-ideas"}}).status == 201
-    probe = {"metadata": {"generateName": "probe-"}, "spec": {"template": TEMPLATE}}
-    jobs = f"/apis/batch/v1/namespaces/{one.namespace}/jobs?dryRun=All"
-    until(lambda: one.admin.post(jobs, probe).body["spec"].get(field) == value, "it is in force", SECONDS)
-    try:
+    policy = mutation(f"Object{{spec: Object.spec{{{field}: {json.dumps(value)}}}}}")
+    policy["matchConditions"] = [{"name": "condition", "expression": condition}]
+    with job_policy(one.admin, one.namespace, policy, lambda job: job.body["spec"].get(field) == value):
         yield
-    finally:
-        for kind in ("icybindings", "icies"):
-            one.admin.request("DELETE", f"{path}{kind}/own-ideas")
 
 
 @pytest.fixture

@@ -13,5 +13,8 @@ as if they had been unset, so `valuesVersion` tells the two apart, and the defau
   {{- $limited := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true -}}
   {{- $container = mergeOverwrite $limited (dict "capabilities" (dict "drop" (list "ALL"))) $container -}}
 {{- end -}}
+{{- if .Values.openshift -}}
+  {{- $pod = omit $pod "runAsUser" "runAsGroup" "fsGroup" -}}
+{{- end -}}
 {{- toYaml (dict "pod" $pod "container" $container) -}}
 {{- end -}}

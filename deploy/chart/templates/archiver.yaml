@@ -87,7 +87,7 @@ spec:
                 name: {{ . | quote }}
           {{- end }}
           resources:
-            {{- toYaml $archive.resources | nindent 12 }}
+            {{- include "slimjobs.archiverResources" . | nindent 12 }}
           {{- with $security.container }}
           securityContext:
             {{- toYaml . | nindent 12 }}

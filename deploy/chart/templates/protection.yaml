@@ -26,6 +26,8 @@ spec:
   ingress:
     - ports:
         - port: slimfaas
+        - port: 15008 # Istio's tunnel
+        - port: 15020 # the metrics, behind Istio's sidecar
     - from:
         - podSelector:
             matchLabels:
@@ -46,6 +48,14 @@ spec:
           protocol: TCP
         - port: 443
         - port: 6443
+        - port: 15008 # Istio's tunnel
+        - port: 15012 # istiod
+        {{- if .Values.openshift }}
+        - port: 5353
+          protocol: UDP
+        - port: 5353
+          protocol: TCP
+        {{- end }}
     {{- with .Values.extraEgress }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

@@ -20,6 +20,9 @@ spec:
     - name: http
       port: 5000
       targetPort: slimfaas
+      {{- if .Values.httpsSecret }}
+      appProtocol: https # a mesh would otherwise go by the name
+      {{- end }}
       {{- with .Values.service.nodePort }}
       nodePort: {{ . }}
       {{- end }}

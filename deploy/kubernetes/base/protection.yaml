@@ -9,8 +9,8 @@ spec:
     matchLabels:
       app: slimfaas
 ---
-# Anyone may call the API. Only nodes may connect to the peer port. Nodes may connect only to their peers, DNS and
-# the API server.
+# Anyone may call the API. Only nodes may connect to the peer port. Nodes may connect only to their peers, DNS,
+# the API server and Istio.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -23,6 +23,8 @@ spec:
   ingress:
     - ports:
         - port: slimfaas
+        - port: 15008 # Istio's tunnel
+        - port: 15020 # the metrics, behind Istio's sidecar
     - from:
         - podSelector:
             matchLabels:
@@ -43,3 +45,5 @@ spec:
           protocol: TCP
         - port: 443
         - port: 6443
+        - port: 15008 # Istio's tunnel
+        - port: 15012 # istiod

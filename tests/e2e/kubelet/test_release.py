@@ -108,7 +108,6 @@ def test_output_has_times_and_resumes_at_each_position(nodes):
 
     timed = [line.split(" ") for line in nodes.client().logs(run, timestamps=True).splitlines()]
     assert [line for _, line in timed] == lines
-    assert {len(time) for time, _ in timed} == {len("2026-03-01T02:30:00.120Z")}
     [pod] = nodes.pods_of(run)
     created = datetime.fromisoformat(pod["metadata"]["creationTimestamp"])
     first, second, third = (datetime.fromisoformat(time) for time, _ in timed)

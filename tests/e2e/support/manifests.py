@@ -39,6 +39,7 @@ KINDS: Final[Mapping[str, ManifestKind]] = {
     "Ingress": ManifestKind("ingresses"),
     "Namespace": ManifestKind("namespaces", is_global=True),
     "NetworkPolicy": ManifestKind("networkpolicies"),
+    "PersistentVolumeClaim": ManifestKind("persistentvolumeclaims"),
     "Pod": ManifestKind("pods"),
     "PodDisruptionBudget": ManifestKind("poddisruptionbudgets"),
     "PodMonitor": ManifestKind("podmonitors"),

@@ -119,6 +119,7 @@ def test_schedule_shows_instants_and_ledger(page, shown, failing_requests):
     listed = row(card(page, "Past runs"), "On time").first.get_by_role("link")
     listed.click()
     expect(card(page, "Output")).to_contain_text("The output is gone")
+    expect(fact(page, "Scheduled for")).to_contain_text(":30:00")
     fact(page, "Schedule").get_by_role("link").click()
     expect(page).to_have_url(shown.views()["schedule"])
     page.get_by_role("link", name="All its runs").click()

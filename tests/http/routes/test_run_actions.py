@@ -418,6 +418,21 @@ async def test_bulk_retry_leaves_out_run_that_is_retried_after_its_selection(
     assert [each["RetryOf"] for each in (await client.get("/runs")).json] == [second, first, "", ""]
 
 
+async def test_skip_retried_refuses_a_retry_that_was_overtaken(node, client, monkeypatch):
+    run, real = await cancelled(client), node.command
+    target = f"/runs/{run}/retry?skipRetried=true"
+
+    async def overtaken(command, actor=None):
+        monkeypatch.setattr(node, "command", real)
+        assert (await client.post(target, headers=KEY)).status == 202
+        return await real(command, actor)
+
+    monkeypatch.setattr(node, "command", overtaken)
+    assert (await client.post(target)).status == 409
+    assert (await client.post(target, headers=KEY)).status == 202
+    assert [each["RetryOf"] for each in (await client.get("/runs")).json] == [run, ""]
+
+
 async def test_bulk_retry_gives_up_if_it_is_always_overtaken(node, client, monkeypatch):
     await cancelled(client)
     refused = []

@@ -185,6 +185,7 @@ function runFacts(run) {
     ["Followed by", list(run.FollowUps?.map(followUp))],
     ["Key", run.ConcurrencyKey && link(runsUrl({ concurrencyKey: run.ConcurrencyKey }), run.ConcurrencyKey)],
     ["Priority", run.Priority],
+    ["Scheduled for", at(run.ScheduledTimestamp)],
     ["Triggered", at(run.InQueueTimestamp)],
     ["Due", at(run.NotBeforeTimestamp)],
     ["Started", at(run.StartTimestamp)],

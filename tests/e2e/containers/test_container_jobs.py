@@ -3,30 +3,45 @@
 import base64
 import json
 import time
-from datetime import datetime
+from datetime import UTC, datetime
 from unittest.mock import AsyncMock
 
-import msgspec
 import pytest
 import trio
+from msgspec.structs import replace
 
 from slimjobs.core import ports
-from slimjobs.core.orchestrators.containers import attempts, creation, executor
-from slimjobs.core.orchestrators.containers.engine import Engine, EngineError
+from slimjobs.core.orchestrators.containers import attempts, creation, executor, exits, mounts
+from slimjobs.core.orchestrators.containers.engine import Engine, EngineError, filters
 from slimjobs.core.orchestrators.process import RunnerSettings
 from slimjobs.core.orchestrators.process import runner as process_runner
 from slimjobs.core.output_port import OutputBytes, OutputQuery, OutputSelection
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Resources
-from tests.core.orchestrators.process.support.world import QUICK, until
+from tests.core.orchestrators.process.support.world import QUICK
 from tests.core.orchestrators.support import contract
 from tests.core.orchestrators.support.contract import UNTIL_TERMINATED, endings, job_of, shell, started
 from tests.e2e.containers.support.engines import BUSYBOX, REGISTRY, kill_inside
-from tests.e2e.containers.support.worlds import open_world
+from tests.e2e.containers.support.worlds import open_world, until
 from tests.timing import HANG_SECONDS
 
 UNTIL_GO = "echo ready; until [ -e /shared/go ]; do sleep 0.05; done"
 LOGIN = {"username": "ci", "password": "pass:word"}
 HTPASSWD = "ci:$2b$04$3Uyx05tzaDElSkzBZR3T/e2om6puXE.4saWlec/ib/DypnT5d9dRW"
+
+
+@pytest.fixture(autouse=True)
+def network(request, monkeypatch):
+    """A bridge is a third of a container's cost. So jobs use the network of the engine's host, except `ON_BRIDGE`."""
+    if "bridge" not in request.fixturenames:
+        monkeypatch.setattr(creation, "networks_of", lambda spec, _: (spec.options.network or "host",))
+
+
+@pytest.fixture
+def bridge():
+    """Jobs keep their default network."""
+
+
+ON_BRIDGE = pytest.mark.usefixtures("bridge")
 
 
 @pytest.fixture
@@ -48,6 +63,7 @@ def sharing(folder, script, **fields):
     return shell(script, container=options(Mounts=[f"{folder}:/shared"]), **fields)
 
 
+@ON_BRIDGE
 class TestContract(contract.OrchestratorContract):
     pass
 
@@ -64,6 +80,7 @@ async def test_command_and_args_replace_those_of_the_image(engine, world):
         assert await world.output(await world.run(job_of(**fields))) == output
 
 
+@ON_BRIDGE
 async def test_container_is_confined_as_defined(engine, world, tmp_path):
     script = "id -u; grep NoNewPrivs /proc/self/status; ls /sys/class/net; touch /in/x 2>&1; cd /sys/fs/cgroup; "
     script += "cat cpu.max cpu/cpu.cfs_quota_us memory.max memory/memory.limit_in_bytes 2>/dev/null | cut -d' ' -f1"
@@ -76,15 +93,16 @@ async def test_container_is_confined_as_defined(engine, world, tmp_path):
     assert lines.endswith(f"Read-only file system\n50000\n{32 << 20}\n")
 
 
-async def test_missing_mounts_and_an_empty_secret_get_a_warning_each_time(engine, world, tmp_path):
+async def test_missing_mounts_and_an_empty_secret_get_a_warning_each_time(engine, world, tmp_path, monkeypatch):
+    monkeypatch.setattr(mounts, "_TIMEOUT_SECONDS", HANG_SECONDS)
     (full := tmp_path / "full").mkdir()
     (full / "empty").touch()
     with (full / "large").open("wb") as sparse:
         sparse.truncate(1 << 40)  # the engine must stop sending it
-    mounts = ["uploads:/in put:ro", "/run/typo:/b:ro", f"{full}:/c:ro", f"{full}/empty:/d:ro", "results:/e"]
+    binds = ["uploads:/in put:ro", "/run/typo:/b:ro", f"{full}:/c:ro", f"{full}/empty:/d:ro", "results:/e"]
     variables = (EnvironmentVariable("KEY", file=f"{full}/empty"),)
     for _ in range(2):
-        job = await world.run(shell("echo done", container=options(Mounts=mounts), environments=variables))
+        job = await world.run(shell("echo done", container=options(Mounts=binds), environments=variables))
         assert (job.phase, await world.output(job)) == (ports.Phase.SUCCEEDED, b"done\n")
         assert [line.partition(" is empty")[0] for line in job.attempts[0].warning.splitlines()] == [
             "the read-only mount of 'uploads'",
@@ -94,9 +112,35 @@ async def test_missing_mounts_and_an_empty_secret_get_a_warning_each_time(engine
         await until(lambda job=job: engine.has_none(job.name))
 
 
-async def test_memory_limit_kills(engine, world):
-    job = await world.run(shell("sleep 0.5; exec tail /dev/zero", resources=Resources(limits={"memory": "16Mi"})))
+async def test_memory_limit_kills(engine, world, tmp_path, monkeypatch):
+    # containerd can lose a kill that comes just after the start or just before the exit, so the job waits at both.
+    script = f"{UNTIL_GO}; tail /dev/zero; code=$?; while [ -e /shared/go ]; do sleep 0.05; done; exit $code"
+    job = await started(world, sharing(tmp_path, script, resources=Resources(limits={"memory": "16Mi"})))
+    client = Engine(str(engine.socket))
+    container = await client.inspect(f"{job.name}-1")
+    (tmp_path / "go").touch()
+    await world.has_written(job, b"ready\nKilled\n")
+    if engine.kind == "docker":
+        kills = filters(container=[container.id], event=["oom"])
+        await until(lambda: engine.call("GET", f"/events?since=1&until={time.time():.9f}&{kills}"))
+    (tmp_path / "go").unlink()
+    job = await world.ended(job)
     assert endings(job) == [(137, "OOMKilled")] or (engine.kind, endings(job)) == ("podman", [(137, "Error")])
+
+    if engine.kind == "docker":  # the state that Docker shows if the exit overtakes the kill
+        monkeypatch.setattr(exits, "LATE_OOM_SECONDS", 0)
+        state = replace(container.state, status="exited", exit_code=137, finished_at=datetime.now(UTC))
+        for container_id, reason in ((container.id, "OOMKilled"), ("another", "Error")):
+            ended = replace(container, id=container_id, state=state)
+            assert (await exits.read_exit(client, ended, was_killed=False)).reason == reason
+
+
+async def test_settings_lift_no_new_privileges_and_pass_proxies_with_a_masked_login(engine, tmp_path, monkeypatch):
+    monkeypatch.setitem(engine.environment, "HTTPS_PROXY", "http://ada:secret@proxy.example")
+    settings = replace(QUICK, no_new_privileges=False, pass_proxy_variables=True)
+    async with open_world(engine, tmp_path, settings) as world:
+        job = await world.run(shell("grep NoNewPrivs /proc/self/status; echo $HTTPS_PROXY"))
+        assert await world.output(job) == b"NoNewPrivs:\t0\nhttp://***@proxy.example\n"
 
 
 async def test_each_attempt_has_a_container_that_is_removed(engine, world):
@@ -106,6 +150,7 @@ async def test_each_attempt_has_a_container_that_is_removed(engine, world):
     await until(lambda: engine.has_none(job.name))
 
 
+@ON_BRIDGE
 async def test_start_error_has_the_engines_message(engine, world):
     for fields in ({"command": ("absent",)}, {"container": options(Network="absent")}):
         job = await world.run(job_of(**fields))
@@ -132,7 +177,7 @@ async def test_deadline_kills_after_the_grace_period(engine, tmp_path, monkeypat
 
 
 async def test_long_output_keeps_its_head_and_tail(engine, tmp_path):
-    async with open_world(engine, tmp_path, msgspec.structs.replace(QUICK, max_output_bytes=4096)) as world:
+    async with open_world(engine, tmp_path, replace(QUICK, max_output_bytes=4096)) as world:
         output = await world.output(await world.run(shell("seq 5000; sleep 0.6; seq 5001 10000")))
     whole = b"".join(b"%d\n" % number for number in range(1, 10001))
     assert output == whole[:2048] + b"\n[... %d bytes left out ...]\n" % (len(whole) - 4096) + whole[-2048:]
@@ -210,6 +255,7 @@ async def test_containers_that_ended_or_vanished_without_a_runner(engine, tmp_pa
         assert await world.output(removed) == b"ready\n"
 
 
+@ON_BRIDGE
 async def test_exit_while_the_engine_is_dead_is_not_lost(engine, world, tmp_path):
     job = await started(world, sharing(tmp_path, f"{UNTIL_GO}; echo unobserved", backoff_limit=1))
     engine.kill()
@@ -242,6 +288,7 @@ async def test_adopted_container_is_never_started(engine, tmp_path, monkeypatch)
     assert (tmp_path / "ran").read_text() == "2\n"
 
 
+@ON_BRIDGE
 async def test_no_attempt_starts_beside_a_program_that_the_engine_has_forgotten(engine, tmp_path, monkeypatch):
     script = "[ $SLIMFAAS_JOB_ATTEMPT = 2 ] || { touch /shared/ran; exec sleep 777; }"
     job = sharing(tmp_path, script, backoff_limit=1)
@@ -277,6 +324,7 @@ async def test_only_own_leftovers_are_removed(engine, tmp_path, monkeypatch):
         await world.gone(job)
 
 
+@ON_BRIDGE
 async def test_container_is_removed_after_the_engine_died_while_removing_it(engine, tmp_path, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(Engine, "remove", AsyncMock(side_effect=EngineError))
@@ -318,9 +366,12 @@ async def test_images_are_pulled_by_policy_with_credentials(engine, registry, wo
     assert await world.output(local) == b"local\n"
     engine.call("DELETE", f"/images/{image}:1?force=1")
 
+    (engine.directory / "client/config.json").write_text(json.dumps({"auths": {REGISTRY: {}}, "credsStore": "desktop"}))
     given_up, *jobs = [await world.start(job_of(image=image + tag)) for tag in (":2", ":1", "")]
     for job in (given_up, *jobs):
-        assert "auth" in (await world.reached(job, ports.Phase.WAITING_FOR_IMAGE)).detail
+        refusal, _, hint = (await world.reached(job, ports.Phase.WAITING_FOR_IMAGE)).detail.partition("(no login")
+        assert "auth" in refusal
+        assert "credsStore" in hint
     await world.runner.carry_out(ports.GiveUp(given_up.run, given_up.name, given_up.uid))
     assert endings(await world.ended(given_up)) == []
 
@@ -335,6 +386,7 @@ async def test_images_are_pulled_by_policy_with_credentials(engine, registry, wo
     assert (await world.output(pinned), pinned.attempts[0].image_digest) == (b"pushed\n", pulled.image_digest)
 
 
+@ON_BRIDGE
 async def test_services_of_the_own_project_are_started_and_stopped(engine, tmp_path):
     def create(project, service, **labels):
         keys = {"project": project, "service": service, "container-number": "1"}

@@ -7,7 +7,8 @@ from tests.support.nodes import Node
 from tests.support.processes import memory_mib, until
 from tests.timing import HANG_SECONDS
 
-RUNS = 200
+RUNS = 60
+"""A kill only meets the runs that have a slot. With this many, each slot is used three times between two kills."""
 BACKOFF_LIMITS = {"once": 0, "retried": 3}
 CAP = 2
 KILLS = 3

@@ -7,11 +7,10 @@ import pytest
 from slimjobs.core import ports
 from slimjobs.core.orchestrators.containers import creation
 from slimjobs.eventlog.events.definitions import Resources
-from tests.core.orchestrators.process.support.world import until
 from tests.core.orchestrators.support import contract
 from tests.core.orchestrators.support.contract import UNTIL_TERMINATED, endings, shell, started
 from tests.e2e.containers.support.engines import NOBODY, real_engine
-from tests.e2e.containers.support.worlds import open_world
+from tests.e2e.containers.support.worlds import open_world, until
 
 
 @pytest.fixture(scope="module")

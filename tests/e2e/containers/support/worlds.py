@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractContextManager, asynccontextmanager
 from pathlib import Path
+
+import trio
 
 from slimjobs.core.orchestrators.containers.runner import open_container_runner
 from slimjobs.core.orchestrators.process import RunnerSettings
 from tests.core.orchestrators.process.support.world import QUICK, World, watched
 from tests.e2e.containers.support.engines import RealEngine
 from tests.support import nodes
+from tests.timing import HANG_SECONDS
 
 
 @asynccontextmanager
@@ -22,6 +25,13 @@ async def open_world(
         watched(runner) as world,
     ):
         yield world
+
+
+async def until(condition: Callable[[], object]) -> None:
+    """Poll a condition that asks the engine. It runs in a thread, so that it does not hold up the runner."""
+    with trio.fail_after(HANG_SECONDS):
+        while not await trio.to_thread.run_sync(condition):  # noqa: ASYNC110  # the engine sets no event
+            await trio.sleep(0.1)
 
 
 def node_on(

@@ -15,7 +15,11 @@ services:
     restart: unless-stopped
     # Root can open the socket on any host. Another user would be no safer: the socket gives root on the host.
     user: "0:0"
-    security_opt: [no-new-privileges]
+    security_opt:
+      # Docker's snap starts nothing with this. For it, put SlimFaas__NoNewPrivileges=false in a file .env beside this one.
+      - no-new-privileges=${SlimFaas__NoNewPrivileges:-true}
+      # SELinux would deny this container the socket and ./configuration. It still confines the jobs.
+      - label=disable
     # With these, the node can kill a program that Docker has forgotten in a crash.
     # pid: host
     # cap_add: [SYS_PTRACE]
@@ -34,6 +38,8 @@ services:
       SlimFaas__Orchestrator: Docker
       SlimFaas__JobsConfigurationFile: /configuration
       SlimFaas__AccessTokenFile: /database/tokens
+      SlimFaas__NoNewPrivileges: ${SlimFaas__NoNewPrivileges:-true}
+      SlimFaas__PassProxyVariables: ${SlimFaas__PassProxyVariables:-false}
       SlimData__Name: slimfaas
       SlimData__Directory: /database
       SlimData__BackupDirectory: /backup
@@ -64,7 +70,8 @@ services:
     labels:
       SlimFaas/TimeoutSecondBeforeSetReplicasMin: "60"
     healthcheck:
-      test: [CMD, wget, -q, --spider, "http://127.0.0.1:8080"]
+      # BusyBox's wget ignores no_proxy, so -Y turns a company's proxy off.
+      test: [CMD, wget, -q, -Y, "off", --spider, "http://127.0.0.1:8080"]
       interval: 2s
 
 volumes:

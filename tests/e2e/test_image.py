@@ -96,7 +96,10 @@ def test_compose_file_runs_jobs_and_dependencies(archive: Path) -> None:
     script = "trap 'wget -qO- $SLIMJOBS_URL/whoami; exit $?' USR1; echo ready; sleep 600 & wait"
     with real_engine("docker") as engine:
         engine.load(archive)
-        project = ComposeProject(engine, {"call": {"Image": BUSYBOX, "Command": ["sh", "-c", script]}})
+        scripts = {"call": script, "show": "grep NoNewPrivs /proc/1/status; echo $http_proxy $no_proxy"}
+        jobs = {name: {"Image": BUSYBOX, "Command": ["sh", "-c", text]} for name, text in scripts.items()}
+        project = ComposeProject(engine, jobs)
+        project.set_proxy("http://ada:secret@127.0.0.1:3128")  # nothing here may use it
         recipe = Transcript("docs/recipes/compose.md")
         recipe.check(project.shell(recipe.script))
         token = project.in_node("cat", "/database/tokens").strip().removeprefix("admin:")
@@ -107,12 +110,19 @@ def test_compose_file_runs_jobs_and_dependencies(archive: Path) -> None:
         project.in_node("slimjobs", "run", "call")
         [container] = until(lambda: engine.names("call"), "the job has a container", pause=0.2)
         until(lambda: engine.call("GET", f"/containers/{container}/logs?stdout=1"), "the job is ready", pause=0.2)
+        assert "NoNewPrivs:\t1" in project.in_node("cat", "/proc/1/status")
+        assert engine.inspect(container)["HostConfig"]["SecurityOpt"] == ["no-new-privileges"]
+        project.write_env_file(SlimFaas__NoNewPrivileges="false", SlimFaas__PassProxyVariables="true")
         project.compose("up", "--detach", "--wait", "--no-build", "--force-recreate", "slimfaas")
         engine.call("POST", f"/containers/{container}/kill?signal=USR1")
         until(lambda: project.get("/job/call", token)[0]["Status"] == "Succeeded", "the job is adopted", pause=0.2)
         run = project.get("/job/call", token)[0]["Id"]
         assert '"Internal":false' in project.in_node("slimjobs", "logs", f"call/{run}")
         assert project.get("/jobs/status", token)["Problems"] == []
+
+        assert "NoNewPrivs:\t0" in project.in_node("cat", "/proc/1/status")
+        shown = project.in_node("slimjobs", "run", "--logs", "show")
+        assert "NoNewPrivs:\t0\nhttp://***@127.0.0.1:3128 slimjobs-slimfaas-1\n" in shown
 
 
 def test_compose_node_that_sees_the_hosts_processes_kills_a_forgotten_program(archive: Path) -> None:

@@ -7,7 +7,7 @@ Configurations:
       Limits: {cpu: 500m, memory: 32Mi}
   fetch:
     Image: busybox:1
-    Command: [wget, -q, -O, "-", http://site:8080]
+    Command: [wget, -q, -Y, "off", -O, "-", http://site:8080]
     DependsOn: [site]
 
 Schedules:

@@ -25,6 +25,14 @@ class ComposeProject:
         services = {"site": site, "slimfaas": node or {}}
         (self._folder / "compose.override.yaml").write_text(json.dumps({"services": services}))
 
+    def set_proxy(self, url: str) -> None:
+        """Let Compose give its containers this HTTP proxy."""
+        configuration = {"proxies": {"default": {"httpProxy": url}}}
+        Path(self._engine.environment["DOCKER_CONFIG"], "config.json").write_text(json.dumps(configuration))
+
+    def write_env_file(self, **variables: str) -> None:
+        (self._folder / ".env").write_text("".join(f"{name}={value}\n" for name, value in variables.items()))
+
     def compose(self, *arguments: str) -> str:
         socket = str(self._engine.socket)
         return self._engine.run(COMPOSE, f"--project-directory={self._folder}", *arguments, ENGINE_SOCKET=socket)

@@ -10,7 +10,7 @@ from urllib.parse import urlencode
 
 import pytest
 
-from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Visibility
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Hook, Visibility
 from slimjobs.eventlog.events.roles import Role
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.routes.parameters import JOB, RUN
@@ -26,7 +26,7 @@ ALLOWED = {
     "read operate": """showSlimFaasStatus listSchedules showSchedule listFires showStats listChanges listRecentOutcomes
         showLoadsAt readEvents showMetrics listPools""",
     "trigger operate": """triggerRun triggerRunWithPath triggerRunWithPathOfTwo triggerRuns dryRun dryRunWithPath
-        cancelRun""",
+        cancelRun deliverHook""",
     "operate": """deleteRun retryRun retryRuns cancelRuns deleteRuns pauseQueue resumeQueue limitQueue removeQueueLimit
         addSchedule removeSchedule pauseSchedule resumeSchedule runSchedule startRun deleteOutput""",
     "backup": "readRecords readSnapshot reportArchive backUpCluster",
@@ -42,7 +42,12 @@ IMPOSSIBLE = {"transferLeadership": 409, "removeMember": 409, "restoreSchedules"
 
 INSIDE, OUTSIDE = "deploy-web", ("payroll", "payroll-open")
 VALUE = "value-of-a-variable"
-COMMON = {"image": "a:1", "number_parallel_job": 100, "environments": (EnvironmentVariable("REGION", VALUE),)}
+COMMON = {
+    "image": "a:1",
+    "number_parallel_job": 100,
+    "environments": (EnvironmentVariable("REGION", VALUE),),
+    "hook": Hook(),
+}
 DEFINITIONS = {
     "default": Definition(),
     INSIDE: Definition(**COMMON, on_failure=("payroll",)),

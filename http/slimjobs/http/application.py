@@ -39,7 +39,7 @@ from slimjobs.http.middleware.tracing import REQUEST_ID, trace_of
 from slimjobs.http.middleware.trust import TrustPolicy
 from slimjobs.http.problems import DETAILS, plain_problem, revoked, too_large
 from slimjobs.http.responses import Header, HttpResponse
-from slimjobs.http.routes import triggers
+from slimjobs.http.routes import hooks, triggers
 from slimjobs.http.routes.dashboard import FILES_PREFIX
 from slimjobs.http.routes.declaration import WITH_BODY, Route
 from slimjobs.http.routes.parameters import RawRequest
@@ -170,7 +170,7 @@ class Application:
         body = BufferedBody(receive, budget if scope["method"] in WITH_BODY else None)
         self._in_progress += 1
         try:
-            if scope["method"] == "POST" and (trigger := triggers.match(context.path)) is not None:
+            if scope["method"] == "POST" and (trigger := triggers.match(context.path) or hooks.match(context.path)):
                 query = (
                     parse_qs(text.decode("latin-1"), keep_blank_values=True) if (text := scope["query_string"]) else {}
                 )
@@ -223,6 +223,7 @@ class Application:
         buffered: BufferedBody,
     ) -> HttpResponse | None:
         """Read the body of a trigger and call its route. None if the client left before the body was complete."""
+        assert route.body is not None
         limit, content_length = route.body_limit(self._api.settings), headers.get(b"content-length", b"")
         if triggers.takes_items(self._api, context, path_values.get("name", "")):
             limit = self._framework.max_body_bytes
@@ -230,7 +231,7 @@ class Application:
             return too_large(limit, context.path)
         body = None
         with trio.move_on_after(BODY_SECONDS) as timeout:
-            body = await buffered.read(limit)
+            body = await buffered.read(limit, route.body.memory_needed)
         if body is None:
             return plain_problem(408, DETAILS[408], context.path) if timeout.cancelled_caught else None
         if len(body) > limit:

@@ -9,18 +9,18 @@ from slimjobs.core.configuration.jobs import Configuration
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.configuration.schedules import DeclaredSchedule
 from slimjobs.core.configuration.severity import InputWarning
-from slimjobs.eventlog.events.definitions import Definition, NotifyOutcome, Overrides
+from slimjobs.eventlog.events.definitions import Definition, NotifyOutcome, Overrides, Visibility
 
 
 def combination_warnings(configuration: Configuration) -> Iterator[InputWarning]:
-    """The warnings about alerts and follow-ups."""
+    """The warnings about alerts, follow-ups and hooks."""
     jobs = configuration.definitions
     started_by_others = {
         name for each in jobs.values() for name in (*each.on_success, *each.on_failure, *each.group_of)
     }
     for name, job in jobs.items():
         schedules = () if name in started_by_others or name == DEFAULT else configuration.schedules.get(name, ())
-        for text in (*_overdue_warnings(job, schedules), *_follow_up_warnings(job, jobs)):
+        for text in (*_overdue_warnings(job, schedules), *_follow_up_warnings(job, jobs), *_hook_warnings(job)):
             yield InputWarning(f"{name}: {text}")
 
 
@@ -44,6 +44,11 @@ def _overdue_warnings(job: Definition, schedules: Sequence[DeclaredSchedule]) ->
                 f"ExpectSuccessSeconds is {expected}, but its scheduled runs are up to {gap} s apart, so it can be "
                 "overdue although all succeed; use more than that gap and a run's duration together"
             )
+
+
+def _hook_warnings(job: Definition) -> Iterator[str]:
+    if job.hook is not None and job.hook.signature is not None and job.visibility is Visibility.PUBLIC:
+        yield "the job is public, so anyone can trigger it without a signature; a signed Hook also starts a private job"
 
 
 def _follow_up_warnings(parent: Definition, jobs: Mapping[str, Definition]) -> Iterator[str]:

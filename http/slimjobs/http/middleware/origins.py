@@ -16,6 +16,7 @@ OPEN_TO_OTHER_ORIGINS: Final = frozenset(
         ("POST", "/job/{name}/{id}"),
         ("POST", "/job/{name}/{id}/logs"),
         ("POST", "/jobs"),
+        ("POST", "/hooks/{name}"),  # a trigger too; through a tunnel, its sender looks like DNS rebinding
         ("POST", "/dry-run/{name}"),  # it changes nothing, and must predict the trigger
         ("POST", "/dry-run/{name}/{id}"),
         ("DELETE", "/job/{name}/{id}"),

@@ -23,6 +23,7 @@ from slimjobs.http.reads.sharing import Read
 from slimjobs.http.responses import JSON, NDJSON, NOT_MODIFIED, HttpResponse, StreamingResponse
 from slimjobs.http.routes.bodies import Body
 from slimjobs.http.routes.parameters import IF_NONE_MATCH, JOB, STALE, Parameter, RawRequest, RouteArguments
+from slimjobs.http.server.budgets import handling_bytes
 
 JSON_TYPE: Final = JSON.decode()
 NDJSON_TYPE: Final = NDJSON.decode()
@@ -63,6 +64,8 @@ class BodySpec(msgspec.Struct, frozen=True):
     media: Media
     required: bool = False
     is_batch: bool = False
+    memory_needed: Callable[[bytes], int] = handling_bytes
+    """What to reserve before a body is handled. Only the routes that bypass Quart can choose it."""
 
 
 class ResponseSpec(msgspec.Struct, frozen=True):

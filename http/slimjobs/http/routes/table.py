@@ -13,6 +13,7 @@ from slimjobs.http.routes import (
     dashboard,
     events,
     history,
+    hooks,
     identity,
     log_index,
     node,
@@ -32,6 +33,7 @@ ROUTES: Final = tuple(
     route
     for module in (
         triggers,
+        hooks,
         runs,
         output,
         slimfaas_status,

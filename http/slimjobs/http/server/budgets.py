@@ -13,6 +13,7 @@ from typing import Final
 import trio
 from hypercorn.typing import ASGIReceiveCallable
 
+from slimjobs.core.configuration.parameters import MAX_PARAMETER_BYTES
 from slimjobs.core.decide.runs.group_items import MAX_ITEMS
 from slimjobs.core.json.sizes import count_contents
 from slimjobs.core.node.memory_budget import MemoryBudget
@@ -46,6 +47,11 @@ def handling_bytes(body: bytes) -> int:
     of_values = VALUE_BYTES * contents.values + RUN_BYTES * min(contents.objects, MAX_ITEMS)
     size = max(BODY_COPIES * len(body), BODY_COPIES // 2 * len(body) + of_values)  # punctuation is not copied
     return size if size > REQUEST_BYTES or len(body) > SHORT_BYTES else 0
+
+
+def scanning_bytes(body: bytes) -> int:
+    """The same for a body from which only a few short values are picked: a decoded copy, and those values."""
+    return len(body) + BODY_COPIES * min(len(body), MAX_PARAMETER_BYTES) if len(body) > SHORT_BYTES else 0
 
 
 class BodyBudget:
@@ -117,7 +123,7 @@ class BodyBudget:
 class BufferedBody:
     """The body of one request. If `budget` is None, the route takes no body, and it is dropped.
 
-    `exceeded` names the limit for which it was refused, and `needed` is its `handling_bytes`.
+    `exceeded` names the limit for which it was refused, and `needed` is the memory for handling it.
     """
 
     def __init__(self, receive: ASGIReceiveCallable, budget: BodyBudget | None) -> None:
@@ -126,13 +132,13 @@ class BufferedBody:
         self._taken = self._admitted = self.needed = 0
         self.exceeded = ""
 
-    async def read(self, limit: int) -> bytes | None:
+    async def read(self, limit: int, memory_needed: Callable[[bytes], int] = handling_bytes) -> bytes | None:
         """The body, or its start once that exceeds the limit. None if it is refused, or the client has left."""
         body = await self._collect(limit)
         if body is None or self._budget is None or len(body) > limit:
             return body
         await self._budget.parse_slot(len(body))
-        self.needed = handling_bytes(body)
+        self.needed = memory_needed(body)
         if self.needed and not await self._budget.admit(self.needed):
             self.exceeded = MEMORY
             return None

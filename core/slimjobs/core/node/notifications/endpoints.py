@@ -19,7 +19,7 @@ T = TypeVar("T")
 
 
 class WebhookError(Exception):
-    """A notification could not be sent. The message is safe to publish."""
+    """A credential could not be read, or a notification could not be sent. The message is safe to publish."""
 
 
 class Endpoint(msgspec.Struct, frozen=True):
@@ -40,8 +40,8 @@ class Endpoint(msgspec.Struct, frozen=True):
 
 def load_endpoint(webhook: Webhook) -> Endpoint:
     """Raises `WebhookError`. Blocks on the disk: call it in a thread."""
-    url = _load(webhook.url, parse_url)
-    keys = () if webhook.secret is None else _load(webhook.secret, parse_secrets)
+    url = load_credential(webhook.url, parse_url)
+    keys = () if webhook.secret is None else load_credential(webhook.secret, parse_secrets)
     user, _, authority = url.netloc.rpartition("@")
     authorization = user and f"Basic {b64encode(unquote_to_bytes(user if ':' in user else user + ':')).decode()}"
     target = (url.path or "/") + (url.query and f"?{url.query}")
@@ -60,7 +60,8 @@ def load_endpoint(webhook: Webhook) -> Endpoint:
 
 
 # Not even the name of the file or variable is quoted: it may be the credential itself, under the wrong key.
-def _load(credential: Credential, parse: Callable[[str], T]) -> T:
+def load_credential(credential: Credential, parse: Callable[[str], T]) -> T:
+    """Raises `WebhookError`. Blocks on the disk: call it in a thread."""
     text = credential.text
     if credential.key.endswith("Variable"):
         text = os.environ.get(text, "")

@@ -44,6 +44,7 @@ export function definitionFacts(definition) {
       ["Limits", quantities(resources?.Limits)],
       ["Depends on", definition.DependsOn.join(", ")],
       ["Visibility", definition.Visibility],
+      ["Hook", definition.Hook && (definition.Hook.Signature ?? "unsigned")],
       ["Overrides", allowed && (allowed.join(", ") || "none")],
       ["Slots", number(definition.NumberParallelJob)],
       ["Slots per key", definition.NumberParallelPerKey && number(definition.NumberParallelPerKey)],

@@ -1,0 +1,35 @@
+"""Reads the secrets of signed hooks. Both functions block on the disk: call them in a thread."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from slimjobs.core.configuration.webhooks import MAX_SECRETS, Credential, parse_secrets
+from slimjobs.core.node.notifications.endpoints import WebhookError, load_credential
+from slimjobs.eventlog.events.definitions import Hook, HookSignature
+
+
+def load_keys(hook: Hook) -> tuple[bytes, ...]:
+    """The keys with which a request may be signed. None of them is empty. Raises `WebhookError`."""
+    source = Credential("SecretFile", hook.secret_file) if hook.secret_file else None
+    parse = parse_secrets if hook.signature is HookSignature.STANDARD else _parse_lines
+    return load_credential(source or Credential("SecretVariable", hook.secret_variable or ""), parse)
+
+
+def _parse_lines(text: str) -> tuple[bytes, ...]:
+    """GitHub and Stripe use the text itself as the key, and GitHub's may contain spaces."""
+    lines = [line.strip() for line in text.split("\n") if line.strip()]
+    if not 0 < len(lines) <= MAX_SECRETS or not all(line.isprintable() for line in lines):
+        raise ValueError(f"expected 1 to {MAX_SECRETS} lines of text, each with one secret")
+    return tuple(line.encode() for line in lines)
+
+
+def secret_problems(hooks: Mapping[str, Hook]) -> tuple[str, ...]:
+    """A problem for each of these signed hooks, given by job, whose secret this node lacks."""
+    problems = []
+    for job, hook in hooks.items():
+        try:
+            load_keys(hook)
+        except WebhookError as error:
+            problems.append(f"The hook of job '{job}' refuses all requests at this node: {error}")
+    return tuple(problems)

@@ -9,6 +9,7 @@
 #
 #   make demo             run three nodes and kill the leader
 #   make bench            measure the figures of docs/development/benchmarks.md   (ARGS="SECTION ...")
+#   make lint             check style, formatting, types and imports
 #   make test             run the linters and the fast tests   (ARGS="-n 0 --pdb tests/http" for a debugger)
 #   make test-slow        run the tests that are marked `slow`
 #   make test-newest      test the wheel on the newest Python, with the newest dependencies that it allows
@@ -69,7 +70,7 @@ ENGINE ?= docker
 SEEDS ?= 100
 FIRST ?= 0
 
-.PHONY: help demo test test-slow test-newest soak sim mutants e2e e2e-oldest e2e-kubelet screenshots image \
+.PHONY: help demo lint test test-slow test-newest soak sim mutants e2e e2e-oldest e2e-kubelet screenshots image \
 	dist lint-workflow format lock bench clean
 
 help:
@@ -78,11 +79,13 @@ help:
 demo: $(VENV)/.installed
 	$(BIN)/slimjobs demo $(ARGS)
 
-test: $(VENV)/.tools
+lint: $(VENV)/.tools
 	$(BIN)/ruff check
 	$(BIN)/ruff format --check
 	$(BIN)/mypy
 	$(BIN)/lint-imports
+
+test: lint
 	$(PYTEST) -m "not slow" $(ARGS)
 
 test-slow: $(VENV)/.tools

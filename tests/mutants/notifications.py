@@ -35,6 +35,13 @@ MUTANTS: Final[Sequence[Mutant]] = (
         (f"{TESTS}::test_notification_waits_until_its_output_is_committed",),
     ),
     Mutant(
+        "run-of-a-notification-is-trusted",
+        "core/decide/runs/receivers.py",
+        "return delivered, *owned",
+        "return delivered, *decision.events",
+        ("core/machine/test_receiving_jobs.py::test_pods_are_untrusted_and_get_literal_values_in_every_try",),
+    ),
+    Mutant(
         "reload-repeats-an-overdue-event",
         HEALTH,
         "overdue_since=health.deadline if goes_on else -1",

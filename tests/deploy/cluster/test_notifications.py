@@ -5,6 +5,7 @@ import urllib.request
 
 import pytest
 
+from slimjobs.client import Client
 from tests.core.node.notifications.support.receiver import OK, OTHER_SECRET, SECRET, TOKEN, receiver, status
 from tests.deploy.cluster.support.machines import cluster
 from tests.support.nodes import SLIMJOBS, Node, node, slimjobs
@@ -71,6 +72,28 @@ def test_notifications_survive_the_leader(tmp_path):
         for hidden in (TOKEN, f":{ops.server_port}/", SECRET[6:], OTHER_SECRET[6:]):
             assert hidden.encode() not in content
     assert not any(VALUE.encode() in each.body for each in ops.requests)
+
+
+@pytest.mark.slow
+def test_receiving_job_runs_once_for_each_across_leaders(tmp_path):
+    file, inbox = tmp_path / "jobs.json", tmp_path / "inbox"
+    inbox.touch()
+    send = {"Command": ["/bin/sh", "-c", f"printenv SLIMFAAS_NOTIFICATION >> {inbox}"], "MaxQueuedJobs": 3}
+    jobs = {"broken": BROKEN | {"Notify": ["mail"]}, "send": send}
+    file.write_text(json.dumps({"Webhooks": {"mail": {"Job": "send"}}, "Configurations": jobs}))
+    with cluster(tmp_path, {}, SlimFaas__JobsConfigurationFile=str(file), SlimFaas__JobsConfiguration="") as running:
+        leader = running.until_ready()
+        one, _ = running.followers()
+        client = Client(f"http://127.0.0.1:{one.port}")
+        client.pause_queue("send")
+        runs = sorted(client.trigger("broken").id for _ in range(5))
+        until(lambda: "is full. Pending notifications: 2" in problems(one.port), "three are delivered")
+        leader.kill()
+        until(lambda: one.request("GET", "/runs")[0] == 200, "there is a leader")
+        client.resume_queue("send")
+        until(lambda: len(inbox.read_text().splitlines()) >= 5, "all have run")
+        assert len(list(client.runs(job="send"))) == 5
+    assert sorted(json.loads(line)["data"]["Id"] for line in inbox.read_text().splitlines()) == runs
 
 
 @pytest.mark.slow

@@ -48,7 +48,7 @@ from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed, QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.record import Event, Record
-from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, NOTIFICATION_OWNER, Rights
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Rights
 from slimjobs.eventlog.events.schedules import (
     Author,
     Plan,
@@ -404,7 +404,7 @@ class WhatIfSimulation:
             owner=event.owner if event.overrides.concurrency_key else "",
         )
         trigger = commands.Trigger((request,), **caller.as_fields())
-        replaces = event.retry_of is None and event.scheduled_at is None and event.owner != NOTIFICATION_OWNER
+        replaces = event.retry_of is None and event.scheduled_at is None
         decision = decide_trigger(
             self.state, trigger, self._limits, False, wall_ms, author=Author.INTERNAL, replaces=replaces
         )

@@ -68,7 +68,7 @@ def decide_delivery(
 
     def decide(limits: Limits) -> Decision | Refusal:
         share = limits.of(may_use_reserve=not has_public_sender)
-        return decide_trigger(state, Trigger((request,), internal=True), share, image_required, wall_ms, replaces=False)
+        return decide_trigger(state, Trigger((request,), internal=True), share, image_required, wall_ms)
 
     decision = limiter(decide)
     if isinstance(decision, QueueFull):

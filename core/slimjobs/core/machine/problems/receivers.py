@@ -12,9 +12,9 @@ from slimjobs.core.configuration.receivers import public_sender_errors
 from slimjobs.core.decide.runs.receivers import why_unusable
 from slimjobs.core.machine.problems.stalled_work import LISTED_PER_KIND
 from slimjobs.core.machine.problems.webhooks import BEHIND_MS
-from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.projections.queues.restrictions import is_halted
-from slimjobs.projections.state import State, queued_numbers
+from slimjobs.projections.state import State, queued_numbers, unpack_queued
 
 
 def receiver_problems(state: State, receivers: Mapping[str, str], image_required: bool, wall_ms: int) -> Iterator[str]:
@@ -26,23 +26,21 @@ def receiver_problems(state: State, receivers: Mapping[str, str], image_required
             continue
         for each in islice(public_sender_errors(definitions, {webhook: job}), LISTED_PER_KIND):
             yield f"Webhook '{webhook}' refuses the notifications of '{each.job}': {each.text}"
-        if state.health.of(job).failing:
-            yield f"Webhook '{webhook}': the last run of its job '{job}' failed"
         for name in (job, *definitions[job].group_of):
-            if is_halted(state, state.queues[name]):
-                yield f"Webhook '{webhook}': its job '{name}' cannot start, because its queue or pool is paused"
-            elif (oldest := min(_waiting_runs(state, name), default=None)) and wall_ms - oldest[0] >= BEHIND_MS:
-                yield (
-                    f"Webhook '{webhook}': a run of its job has not started for over {BEHIND_MS // 1000} s; "
-                    f"'slimjobs show {name}/{run_id_text(oldest[1])}' says why"
-                )
+            yield from (f"Webhook '{webhook}': {text}" for text in _run_problems(state, name, wall_ms))
 
 
-def _waiting_runs(state: State, job: str) -> Iterator[tuple[int, RunId]]:
-    """The first run of a job's queue and its admitted runs without an attempt, each with when it was enqueued."""
-    order = state.queues[job].order
-    for run in map(order.run_at, islice(order.after(-1), 1)):
-        yield queued_numbers(state.queued[run]).at, run
-    for active in state.active.values():
-        if active.job == job and not active.attempt and active.run not in state.groups:
-            yield active.enqueued_at, active.run
+def _run_problems(state: State, job: str, wall_ms: int) -> Iterator[str]:
+    queue = state.queues[job]
+    first_queued = {run: state.queued[run] for run in map(queue.order.run_at, islice(queue.order.after(-1), 1))}
+    active = [run for run in state.active.values() if run.job == job and run.run not in state.groups]
+    requeues = [unpack_queued(packed).requeues for packed in first_queued.values()] + [run.requeues for run in active]
+    if state.health.of(job).failing or any(requeues):
+        yield f"a run of its job '{job}' has failed"
+    waiting_since = {run: queued_numbers(packed).at for run, packed in first_queued.items()}
+    waiting_since |= {run.run: run.enqueued_at for run in active if not run.attempt}
+    if is_halted(state, queue):
+        yield f"its job '{job}' cannot start, because its queue or pool is paused"
+    elif late := [run for run, since in waiting_since.items() if wall_ms - since >= BEHIND_MS]:
+        show = f"slimjobs show {job}/{run_id_text(late[-1])}"
+        yield f"a run of its job has not started for over {BEHIND_MS // 1000} s; '{show}' says why"

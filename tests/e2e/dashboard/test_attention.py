@@ -44,7 +44,7 @@ def test_lines_are_those_of_status_and_failures_hide_no_pause(page, served):
     attention = card(page, "Needs attention")
     for text in ("paused is paused", "limited is limited to 1 slot", "The pool all is paused"):
         expect(attention.get_by_text(text)).to_be_visible()
-    attention.get_by_text("2 more").click()
+    attention.get_by_text("3 more").click()
     jobs = attention.locator("li p > a:first-child").all_inner_texts()
     assert sorted(jobs) == sorted(status["Jobs"]) == sorted(JOBS.keys() - {"fixed"})
     expect(attention.locator("li:has(a)")).to_have_count(len(jobs) + len(status["Problems"]))
@@ -69,6 +69,7 @@ def test_next_try_is_named_until_it_is_cancelled(page, served):
     visit(page, served.url)
     line = card(page, "Needs attention").locator("li", has_text="again")
     expect(line).to_contain_text(re.compile(r"Its next try is due in \d+ (min|h)"))
+    page.get_by_text("3 more").click()  # final failures come first
     line.get_by_role("link", name="Open failure").click()
     page.get_by_role("link", name="Open next try").click()
     expect(fact(page, "Retry of")).to_have_text(failed)

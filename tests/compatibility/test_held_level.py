@@ -73,3 +73,16 @@ def test_diff_ignores_what_the_held_level_leaves_out(tmp_path):
         [node] = nodes.values()
         wait_for(lambda: "quiet" in [each["Name"] for each in node.get("/jobs/status")["Definitions"]], "the new job")
         assert slimjobs("diff", str(file), SLIMJOBS_URL=node.url).stdout.startswith("no differences")
+
+
+@pytest.mark.slow
+def test_hook_waits_for_level_4(tmp_path):
+    archive = Archive(THIRD_RELEASE, "stopped.tar.gz")
+    file = archive.unpack(tmp_path) / "jobs.json"
+    configuration = json.loads(file.read_text())
+    configuration["Configurations"]["greet"]["Hook"] = {}
+    file.write_text(json.dumps(configuration))
+    with SLIMJOBS.open_archive(archive, tmp_path, SlimData__HoldEventLevel="true") as nodes:
+        [node] = nodes.values()
+        wait_for(lambda: "level 4 is required for Hook" in "".join(problems(node)), "the waiting configuration")
+        assert node.request("POST", "/hooks/greet", {}).status == 404

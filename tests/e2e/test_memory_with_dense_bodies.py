@@ -14,6 +14,7 @@ from tests.e2e.support.cgroups import POD_MIB
 from tests.e2e.support.dense_bodies import BATCH_BYTES, BODY_BYTES, Case, compact, filling
 from tests.e2e.support.limit_scenario import grant_access
 from tests.e2e.support.limited_cluster import LEADER, NAMES, LimitedCluster
+from tests.support.hook_senders import SECRET
 from tests.support.http_requests import try_request
 from tests.support.nodes import configuration
 
@@ -32,14 +33,14 @@ def plane(tmp_path_factory):
 @pytest.fixture
 def cluster(plane, tmp_path, record_property):
     with ExitStack() as stack:
-        cluster = LimitedCluster(plane, tmp_path, POD_MIB, stack, configuration(dense_bodies.JOBS))
+        cluster = LimitedCluster(plane, tmp_path, POD_MIB, stack, configuration(dense_bodies.JOBS), HOOK_SECRET=SECRET)
         cluster.lead_with(LEADER)
         yield cluster
         record_property("MiB", max(pod.take_peak_mib() for pod in cluster.groups.values()))
 
 
 def send(cluster, name, case, method="POST"):
-    response = try_request(cluster.nodes[name].port, method, case.target, case.body)
+    response = try_request(cluster.nodes[name].port, method, case.target, case.body, headers=case.headers)
     assert [pod.oom_kills for pod in cluster.groups.values()] == [0, 0, 0], (name, case.label, case.target)
     return response
 
@@ -71,6 +72,7 @@ def test_invalid_bodies_get_short_errors(cluster):
                 assert len(response.content) < 2 * MAX_ERROR_BYTES, case.label
 
     paths = cluster.nodes[LEADER].client.request("GET", "/openapi.json").body["paths"]
+    del paths["/hooks/{name}"]  # no JSON is invalid there
     junk = compact({"Args": filling(BODY_BYTES, 0, BODY_BYTES)})
     for path, operations in paths.items():
         target = re.sub(r"{\w+}", "a" * 16, path.replace("{name}", "w"))
@@ -92,6 +94,18 @@ def test_valid_bodies_are_refused_or_survive_a_restart(cluster, name):
     before = queued(cluster)
     restart(cluster)
     assert queued(cluster) == before > 0
+
+
+def test_hooks_accept_the_densest_bodies(cluster):
+    cases = [(name, case) for case in dense_bodies.hook_cases() for name in (LEADER, FOLLOWER)]
+    for name, case in cases:
+        response = send(cluster, name, case)
+        assert response.status in {202, UNKNOWN_OUTCOME}, (name, case.label, response.text)
+    with ThreadPoolExecutor(len(cases)) as pool:
+        statuses = {each.status for each in pool.map(lambda each: send(cluster, *each), cases)}
+    assert statuses <= {202, UNKNOWN_OUTCOME, *SHORT_OF_MEMORY}
+    settle(cluster)
+    assert queued(cluster) > 0
 
 
 def test_dense_bodies_at_all_nodes_at_once(cluster):

@@ -14,10 +14,11 @@ import pytest
 import trio
 
 from slimjobs.core.ports import NullAuthenticator
-from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Visibility
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Hook, Visibility
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.middleware.origins import OPEN_TO_OTHER_ORIGINS
 from slimjobs.http.middleware.trust import OTHER_ORIGIN, UNKNOWN_TOKEN
+from slimjobs.http.routes.hooks import HOOK_REFUSED
 from slimjobs.http.routes.table import ROUTES
 from tests.http.support.client import Client, Response, running
 from tests.http.support.live_node import FakeOrchestrator, node_with_history
@@ -95,6 +96,8 @@ ROUTE_CASES: Final[tuple[RouteCase, ...]] = (
     RouteCase("POST /jobs", "/jobs", 400, '[{"Name": "{job}", "Unknown": 1}]', chunked=True),
     RouteCase("POST /jobs", "/jobs", 202, '[{"Name": "open"}, {"Name": "{job}"}]'),
     RouteCase("POST /jobs", "/jobs", 400, '[{"Name": "{job}", "Unknown": 1}]'),
+    RouteCase("POST /hooks/{name}", "/hooks/{job}", 202, "[]"),
+    RouteCase("POST /hooks/{name}", "/hooks/{job}", 400, "{"),
     RouteCase("GET /job/{name}", "/job/{job}", 200),
     RouteCase("GET /job/{name}", "/job/{job}?limit=none", 400),
     RouteCase("GET /job/{name}/{id}", "/job/{job}/{run}", 200),
@@ -143,11 +146,14 @@ OPEN: Final = Definition(
     image="open:1",
     args=(VALUE,),  # from the template, as it is read
     environments=VARIABLES,
+    hook=Hook(),
     visibility=Visibility.PUBLIC,
     number_parallel_job=50,
     pod_template=TEMPLATE,
 )
-CLOSED: Final = Definition(image="closed:1", environments=VARIABLES, number_parallel_job=50, pod_template=TEMPLATE)
+CLOSED: Final = Definition(
+    image="closed:1", environments=VARIABLES, hook=Hook(), number_parallel_job=50, pod_template=TEMPLATE
+)
 
 
 @pytest.fixture
@@ -241,7 +247,8 @@ async def test_access_matrix(internal_client: Client, who: str, job: str) -> Non
         if response.status == 403:
             shown.add(response.json["detail"])
     detail = "Job 'closed' is private: only internal callers may use it."
-    assert shown == (set() if may else {f"{detail} {UNKNOWN_TOKEN}" if "authorization" in caller.headers else detail})
+    reason = f" {UNKNOWN_TOKEN}" if "authorization" in caller.headers else ""
+    assert shown == (set() if may else {detail + reason, HOOK_REFUSED.detail + reason})
 
 
 @pytest.mark.parametrize("who", CALLERS)

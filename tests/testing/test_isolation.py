@@ -10,7 +10,7 @@ import tempfile
 import pytest
 import trio
 
-from slimjobs.client import Client
+from slimjobs.client import Client, RequestRefused
 from slimjobs.testing import Simulation, SimulationError
 from tests.support.nodes import started
 from tests.support.processes import alive, descendants, until
@@ -42,6 +42,7 @@ def test_nothing_is_started_read_or_sent(tmp_path, monkeypatch, children):
             "Command": ["touch", tmp_path / "ran"],
             "Environments": [{"name": "PASSWORD", "valueFrom": {"file": secret}}],
             "DependsOn": ["service"],
+            "Hook": {"Signature": "GitHub", "SecretFile": secret},
             "Notify": [{"Webhook": "ops", "On": ["Succeeded"]}],
         }
         configuration = {
@@ -61,6 +62,8 @@ def test_nothing_is_started_read_or_sent(tmp_path, monkeypatch, children):
             assert simulation.client.wait(simulation.client.trigger("job")).succeeded
             assert len(simulation.notifications) == len(children()) == 1
             assert simulation.client.request("GET", "/jobs/status").body["Problems"] == []
+            with pytest.raises(RequestRefused, match="reads no secrets"):
+                simulation.client.request("POST", "/hooks/job")
         receiver.setblocking(False)
         with pytest.raises(BlockingIOError):
             receiver.accept()

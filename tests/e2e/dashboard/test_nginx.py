@@ -17,6 +17,7 @@ from playwright.sync_api import expect
 
 from slimjobs.client import Client, Connector
 from slimjobs.http.middleware.proxies import HIDDEN_PROXY
+from slimjobs.http.routes.hooks import HOOK_REFUSED
 from tests.e2e.dashboard.support.browser import confirm, press, visit
 from tests.e2e.dashboard.support.sign_in_service import sign_in_service
 from tests.support.nodes import node
@@ -133,6 +134,11 @@ def test_visitors_cannot_choose_their_name_or_groups(page, site):
         sign_in(page, site, user)
         shown = page.request.get(f"{site.url}whoami", headers=claims).json()
         assert (shown["Name"], shown["Role"]) == (f"{user}@example.com", role)
+
+
+def test_hooks_reach_the_node_without_a_sign_in_and_without_a_role(page, site):
+    response = page.request.post(f"{site.url}hooks/payroll", headers={"X-Auth-Request-Email": "alice@example.com"})
+    assert (response.status, response.json()["detail"]) == (403, HOOK_REFUSED.detail)
 
 
 def test_page_of_another_origin_cannot_use_the_cookie(page, site):

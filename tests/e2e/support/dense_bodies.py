@@ -6,18 +6,22 @@ from itertools import product
 from typing import NamedTuple
 
 from slimjobs.core.node.backups.document import checksum
+from tests.support.hook_senders import form, github
 
 BODY_BYTES, BATCH_BYTES = 256 << 10, 1 << 20
 MAX_RUNS = 10_000
 NAMES = ["".join(pair) for pair in product("abcdefghij", repeat=2)]
 WAITS = {"Image": "example/app:1", "Command": ["true"], "DependsOn": ["absent"], "Visibility": "Public"}
 DECLARED = {"Parameters": {name: {} for name in NAMES}}
+HOOK = {"When": {"/ref": "main"}, "Parameters": {"aa": "/last", "ab": "/values/999/a/b"}}
 JOBS = {
     "w": WAITS | DECLARED | {"TtlSecondsAfterFinished": 3600},
     "g": {"GroupOf": ["w"], "Visibility": "Public"} | DECLARED,
     "choice": WAITS | {"Parameters": {"A": {"Enum": [name * 100 for name in NAMES[:20]]}}},
     "choices": {"GroupOf": ["choice"], "Visibility": "Public"},
     "needy": WAITS | {"Parameters": {name: {"Required": True} for name in NAMES}},
+    "unsigned": WAITS | DECLARED | {"Hook": HOOK},
+    "signed": WAITS | DECLARED | {"Hook": HOOK | {"Signature": "GitHub", "SecretVariable": "HOOK_SECRET"}},
 }
 
 # Python shares strings of one character, so those of two cost the most.
@@ -36,6 +40,7 @@ class Case(NamedTuple):
     label: str
     target: str
     body: bytes
+    headers: dict | None = None
 
 
 def compact(value):
@@ -83,6 +88,19 @@ def invalid_cases(size):
         yield Case(f"batch of {label}", "/jobs", compact([values]))
         yield Case(f"backup of {label}", "/cluster/restore", backup(values))
         yield Case(f"schedule of {label} in a backup", "/cluster/restore", backup([{"Args": values}]))
+
+
+def hook_cases():
+    """Deliveries of nearly the largest size, each of which starts a run. In a form, punctuation takes three bytes."""
+    for label, value in (JUNK | {"wide text": "\N{ROCKET}" + "a" * 3000}).items():
+        for encode in (bytes, form):
+            count = (BATCH_BYTES - 300) // (len(encode(compact(value) + b",")) - len(encode(b"")))
+            yield from _deliveries(label, encode(compact({"ref": "main", "values": [value] * count, "last": 1})))
+    yield from _deliveries("keys", compact(dict.fromkeys(range(BATCH_BYTES // 10 - 1000), 0) | {"ref": "main"}))
+
+
+def _deliveries(label, body):
+    return Case(label, "/hooks/unsigned", body), Case(label, "/hooks/signed", body, github(body))
 
 
 def _id(*parts):

@@ -53,10 +53,12 @@ def test_origin_is_judged_as_the_browser_does(headers, expected):
     assert is_cross_origin({b"host": b"jobs.example.com", **headers}, "http") is expected
 
 
-def test_only_released_routes_are_open_to_other_origins():
+def test_only_triggers_and_released_routes_are_open_to_other_origins():
     paths = json.loads(RELEASED.read_text())["paths"]
     released = {(method.upper(), path) for path in paths for method in paths[path] if method in ("post", "delete")}
-    changing = {(method, path) for method, path in OPEN_TO_OTHER_ORIGINS if not path.startswith("/dry-run/")}
+    changing = {
+        (method, path) for method, path in OPEN_TO_OTHER_ORIGINS if not path.startswith(("/dry-run/", "/hooks/"))
+    }
     assert {(method, path) for method, path in released if not path.startswith("/cluster")} == changing
 
 

@@ -1,4 +1,7 @@
-"""Gives a node the webhooks of its configuration, and reads their URLs and secrets again every second."""
+"""Gives a node the webhooks of its configuration, and reads their URLs and secrets again every second.
+
+It also checks the secrets of incoming hooks, so that a missing one is reported before a delivery is refused.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +15,7 @@ from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.configuration_source import ConfigurationSource
 from slimjobs.core.node.notification_links import NotificationLinks
 from slimjobs.core.node.program import Node
+from slimjobs.eventlog.events.definitions import Hook
 
 if TYPE_CHECKING:
     from slimjobs.core.node.notifications.sender import WebhookSender
@@ -35,12 +39,17 @@ class WebhookTask:
     def _configured(self) -> Webhooks:
         return {} if self._source.configuration is None else self._source.configuration.webhooks
 
+    @property
+    def _signed_hooks(self) -> dict[str, Hook]:
+        jobs = {} if self._source.configuration is None else self._source.configuration.definitions
+        return {name: job.hook for name, job in jobs.items() if job.hook is not None and job.hook.signature}
+
     async def run(self) -> None:
         """Follow the configuration and the files that it names, until cancelled."""
         try:
             while True:
                 await self._reload()
-                if self._source.file is None and not self._loaded:
+                if self._source.file is None and not self._loaded and not self._signed_hooks:
                     return
                 await trio.sleep(POLL_SECONDS)
         finally:
@@ -66,6 +75,10 @@ class WebhookTask:
                 self._sender = WebhookSender(self._node.history, self._links, lambda: self._node.wall_ms)
             problems = () if self._sender is None else await self._sender.reload(webhooks)
             self._loaded = webhooks
+            if hooks := self._signed_hooks:
+                from slimjobs.core.node.hook_secrets import secret_problems  # most nodes never need it
+
+                problems += await trio.to_thread.run_sync(secret_problems, hooks)
             if (loaded := webhooks_loaded(webhooks, problems)) != self._reported:
                 self._reported = loaded
                 self._node.report_webhooks(loaded)

@@ -19,7 +19,7 @@ from slimjobs.http.routes.trigger_bodies import read_trigger
 _FORM_FIELD: Final = b"payload="
 """GitHub's default is a form with only this field. `Content-Type` is no help: `curl -d` labels JSON as a form too."""
 
-_FORM_CHUNK_BYTES: Final = 16 << 10
+_FORM_CHUNK_BYTES: Final = 4 << 10
 _ESCAPE_BYTES: Final = len(r"\u0041")  # the most that one byte of a string takes in JSON
 
 Values = Mapping[str, msgspec.Raw]

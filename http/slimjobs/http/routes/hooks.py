@@ -23,7 +23,7 @@ from slimjobs.http.server.budgets import scanning_bytes
 
 _PATH: Final = re.compile("/+hooks/(?P<name>[^/]+)/?")
 
-_FORBIDDEN: Final = Forbidden(
+HOOK_REFUSED: Final = Forbidden(
     "The job has no hook that this request may use. A hook with a Signature needs a valid one, and any other needs the "
     "right to trigger the job."
 )
@@ -75,7 +75,7 @@ async def deliver(api: ApiContext, context: RequestContext, arguments: RouteArgu
     hook = version.definition.hook
     is_public = version.name == job and not version.is_private
     if (hook is None or hook.signature is None) and not (is_public or context.rights.covers(job)):
-        return refusal_response(_FORBIDDEN, context.path)
+        return refusal_response(HOOK_REFUSED, context.path)
     if hook is None:
         return plain_problem(404, f"No job '{job}' with a Hook is defined.", context.path)
 
@@ -83,7 +83,7 @@ async def deliver(api: ApiContext, context: RequestContext, arguments: RouteArgu
 
     sender = await deliveries.authenticate(api, context, arguments, hook, version.definition)
     if sender is None:
-        return refusal_response(_FORBIDDEN, context.path)
+        return refusal_response(HOOK_REFUSED, context.path)
     try:
         trigger = await deliveries.read_delivery(api, sender, arguments, hook, version.definition)
     except BadBody as error:  # `Route` would hide it from an external caller, even one with a valid signature

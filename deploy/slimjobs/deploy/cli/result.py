@@ -15,7 +15,7 @@ from slimjobs.deploy.cli.filters import HistoryFilter
 from slimjobs.deploy.cli.history_location import open_source
 from slimjobs.deploy.cli.history_source import HistorySource
 from slimjobs.deploy.cli.latest_run import run_or_latest
-from slimjobs.deploy.cli.options import LogLocation, history_options, json_option
+from slimjobs.deploy.cli.options import LogLocation, json_option, url_or_directory_options
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable
 
@@ -23,7 +23,7 @@ from slimjobs.deploy.streams import print_stderr, printable
 @click.command("result")
 @click.argument("name", metavar="NAME|[NAME/]ID")
 @json_option
-@history_options
+@url_or_directory_options  # no --archive, which has digests in the place of results
 def show_result(name: str, url: str, directory: LogLocation | None, as_json: bool) -> None:
     """Print only the result of a run; exit 1 if it has none.
 
@@ -127,5 +127,5 @@ def _repetition(source: HistorySource, item: JobRun, group: JobRun) -> JobRun | 
 
 
 def _read(source: HistorySource, run_id: str | None) -> JobRun | None:
-    row = None if run_id is None else source.run_without_waits(run_id)
+    row = None if run_id is None else source.run(run_id)
     return None if row is None else JobRun(row)

@@ -15,7 +15,7 @@ from tests.e2e.dashboard.support.showcase import TOKEN, showcase
 
 IMAGES = Path(__file__).parents[3] / "docs" / "images"
 DOCUMENTED = {
-    "overview": ("light", 1280, 1140),
+    "overview": ("light", 1280, 1070),
     "job": ("dark", 1280, 1003),
     "runs": ("light", 1280, 390),
     "run": ("light", 1280, 662),

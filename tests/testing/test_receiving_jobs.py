@@ -40,7 +40,8 @@ def test_run_starts_at_once_and_its_retries_repeat_the_message(simulation, recei
         run = admin.wait(client.retry(run))
     events = [each.raw for each in admin.events(job="send", types="RunEnqueued")][-3:]
     assert [each["Owner"] for each in events] == ["(notification)", "(notification)", "ops"]
-    assert [json.loads(each["Overrides"]["Environments"][0]["Value"]) for each in events] == [sent.body] * 3
+    assert [json.loads(each["Overrides"]["Environments"][0]["value"]) for each in events] == [sent.body] * 3
+    assert "SPACE" not in str([each.raw for each in operator.events(job="send", types="RunEnqueued")])
 
 
 def test_role_cannot_forge_a_notification(simulation):

@@ -51,6 +51,13 @@ def file(tmp_path):
     return tmp_path / "jobs.yaml"
 
 
+def test_job_of_a_webhook_is_shown(file):
+    text = "Configurations: {one: {}, two: {}}\nWebhooks: {mail: {Job: one}}"
+    file.write_text(text)
+    changed = run(text.replace("Job: one", "Job: two"), "--against", file)
+    assert changed == (1, 'webhook mail: Changed\n  Job: "one" -> "two"\n')
+
+
 def test_changes_are_listed_by_field(file):
     assert run(JOBS.replace("1Gi", "1024Mi"), "--against", file) == (0, "no differences\n")
     changed = JOBS.replace("Times: 2", "Times: 3").replace("import:", "load:").replace("Slots: 1", "Slots: 2")

@@ -121,7 +121,8 @@ def test_hanging_receiver_delays_nothing(tmp_path):
 
 def test_check_warns_of_unusable_and_unsigned_webhooks(tmp_path):
     webhooks = {"ops": {"UrlFile": str(tmp_path / TOKEN)}, "chat": {"Url": "https://localhost/", "Format": "Slack"}}
-    checked = slimjobs("check", "-", "--json", stdin=json.dumps({"Webhooks": webhooks}))
+    sections = {"Webhooks": webhooks | {"mail": {"Job": "send"}}, "Configurations": {"send": BROKEN}}
+    checked = slimjobs("check", "-", "--json", stdin=json.dumps(sections))
     assert json.loads(checked.stdout)["Warnings"] == [
         "the webhook ops cannot be used here: its UrlFile cannot be read: No such file or directory",
         "the webhook ops has no secret, so its requests are not signed",

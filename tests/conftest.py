@@ -1,12 +1,14 @@
-"""Makes the fast tests independent of the machine's speed."""
+"""Makes the tests independent of the machine's speed, and removes overhead that all of them would have."""
 
 from __future__ import annotations
 
+import gc
 import inspect
 import os
 from pathlib import Path
 
 import pytest
+import structlog
 from hypothesis import HealthCheck, settings
 
 from tests.timing import run_with_idle_clock
@@ -25,6 +27,20 @@ pytest.register_assert_rewrite(
 
 settings.register_profile("untimed", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("untimed")
+
+# By default, rich draws each logged traceback with its local variables, which takes over a second.
+structlog.dev.ConsoleRenderer.get_active().exception_formatter = structlog.dev.plain_traceback
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    """Hide the modules and test cases from the garbage collector. They stay until the end, and slow each full pass."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 @pytest.hookimpl(tryfirst=True)  # pytest-trio uses the first marker, and adds its own

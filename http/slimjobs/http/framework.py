@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextvars import ContextVar
-from functools import partial
+from functools import cache, partial
 from typing import Final
 
 import structlog
@@ -11,7 +11,7 @@ from quart import Response, request
 from quart_trio import QuartTrio
 from quart_trio.wrappers import TrioResponse
 from werkzeug.exceptions import HTTPException, MethodNotAllowed, NotFound
-from werkzeug.routing import BaseConverter, PathConverter
+from werkzeug.routing import BaseConverter, Map, PathConverter
 
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import DETAILS, plain_problem, too_large
@@ -43,28 +43,37 @@ class NoAction(BaseConverter):
     part_isolating = True
 
 
+@cache
+def _url_map() -> Map:
+    """The rules of all routes. Compiling them is most of the work of creating an application, so they are shared."""
+    app = QuartTrio("slimjobs.http", static_folder=None)
+    app.url_map.merge_slashes = False  # the path after a job's name belongs to the caller
+    app.url_map.strict_slashes = False  # any path may end in a slash, as in SlimFaas
+    app.url_map.converters = {**app.url_map.converters, "path": AnyPath, "run": NoAction}
+    for route in ROUTES:
+        if route not in triggers.group.routes:
+            rule = route.path.replace("/runs/{id}", "/runs/{run:id}").replace("{", "<").replace("}", ">")
+            app.add_url_rule(rule, route.name, methods=[route.method])
+    # `application` handles triggers. Their rules are here only so that OPTIONS and 405 list POST in `Allow`.
+    for rule in triggers.URL_RULES:
+        app.add_url_rule(rule, "trigger", methods=["POST"])
+    return app.url_map
+
+
 class QuartApp(QuartTrio):
     """Quart without static files, sessions and response timeouts."""
 
     def __init__(self, api: ApiContext) -> None:
         super().__init__("slimjobs.http", static_folder=None)
         self._api = api
-        self.url_map.merge_slashes = False  # the path after a job's name belongs to the caller
-        self.url_map.strict_slashes = False  # any path may end in a slash, as in SlimFaas
-        self.url_map.converters = {**self.url_map.converters, "path": AnyPath, "run": NoAction}
+        self.url_map = _url_map()
         self.max_body_bytes = max(api.settings.max_body_bytes, api.settings.max_batch_bytes)
         self.config["MAX_CONTENT_LENGTH"] = self.max_body_bytes
         self.config["BODY_TIMEOUT"] = BODY_SECONDS
         # A response may last as long as its client keeps reading; the server's write timeout bounds it.
         self.config["RESPONSE_TIMEOUT"] = None
         self.register_error_handler(HTTPException, self._http_problem)
-        for route in ROUTES:
-            if route not in triggers.group.routes:
-                rule = route.path.replace("/runs/{id}", "/runs/{run:id}").replace("{", "<").replace("}", ">")
-                self.add_url_rule(rule, route.name, partial(self._dispatch, route), methods=[route.method])
-        # `application` handles triggers. Their rules are here only so that OPTIONS and 405 list POST in `Allow`.
-        for rule in triggers.URL_RULES:
-            self.add_url_rule(rule, "trigger", _not_found, methods=["POST"])
+        self.view_functions.update({route.name: partial(self._dispatch, route) for route in ROUTES}, trigger=_not_found)
 
     # From version 0.23 on, Quart passes its context as the first argument of this method and the next.
     async def make_default_options_response(self, *_: object) -> Response:

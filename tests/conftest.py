@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import inspect
 import os
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -43,11 +44,15 @@ def pytest_collection():
         gc.enable()
 
 
-@pytest.hookimpl(tryfirst=True)  # pytest-trio uses the first marker, and adds its own
+@pytest.hookimpl(tryfirst=True)  # before `-m` selects, and before pytest-trio adds its own marker
 def pytest_collection_modifyitems(items):
+    cases = Counter()
     for item in items:
-        is_fast = not (item.get_closest_marker("slow") or item.path.is_relative_to(E2E))
-        if is_fast and inspect.iscoroutinefunction(item.obj):
+        if (marker := item.get_closest_marker("slow_after")) and not item.get_closest_marker("slow"):
+            cases[item.function] += 1
+            if cases[item.function] > marker.args[0]:
+                item.add_marker(pytest.mark.slow)
+        if inspect.iscoroutinefunction(item.obj) and not item.path.is_relative_to(E2E):
             item.add_marker(pytest.mark.trio(run=run_with_idle_clock))
 
 

@@ -1,4 +1,4 @@
-"""Time in the fast tests, whose results must not depend on the speed or the load of the machine."""
+"""Time in the tests, whose results must not depend on the speed or the load of the machine."""
 
 from __future__ import annotations
 

@@ -142,6 +142,7 @@ def test_log_has_every_released_event(archive, tmp_path):
         assert differences(events, logged_events(tmp_path / name), name) == []
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("archive", TIERED_ARCHIVES)
 def test_commands_print_released_results(archive, tmp_path):
     archive.unpack(tmp_path)
@@ -150,6 +151,7 @@ def test_commands_print_released_results(archive, tmp_path):
         SLIMJOBS.assert_prints(archive.expected["commands"], "--directory", tmp_path / name)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("archive", TIERED_ARCHIVES)
 def test_nodes_serve_released_data_and_run_new_jobs(archive, tmp_path):
     with SLIMJOBS.open_archive(archive, archive.unpack(tmp_path)) as nodes:

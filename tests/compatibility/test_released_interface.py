@@ -334,6 +334,7 @@ def test_openapi_document_only_grows(release, shared_node):
     assert breaking_changes(release.load("openapi.json"), shared_node.get("/openapi.json")) == []
 
 
+@pytest.mark.slow_after(1)
 def test_every_route_works_with_every_parameter_and_field(release, tmp_path):
     with SLIMJOBS.serve(tmp_path / "node", SlimFaas__JobsConfiguration=json.dumps(JOBS)) as node:
         client = ReleasedClient(node.wait_until_ready(), release)

@@ -121,6 +121,7 @@ def test_log_metrics_are_never_summed(title: str, expression: str) -> None:
     assert {innermost[name] for name in log_series} <= {"max"}
 
 
+@pytest.mark.slow
 def test_log_counters_survive_a_restart(tmp_path: Path) -> None:
     accepted = f'{PREFIX}accepted_total{{definition="quick"}} 2.0'.encode()
     for runs in (2, 0):

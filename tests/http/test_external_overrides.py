@@ -166,6 +166,7 @@ async def shown_after(service, outcome):
     return run, await everything_shown(service.internal, run), await everything_shown(service.external, run)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("outcome", [Rejected, Unavailable])
 @pytest.mark.parametrize(
     "message",

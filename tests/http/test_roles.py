@@ -80,6 +80,7 @@ async def test_whoami_and_the_actor_have_the_role(clients):
     assert (caller["Kind"], caller["User"], caller["Role"]) == ("Internal", "trigger", "trigger")
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("job", "overrides", "is_allowed"),
     [

@@ -102,6 +102,7 @@ async def test_response_that_began_before_a_write_is_not_shared_after_it(clock, 
     assert reads.builds == 2
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("seed", range(5))
 async def test_no_response_is_older_than_its_request_however_late_read_indexes_arrive(clock, reads, seed):
     chance = random.Random(seed)

@@ -227,6 +227,7 @@ def test_matrix_covers_all_job_routes() -> None:
     } - internal_only
 
 
+@pytest.mark.slow_after(3)
 @pytest.mark.parametrize("job", ["open", "closed"])
 @pytest.mark.parametrize("who", CALLERS)
 async def test_access_matrix(internal_client: Client, who: str, job: str) -> None:

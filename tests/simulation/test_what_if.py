@@ -18,6 +18,7 @@ def committed_records(seed):
     return [(entry.index, decode_record(entry.payload)) for entry in entries if entry.kind is EntryKind.RECORD]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 10))])
 def test_unchanged_configuration_reproduces_admissions(seed):
     assert check_reproduced(committed_records(seed)) > 0

@@ -59,6 +59,7 @@ def test_limits_are_never_exceeded(steps: list[tuple[int, int, int]]) -> None:
         assert all(len(queue.finished) <= SMALL.finished_jobs for queue in state.queues.values())
 
 
+@pytest.mark.slow_after(4)
 @pytest.mark.parametrize("seed", range(25))
 def test_long_history_keeps_invariants(seed: int) -> None:
     builder, rng = LogBuilder(SMALL), random.Random(seed)

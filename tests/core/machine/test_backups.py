@@ -49,6 +49,7 @@ def backups() -> tuple[Backup, Backup]:
     return older, newer
 
 
+@pytest.mark.slow_after(3)
 @pytest.mark.parametrize("seed", range(20))
 def test_newest_backup_restored_once_across_failovers(backups: tuple[Backup, Backup], seed: int) -> None:
     older, newer = backups

@@ -24,7 +24,7 @@ def run_scenario(seed: int) -> Chaos:
     return chaos
 
 
-@pytest.mark.parametrize("seed", seeds(SEEDS, fast=2))
+@pytest.mark.parametrize("seed", seeds(SEEDS, fast=1))
 def test_invariants_hold_under_random_faults(seed: int) -> None:
     run_scenario(seed)
 

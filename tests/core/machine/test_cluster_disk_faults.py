@@ -249,6 +249,7 @@ def test_snapshot_without_space_is_skipped() -> None:
     assert_durable_and_converged(world, *range(1, 24))
 
 
+@pytest.mark.slow
 def test_chunks_without_space_are_resent() -> None:
     world = three_nodes(FREQUENT_SNAPSHOTS)
     leader, away = leader_of(world), followers(world)[0]
@@ -470,7 +471,7 @@ def run_scenario(seed: int) -> DiskChaos:
     return chaos
 
 
-@pytest.mark.parametrize("seed", seeds(SEEDS, fast=2))
+@pytest.mark.parametrize("seed", seeds(SEEDS, fast=1))
 def test_invariants_hold_under_disk_faults(seed: int) -> None:
     run_scenario(seed)
 

@@ -753,6 +753,7 @@ def test_leader_without_quorum_deletes_no_orphan() -> None:
 # Snapshots ----------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_snapshot_download_resumes_after_partition() -> None:
     world = three_nodes(FREQUENT_SNAPSHOTS)
     away, here = followers(world)
@@ -903,6 +904,7 @@ def complete_runs(world: ClusterWorld, runs: range) -> None:
 
 
 # A rolling update takes the next node away as soon as this one is ready.
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(("missed_runs", "lost"), [(50, messages.SnapshotChunk), (1, Append)], ids=["snapshot", "log"])
 def test_returning_voter_not_ready_until_caught_up(missed_runs: int, lost: type[messages.PeerMessage]) -> None:
     world = three_nodes(FREQUENT_SNAPSHOTS)

@@ -97,6 +97,7 @@ def test_scenario_completes_without_crash() -> None:
     assert len(world.disk.history) > 20
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("durable", [False, True], ids=["before it is durable", "after"])
 @pytest.mark.parametrize("settings", [MachineSettings(), FREQUENT_SNAPSHOTS], ids=["one log", "snapshots"])
 def test_crash_at_any_write_loses_and_repeats_nothing(settings: MachineSettings, durable: bool) -> None:
@@ -209,7 +210,7 @@ class RandomDriver:
         self.world.call(trigger(*numbers, job=job, key=key))
 
 
-@pytest.mark.parametrize("block", seeds(10, fast=2))
+@pytest.mark.parametrize("block", seeds(10, fast=1))
 def test_invariants_hold_in_random_order(block: int) -> None:
     for seed in range(20 * block, 20 * block + 20):
         driver = RandomDriver(seed)

@@ -46,6 +46,7 @@ def command(served, monkeypatch, capfd, tmp_path):
     return run
 
 
+@pytest.mark.slow
 def test_refusal_without_a_token_names_the_variable(command, monkeypatch):
     monkeypatch.delenv("SLIMJOBS_TOKEN")
     refusal, advice = command("run greet", code=1).err.splitlines()
@@ -106,6 +107,7 @@ def test_output_of_a_group_points_to_its_items(served, command):
         assert "greet/" in command(advice.removeprefix("slimjobs ")).out
 
 
+@pytest.mark.slow
 def test_waiting_reports_every_failed_try(command):
     out, err = command("run --wait flaky", code=1)
     assert len(set(re.findall(r"(?m)^flaky/(\w+) exited with 7$", err))) == 2

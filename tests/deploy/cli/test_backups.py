@@ -35,6 +35,7 @@ def add(running: Node, expression: str, **more: Any) -> str:
     return created
 
 
+@pytest.mark.slow
 def test_schedules_are_restored_after_log_loss(tmp_path: Path, backup_settings: Mapping[str, str]) -> None:
     folder = tmp_path / "backup"
     with node(tmp_path / "data", REPORT, **backup_settings) as running:
@@ -53,6 +54,7 @@ def test_schedules_are_restored_after_log_loss(tmp_path: Path, backup_settings: 
     assert (folder / NAME).exists()
 
 
+@pytest.mark.slow
 def test_damaged_backup_is_kept_and_reported(tmp_path: Path, backup_settings: Mapping[str, str]) -> None:
     file = tmp_path / "backup" / NAME
     file.parent.mkdir()

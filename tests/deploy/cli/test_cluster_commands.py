@@ -73,6 +73,7 @@ async def test_status_json_equals_the_response(service: MemoryService, url: str)
     assert (result.returncode, json.loads(result.stdout)["Leader"]) == (1, "")
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("condition", "code", "message"),
     [("Copying", 1, "of b is incomplete"), ("Unavailable", 1, "of b cannot be written"), ("Gaps", 0, "of b has gaps")],

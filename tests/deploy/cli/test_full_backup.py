@@ -102,6 +102,7 @@ def service_that_sends(content):
         yield server.url
 
 
+@pytest.mark.slow
 def test_everything_is_back_after_all_volumes_are_lost(original, backup, tmp_path):
     (tmp_path / "lost+found").mkdir()
     done = recover(backup, tmp_path, "--json")

@@ -46,6 +46,7 @@ def command(served, monkeypatch, capfd, tmp_path):
     return run
 
 
+@pytest.mark.slow
 def test_failed_items_are_listed_with_commands_that_work(served, command):
     Path("items").write_text("one\nbad\nthree\n")
     out, err = command("run --items items --param SIZE=9 --wait album", code=1)

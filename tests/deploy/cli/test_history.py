@@ -73,6 +73,7 @@ def names(result):
     return [f"{row['Job']}/{row['Id']}" for row in json.loads(result.stdout)]
 
 
+@pytest.mark.slow
 def test_failed_shows_reason_caller_and_output(command, past):
     result = command("history", "--failed", "--since", "12h", TZ="Asia/Tokyo")
     assert (result.returncode, result.stderr) == (0, "")

@@ -77,6 +77,7 @@ def test_command_memory_does_not_grow_with_the_log(logs, command):
     assert long - short < GROWTH_MIB
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("limit", [1, 250])
 def test_audit_in_parts_equals_one_pass(tmp_path, monkeypatch, capfd, limit):
     write_log(tmp_path, 60)

@@ -65,6 +65,7 @@ def test_recover_from_snapshot_keeps_runs(tmp_path: Path) -> None:
         assert [after.row("long", run)["PositionInQueue"] for run in queued[1:]] == list(range(1, len(queued)))
 
 
+@pytest.mark.slow
 def test_recovering_twice_is_harmless(tmp_path: Path) -> None:
     with node(tmp_path, DEFINITIONS, SlimData__Name="a") as before:
         ended = before.ready().trigger("short")

@@ -97,6 +97,7 @@ def test_replay_retries_after_compaction(tmp_path: Path) -> None:
         assert retry_if_compacted(lambda: len(deque(next(stale, open_replayer(tmp_path))))) > 0
 
 
+@pytest.mark.slow
 def test_job_names_are_case_insensitive(compacting: Node) -> None:
     run = compacting.trigger("long")
     directory = ("--directory", str(compacting.directory))

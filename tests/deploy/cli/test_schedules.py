@@ -48,6 +48,7 @@ def test_declared_schedules_follow_their_file(tmp_path: Path) -> None:
         until(lambda: schedules(running) == [], "they are gone")
 
 
+@pytest.mark.slow
 def test_schedules_survive_a_kill(tmp_path: Path) -> None:
     with node(tmp_path / "data", {"report": {"Command": ["/bin/true"]}}) as running:
         created = running.ready().client.request("POST", "/job-schedules/report", {"Schedule": "@yearly"}).body["Id"]

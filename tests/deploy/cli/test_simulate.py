@@ -66,6 +66,7 @@ def test_timeline_fits_the_terminal():
     assert "load ...####x........\nsync ..#.~~~~#.#.#.##\n" in output
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("given", "options", "kind", "count"),
     [

@@ -82,6 +82,7 @@ def recorded_runs(directory: Path, word: str) -> list[str]:
 # What it shows --------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_demo_survives_the_leaders_death(tmp_path: Path) -> None:
     unrelated = {
         "SlimFaas__Orchestrator": "Kubernetes",

@@ -76,6 +76,7 @@ def until_waits(running: Node, run_id: str, reason: str) -> None:
 # Scaling --------------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_service_is_scaled_up_for_a_waiting_run(tmp_path: Path) -> None:
     port = free_port()
     with node_with_service(tmp_path, service_definition(tmp_path, port, GATED)) as running:
@@ -122,6 +123,7 @@ def test_dead_service_is_restarted(tmp_path: Path) -> None:
             until_started(tmp_path, starts + 1)
 
 
+@pytest.mark.slow
 def test_occupied_port_is_a_wait_reason(tmp_path: Path) -> None:
     port = free_port()
     with node_with_service(tmp_path, service_definition(tmp_path, port)) as running:

@@ -63,6 +63,7 @@ def queued(running: Node, job: str) -> int:
     return int(found["Queued"]) + int(found["Occupied"])
 
 
+@pytest.mark.slow
 def test_full_disk_refuses_only_writes(tmp_path: Path) -> None:
     with node(tmp_path, DEFINITIONS, **LARGE_QUEUE) as running:
         first = running.trigger("long")

@@ -127,6 +127,7 @@ def names(node: Node) -> list[str]:
     return [row["Name"] for row in node.ready().client.request("GET", "/cluster").body["Members"]]
 
 
+@pytest.mark.slow
 def test_single_pod_founds_its_cluster(api: PodApiServer, tmp_path: Path) -> None:
     api.respond_with(stateful_set(1))
     with pod("slimjobs-0", tmp_path / "data", api.service_account, api.environment) as node:

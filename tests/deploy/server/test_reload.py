@@ -27,6 +27,7 @@ def definition(running: Node) -> Mapping[str, Any]:
     return found
 
 
+@pytest.mark.slow
 def test_changed_cap_affects_only_admissions(tmp_path: Path) -> None:
     file = tmp_path / "jobs.json"
     file.write_text(job(1))

@@ -91,6 +91,7 @@ def test_job_may_end_while_no_node_runs(tmp_path: Path, address: str) -> None:
             assert second.row("patient", run_id)["Attempts"] == 1
 
 
+@pytest.mark.slow
 def test_killed_runners_jobs_are_retried(tmp_path: Path, address: str) -> None:
     jobs = gated_job(tmp_path)
     with node(tmp_path / "data", jobs, SlimFaas__Runner=address) as serving:
@@ -109,6 +110,7 @@ def test_killed_runners_jobs_are_retried(tmp_path: Path, address: str) -> None:
             assert "NodeLost" in str(row["Events"])
 
 
+@pytest.mark.slow
 def test_run_waits_for_the_runner(tmp_path: Path, address: str) -> None:
     (tmp_path / "go").touch()
     with node(tmp_path / "data", gated_job(tmp_path), SlimFaas__Runner=address) as serving:
@@ -120,6 +122,7 @@ def test_run_waits_for_the_runner(tmp_path: Path, address: str) -> None:
             assert attempts(tmp_path) == 1
 
 
+@pytest.mark.slow
 def test_two_services_share_a_runner(tmp_path: Path, address: str) -> None:
     jobs = gated_job(tmp_path)
     with (
@@ -135,6 +138,7 @@ def test_two_services_share_a_runner(tmp_path: Path, address: str) -> None:
         assert attempts(tmp_path) == 2
 
 
+@pytest.mark.slow
 def test_output_needs_the_runner(tmp_path: Path, address: str) -> None:
     jobs = {"echo": {"Command": ["/bin/echo", "hello"]}}
     with node(tmp_path / "data", jobs, SlimFaas__Runner=address) as serving:
@@ -194,6 +198,7 @@ def test_runner_logs_its_address(tmp_path: Path, address: str) -> None:
         assert (message["runner"], message["pid"], message["directory"]) == (address, running.pid, str(tmp_path))
 
 
+@pytest.mark.slow
 def test_runner_works_on_a_loopback_port(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as probe:
         address = f"127.0.0.1:{probe.getsockname()[1]}"
@@ -225,6 +230,7 @@ def test_locked_directory_exits_3(tmp_path: Path, address: str, by: str) -> None
         assert result.stderr == message
 
 
+@pytest.mark.slow
 def test_runner_stops_while_waiting_for_the_lock(tmp_path: Path, address: str) -> None:
     with runner(tmp_path, address):
         settings = {"SlimData__Directory": str(tmp_path), "SlimFaas__Runner": f"{address}.another"}

@@ -73,6 +73,7 @@ def status(port, source, method, path, headers=()):
         return response.status
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("mesh", SIDECARS)
 @pytest.mark.parametrize(
     "headers",

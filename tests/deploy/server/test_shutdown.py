@@ -23,6 +23,7 @@ STUBBORN: Definitions = {
 }
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_signal_stops_node_and_jobs(tmp_path: Path, number: signal.Signals) -> None:
     with node(tmp_path, LONG, SlimFaas__GraceSeconds="3600") as running:
@@ -130,6 +131,7 @@ def test_second_signal_exits_immediately(tmp_path: Path) -> None:
         until(lambda: not any(alive(pid) for pid in children), "its children are gone")
 
 
+@pytest.mark.slow
 def test_no_process_outlives_a_killed_node(tmp_path: Path) -> None:
     with node(tmp_path, {**LONG, **STUBBORN}) as running:
         for job in ("long", "stubborn"):

@@ -60,18 +60,21 @@ def test_missing_configuration_file_is_named(tmp_path: Path) -> None:
     assert f"the file {tmp_path}/jobs.json cannot be read: No such file or directory" in result.stderr
 
 
+@pytest.mark.slow
 def test_two_configuration_sources_are_an_error(tmp_path: Path) -> None:
     result = serve(tmp_path / "data", SlimFaas__JobsConfiguration="{}", SlimFaas__JobsConfigurationFile="jobs.json")
     assert result.returncode == 2
     assert "are both set; set only one" in result.stderr
 
 
+@pytest.mark.slow
 def test_unknown_setting_gets_a_suggestion(tmp_path: Path) -> None:
     with node(tmp_path / "data", SlimFaas__MaxQueuedJob="5") as started:
         warning = "slimjobs: SlimFaas__MaxQueuedJob: unknown setting, ignored; did you mean 'SlimFaas__MaxQueuedJobs'?"
         assert started.ready().logged(warning)
 
 
+@pytest.mark.slow
 def test_dependencies_on_kubernetes_are_a_warning(tmp_path: Path) -> None:
     write_kubeconfig(tmp_path / "kubeconfig", "http://127.0.0.1:1", user={})
     services = {name: {"Command": ["true"], "ReadyPort": 8081} for name in ("web", "db")}
@@ -180,6 +183,7 @@ def used_directory(directory: Path) -> Path:
     return next(iter(sorted(directory.glob("segment-*.log"))))
 
 
+@pytest.mark.slow
 def test_flipped_byte_names_segment_and_offset(tmp_path: Path) -> None:
     segment = used_directory(tmp_path)
     content = bytearray(segment.read_bytes())
@@ -292,6 +296,7 @@ def test_node_survives_a_closed_stderr(tmp_path: Path) -> None:
         assert process.wait(TIMEOUT_SECONDS) == 0
 
 
+@pytest.mark.slow
 def test_node_stops_before_it_is_ready(tmp_path: Path) -> None:
     with node(tmp_path) as started:
         until(lambda: (tmp_path / "lock").exists() or not started.is_running, "it has its directory")

@@ -78,6 +78,7 @@ def test_job_that_keeps_no_output_stores_none_by_default(keys, days):
     assert [store_output_days(definition, level) for level in (3, 4)] == [0, days]
 
 
+@pytest.mark.slow
 def test_stored_output_is_for_internal_callers_until_it_is_deleted(served):
     warnings = []
     client = Client(served.url, on_warning=warnings.append)
@@ -134,6 +135,7 @@ def test_follower_that_has_passed_the_limit_resumes_without_gap_or_repeat(served
     assert (re.subn(r"(?m)^\S+Z ", "", text), gaps) == ((WHOLE, 10000 * timestamps), [])
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("marker", [b"", b"\r\n\r\n"])
 def test_tail_that_breaks_before_its_first_byte_has_a_notice(served, marker):
     run, notices = served.client.wait(served.client.trigger("count", ["3"])).ref, []

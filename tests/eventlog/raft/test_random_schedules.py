@@ -15,6 +15,6 @@ from tests.seeds import seeds
 SEEDS = 10_000 if os.environ.get("SLIMJOBS_SOAK") else 300
 
 
-@pytest.mark.parametrize("seed", seeds(SEEDS, fast=30))
+@pytest.mark.parametrize("seed", seeds(SEEDS, fast=5))
 def test_random_schedule_is_safe_and_converges(seed: int) -> None:
     Schedule(seed).run()

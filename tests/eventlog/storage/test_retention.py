@@ -127,6 +127,7 @@ def test_only_a_full_volume_drops_what_is_not_archived(monkeypatch):
     assert storage.log_start == LogStart(100, DropReason.SPACE)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("steps", range(1, 12))
 def test_power_loss_keeps_start_snapshot(steps, monkeypatch):
     for seed in range(8):

@@ -278,6 +278,7 @@ def test_recovery_removes_superseded_segments(
     assert len(names(files, "segment")) == 1
 
 
+@pytest.mark.slow_after(3)
 @pytest.mark.parametrize("ending", ["killed", *range(10)])
 @pytest.mark.parametrize("index", [20, 100])
 def test_restart_is_atomic_under_crashes(index: int, ending: str | int) -> None:

@@ -108,6 +108,7 @@ def test_removed_definition_stays_in_the_sum() -> None:
     assert dict(counters(rows(builder.state, viewer=EXTERNAL)[HIDDEN])) == before
 
 
+@pytest.mark.slow
 @settings(max_examples=100, deadline=None)
 @given(STEPS)
 def test_counters_never_decrease(steps: list[tuple[int, int, int]]) -> None:

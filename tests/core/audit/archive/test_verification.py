@@ -82,6 +82,7 @@ def test_any_altered_byte_is_found(data):
     assert finding(original() | {name: content}).startswith(name)
 
 
+@pytest.mark.slow
 @EXAMPLES
 @given(st.data(), st.integers(1, LAST_PART), st.sampled_from(["changed", "removed", "inserted", "reordered"]))
 def test_any_altered_line_is_located(data, part, kind):

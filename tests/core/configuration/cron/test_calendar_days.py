@@ -63,6 +63,7 @@ def test_calendar_day_follows_clock_changes(weekday, nth, zone, hours):
     check(weekday, nth, zone, range(2024, 2026), hours)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(("weekday", "nth"), [(None, -1), (1, 5), (4, -1)])
 def test_calendar_day_in_february_across_a_century(weekday, nth):
     check(weekday, nth, "Europe/Paris", range(2040, 2150), months=[2])

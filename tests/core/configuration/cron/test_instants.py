@@ -121,6 +121,7 @@ def expressions(seed: int) -> Iterator[CronExpression]:
         yield parse_cron(text)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("zone", ZONES)
 def test_instants_match_brute_force(zone: str) -> None:
     for day in CHANGES[zone]:

@@ -125,6 +125,7 @@ def test_ttl_override_wins(builder: LogBuilder) -> None:
     assert builder.state.run_state(run) is RunState.LEFT
 
 
+@pytest.mark.slow
 def test_expiry_is_limited_to_1000_per_record() -> None:
     builder = LogBuilder(Limits(finished_jobs=10_000))
     builder.configure({"fib": FIB})

@@ -1,5 +1,6 @@
 """Groups in the decisions and folds. `GroupChecker` checks every record."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -67,6 +68,7 @@ class GroupLog(LogBuilder):
         return detail_of_run(self.state, run, ()).row
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.integers(0, 10), st.integers(0, 20)), min_size=10, max_size=40))
 def test_any_history_keeps_the_rules(steps):
     log = GroupLog(finished_jobs=2)

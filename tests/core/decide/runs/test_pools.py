@@ -236,7 +236,7 @@ def random_step(builder, rng):
         builder.append(restrictions.end_due_restrictions(state, builder.now))
 
 
-@pytest.mark.parametrize("seed", seeds(60, fast=8))
+@pytest.mark.parametrize("seed", seeds(60, fast=1))
 def test_admission_equals_the_naive_model(seed, monkeypatch):
     monkeypatch.setattr(sorted_pairs, "BLOCK_ENTRIES", 4)
     monkeypatch.setattr(packed_table, "CHUNK_ROWS", 3)

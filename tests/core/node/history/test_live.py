@@ -104,6 +104,7 @@ async def test_stalled_writer_blocks_only_queries(tmp_path, monkeypatch):
         assert await count_runs(node) == 2
 
 
+@pytest.mark.slow
 async def test_slow_queries_are_cancelled(tmp_path, monkeypatch):
     endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
 

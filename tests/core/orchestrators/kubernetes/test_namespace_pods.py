@@ -220,6 +220,7 @@ STEPS: Final = st.one_of(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=300, deadline=None)
 @given(st.lists(STEPS, min_size=20, max_size=60))
 def test_trust_is_at_most_30_seconds_stale(history: list[Callable[[World], None]]) -> None:

@@ -127,6 +127,7 @@ class Crowded(WithoutServices):
         raise ports.OutputMissing("there is none")
 
 
+@pytest.mark.slow
 async def test_node_that_does_not_read_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(connection, "IDLE_TIMEOUT_SECONDS", 0.2)
     with free_address() as address, trio.fail_after(10):

@@ -34,6 +34,11 @@ def test_values_are_those_of_the_parsed_document(document, other, escapes):
     assert {pointer: json.loads(bytes(text)) for pointer, text in found.items()} == expected
 
 
+def test_half_of_a_surrogate_pair_is_replaced():
+    found = select(rb'{"skipped": "\ud83d", "a": "\udE80 \\ud83d \ud83d\ud83d\ude80"}', ["/a"])
+    assert json.loads(bytes(found["/a"])) == "\ufffd \\ud83d \ufffd\N{ROCKET}"
+
+
 def test_highest_index_is_999():
     found = select(json.dumps([*range(2000)]).encode(), ["/999", "/1000"])
     assert {pointer: bytes(text) for pointer, text in found.items()} == {"/999": b"999"}

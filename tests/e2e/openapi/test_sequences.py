@@ -34,7 +34,7 @@ OPEN: Final = {
 
 
 def test_api_conforms_to_openapi_document(tmp_path: Path) -> None:
-    with node(tmp_path / "data", {"fibonacci": OPEN, "Default": OPEN}) as running:
+    with node(tmp_path / "data", {"fibonacci": OPEN | {"Hook": {}}, "Default": OPEN}) as running:
         processes = [start_schemathesis(running.url, half, tmp_path) for half in HALVES]
         try:
             results = [(each.communicate(timeout=SECONDS)[0], each.returncode) for each in processes]

@@ -6,6 +6,8 @@ import tracemalloc
 import pytest
 
 from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.decide.commands import Configure, DeclaredDefinition
+from slimjobs.eventlog.events.definitions import Definition, Hook, HookCondition, Source
 from slimjobs.http.hooks.payloads import read_values
 from slimjobs.http.server.budgets import scanning_bytes
 from tests.http.support.live_node import node_with_history
@@ -16,7 +18,7 @@ from tests.support.hook_senders import SECRET, form, github, standard, stripe
 SENDERS = {"github": github, "stripe": stripe, "standard": standard}
 OTHER_SECRET = "whsec_" + "b3RoZXJz" * 4
 PARAMETERS = {"Parameters": {"COMMIT": {"Required": True}, "SIZE": {"Type": "integer", "Default": 1}}}
-MAPPING = {"When": {"/ref": "main", "/deleted": False}, "Parameters": {"COMMIT": "/after", "SIZE": "/commits/0/size"}}
+MAPPING = {"When": {"/ref": "main", "/deleted": "False"}, "Parameters": {"COMMIT": "/after", "SIZE": "/commits/0/size"}}
 
 each_scheme = pytest.mark.parametrize("job", SENDERS)
 
@@ -44,7 +46,7 @@ async def site(tmp_path):
             signature = SENDERS.get(job, github)(body, at=node.wall_ms // 1000 - age, **options)
             return await client.post(f"/hooks/{job}", body, headers=signature | dict(headers))
 
-        site.deliver, site.secret_file, site.untrusted = deliver, file, orchestrator.untrusted
+        site.deliver, site.secret_file, site.untrusted, site.node = deliver, file, orchestrator.untrusted, node
         yield site
 
 
@@ -90,6 +92,22 @@ async def test_external_caller_cannot_tell_which_jobs_exist(site):
     responses = [await site.external.post(f"/hooks/{job}", push()) for job in (*SENDERS, "smoke", "plain", "unknown")]
     assert {(each.status, each.json["detail"]) for each in responses} == {(403, responses[0].json["detail"])}
     assert {(await site.admin.post(f"/hooks/{job}")).status for job in ("plain", "unknown")} == {404}
+
+
+async def test_changed_hook_applies_at_once_and_only_administrators_see_it(site):
+    changed = Definition(image="a:1", hook=Hook(when=(HookCondition("/ref", "next"),)))
+    declared = {"default": Definition(), "smoke": changed}
+    await site.node.command(
+        Configure({name: DeclaredDefinition(job, Source.CONFIGURATION) for name, job in declared.items()})
+    )
+    assert ((await site.deliver("github", push())).status, (await site.admin.post("/hooks/smoke", push())).status) == (
+        403,
+        200,
+    )
+    for target in ("/events", "/changes", "/jobs/status"):
+        shown, hidden = await site.admin.get(target), await site.operate_all.get(target)
+        assert (shown.status, hidden.status) == (200, 200), target
+        assert (b'"/ref":"next"' in shown.body, b"/ref" in hidden.body) == (True, False), target
 
 
 async def test_secret_is_rotated_and_a_missing_one_lets_nobody_in(site):

@@ -66,7 +66,7 @@ class HookJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True)
     parameters: Mapping[str, str] | None = None
 
 
-def _render_hook(hook: definitions.Hook) -> HookJson:
+def render_hook(hook: definitions.Hook) -> HookJson:
     when = {each.pointer: each.value for each in hook.when}
     return HookJson(hook.signature, hook.secret_file, hook.secret_variable, when or None, hook.parameters or None)
 
@@ -111,7 +111,7 @@ _CONVERSIONS: Final[Mapping[object, tuple[object, Callable[[Any], object]]]] = {
         Sequence[SubscriptionJson],
         lambda notify: [SubscriptionJson(each.webhook, each.on, each.output_lines or 0) for each in notify],
     ),
-    definitions.Hook: (HookJson, _render_hook),
+    definitions.Hook: (HookJson, render_hook),
     definitions.Requeue: (RequeueJson, lambda requeue: RequeueJson(*msgspec.structs.astuple(requeue))),
     tuple[definitions.Parameter, ...]: (Mapping[str, ParameterJson], render_parameters),
     tuple[definitions.ParameterValue, ...]: (Mapping[str, str | None], render_parameters),

@@ -18,6 +18,8 @@ MAX_POINTER_CHARACTERS: Final = 256
 _POINTER: Final = re.compile(r"(/([^~/]|~[01])*)+")
 _UNSUPPORTED: Final = re.compile(r'["\\\0-\x1f\ud800-\udfff]')  # msgspec allows none in the name of a field
 _INDEX: Final = re.compile("0|[1-9][0-9]{0,2}")  # each element up to the wanted one needs a field
+_SURROGATE: Final = re.compile(rb"\\u[dD][89a-fA-F][0-9a-fA-F]{2}")
+_ESCAPE: Final = re.compile(rb"\\\\|\\u[dD][89abAB]..\\u[dD][c-fC-F]..|(?P<lone>%b)" % _SURROGATE.pattern)
 _EMPTY: Final = {ord("{"): msgspec.Raw(b"{}"), ord("["): msgspec.Raw(b"[]")}
 
 
@@ -35,12 +37,23 @@ def select(document: bytes | bytearray, pointers: Collection[str]) -> dict[str, 
 
     Only the first 1000 elements of an array can be selected. Raises `ValueError` if the document is not JSON.
     """
+    if _SURROGATE.search(document):
+        document = _replace_lone_surrogates(document)
     try:
         return dict(_select(msgspec.json.decode(document, type=msgspec.Raw), "", pointers))
     except msgspec.DecodeError as error:
         raise ValueError(str(error)) from None
     except RecursionError:
         raise ValueError("it is nested too deeply") from None
+
+
+def _replace_lone_surrogates(document: bytes | bytearray) -> bytearray:
+    """JSON allows them, and senders make them by cutting a text. msgspec refuses them. A bytearray is not copied."""
+    repaired = document if isinstance(document, bytearray) else bytearray(document)
+    for found in _ESCAPE.finditer(repaired):
+        if found.lastgroup == "lone":
+            repaired[found.start() : found.end()] = rb"\ufffd"
+    return repaired
 
 
 def _select(value: msgspec.Raw, at: str, pointers: Collection[str]) -> Iterator[tuple[str, msgspec.Raw]]:

@@ -89,7 +89,7 @@ def _key(
             delivery = request.headers[b"webhook-id"]
         case HookSignature.STRIPE:
             delivery = memoryview(values.get(_STRIPE_EVENT_ID, b""))
-            if delivery[:1] != b'"':
+            if bytes(delivery[:1]) != b'"':
                 raise BadBody((FieldError(_STRIPE_EVENT_ID, "an event of Stripe must have a string as its 'id'"),))
     # The content is left out: a repetition is no error even if its body, or the hook's Parameters, have changed.
     return idempotency_key(sha256(delivery).digest(), path, context, None)

@@ -63,6 +63,8 @@ def _has_text(value: msgspec.Raw, wanted: str) -> bool:
     if len(value) > _ESCAPE_BYTES * len(wanted.encode()) + len('""') or (text := bytes(value)) in (b"{}", b"[]"):
         return False
     written = text.decode(errors="replace")
+    if written in ("true", "false"):
+        return wanted.lower() == written  # YAML also has True and TRUE
     return wanted == (msgspec.json.decode(written, type=str) if written.startswith('"') else written)
 
 

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import msgspec
 
-from slimjobs.core.configuration.rendering import redact, render_parameters, render_variable
+from slimjobs.core.configuration.rendering import redact, render_hook, render_parameters, render_variable
 from slimjobs.core.node.event_feed.cursor import Cursor
 from slimjobs.core.node.event_feed.redaction import redacted
 from slimjobs.eventlog.events import causes
@@ -149,6 +149,7 @@ _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "catches_up": _if_true,
     "range_to_sunday": _if_true,
     "parameters": lambda parameters, _: msgspec.to_builtins(render_parameters(parameters)) if parameters else None,
+    "hook": lambda hook, _: None if hook is None else msgspec.to_builtins(render_hook(hook)),
     "pod_template": _document,
     "job_metadata": _document,
     "container": _document,

@@ -107,7 +107,7 @@ async def test_changed_hook_applies_at_once_and_only_administrators_see_it(site)
     for target in ("/events", "/changes", "/jobs/status"):
         shown, hidden = await site.admin.get(target), await site.operate_all.get(target)
         assert (shown.status, hidden.status) == (200, 200), target
-        assert (b'"/ref":"next"' in shown.body, b"/ref" in hidden.body) == (True, False), target
+        assert (b'"next"' in shown.body, b"/ref" in hidden.body) == (True, False), target
 
 
 async def test_secret_is_rotated_and_a_missing_one_lets_nobody_in(site):

@@ -96,7 +96,7 @@ async def test_external_caller_cannot_tell_which_jobs_exist(site):
 
 async def test_changed_hook_applies_at_once_and_only_administrators_see_it(site):
     changed = Definition(image="a:1", hook=Hook(when=(HookCondition("/ref", "next"),)))
-    declared = {"default": Definition(), "smoke": changed}
+    declared = {"default": Definition(), "smoke": changed, "plain": Definition(image="a:1", hook=Hook())}
     await site.node.command(
         Configure({name: DeclaredDefinition(job, Source.CONFIGURATION) for name, job in declared.items()})
     )
@@ -108,6 +108,8 @@ async def test_changed_hook_applies_at_once_and_only_administrators_see_it(site)
         shown, hidden = await site.admin.get(target), await site.operate_all.get(target)
         assert (shown.status, hidden.status) == (200, 200), target
         assert (b'"next"' in shown.body, b"/ref" in hidden.body) == (True, False), target
+    changes = (await site.admin.get("/changes?job=plain")).json
+    assert any({"Field": "Hook", "From": None, "To": {}} in each["Fields"] for each in changes)
 
 
 async def test_secret_is_rotated_and_a_missing_one_lets_nobody_in(site):

@@ -149,7 +149,7 @@ _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "catches_up": _if_true,
     "range_to_sunday": _if_true,
     "parameters": lambda parameters, _: msgspec.to_builtins(render_parameters(parameters)) if parameters else None,
-    "hook": lambda hook, _: None if hook is None else msgspec.to_builtins(render_hook(hook)),
+    "hook": lambda hook, _: None if hook is None else msgspec.Raw(msgspec.json.encode(render_hook(hook))),  # also {}
     "pod_template": _document,
     "job_metadata": _document,
     "container": _document,

@@ -10,6 +10,7 @@ import pytest
 SCRIPT = """
 import logging
 import structlog
+from tests.timing import HANG_SECONDS
 from slimjobs.core.configuration.settings import LogFormat, LogLevel
 from slimjobs.deploy.server.log_messages import configure_logging
 configure_logging(LogLevel.INFO, LogFormat("{}"))
@@ -36,6 +37,6 @@ def test_unread_stderr_does_not_block() -> None:
     script = "from slimjobs.deploy.streams import print_stderr\nfor _ in range(1000): print_stderr('x' * 5000)"
     with subprocess.Popen([sys.executable, "-c", script], stderr=subprocess.PIPE) as process:
         try:
-            assert process.wait(30) == 0
+            assert process.wait(HANG_SECONDS) == 0
         finally:
             process.kill()

@@ -14,6 +14,7 @@ from slimjobs.deploy.local_token import local_token_headers, write_local_token
 from tests.deploy.support.pods import pod
 from tests.support.nodes import configuration, slimjobs
 from tests.support.processes import until
+from tests.timing import HANG_SECONDS
 
 POD, OTHER_POD, EXTERNAL = "127.0.1.1", "127.0.1.2", "127.0.9.9"
 SIDECARS = {"linkerd": POD, "istio": "127.0.0.6"}
@@ -58,7 +59,7 @@ def sidecar(source, port):
             responses.join()
 
     with socket.create_server((POD, 0)) as listener:
-        listener.settimeout(20)
+        listener.settimeout(HANG_SECONDS)
         thread = threading.Thread(target=serve)
         thread.start()
         yield listener.getsockname()[1]
@@ -66,7 +67,7 @@ def sidecar(source, port):
 
 
 def status(port, source, method, path, headers=()):
-    with closing(http.client.HTTPConnection(POD, port, timeout=20, source_address=(source, 0))) as connection:
+    with closing(http.client.HTTPConnection(POD, port, timeout=HANG_SECONDS, source_address=(source, 0))) as connection:
         connection.request(method, path, headers=dict(headers))
         response = connection.getresponse()
         response.read()

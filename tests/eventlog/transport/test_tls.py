@@ -23,6 +23,7 @@ from tests.eventlog.transport.support.nodes import (
     running,
     warnings,
 )
+from tests.timing import HANG_SECONDS
 
 
 @pytest.fixture(scope="module")
@@ -165,7 +166,7 @@ async def test_client_without_certificate_is_rejected(a_files: TlsFiles, caplog:
     here = await new_listener("a")
     a = TransportNode("a", 1, [PeerAddress("b", "127.0.0.1", 1)], tls=a_files)
     arguments = ["openssl", "s_client", "-connect", f"127.0.0.1:{here.address.port}", "-quiet"]
-    with trio.fail_after(5):
+    with trio.fail_after(HANG_SECONDS):
         async with running((a, here.listeners)):
             await trio.run_process(arguments, stdin=HELLO, capture_stdout=True, capture_stderr=True, check=False)
     assert a.events == []

@@ -20,12 +20,13 @@ from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume
 from slimjobs.projections.history.views import RunFilter
 from tests.bench.callers import running_node, trigger
 from tests.core.node.history.support.damage import SPOILERS, damage_runs, remove
+from tests.timing import HANG_SECONDS
 
 
 @asynccontextmanager
 async def serving(directory):
     """A node with one run more than it had."""
-    with trio.fail_after(30):
+    with trio.fail_after(HANG_SECONDS):
         async with running_node(directory, with_history=True) as node:
             yield node
 
@@ -93,7 +94,9 @@ async def test_failing_store_is_a_problem_until_it_works_again(tmp_path):
 
 async def test_stalled_writer_blocks_only_queries(tmp_path, monkeypatch):
     released, advance = threading.Event(), HistoryWriter.advance
-    monkeypatch.setattr(HistoryWriter, "advance", lambda *arguments: released.wait(30) and advance(*arguments))
+    monkeypatch.setattr(
+        HistoryWriter, "advance", lambda *arguments: released.wait(HANG_SECONDS) and advance(*arguments)
+    )
     async with serving(tmp_path) as node:
         await trigger(node)
         with monkeypatch.context() as patched:

@@ -11,6 +11,7 @@ import trio
 import trio.testing
 
 from slimjobs.core.orchestrators.kubernetes.pump import Pump, Send
+from tests.timing import HANG_SECONDS
 
 
 class Source:
@@ -35,7 +36,7 @@ async def owner() -> AsyncIterator[trio.Nursery]:
     """The nursery of the tasks. It must be empty at the end."""
     async with trio.open_nursery() as nursery:
         yield nursery
-        with trio.fail_after(5):
+        with trio.fail_after(HANG_SECONDS):
             while nursery.child_tasks:  # noqa: ASYNC110  # a nursery has no event for being empty
                 await trio.sleep(0.001)
 

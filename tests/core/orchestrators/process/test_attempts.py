@@ -14,6 +14,7 @@ from slimjobs.core.ports import Accepted, Phase
 from slimjobs.eventlog.events.runs import run_id_text
 from tests.core.orchestrators.process.support.world import make_job, open_world, pid_in, script_job, until, watched
 from tests.support.processes import alive
+from tests.timing import HANG_SECONDS
 
 
 async def test_process_gets_a_minimal_environment(open_world, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -227,5 +228,5 @@ async def test_future_dated_waits_end_after_a_restart(backoff_seconds, deadline_
         await world.wait_for(lambda: job.name in world.jobs and world.jobs[job.name].reason != "")
     async with open_world(tmp_path, settings) as world:
         await world.listed()
-        with trio.fail_after(20):
+        with trio.fail_after(HANG_SECONDS):
             assert (await world.ended(job)).reason == reason

@@ -13,6 +13,7 @@
 #   make test             run the linters and the fast tests   (ARGS="-n 0 --pdb tests/http" for a debugger)
 #   make test-slow        run the tests that are marked `slow`
 #   make test-newest      test the wheel on the newest Python, with the newest dependencies that it allows
+#   make test-future      run the tests that are marked `dated`, 20 years from now   (needs datefudge)
 #   make soak             run the fast and the slow tests, with many more seeds for the random tests
 #   make sim              run the fault simulator   (SEEDS=100 FIRST=0)
 #   make mutants          check that the tests detect deliberate faults   (ARGS="NAME ...", "--check" for stale ones)
@@ -70,7 +71,7 @@ ENGINE ?= docker
 SEEDS ?= 100
 FIRST ?= 0
 
-.PHONY: help demo lint test test-slow test-newest soak sim mutants e2e e2e-oldest e2e-kubelet screenshots image \
+.PHONY: help demo lint test test-slow test-future test-newest soak sim mutants e2e e2e-oldest e2e-kubelet screenshots image \
 	dist lint-workflow format lock bench clean
 
 help:
@@ -90,6 +91,10 @@ test: lint
 
 test-slow: $(VENV)/.tools
 	$(PYTEST) -m slow $(ARGS)
+
+# The half year also changes the season. faketime 0.9.10 would break `time.sleep` or the timeouts of locks.
+test-future: $(VENV)/.tools
+	datefudge "20 years 6 months" $(PYTEST) -m dated $(ARGS)
 
 # Users install without the lock files, so this does too; only the test tools have their locked versions. Without the
 # source folders on pytest's path, the tests import the installed wheel.

@@ -36,6 +36,7 @@ def test_present_format_is_written_as_before():
     assert b"".join(written) == content
 
 
+@pytest.mark.dated
 @pytest.mark.parametrize("file", sorted(BACKUPS.iterdir()), ids=lambda file: file.name)
 @pytest.mark.parametrize(("days_later", "keys"), [(0, 1), (400, 0)])
 def test_backup_is_restored_whole(file, days_later, keys, tmp_path, monkeypatch):

@@ -16,6 +16,8 @@ from slimjobs.client import Connector
 from slimjobs.core.orchestrators.kubernetes.access import connection_target
 from tests.eventlog.transport.support.certificates import KEY
 
+pytestmark = pytest.mark.dated
+
 NAME = "kubernetes.default.svc"
 
 

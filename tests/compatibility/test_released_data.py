@@ -31,7 +31,9 @@ CHECKED = {
 }
 # The directory of a killed node has the most to recover, so the fast tier opens that one.
 TIERED_ARCHIVES = [
-    pytest.param(archive, id=str(archive), marks=[] if archive.name == "killed.tar.gz" else [pytest.mark.slow])
+    pytest.param(
+        archive, id=str(archive), marks=pytest.mark.dated if archive.name == "killed.tar.gz" else pytest.mark.slow
+    )
     for archive in ARCHIVES
 ]
 
@@ -218,6 +220,7 @@ def test_released_data_survives_a_new_snapshot_and_a_restart(archive, hold_level
     assert_logs_continue(archive, tmp_path, last_released_index)
 
 
+@pytest.mark.dated
 @pytest.mark.slow
 @pytest.mark.parametrize(("release", "name", "expected"), expectations("backups"))
 def test_new_cluster_restores_released_backup_from_its_folder(release, name, expected, tmp_path):
@@ -244,6 +247,7 @@ def test_restore_command_reads_released_backup(release, name, expected, tmp_path
         node.assert_responses(expected["answers"])
 
 
+@pytest.mark.dated
 @pytest.mark.slow
 @pytest.mark.parametrize(("release", "name", "steps"), expectations("continued"))
 def test_released_roles_apply_and_unfinished_work_ends(release, name, steps, tmp_path):
@@ -252,6 +256,7 @@ def test_released_roles_apply_and_unfinished_work_ends(release, name, steps, tmp
         assert_continues(nodes[archive.nodes[-1]], release, steps)
 
 
+@pytest.mark.dated
 @pytest.mark.slow
 @pytest.mark.parametrize(("release", "name", "expected"), expectations("full_backups"))
 def test_released_full_backup_is_recovered_whole(release, name, expected, tmp_path):

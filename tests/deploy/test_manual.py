@@ -96,6 +96,7 @@ def read_screen(screen):
     return re.sub(r"(?m)^.*\r|\x1b\[[\d;]*[mK]", "", written.decode().replace("\r\n", "\n"))
 
 
+@pytest.mark.dated
 def test_readme_runs_replays_and_simulates(tmp_path):
     installation, usage = "echo =====\n".join(blocks("README.md", "sh")).split("\n", 1)
     assert installation.endswith("pip install .")  # needs a package index, so the tests' own installation stands in

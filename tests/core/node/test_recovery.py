@@ -14,6 +14,8 @@ from slimjobs.eventlog.raft import Entry, EntryKind, HardState
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import StorageOptions
 
+pytestmark = pytest.mark.dated
+
 MINUTE = 60_000
 CHANGE = int(datetime(2027, 10, 31, 1, tzinfo=UTC).timestamp() * 1000)  # in Paris, 03:00 becomes 02:00
 

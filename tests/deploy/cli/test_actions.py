@@ -253,6 +253,7 @@ def test_show_names_parent_and_follow_ups(served, command):
     until(lambda: served.client.get(child.id).has_ended, "the follow-up has ended")
 
 
+@pytest.mark.dated
 def test_schedule_takes_a_priority_and_an_instant(served, command):
     schedule = command("schedule", "add", "echo", "0 0 1 1 *", "--priority", "4", "--", "--priority").out.strip()
     assert command("schedule", "list", "echo").out.split()[-2:] == ["--priority", "4"]

@@ -24,6 +24,8 @@ from slimjobs.projections.snapshot import snapshot_frames
 from slimjobs.projections.state import State
 from tests.core.audit.archive.support.archives import MemoryLog, archive
 
+pytestmark = pytest.mark.dated
+
 START_MS, STEP_MS, FIRES = 1_700_000_100_000, 300_000, 100
 ACTIVE, PAUSED = b"ticking---", b"paused----"
 

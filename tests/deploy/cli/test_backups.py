@@ -167,6 +167,7 @@ def test_large_schedules_are_restored_in_parts(tmp_path: Path) -> None:
 
 
 # Three thousand in one request took their leader more than a second. It was deposed, and nobody knew what was restored.
+@pytest.mark.dated
 @pytest.mark.slow
 def test_restore_limits_schedules_per_request(tmp_path: Path) -> None:
     file, ids = tmp_path / "many.json", (ScheduleId(number.to_bytes(10, "big")) for number in range(1000))

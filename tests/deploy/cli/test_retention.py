@@ -99,6 +99,7 @@ def test_quiet_node_drops_old_records_from_its_disk(tmp_path):
     assert slimjobs("log", "verify", "--directory", str(tmp_path)).returncode == 0
 
 
+@pytest.mark.dated
 @pytest.mark.slow
 def test_records_before_oldest_snapshot_of_release_are_partial(tmp_path):
     Archive(FIRST_RELEASE, "cluster.tar.gz").unpack(tmp_path)

@@ -57,6 +57,7 @@ def test_schedules_survive_a_kill(tmp_path: Path) -> None:
         assert [each["Id"] for each in schedules(running.ready())] == [created]
 
 
+@pytest.mark.dated
 @pytest.mark.slow
 def test_audit_reports_period_and_bad_times(tmp_path: Path) -> None:
     with node(tmp_path / "data", {"report": {"Command": ["/bin/true"]}}) as running:

@@ -48,6 +48,7 @@ SHARED_POOL = configuration(
 )
 
 
+@pytest.mark.dated
 def test_reports_waits_pools_and_assumptions(tmp_path, monkeypatch):
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     found = report(SHARED_POOL, "--takes load=2h --strict")

@@ -67,6 +67,7 @@ def test_archive_gives_the_same_result(directory, tmp_path):
     assert json.loads(result.stdout)["Jobs"] == expected["Jobs"]
 
 
+@pytest.mark.dated
 def test_log_of_the_first_release(tmp_path):
     released = Archive(FIRST_RELEASE, "stopped.tar.gz").unpack(tmp_path) / "slimfaas-0"
     jobs = json.dumps({"Configurations": {"Default": {"Command": ["/bin/true"], "NumberParallelJob": 100}}})

@@ -29,6 +29,7 @@ def environment_of(served, job, run):
     return dict(line.split("=", 1) for line in lines if line.startswith("SLIM"))
 
 
+@pytest.mark.dated
 @pytest.mark.slow
 def test_made_up_run_on_a_shared_runner_knows_its_context(tmp_path):
     shared = {"SlimFaas__Runner": f"unix:{tmp_path / 'socket'}", **QUICK}

@@ -19,6 +19,8 @@ from tests.http.support.client import Client, running
 from tests.http.support.live_node import node_with_history
 from tests.http.support.runs import in_status, started, trigger
 
+pytestmark = pytest.mark.dated
+
 DEFINITIONS = {
     "default": Definition(image="c:1"),
     "slow": Definition(image="b:1", visibility=Visibility.PUBLIC, max_priority=2, max_delay_seconds=60),

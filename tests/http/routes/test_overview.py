@@ -96,6 +96,7 @@ async def preview(client, **query):
     return await client.get(f"/schedule-preview?{urlencode(query)}")
 
 
+@pytest.mark.dated
 async def test_preview_follows_a_clock_change(external_client):
     shown = await preview(
         external_client, schedule="30 2 * * *", timeZone="Europe/Paris", count=3, **{"from": "2026-03-28"}

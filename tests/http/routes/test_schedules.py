@@ -335,6 +335,7 @@ async def test_run_now_adds_an_extra_run(client: Client) -> None:
     assert keyed[0].json == keyed[1].json
 
 
+@pytest.mark.dated
 async def test_run_for_makes_up_for_an_instant(client: Client, wall: WallClock) -> None:
     location = await add_schedule(client, {"Schedule": "0 0 * * SUN#1"})
     first, again = [await client.post(f"{location}/run?for={each}") for each in ("2026-02-01", 1_769_904_000_000)]

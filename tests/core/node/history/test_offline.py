@@ -112,6 +112,7 @@ def test_missing_temporary_directory_is_explained(log, monkeypatch):
         pass
 
 
+@pytest.mark.dated
 @pytest.mark.slow_after(1)
 @pytest.mark.parametrize("archive", sorted(RELEASED.glob("*/*.tar.gz")), ids=lambda path: path.name)
 def test_released_directories_have_a_history(archive, tmp_path):

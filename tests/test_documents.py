@@ -136,13 +136,6 @@ def metrics_page() -> str:
     return "\n".join([*lines, ""])
 
 
-def _is_used(field: str) -> bool:
-    table_itself = REPOSITORY / "core/slimjobs/core/configuration/settings.py"
-    sources = [path for root in ("core", "http", "deploy") for path in (REPOSITORY / root).rglob("*.py")]
-    use = re.compile(rf"\bsettings\.{field}\b")
-    return any(use.search(path.read_text(encoding="utf-8")) for path in sources if path != table_itself)
-
-
 # Links and names ----------------------------------------------------------------------------------------------------
 
 
@@ -248,7 +241,11 @@ def test_metrics_page_is_current() -> None:
 
 
 def test_every_setting_is_used() -> None:
-    assert [setting.key for setting in SETTINGS if not _is_used(setting.field)] == []
+    table_itself = REPOSITORY / "core/slimjobs/core/configuration/settings.py"
+    sources = {path for root in ("core", "http", "deploy") for path in (REPOSITORY / root).rglob("*.py")}
+    text = "".join(path.read_text(encoding="utf-8") for path in sources - {table_itself})
+    used = set(re.findall(r"\bsettings\.(?=(\w+))", text))
+    assert [setting.key for setting in SETTINGS if setting.field not in used] == []
 
 
 def test_schedules_page_lists_every_key() -> None:

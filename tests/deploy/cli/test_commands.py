@@ -18,6 +18,7 @@ import pytest
 from slimjobs.client import RequestRefused
 from slimjobs.deploy.cli.client import command_error
 from slimjobs.deploy.cli.tables import local_time
+from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.support.mock_server import MockHandler, MockServer
 from tests.support.nodes import (
     AT_A_TERMINAL,
@@ -54,7 +55,7 @@ def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
 
 def run_command(served: Node, *arguments: str) -> subprocess.CompletedProcess[str]:
     """Run a client command. The environment tells it where the service is."""
-    return slimjobs(*arguments, SLIMJOBS_URL=served.url)
+    return slimjobs_in_process(*arguments, SLIMJOBS_URL=served.url)
 
 
 # run ------------------------------------------------------------------------------------------------------------------
@@ -204,7 +205,7 @@ def test_run_id_as_job_name_is_bad_usage(served: Node, command: str) -> None:
 )
 @pytest.mark.slow
 def test_unsendable_argument_is_bad_usage(served: Node, arguments: list[str]) -> None:
-    result = run_command(served, *arguments)
+    result = slimjobs(*arguments, SLIMJOBS_URL=served.url)
     assert (result.returncode, result.stdout) == (2, "")
     assert result.stderr.startswith("slimjobs: ")
 
@@ -290,7 +291,7 @@ def test_run_id_without_job_is_bad_usage(served: Node) -> None:
 @pytest.mark.slow
 def test_schedule_without_id_is_bad_usage() -> None:
     for action in ("run", "pause", "resume", "remove"):
-        result = slimjobs("schedule", action, "echo")
+        result = slimjobs_in_process("schedule", action, "echo")
         expected = "slimjobs: 'echo' is not NAME/ID; 'slimjobs schedule list NAME' shows the ids\n"
         assert (result.returncode, result.stderr) == (2, expected)
 
@@ -335,8 +336,8 @@ def test_output_escapes_control_characters(served: Node) -> None:
         run_command(served, "schedule", "list", "echo"),
         run_command(served, "events", "--job", "echo"),
         run_command(served, "events", "--job", "echo", "--json"),
-        slimjobs("log", "cat", "--job", "echo", *where),
-        slimjobs("explain", f"echo/{run}", *where),
+        slimjobs_in_process("log", "cat", "--job", "echo", *where),
+        slimjobs_in_process("explain", f"echo/{run}", *where),
     ):
         assert "mine" in shown.stdout
         assert all(line.isprintable() for line in shown.stdout.split("\n"))
@@ -404,13 +405,13 @@ def test_full_stdout_is_reported_in_one_line(served: Node) -> None:
 def test_log_commands_work_beside_a_running_node(served: Node) -> None:
     directory = str(served.directory)
     run_name = run_command(served, "run", "echo", "--wait").stdout.split()[0]
-    verified = json.loads(slimjobs("log", "verify", "--json", "--directory", directory).stdout)
+    verified = json.loads(slimjobs_in_process("log", "verify", "--json", "--directory", directory).stdout)
     assert (verified["Usable"], verified["Problems"]) == (True, [])
     node_settings = {"SlimData__Peers": "a=127.0.0.1:3262,b=127.0.0.1:3263"}  # a node's shell may contain these
-    stat = json.loads(slimjobs("log", "stat", "--json", "--directory", directory, **node_settings).stdout)
+    stat = json.loads(slimjobs_in_process("log", "stat", "--json", "--directory", directory, **node_settings).stdout)
     assert stat["LastIndex"] >= verified["LastIndex"] > 0
     assert stat["Events"]["RunSucceeded"] >= 1
-    cat = slimjobs("log", "cat", "--json", "--job", "echo", "--directory", directory)
+    cat = slimjobs_in_process("log", "cat", "--json", "--job", "echo", "--directory", directory)
     lines = [json.loads(line) for line in cat.stdout.splitlines()]
     assert [line["Type"] for line in lines if line.get("Id") == run_name.partition("/")[2]] == [
         "RunEnqueued",
@@ -421,18 +422,18 @@ def test_log_commands_work_beside_a_running_node(served: Node) -> None:
         "RunSucceeded",
     ]
     for command in ("cat", "verify", "stat"):
-        assert slimjobs("log", command, SlimData__Directory=directory).returncode == 0
+        assert slimjobs_in_process("log", command, SlimData__Directory=directory).returncode == 0
 
 
 @pytest.mark.slow
 def test_events_output_equals_log_cat(served: Node) -> None:
     run_command(served, "run", "echo", "--wait")
     for words in ((), ("--json",), ("--job", "echo"), ("--job", "echo", "--json"), ("--from", "3"), ("--from", "4.1")):
-        read = slimjobs("log", "cat", *words, "--directory", str(served.directory)).stdout.splitlines()
+        read = slimjobs_in_process("log", "cat", *words, "--directory", str(served.directory)).stdout.splitlines()
         printed = run_command(served, "events", *words).stdout.splitlines()
         assert len(read) > 3
         assert printed[: len(read)] == read
-    result = slimjobs("log", "cat", "--from", "begin", "--directory", str(served.directory))
+    result = slimjobs_in_process("log", "cat", "--from", "begin", "--directory", str(served.directory))
     assert (result.returncode, result.stderr) == (
         2,
         "slimjobs: --from must be an index such as 17 or 17.2, not 'begin'\n",
@@ -460,7 +461,7 @@ def test_events_follow_survives_a_restart(tmp_path: Path) -> None:
                 run = second.trigger("echo")
                 while printed[-1].get("Id") != run:
                     printed.append(json.loads(following.stdout.readline()))
-                read = slimjobs("log", "cat", "--json", "--directory", str(tmp_path)).stdout.splitlines()
+                read = slimjobs_in_process("log", "cat", "--json", "--directory", str(tmp_path)).stdout.splitlines()
         finally:
             following.kill()
             following.communicate()
@@ -472,12 +473,15 @@ def test_replay_output_equals_live_output(served: Node) -> None:
     directory = str(served.directory)
     ahead = [run_command(served, "run", "long").stdout.strip() for _ in range(2)]
     waits = run_command(served, "run", "long").stdout.strip()
-    read = [json.loads(line) for line in slimjobs("log", "cat", "--json", "--directory", directory).stdout.splitlines()]
+    read = [
+        json.loads(line)
+        for line in slimjobs_in_process("log", "cat", "--json", "--directory", directory).stdout.splitlines()
+    ]
     enqueued = next(each["Index"] for each in read if each.get("Id") == waits.partition("/")[2])
     index = enqueued.partition(".")[0]
 
     def replay(*arguments: str, at: str = index) -> subprocess.CompletedProcess[str]:
-        return slimjobs("replay", *arguments, "--at", at, "--directory", directory)
+        return slimjobs_in_process("replay", *arguments, "--at", at, "--directory", directory)
 
     shown = json.loads(replay("--job", waits, "--json").stdout)
     assert shown == json.loads(run_command(served, "show", waits, "--json").stdout)
@@ -496,24 +500,24 @@ def test_replay_output_equals_live_output(served: Node) -> None:
 def test_explain_shows_waits_of_a_deleted_run(served: Node) -> None:
     directory = str(served.directory)
     runs = [run_command(served, "run", "long").stdout.strip() for _ in range(3)]
-    assert " waits: " in slimjobs("explain", runs[2], "--directory", directory).stdout
+    assert " waits: " in slimjobs_in_process("explain", runs[2], "--directory", directory).stdout
     for run in reversed(runs):
         run_command(served, "delete", run)
-    lines = slimjobs("explain", runs[2], "--directory", directory).stdout.splitlines()
+    lines = slimjobs_in_process("explain", runs[2], "--directory", directory).stdout.splitlines()
     assert "RunEnqueued" in lines[0]
     assert any("waited " in line and "slots of 'long' are held" in line for line in lines)
     assert "RunDeleted" in lines[-1]
-    printed = json.loads(slimjobs("explain", runs[2], "--json", "--directory", directory).stdout)
+    printed = json.loads(slimjobs_in_process("explain", runs[2], "--json", "--directory", directory).stdout)
     assert {each["Kind"] for each in printed["HeldBack"]} >= {"Cap"}
-    unknown = slimjobs("explain", "long/aaaaaaaaaaaaaaaa", "--directory", directory)
+    unknown = slimjobs_in_process("explain", "long/aaaaaaaaaaaaaaaa", "--directory", directory)
     assert (unknown.returncode, unknown.stdout) == (1, "")
-    assert slimjobs("explain", "long/x", "--directory", directory).returncode == 2
+    assert slimjobs_in_process("explain", "long/x", "--directory", directory).returncode == 2
 
 
 @pytest.mark.slow
 def test_log_commands_report_a_missing_log(tmp_path: Path) -> None:
     for command in ("cat", "verify", "stat"):
-        result = slimjobs("log", command, "--directory", str(tmp_path / "none"))
+        result = slimjobs_in_process("log", command, "--directory", str(tmp_path / "none"))
         assert result.returncode == 2
         assert result.stderr == f"slimjobs: the directory {tmp_path}/none holds no event log\n"
 
@@ -580,7 +584,7 @@ def test_check_reports_absent_configuration() -> None:
 def test_version_help_and_completion() -> None:
     assert slimjobs("--version").stdout.startswith("slimjobs, version ")
     for shell in ("bash", "zsh", "fish"):
-        assert "_SLIMJOBS_COMPLETE" in slimjobs("completion", shell).stdout
+        assert "_SLIMJOBS_COMPLETE" in slimjobs_in_process("completion", shell).stdout
     assert "Exit codes: 0 success" in slimjobs("--help").stdout
 
 
@@ -609,7 +613,7 @@ def test_module_runs_and_help_groups_commands():
     ],
 )
 def test_bad_usage_exits_2(arguments: list[str], printed: str) -> None:
-    result = slimjobs(*arguments)
+    result = slimjobs_in_process(*arguments)
     assert (result.returncode, result.stdout) == (2, "")
     assert "Usage: slimjobs" in result.stderr
     assert printed in result.stderr
@@ -683,7 +687,7 @@ def test_unreachable_service_is_one_line(arguments: list[str]) -> None:
 
 def test_command_summaries_are_not_truncated() -> None:
     for group in ((), ("cluster",), ("schedule",), ("log",)):
-        listed = slimjobs(*group, "--help", COLUMNS="80").stdout.partition("Options:\n")[2]
+        listed = slimjobs_in_process(*group, "--help", COLUMNS="80").stdout.partition("Options:\n")[2]
         assert listed
         assert "..." not in listed
 

@@ -7,10 +7,11 @@ import sys
 
 import pytest
 
+from tests.timing import HANG_SECONDS
+
 SCRIPT = """
 import logging
 import structlog
-from tests.timing import HANG_SECONDS
 from slimjobs.core.configuration.settings import LogFormat, LogLevel
 from slimjobs.deploy.server.log_messages import configure_logging
 configure_logging(LogLevel.INFO, LogFormat("{}"))

@@ -6,6 +6,7 @@ These are the meaning of our formats' names, how NDJSON is written, and addition
 from __future__ import annotations
 
 import json
+import os
 import re
 import time
 from collections.abc import Mapping, Sequence
@@ -18,7 +19,7 @@ from hypothesis import strategies as st
 from schemathesis.core.failures import AcceptedNegativeData
 from schemathesis.openapi.checks import RejectedPositiveData
 
-from slimjobs.core.configuration.readers import MAX_INSTANT_MS, MAX_INTEGER, MIN_INSTANT_MS
+from slimjobs.core.configuration.readers import MAX_BODY_ITEMS, MAX_INSTANT_MS, MAX_INTEGER, MIN_INSTANT_MS
 from slimjobs.core.node.history.filters import parse_time
 from slimjobs.eventlog.events.names import is_basic_name, job_name
 from slimjobs.http.routes.history_lists import LIMIT
@@ -49,6 +50,21 @@ _used_keys: Final = set[str]()
 
 for name, strategy in FORMATS.items():
     schemathesis.openapi.format(name, strategy)
+
+
+@schemathesis.hook
+def before_load_schema(_: schemathesis.HookContext, document: dict[str, Any]) -> None:
+    """Leave long arrays to the soak test. They take minutes to generate, and other tests check their limits."""
+    if not os.environ.get("SLIMJOBS_SOAK"):
+        _drop_large_item_limits(document)
+
+
+def _drop_large_item_limits(value: object) -> None:
+    if isinstance(value, dict) and value.get("maxItems", 0) >= MAX_BODY_ITEMS:
+        del value["maxItems"]
+    if isinstance(value, dict | list):
+        for each in value.values() if isinstance(value, dict) else value:
+            _drop_large_item_limits(each)
 
 
 @schemathesis.serializer("application/x-ndjson")

@@ -15,7 +15,6 @@ import trio.testing
 from slimjobs.core.orchestrators.kubernetes.authenticator import KubernetesAuthenticator, open_authenticator
 from slimjobs.core.orchestrators.kubernetes.namespace_pods import FIELD_SELECTOR, MAX_STALE_SECONDS
 from tests.core.orchestrators.kubernetes.support.scripted_server import CHUNKED, Exchange, client_of
-from tests.timing import HANG_SECONDS
 
 ADDRESS: Final = "10.1.1.1"
 
@@ -61,7 +60,7 @@ class ApiServer:
 
     async def send_event(self, kind: str, version: int, **changed: Any) -> None:
         """Send this in the watch, as soon as there is one."""
-        with trio.fail_after(HANG_SECONDS):
+        with trio.fail_after(20):
             await self._watched.wait()
         assert self._watch is not None
         await self._watch.send_event(kind, version, **changed)
@@ -75,7 +74,7 @@ async def authenticator_for(server: ApiServer, directory: Path) -> AsyncIterator
 
 async def until(authenticator: KubernetesAuthenticator, address: str, is_inside: bool) -> None:
     """Wait until the address is trusted, or is not."""
-    with trio.fail_after(HANG_SECONDS):
+    with trio.fail_after(20):
         while True:
             if authenticator.has_address(address) is is_inside:
                 return

@@ -11,7 +11,6 @@ import trio
 import trio.testing
 
 from slimjobs.core.orchestrators.kubernetes.pump import Pump, Send
-from tests.timing import HANG_SECONDS
 
 
 class Source:
@@ -36,7 +35,7 @@ async def owner() -> AsyncIterator[trio.Nursery]:
     """The nursery of the tasks. It must be empty at the end."""
     async with trio.open_nursery() as nursery:
         yield nursery
-        with trio.fail_after(HANG_SECONDS):
+        with trio.fail_after(5):
             while nursery.child_tasks:  # noqa: ASYNC110  # a nursery has no event for being empty
                 await trio.sleep(0.001)
 

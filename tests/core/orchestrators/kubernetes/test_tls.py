@@ -16,7 +16,6 @@ from slimjobs.core.orchestrators.kubernetes.connection import CHUNK_BYTES
 from slimjobs.core.orchestrators.kubernetes.tls import TlsStream
 from slimjobs.eventlog.transport.tls import TlsFiles
 from tests.eventlog.transport.support.certificates import Authority
-from tests.timing import HANG_SECONDS
 
 NAME: Final = "kubernetes.default.svc"
 
@@ -52,7 +51,7 @@ async def connected(files: TlsFiles, context: ssl.SSLContext, name: str) -> Asyn
     serving = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     serving.load_cert_chain(files.certificate, files.key)
     ours, theirs = map(trio.SocketStream, trio.socket.socketpair())
-    with ours.socket, theirs.socket, trio.fail_after(HANG_SECONDS):
+    with ours.socket, theirs.socket, trio.fail_after(20):
         server = trio.SSLStream(theirs, serving, server_side=True, https_compatible=True)
         yield Ends(TlsStream(ours, context, name), server, theirs)
 

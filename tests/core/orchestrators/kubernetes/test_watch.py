@@ -18,7 +18,6 @@ from trio.testing import MockClock
 from slimjobs.core.orchestrators.kubernetes import watch
 from slimjobs.core.orchestrators.kubernetes.api import Api
 from tests.core.orchestrators.kubernetes.support.scripted_server import CHUNKED, Exchange, client_of
-from tests.timing import HANG_SECONDS
 
 PODS: Final = "/api/v1/namespaces/demo/pods"
 
@@ -52,7 +51,7 @@ def watching(api: Api) -> aclosing[AsyncGenerator[Event, None]]:
 async def next_events(changes: AsyncGenerator[Event, None], number: int) -> list[str]:
     """The next changes, as short texts."""
     found: list[str] = []
-    with trio.fail_after(HANG_SECONDS):
+    with trio.fail_after(20):
         async for each in changes:
             match each:
                 case watch.Relisting(detail):

@@ -10,7 +10,6 @@ import trio
 from slimjobs.core.orchestrators.process.collector import Collector
 from slimjobs.core.orchestrators.process.states import Program, RunObject, Stage
 from slimjobs.eventlog.events.runs import RunId
-from tests.timing import HANG_SECONDS
 
 
 # It took the runner down, and all its jobs with it, after minutes or weeks.
@@ -23,7 +22,7 @@ async def test_object_due_between_clock_reads_is_collected() -> None:
     collector = Collector(remove, readings.__next__)
     ended = RunObject("name", "uid", "cluster", RunId(bytes(10)), "", Program(("true",)), Stage.SUCCEEDED)
     collector.schedule(msgspec.structs.replace(ended, ended_at_ms=0, ttl_seconds=1))
-    with trio.fail_after(HANG_SECONDS):
+    with trio.fail_after(5):
         async with trio.open_nursery() as nursery:
             nursery.start_soon(collector.run)
             await collected.wait()

@@ -246,6 +246,38 @@ async def test_expiry_stores_and_deletion_does_not(open_world, tmp_path):
         assert [await stored(world, job) for job in jobs] == [None] * 3
 
 
+def fail(*_):
+    raise OSError("Input/output error")
+
+
+async def test_failed_deletion_hides_the_output_and_is_repeated_after_a_restart(open_world, tmp_path, monkeypatch):
+    disk = Disk(tmp_path)
+    run, other = disk.expired(b"secret"), disk.expired(b"other")
+    with monkeypatch.context() as patch:
+        patch.setattr(store.OutputStore, "delete", fail)
+        patch.setattr(store.OutputStore, "trim", fail)  # by the runner's clock, both have expired
+        async with open_world(tmp_path) as world:
+            await world.runner.carry_out(ports.Delete(bytes(10), run.name, run.uid))
+    disk = Disk(tmp_path)
+    assert disk.read(run) is None
+    disk.upkeep()
+    assert os.listdir(tmp_path / "outputs") == []
+    assert [Disk(tmp_path).read(each) for each in (run, other)] == [None, b"other"]
+
+
+def test_deletion_is_repeated_although_it_cannot_be_noted_on_the_disk(tmp_path, monkeypatch):
+    disk = Disk(tmp_path)
+    run = disk.expired(b"secret")
+    with monkeypatch.context() as patch:
+        patch.setattr(store.OutputStore, "delete", fail)
+        patch.setattr("pathlib.Path.touch", fail)
+        disk.outputs.delete_later(run.uid)
+        other = disk.expired(b"other")
+        assert (disk.read(run), os.listdir(tmp_path / "outputs")) == (None, [])
+    disk.upkeep()
+    assert [Disk(tmp_path).read(each) for each in (run, other)] == [None, b"other"]
+
+
 async def test_expiry_during_a_deletion_stores_nothing(open_world, tmp_path, monkeypatch):
     async def expire_instead(context, name, uid):
         assert await context.expire(name, uid)

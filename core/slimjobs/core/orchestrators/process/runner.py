@@ -275,6 +275,7 @@ class ProcessRunner:
                 await trio.to_thread.run_sync(self._context.outputs.delete, effect.uid, ended)
             except OSError as error:  # a store that fails must not keep a process from being stopped
                 _log.error("cannot remove the stored output of a deleted run", name=effect.name, error=str(error))
+                await trio.to_thread.run_sync(self._context.outputs.delete_later, effect.uid)
         # An idle object is removed at once, even from a full disk. Any other is marked, and removed after its end.
         remove = self._context.expire if effect.has_expired else self._context.remove
         if await remove(effect.name, effect.uid):

@@ -9,6 +9,7 @@ from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
+from urllib.parse import quote, unquote
 
 import structlog
 import trio
@@ -38,6 +39,7 @@ RESERVE_BYTES: Final = 256 * 1024 * 1024
 _BATCH_OUTPUTS: Final = 1000
 _BATCH_BYTES: Final = 4 * 1024 * 1024
 _WAITING_NAME: Final = re.compile(r"([^.]+)\.([0-9]+)\.(.*)\.([0-9]+)")
+_DELETED_SUFFIX: Final = ".deleted"
 
 
 def times_path(output: Path) -> Path:
@@ -87,11 +89,12 @@ class Outputs:
         self._volume = volume
         self._now_ms = now_ms
         self._waiting: dict[tuple[str, int], OutputLabel] = {}
+        self._to_delete: set[str] = set()
         self._renaming = threading.Lock()
         self._is_short_of_space = False
 
     def prepare(self, uids: Container[str]) -> None:
-        """Create the folder, find the waiting outputs, and remove other files of objects that are gone."""
+        """Create the folder, find waiting outputs and deletions, and remove other files of objects that are gone."""
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         names = os.listdir(self._folder)
         found = filter(None, map(_WAITING_NAME.fullmatch, names))
@@ -99,7 +102,9 @@ class Outputs:
         self._waiting = {label[:2]: label for label in sorted(labels, key=lambda label: label.expires_at)}
         waiting_uids = {label.uid for label in labels}
         for name in names:
-            if (uid := name.partition(".")[0]) not in uids and uid not in waiting_uids:
+            if name.endswith(_DELETED_SUFFIX):
+                self._to_delete.add(unquote(name.removesuffix(_DELETED_SUFFIX)))
+            elif (uid := name.partition(".")[0]) not in uids and uid not in waiting_uids:
                 (self._folder / name).unlink()
 
     def path(self, uid: str, attempt: int) -> Path:
@@ -120,6 +125,8 @@ class Outputs:
 
     def open_stored(self, uid: str, attempt: int) -> OpenOutput:
         """An output that is stored or waits for that. Raises `OutputMissing`."""
+        if uid in self._to_delete:
+            raise OutputMissing("the output of this run was deleted")
         with self._renaming:
             label = self._waiting.get((uid, attempt))
         if label is not None and label.expires_at > self._now_ms():
@@ -154,6 +161,12 @@ class Outputs:
                 self._remove_waiting(label)
         self._store.delete(uid)  # last, since it waits for a transaction that has already opened the files
 
+    def delete_later(self, uid: str) -> None:
+        """Hide what is stored of an object, and have `upkeep` repeat its failed deletion. This raises nothing."""
+        with suppress(OSError):  # the empty file is needed only after a restart
+            self._deletion_path(uid).touch()
+        self._to_delete.add(uid)
+
     async def run(self, objects: Iterable[RunObject]) -> None:
         """Store and trim, for ever. `objects` gives the present ones whenever it is iterated."""
         thread, logged = trio.CapacityLimiter(1), ""
@@ -172,6 +185,12 @@ class Outputs:
 
     def upkeep(self, objects: Iterable[RunObject]) -> Iterator[bool]:
         """Do what is due now. It yields between short steps, so that a closing runner need not wait for all."""
+        with suppress(OSError):  # it was logged the first time, and the limits must still be kept
+            for uid in self._to_delete.copy():
+                self.delete(uid, ())
+                self._deletion_path(uid).unlink(missing_ok=True)
+                self._to_delete.remove(uid)
+                yield True
         volume = self._volume()
         spare = _spare_bytes(volume)
         self._enqueue_large(objects, -spare)
@@ -242,6 +261,9 @@ class Outputs:
 
     def _waiting_path(self, label: OutputLabel) -> Path:
         return self._folder / ".".join(map(str, label))
+
+    def _deletion_path(self, uid: str) -> Path:
+        return self._folder / f"{quote(uid, safe='')}{_DELETED_SUFFIX}"  # the uid comes from a request
 
     def _remove_waiting(self, label: OutputLabel) -> None:
         self._waiting_path(label).unlink(missing_ok=True)

@@ -72,7 +72,10 @@ def test_diff_ignores_what_the_held_level_leaves_out(tmp_path):
     with SLIMJOBS.open_archive(archive, tmp_path, SlimData__HoldEventLevel="true") as nodes:
         [node] = nodes.values()
         wait_for(lambda: "quiet" in [each["Name"] for each in node.get("/jobs/status")["Definitions"]], "the new job")
-        assert slimjobs("diff", str(file), SLIMJOBS_URL=node.url).stdout.startswith("no differences")
+        for name in ("dana", "support"):  # the roles admin and read
+            token = THIRD_RELEASE.authorization(name)["Authorization"].removeprefix("Bearer ")
+            printed = slimjobs("diff", str(file), SLIMJOBS_URL=node.url, SLIMJOBS_TOKEN=token).stdout
+            assert printed.startswith("no differences"), printed
 
 
 @pytest.mark.slow

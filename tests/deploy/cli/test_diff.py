@@ -135,7 +135,6 @@ def test_jobs_of_cron_jobs_and_keys_of_other_versions():
 
     responses = {
         "/whoami": {"Internal": True},
-        "/cluster": {},
         "/schedule-preview": {"TimeZone": "UTC"},
         "/jobs/status": {"Definitions": [job("default"), job("report")]},
     }

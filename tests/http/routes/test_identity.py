@@ -80,6 +80,7 @@ async def test_whoami_classifies_the_caller(client, address, headers, expected):
     client.address = address
     shown = (await client.get("/whoami", headers)).json
     assert (shown["Internal"], shown["Name"], shown["TokenRefused"], shown["Reason"]) == expected
+    assert ("EventLevel" in shown) == shown["Internal"]
     assert (shown["Address"], shown["SignIn"], shown["TokenKinds"]) == (address, True, ["Named", "ServiceAccount"])
 
 

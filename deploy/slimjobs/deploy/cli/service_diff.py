@@ -22,7 +22,7 @@ from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.eventlog.events.definitions import Source
-from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL, without_optional
+from slimjobs.eventlog.events.levels import FIRST_LEVEL, without_optional
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Rights, Role
 from slimjobs.projections.runs.listing import MAX_STATUS_ROWS
@@ -44,9 +44,10 @@ class ServiceDiff:
 
     def __init__(self, client: Client, configuration: Configuration) -> None:
         self._configuration = configuration
-        self._viewer = _viewer(client)
+        caller = client.request("GET", "/whoami").body
+        self._viewer = _viewer(caller)
         time_zone = client.request("GET", "/schedule-preview?schedule=%40daily&count=1").body["TimeZone"]
-        level = _event_level(client, self._viewer)
+        level = caller.get("EventLevel", FIRST_LEVEL)  # a node without this field stores no optional key
         stored = msgspec.structs.replace(configuration, definitions=without_optional(configuration.definitions, level))
         self._proposed = stored_declarations(stored, time_zone, self._viewer)
         status = client.request("GET", "/jobs/status?rows=0").body
@@ -146,16 +147,8 @@ def _timing(subject: Subject, declared: Declarations) -> tuple[object, ...]:
     return subject.job, declared[subject].get("Expression"), declared[subject].get("TimeZone")
 
 
-def _event_level(client: Client, viewer: Rights) -> int:
-    """Only an administrator can read the level. For others, a key that a lower level leaves out is a difference."""
-    return (
-        int(client.request("GET", "/cluster").body.get("EventLevel", FIRST_LEVEL)) if viewer.is_admin else EVENT_LEVEL
-    )
-
-
-def _viewer(client: Client) -> Rights:
+def _viewer(caller: Row) -> Rights:
     """How the service redacts jobs for this caller. Refuses one for whom hidden jobs would look like new ones."""
-    caller = client.request("GET", "/whoami").body
     if not caller["Internal"] or caller.get("Jobs"):
         advice = "set SLIMJOBS_TOKEN to a token with the role admin or read for all jobs, or use --against"
         raise CommandError(ExitCode.USAGE, f"the service does not show all jobs to this caller; {advice}")

@@ -24,6 +24,7 @@ class WhoAmIJson(msgspec.Struct, frozen=True, rename="pascal"):
 
     `SignIn`: the node accepts tokens, of the `TokenKinds`. `TokenRefused`: the request has one that does not count.
     `Role` is null for an external caller. `Jobs` are the patterns that it is limited to; empty if it covers all jobs.
+    Callers with a role get the cluster's `EventLevel`.
     """
 
     internal: bool
@@ -35,6 +36,7 @@ class WhoAmIJson(msgspec.Struct, frozen=True, rename="pascal"):
     reason: str
     role: Role | None = None
     jobs: Sequence[str] = ()
+    event_level: int | msgspec.UnsetType = msgspec.UNSET
 
 
 @group.add(
@@ -62,5 +64,6 @@ async def show_caller(api: ApiContext, context: RequestContext, arguments: Route
         reason=caller.reason,
         role=caller.rights.role,
         jobs=() if caller.rights.grant is None else caller.rights.grant.jobs,
+        event_level=api.service.event_level if caller.rights.has_role else msgspec.UNSET,
     )
     return json_response(200, shown, api.newest_index)

@@ -10,6 +10,7 @@ from tests.mutants.mutant import Mutant
 NEIGHBOURS: Final = "core/orchestrators/kubernetes/test_namespace_pods.py"
 TOKENS: Final = "core/orchestrators/kubernetes/test_tokens.py"
 HISTORY: Final = f"{NEIGHBOURS}::test_trust_is_at_most_30_seconds_stale"
+HOOKS: Final = "http/hooks/test_deliveries.py"
 WHOSE: Final = "core/node/event_feed/test_filter.py"
 WORDS: Final = "core/node/event_feed/test_rendering.py"
 SMUGGLING: Final = "http/hostile/test_smuggling.py"
@@ -253,5 +254,19 @@ MUTANTS: Final[Sequence[Mutant]] = (
         " in headers and self._is_proxy(peer):",
         " in headers:",
         ("http/middleware/test_actors.py::test_actor_has_pod_account_and_proxy_user",),
+    ),
+    Mutant(
+        "hook-accepts-any-signature",
+        "http/hooks/signatures.py",
+        "any(hmac.compare_digest(expected, each) for",
+        "any(len(expected) == len(each) for",
+        (f"{HOOKS}::test_wrong_or_missing_signature_is_refused_from_any_address[github]",),
+    ),
+    Mutant(
+        "unsigned-header-makes-a-repeated-delivery-new",
+        "http/hooks/deliveries.py",
+        "delivery = request.body",
+        'delivery = request.headers.get(b"x-github-delivery", request.body)',
+        (f"{HOOKS}::test_signature_starts_one_untrusted_run_of_a_private_job[github]",),
     ),
 )

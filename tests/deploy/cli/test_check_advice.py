@@ -99,6 +99,17 @@ def test_empty_secret(tmp_path):
     assert advice(jobs) == "login: the secret file of PW is empty"
 
 
+def test_secret_of_a_hook_that_would_refuse_every_request(tmp_path):
+    file = tmp_path / "secret"
+    jobs = {"deploy": {"Hook": {"Signature": "Standard", "SecretFile": str(file)}}, "unsigned": {"Hook": {}}}
+    assert advice(jobs).startswith("deploy: the hook cannot be used here: its SecretFile cannot be read")
+    file.write_text("hunter2")
+    assert "SecretFile is invalid" in advice(jobs)
+    assert "hunter2" not in advice(jobs)
+    file.write_text("whsec_" + "b3RoZXJz" * 4)
+    assert not advice(jobs)
+
+
 def test_repeated_flag_of_a_node(capfd):
     flag = "--jobs-configuration-file"
     assert serve.make_context("serve", [flag, "a", flag, "b"]).params["jobs_configuration_file"] == "b"

@@ -53,6 +53,7 @@ def warnings_about(
         _literal_secrets,
         _doubtful_secrets,
         _doubtful_webhooks,
+        _unusable_hooks,
     ):
         yield from check(configuration)
     yield from configuration_warnings(configuration, orchestrator)
@@ -156,6 +157,18 @@ def _doubtful_webhooks(configuration: Configuration) -> Iterator[InputWarning]:
             yield strict_warning(f"the webhook {name} cannot be used here: {error}")
         if webhook.secret is None and webhook.format is WebhookFormat.STANDARD:
             yield strict_warning(f"the webhook {name} has no secret, so its requests are not signed")
+
+
+def _unusable_hooks(configuration: Configuration) -> Iterator[InputWarning]:
+    """Signed hooks whose secret is invalid, or cannot be read here."""
+    for job, definition in configuration.definitions.items():
+        if definition.hook is not None and definition.hook.signature is not None:
+            from slimjobs.core.node.hook_secrets import load_keys  # most configurations do not need it
+
+            try:
+                load_keys(definition.hook)
+            except WebhookError as error:
+                yield InputWarning(f"{job}: the hook cannot be used here: {error}")
 
 
 def _has_references(definition: Definition) -> bool:

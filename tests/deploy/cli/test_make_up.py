@@ -13,7 +13,7 @@ from slimjobs.deploy.cli import make_up_requests
 from slimjobs.deploy.cli.make_up_requests import RemoteSchedule
 from slimjobs.testing import Simulation
 from tests.deploy.cli.support.commands import in_process
-from tests.support.nodes import SLIMJOBS
+from tests.support.nodes import SLIMJOBS, node
 from tests.support.processes import environment
 
 pytestmark = pytest.mark.slow
@@ -226,3 +226,21 @@ def test_edited_schedule_repeats_only_failures_and_dropped_history_nothing(monke
         printed = command(line, code=1)
         assert states(printed) == [("Unknown", False)] * 4
         assert "left out 4 times that may have run already: the history begins at" in printed.err
+
+
+def test_restore_is_named_and_a_run_that_it_gave_up_is_not_repeated(tmp_path, monkeypatch, capfd):
+    jobs = {"report": {"Command": ["sleep", "600"]}}
+    with node(tmp_path / "lost", jobs) as lost:
+        command = in_process(lost.url, monkeypatch, capfd)
+        line = f"schedule run {add(lost, 'report')} -y --json --from 2024-11-01 --to"
+        out, err = command(f"{line} 2024-11-01")
+        assert "backup" not in err
+        lost.until_status("report", json.loads(out)["QueuedAs"], "Running")
+        command(f"cluster backup {tmp_path}/backup")
+    command(f"cluster recover --from {tmp_path}/backup --directory {tmp_path}/new --node-name a")
+    with node(tmp_path / "new", jobs, SlimData__Name="a") as restored:
+        printed = in_process(restored.url, monkeypatch, capfd)(f"{line} 2024-11-02", code=1)
+    assert states(printed) == [("Unknown", False), ("Missed", True)]
+    assert "1 time may have run in the former cluster" in printed.err
+    assert "left out 1 run that may have succeeded" in printed.err
+    assert "the history begins" not in printed.err

@@ -26,6 +26,8 @@ def retry(run, original, status="Failed", **fields):
         ([row("a", "Succeeded")], 201, "Succeeded"),
         ([retry("b", "dropped")], 150, "Unknown"),
         ([row("a", "Deleted", Reason="OutcomeUnknown")], 201, "Unknown"),
+        ([row("a", Reason="ClusterRecovered")], 0, "Unknown"),
+        ([row("a", Reason="ClusterRecovered", Retried=True), retry("b", "a")], 0, "Failed"),
         ([row("a", ReplacedBy="newer")], 0, "Cancelled"),
         ([row("a"), retry("b", "a", Reason="Cancelled")], 0, "Cancelled"),
         ([row("a", Reason="Cancelled"), retry("b", "a")], 0, "Failed"),

@@ -13,6 +13,7 @@ from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.confirmation import confirm, counted, needs_yes
 from slimjobs.deploy.cli.make_up_plan import InstantState, PlannedInstant
 from slimjobs.deploy.cli.make_up_requests import MakeUpOutcome, RemoteSchedule
+from slimjobs.deploy.cli.tables import local_time
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import discard_output, print_stderr, printable
 
@@ -24,8 +25,8 @@ def make_up_period(
     plan = schedule.plan(schedule.past_instants(first, last))
     needed = sum(each.needs_run for each in plan)
     print_stderr(f"slimjobs: {_summary(plan)}")
-    if needed and (policy := schedule.row.get("ConcurrencyPolicy", "Allow")) != "Allow":
-        print_stderr(f"slimjobs: these runs ignore ConcurrencyPolicy {policy}; NumberParallelJob still limits them")
+    for warning in _warnings(schedule, plan) if needed else ():
+        print_stderr(f"slimjobs: {warning}")
     if not (dry_run or yes):
         if not sys.stdin.isatty():
             raise needs_yes(f"{counted(needed)} would be queued")
@@ -68,6 +69,18 @@ def _summary(plan: Sequence[PlannedInstant]) -> str:
     return f"{counted(len(plan), 'scheduled time')}: {states}"
 
 
+def _warnings(schedule: RemoteSchedule, plan: Sequence[PlannedInstant]) -> Iterator[str]:
+    if (policy := schedule.row.get("ConcurrencyPolicy", "Allow")) != "Allow":
+        yield f"these runs ignore ConcurrencyPolicy {policy}; NumberParallelJob still limits them"
+    # These are not left out: an outage is what people make up for, and only they know when it began.
+    restored_at = schedule.last_restore()
+    if earlier := sum(each.needs_run and each.instant <= restored_at for each in plan):
+        yield (
+            f"a backup was restored at {local_time(restored_at, dated=True)}, "
+            f"so {counted(earlier, 'time')} may have run in the former cluster"
+        )
+
+
 def _is_own_success(schedule: RemoteSchedule, planned: PlannedInstant) -> bool:
     return planned.state is InstantState.SUCCEEDED and planned.run is not None and planned.run.schedule == schedule.id
 
@@ -98,7 +111,10 @@ def _as_json(planned: PlannedInstant, outcome: MakeUpOutcome) -> Row:
 
 
 def _problems(schedule: RemoteSchedule, plan: Sequence[PlannedInstant], refused: int) -> Iterator[str]:
-    if unknown := sum(each.state is InstantState.UNKNOWN for each in plan):
+    runs = [each.run for each in plan if each.state is InstantState.UNKNOWN]
+    if without_outcome := sum(run is not None for run in runs):
+        yield f"left out {counted(without_outcome)} that may have succeeded; to repeat one anyway, use `slimjobs retry`"
+    if unknown := runs.count(None):
         yield (
             f"left out {counted(unknown, 'time')} that may have run already: the history "
             f"{schedule.history.describe_extent()}; to run one anyway, use --for"

@@ -1,6 +1,7 @@
 """Decides from the history what each instant of a period needs. The first row that fits applies:
 
     a run of the instant has succeeded, or is unfinished    nothing
+    a run's outcome was lost in a gap or a recovery         nothing, since it may have succeeded
     its latest run was cancelled, deleted or replaced       nothing, since somebody decided against it
     the history may lack a run of it                        nothing, since that run may have succeeded
     its latest run has failed                               a retry of that run
@@ -74,7 +75,7 @@ def runs_by_instant(
 def _state_of(row: Row) -> InstantState:
     if row["Status"] == "Succeeded":
         return InstantState.SUCCEEDED
-    if row["Reason"] == "OutcomeUnknown":
+    if row["Reason"] == "OutcomeUnknown" or (row["Reason"] == "ClusterRecovered" and not row.get("Retried")):
         return InstantState.UNKNOWN
     if row["Status"] == "Deleted" or row["Reason"] == "Cancelled" or "ReplacedBy" in row:
         return InstantState.CANCELLED

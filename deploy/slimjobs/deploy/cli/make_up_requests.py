@@ -96,6 +96,11 @@ class RemoteSchedule:
         runs = runs_by_instant(rows, instants, others)
         return [plan_instant(each, runs[each], self.id, self.history.begins_at) for each in instants]
 
+    def last_restore(self) -> int:
+        """When a backup was last restored; 0 if never. Only administrators see changes of the cluster."""
+        changes = self.history.rows("changes", HistoryFilter(kind="Cluster"), None)
+        return next((int(row["At"]) for row in changes if row["Action"] == "Restored"), 0)
+
     def make_up(self, planned: PlannedInstant) -> MakeUpOutcome:
         """Start the run that an instant needs. Raises the refusals that later instants would get too."""
         return self._run_missed(planned.instant) if planned.run is None else self._retry(planned.run.id)

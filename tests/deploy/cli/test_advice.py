@@ -54,6 +54,16 @@ def test_refusal_without_a_token_names_the_variable(command, monkeypatch):
     assert advice == "  to send a token, set SLIMJOBS_TOKEN"
 
 
+@pytest.mark.slow
+def test_status_says_when_it_sees_only_public_jobs(command, monkeypatch, tmp_path):
+    monkeypatch.delenv("SLIMJOBS_TOKEN")
+    assert command("status").err == ""
+    with node(tmp_path / "data", DEFINITIONS, SlimFaas__TrustedNetworks="none") as closed:
+        printed = command(f"status --url {closed.ready().url}")
+    assert printed.out.startswith("nothing needs attention\n")
+    assert "public jobs only" in printed.err
+
+
 def test_token_with_its_name_is_recognised_and_not_printed(command, monkeypatch):
     monkeypatch.setenv("SLIMJOBS_TOKEN", f"ci:{CI}")
     err = command("run greet", code=1).err

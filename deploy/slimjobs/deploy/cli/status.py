@@ -5,16 +5,18 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 
 import click
 
-from slimjobs.client import Client, RequestRefused
+from slimjobs.client import Client, RequestRefused, ServerTooOld
 from slimjobs.deploy.cli.client import Row, connect
 from slimjobs.deploy.cli.options import client_options
 from slimjobs.deploy.cli.run_text import is_for_terminal, job_notes
 from slimjobs.deploy.cli.service_status import read_jobs
 from slimjobs.deploy.cli.tables import local_time, print_line, with_local_times
 from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import print_stderr
 
 
 @click.command()
@@ -48,8 +50,15 @@ def status(url: str, as_json: bool) -> None:
     else:
         for line in (*(lines or ["nothing needs attention"]), f"{running:,} running, {queued:,} queued"):
             print_line(with_local_times(line))
+    _warn_if_external(client)
     if lines:
         raise CommandError(ExitCode.FAILED)
+
+
+def _warn_if_external(client: Client) -> None:
+    with suppress(RequestRefused, ServerTooOld):  # 0.1.0 lacks the route
+        if not client.request("GET", "/whoami").body["Internal"]:
+            print_stderr("slimjobs: this covers public jobs only; for the others, set SLIMJOBS_TOKEN")
 
 
 def _last_failures(client: Client, problems: list[str]) -> dict[str, Row]:

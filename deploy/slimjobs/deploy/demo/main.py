@@ -46,7 +46,7 @@ EXIT_CODES: Final[Mapping[type[BaseException], ExitCode]] = {
     type=click.IntRange(1, 65535),
     default=5000,
     show_default=True,
-    help="Use the first three free ports from this one on.",
+    help="Serve HTTP on three free ports from this one on.",
 )
 def demonstrate(directory: Path, port: int, exit_when_done: bool) -> None:
     """Run three nodes and kill the leader: no run is lost.

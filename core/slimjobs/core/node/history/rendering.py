@@ -404,7 +404,8 @@ def why_no_output(
     return (
         "The output is gone. A runner stores it for internal callers until it is deleted, within StoreOutputDays, "
         "SlimFaas__MaxStoredOutputBytes and its free disk space. Beyond that, only the end of a failed attempt's "
-        "output is kept (KeepFailedOutputBytes), unless the job has KeepSucceededOutputBytes."
+        "output is kept (KeepFailedOutputBytes), unless the job has KeepSucceededOutputBytes. "
+        "StoreOutputDays defaults to 0 if the job sets one of these two, or its TTL, to 0."
     )
 
 

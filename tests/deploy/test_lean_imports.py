@@ -67,6 +67,7 @@ print(*sys.modules, file=sys.stderr)
     }
 
 
+@pytest.mark.slow
 def test_framework_can_load_a_hidden_module() -> None:
     code = """
 from slimjobs.http import lean_imports
@@ -94,6 +95,7 @@ serve(["missing.json"])
     assert ("MiB more memory" in done.stdout + done.stderr) is bool(needed)
 
 
+@pytest.mark.slow
 def test_process_runner_loads_nothing_for_containers() -> None:
     imports = "import sys, slimjobs.deploy.server.serve, slimjobs.deploy.server.runner"
     program = f"{imports}; print(*(name for name in sys.modules if 'slimjobs' in name and 'container' in name))"

@@ -63,6 +63,7 @@ async def ids(client, target):
     return [run["Id"] for run in (await client.get(target)).json]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("target", ["/job/open/{}", "/runs/{}", "/events?from=1", "/changes", "/jobs/status"])
 async def test_reason_of_a_pause_is_shown_to_roles_only(clients, target):
     assert (await clients.operate_all.post("/queues/open/pause", {"Reason": "disk swap"})).status == 200
@@ -120,6 +121,7 @@ async def test_operator_retries_follow_ups_and_runs_of_declared_schedules(client
     assert not orchestrator.untrusted
 
 
+@pytest.mark.slow
 async def test_input_of_a_role_stays_untrusted_when_an_administrator_repeats_it(clients, node, orchestrator):
     await started(clients.admin, "deploy-web", ARGS)
     await in_status(clients.admin, (await clients.trigger.post("/job/smoke", headers=TRACE)).json["Id"], "Running")
@@ -137,6 +139,7 @@ async def test_input_of_a_role_stays_untrusted_when_an_administrator_repeats_it(
     assert schedule in " ".join((await clients.admin.get("/jobs/status")).json["Problems"])
 
 
+@pytest.mark.slow
 async def test_trigger_role_has_only_its_own_runs_and_keys(clients, orchestrator):
     async def keyed(client):
         return (await client.post("/job/deploy-undo", headers={"idempotency-key": "k"})).json["Id"]

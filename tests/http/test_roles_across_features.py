@@ -87,6 +87,7 @@ async def test_owner_reaches_items_automatic_retries_and_inherited_values(client
     await assert_hidden(clients.read, "acme", "payroll", follow_up["Id"])
 
 
+@pytest.mark.slow
 async def test_items_are_checked_against_their_own_job(clients):
     with_args = await trigger(clients.admin, "deploy-all", {"Items": [{"Args": ["1"]}]})
     mixed = await trigger(clients.admin, "deploy-mixed")
@@ -135,6 +136,7 @@ async def test_wait_for_a_pool_has_no_count_of_other_jobs(clients):
         assert (why["Detail"], wait["Detail"]) == (expected, expected)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("is_ended", [False, True])
 async def test_item_names_only_a_visible_group(clients, is_ended):
     hidden = [await trigger(clients.admin, "payroll-all") for _ in range(2)]  # the second holds its item back

@@ -249,6 +249,7 @@ def shared_paths(run):
     return [f"{path}?time=2100-01-01T00:00Z" if path == "/jobs/at" else path for path in paths]
 
 
+@pytest.mark.slow
 async def test_no_caller_gets_the_response_of_another(node, tmp_path):
     async with signed_in(node, tmp_path) as clients:
         await clients.admin.post("/pools/all/pause")  # so that the state stands still

@@ -203,6 +203,7 @@ async def test_records_show_no_more_than_events_do(internal_client: Client) -> N
     assert VALUE.encode() in (await internal_client.get("/events")).body
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("archive", "body", "status"),
     [
@@ -252,6 +253,7 @@ async def test_access_matrix(internal_client: Client, who: str, job: str) -> Non
     assert shown == (set() if may else {detail + reason, HOOK_REFUSED.detail + reason})
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("who", CALLERS)
 async def test_external_caller_sees_no_private_data(internal_client: Client, who: str) -> None:
     caller = CALLERS[who]

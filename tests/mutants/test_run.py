@@ -50,6 +50,7 @@ def test_mutant_names_are_unique():
     assert len({mutant.name for mutant in MUTANTS}) == len(MUTANTS)
 
 
+@pytest.mark.slow
 def test_check_reports_each_kind_of_stale_mutant(project, capsys):
     cases = [
         ({"file": "core/moved.py"}, "core/moved.py does not exist"),

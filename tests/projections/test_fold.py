@@ -35,6 +35,7 @@ def fold(state: State, log: Iterable[WrittenRecord]) -> State:
     return state
 
 
+@pytest.mark.slow
 @settings(max_examples=100, deadline=None)
 @given(STEPS, st.floats(0, 1))
 def test_fold_in_two_steps_equals_full_fold(steps: list[tuple[int, int, int]], where: float) -> None:
@@ -44,6 +45,7 @@ def test_fold_in_two_steps_equals_full_fold(steps: list[tuple[int, int, int]], w
     assert image(fold(prefix, log[cut:])) == image(fold(State(), log))
 
 
+@pytest.mark.slow
 @settings(max_examples=100, deadline=None)
 @given(STEPS, st.floats(0, 1))
 def test_restored_snapshot_continues_like_the_fold(steps: list[tuple[int, int, int]], where: float) -> None:

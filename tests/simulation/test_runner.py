@@ -61,6 +61,7 @@ def test_violation_names_invariant_and_has_timeline() -> None:
     assert result.event_lines
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("double_release")
 def test_violation_exits_1_and_prints_command(capsys: pytest.CaptureFixture[str]) -> None:
     assert run.main(["--seeds", "3", "--seconds", str(SHORT), "--processes", "1", "--minimise-seconds", "1"]) == 1
@@ -69,6 +70,7 @@ def test_violation_exits_1_and_prints_command(capsys: pytest.CaptureFixture[str]
     assert "seeds       1, 1 failed" in printed.out
 
 
+@pytest.mark.slow
 def test_clean_run_exits_0_and_prints_summary(capsys: pytest.CaptureFixture[str]) -> None:
     assert run.main(["--seeds", "2", "--seconds", str(SHORT), "--processes", "1"]) == 0
     printed = capsys.readouterr().out

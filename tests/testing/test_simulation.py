@@ -116,6 +116,7 @@ def test_waiting_trigger_follows_tries_whatever_its_seconds(given):
     assert attempts_of(simulation, "tried")[2].finished_at == simulation.now
 
 
+@pytest.mark.slow
 def test_polls_and_streams_do_not_move_the_time(given):
     simulation = given(polled={})
     began, client = simulation.now, simulation.client

@@ -361,6 +361,7 @@ def test_problems_are_listed_in_text_order() -> None:
     ]
 
 
+@pytest.mark.slow
 def test_problems_beyond_100_are_counted() -> None:
     keys = ", ".join(f'"Imag{number}": 1' for number in range(50_000))
     found = errors_of(f'{{"Configurations": {{"job": {{{keys}}}}}}}')

@@ -19,6 +19,7 @@ SMALL = Limits(queued_jobs=12, queued_bytes=200, idempotency_keys=3, finished_jo
 STEPS = st.lists(st.tuples(st.integers(0, 13), st.integers(0, 20), st.integers(0, 20)), min_size=5, max_size=120)
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(STEPS)
 def test_records_keep_cap_order_and_single_outcome(steps: list[tuple[int, int, int]]) -> None:

@@ -164,11 +164,13 @@ json_values = st.recursive(
 spaces = st.sampled_from(["", " ", "\n", "\t", "# c\n", "// c }\n", "/* ] */", "\r\n"])
 
 
+@pytest.mark.slow
 @given(json_values, st.booleans(), st.sampled_from([None, 0, 2]))
 def test_strict_json_round_trips(value: object, ascii_only: bool, indent: int | None) -> None:
     assert read(json.dumps(value, ensure_ascii=ascii_only, indent=indent)) == value
 
 
+@pytest.mark.slow
 @given(json_values, st.data())
 def test_comments_between_tokens_are_ignored(value: object, drawn: st.DataObject) -> None:
     def write(part: object) -> str:

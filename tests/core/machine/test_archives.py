@@ -1,5 +1,7 @@
 """Three machines with the real storage: retention waits for archives, and their gaps are problems."""
 
+import pytest
+
 from slimjobs.core.decide.archives import MAX_ARCHIVES, archive_problems, decide_archive
 from slimjobs.core.decide.commands import ArchiveUpdated, UpdateArchive
 from slimjobs.core.decide.decision import Decision
@@ -16,6 +18,7 @@ from tests.core.machine.support.stored_steps import DAYS, accept, three_nodes
 ID = "9f86d081884c7d65"
 
 
+@pytest.mark.slow
 def test_retention_waits_until_the_archive_is_forgotten():
     def update(change):
         return world.request(leader_of(world).name, UpdateArchive(change))

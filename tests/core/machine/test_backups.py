@@ -114,6 +114,7 @@ def test_no_schedule_fires_before_the_pauses_are_restored(backups: tuple[Backup,
     assert (len(state.queued), len(state.active)) == (1, 0)
 
 
+@pytest.mark.slow
 def test_schedules_fire_if_the_backup_never_comes(backups: tuple[Backup, Backup]) -> None:
     world = with_due_schedule(backups[0])
     world.run_for(BACKUP_WAIT_NS / 1e9 - 14)

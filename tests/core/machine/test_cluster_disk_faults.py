@@ -184,6 +184,7 @@ def test_acknowledged_runs_survive_power_loss(operations: int) -> None:
     assert_durable_and_converged(world, 1, 2, 3)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("operations", range(0, 12, 3))
 def test_power_loss_during_start_after_kill(operations: int) -> None:
     world = three_nodes()
@@ -222,6 +223,7 @@ def test_full_disks_refuse_only_new_work() -> None:
     assert_durable_and_converged(world, *accepted)
 
 
+@pytest.mark.slow
 def test_full_follower_waits_while_others_commit() -> None:
     world = three_nodes()
     leader, full = leader_of(world), followers(world)[0]
@@ -278,6 +280,7 @@ def take_another_snapshot(world: StoredWorld, first_run: int) -> None:
 
 
 # A node may write a snapshot itself that it had begun to fetch. Its refusal must end both.
+@pytest.mark.slow
 def test_snapshots_resume_after_refused_download(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -403,6 +406,7 @@ def newest_snapshot(files: SimulatedFiles) -> None:
     files.flip(snapshot_name(snapshot_indices(files)[0]), 60)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("corrupt", [one_slot, newest_snapshot, all_snapshots])
 def test_corruption_of_redundant_data_is_harmless(corrupt: Callable[[SimulatedFiles], None]) -> None:
     world = three_nodes(FREQUENT_SNAPSHOTS)
@@ -441,6 +445,7 @@ def test_stale_sole_voter_does_not_lead_beside_peers() -> None:
     assert_durable_and_converged(world, 1, 2)
 
 
+@pytest.mark.slow
 def test_stale_sole_voter_does_not_lead_in_isolation() -> None:
     world, old = cluster_with_stale_sole_voter()
     world.network.split({old.name}, set(NAMES) - {old.name})

@@ -114,6 +114,7 @@ def test_crash_at_any_write_loses_and_repeats_nothing(settings: MachineSettings,
     assert writes > 25, "every write of the scenario was tried"
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("between", range(1, 8))
 def test_repeated_crashes_still_complete(between: int) -> None:
     world = World(DEFINITIONS, FREQUENT_SNAPSHOTS)

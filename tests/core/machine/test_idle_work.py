@@ -57,6 +57,7 @@ def idle_lines(world: ClusterWorld, host: Host) -> tuple[int, int]:
     return lines_of(lambda: machine.handle([Tick()], now)), lines_of(lambda: machine.problems(now))
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("leads", [True, False], ids=["leader", "follower"])
 def test_idle_work_does_not_grow_with_definitions(leads: bool) -> None:
     def measure(count: int) -> tuple[int, int]:

@@ -25,6 +25,7 @@ def idle_cluster(**settings):
     return world, index
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     "settings",
     [{}, {"event_level": 1}, pytest.param({"snapshot_interval_entries": 3}, marks=pytest.mark.slow)],

@@ -49,6 +49,7 @@ def break_watch(world: ClusterWorld, name: str) -> None:
     world.orchestrator.silent.add(name)
 
 
+@pytest.mark.slow
 def test_leader_with_failed_watch_transfers() -> None:
     world = three_nodes()
     world.run_for(5)

@@ -212,6 +212,7 @@ def test_priority_and_delay_are_shown(served, command):
     assert command("run", "--at", "2020-01-01", "echo").err.endswith(", which has passed\n")
 
 
+@pytest.mark.slow
 def test_estimated_start_is_shown(served, command):
     for _ in range(10):
         served.client.wait(served.client.trigger("echo"))

@@ -64,6 +64,7 @@ async def test_status_marks_the_leader(url: str) -> None:
     ]
 
 
+@pytest.mark.slow
 async def test_status_json_equals_the_response(service: MemoryService, url: str) -> None:
     result = await run_command(url, "cluster", "status", "--json")
     shown = json.loads(result.stdout)
@@ -88,6 +89,7 @@ async def test_status_shows_incomplete_history(
     assert (result.returncode, message in result.stderr, condition in result.stdout) == (code, True, True)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(("level", "code"), [(2, 0), (3, 1)])
 async def test_status_waits_for_the_first_report_of_a_history(service, url, level, code):
     leader, follower, _ = CLUSTER.members
@@ -97,6 +99,7 @@ async def test_status_waits_for_the_first_report_of_a_history(service, url, leve
     assert (result.returncode, "of b is not known yet" in result.stderr) == (code, bool(code))
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(("condition", "code"), [("Unknown", 0), ("Copying", 0), ("Unavailable", 1)])
 async def test_status_of_a_single_node_waits_for_no_copy(service, url, condition, code):
     only = msgspec.structs.replace(CLUSTER.members[0], history=HistoryCondition(condition))
@@ -152,6 +155,7 @@ async def test_status_before_cluster_forms(service: MemoryService, url: str) -> 
 # transfer, remove -----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 async def test_transfer_names_the_target(service: MemoryService, url: str) -> None:
     result = await run_command(url, "cluster", "transfer")
     assert result.returncode == 0
@@ -161,6 +165,7 @@ async def test_transfer_names_the_target(service: MemoryService, url: str) -> No
     assert service.commands == [TransferLeadership(), TransferLeadership("c")]
 
 
+@pytest.mark.slow
 async def test_remove_names_the_member(service: MemoryService, url: str) -> None:
     result = await run_command(url, "cluster", "remove", "c")
     assert result.returncode == 0
@@ -170,6 +175,7 @@ async def test_remove_names_the_member(service: MemoryService, url: str) -> None
     assert service.commands == [RemoveMember("c"), RemoveMember("b")]
 
 
+@pytest.mark.slow
 async def test_refusal_exits_1_with_its_reason(service: MemoryService, url: str) -> None:
     service.refusal = NotPossible("'c' is no member.")
     for command in ("transfer", "remove"):
@@ -180,6 +186,7 @@ async def test_refusal_exits_1_with_its_reason(service: MemoryService, url: str)
     assert "may or may not have been carried out" in (await run_command(url, "cluster", "remove", "c")).stderr
 
 
+@pytest.mark.slow
 async def test_invalid_node_name_is_bad_usage(url: str) -> None:
     for command in ("transfer", "remove"):
         result = await run_command(url, "cluster", command, "a b")

@@ -20,6 +20,7 @@ def reader_of(content, block_bytes=1):
     return JsonReader(content[start : start + block_bytes] for start in range(0, len(content), block_bytes))
 
 
+@pytest.mark.slow
 @given(VALUES, st.integers(1, 9), st.integers(0, 4), st.sampled_from([None, 1]))
 def test_chunks_equal_dumps_for_any_block_size(value, block_bytes, depth, indent):
     content = json.dumps(value, ensure_ascii=False, indent=indent).encode()

@@ -98,6 +98,7 @@ def test_bench_removes_leftovers_of_a_killed_one(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_unwritable_directory_gives_no_traceback() -> None:
     with start_bench(Path("/proc/self/fd")) as command:
         stdout, message = command.communicate(timeout=BENCH_SECONDS)

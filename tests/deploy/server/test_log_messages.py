@@ -24,6 +24,7 @@ logging.error(theirs)  # as libraries do
 """
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("form", ["console", "json"])
 def test_log_messages_escape_control_characters(form: str) -> None:
     stderr = subprocess.run(

@@ -210,6 +210,7 @@ def test_runner_works_on_a_loopback_port(tmp_path: Path) -> None:
         serving.until_status("patient", serving.trigger("patient"), "Succeeded")
 
 
+@pytest.mark.slow
 def test_occupied_address_exits_3(tmp_path: Path, address: str) -> None:
     with runner(tmp_path / "one", address):
         result = refused_runner(tmp_path / "other", SlimFaas__Runner=address)
@@ -251,6 +252,7 @@ def test_embedded_runner_locks_its_directory(tmp_path: Path, address: str) -> No
         assert (result.returncode, f"is held by process {holder.pid}" in result.stderr) == (3, True)
 
 
+@pytest.mark.slow
 def test_damaged_object_is_named(tmp_path: Path, address: str) -> None:
     (tmp_path / "objects").mkdir()
     (tmp_path / "objects" / "torn.json").write_bytes(b"{")

@@ -37,6 +37,7 @@ def serve(directory: Path, **settings: str) -> subprocess.CompletedProcess[str]:
     )
 
 
+@pytest.mark.slow
 def test_invalid_configuration_lists_every_problem(tmp_path: Path) -> None:
     jobs = '{"Configurations": {"good": {}, "_": {}, "bad": {"Imag": "a", "NumberParallelJob": "two"}}}'
     result = serve(tmp_path / "data", SlimFaas__JobsConfiguration=jobs)
@@ -49,11 +50,13 @@ def test_invalid_configuration_lists_every_problem(tmp_path: Path) -> None:
     assert not (tmp_path / "data").exists()
 
 
+@pytest.mark.slow
 def test_file_name_as_configuration_gets_a_hint(tmp_path: Path) -> None:
     result = serve(tmp_path / "data", SlimFaas__JobsConfiguration="/etc/jobs.json")
     assert (result.returncode, "to name a file, use SlimFaas__JobsConfigurationFile" in result.stderr) == (2, True)
 
 
+@pytest.mark.slow
 def test_missing_configuration_file_is_named(tmp_path: Path) -> None:
     result = serve(tmp_path / "data", SlimFaas__JobsConfigurationFile=str(tmp_path / "jobs.json"))
     assert result.returncode == 2
@@ -89,6 +92,7 @@ def test_dependencies_on_kubernetes_are_a_warning(tmp_path: Path) -> None:
         assert not started.ready().logged("the configuration may not do what is meant")
 
 
+@pytest.mark.slow
 def test_invalid_settings_get_a_line_each(tmp_path: Path) -> None:
     result = serve(tmp_path / "data", SlimFaas__LogLevel="loud", SlimFaas__MaxQueuedJobs="many")
     assert result.returncode == 2
@@ -98,6 +102,7 @@ def test_invalid_settings_get_a_line_each(tmp_path: Path) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_flags_win_over_variables(tmp_path: Path) -> None:
     result = slimjobs("serve", "--directory", str(tmp_path), "--log-level", "loud", SlimFaas__LogLevel="info")
     assert result.returncode == 2
@@ -161,6 +166,7 @@ def test_node_stops_while_waiting_for_the_lock(tmp_path: Path, number: signal.Si
             assert [message["event"] for message in waiting.messages] == ["stopping"]
 
 
+@pytest.mark.slow
 def test_occupied_port_exits_3(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
@@ -202,6 +208,7 @@ def test_flipped_byte_names_segment_and_offset(tmp_path: Path) -> None:
     assert segment.read_bytes() == content
 
 
+@pytest.mark.slow
 def test_torn_tail_is_truncated(tmp_path: Path) -> None:
     segment = used_directory(tmp_path)
     end = len(segment.read_bytes().rstrip(b"\0"))

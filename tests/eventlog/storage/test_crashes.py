@@ -198,7 +198,7 @@ class CrashModel:
         return [entry(at, self.terms[index]) for at in range(1, index + 1)]
 
 
-@pytest.mark.parametrize("seed", seeds(SEEDS, fast=60))
+@pytest.mark.parametrize("seed", seeds(SEEDS, fast=6))
 def test_power_loss_keeps_durable_data(seed: int) -> None:
     model = CrashModel(seed)
     for _ in range(RESTARTS):

@@ -218,6 +218,7 @@ def test_missing_file_sets_the_rest_aside(damage: str) -> None:
     assert not storage.is_blank
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("ending", ["killed", *range(5)])
 def test_interrupted_set_aside_resumes(ending: str | int) -> None:
     step, finished = 0, False

@@ -82,6 +82,7 @@ def test_fetched_snapshot_that_contradicts_the_log_stays():
     assert Storage.open(files, INCARNATION).snapshot.index == 71
 
 
+@pytest.mark.slow
 def test_power_loss_during_the_removal_loses_nothing():
     for steps in range(1, 100):
         files = release_directory()

@@ -68,6 +68,7 @@ async def refuse_address(peer, source):
     return f"{source} is not an address of {peer.name}"
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("other", ["no certificate", "wrong certificate", "optional", "required"])
 async def test_optional_tls_falls_back_only_if_tls_fails(other, a_files, b_files, authority, caplog):
     here, there = await new_listener("a"), await new_listener("b")

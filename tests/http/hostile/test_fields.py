@@ -77,6 +77,7 @@ async def send_all_raw(client: Client, sent: Sequence[bytes]) -> list[int]:
     return received
 
 
+@pytest.mark.slow_after(3)
 @pytest.mark.parametrize("bad", BAD.values(), ids=BAD.keys())
 async def test_fuzzed_path_and_query_change_nothing(client: Client, bad: bytes) -> None:
     gets = [request(b"GET %s HTTP/1.1" % target.replace(b"%s", bad)) for target in GETS]

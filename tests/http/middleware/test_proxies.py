@@ -79,6 +79,7 @@ async def test_hidden_proxy_is_a_problem_until_its_requests_stop(nursery, autoju
         assert list(map(len, reports)) == counts
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("headers", "expected"),
     [
@@ -156,6 +157,7 @@ async def test_caller_with_the_role_of_its_address_is_told_of_a_wrong_token(clie
     assert (response.status, response.headers["www-authenticate"]) == (200, 'Bearer error="invalid_token"')
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("sent", "kept"),
     [

@@ -257,6 +257,7 @@ Json = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(st.binary() | Json.map(lambda value: json.dumps(value).encode()) | st.text().map(str.encode))
 @example(b'{"Name":"\\ud800"}')
 @example(b'{"Resources":{"Limits":{"\\ud800":"1"}}}')
@@ -284,6 +285,7 @@ VALUES = st.fixed_dictionaries(
 )
 
 
+@pytest.mark.slow
 @given(VALUES)
 def test_body_round_trip(values: dict[str, Any]) -> None:
     read = read_trigger(json.dumps(values).encode())[0]
@@ -329,6 +331,7 @@ PLANS = st.fixed_dictionaries(
 )
 
 
+@pytest.mark.slow
 @given(PLANS)
 @example({"Schedule": "@daily", "Environments": [{"name": "A", "valueFrom": {"fieldRef": {}}}]})
 @example({"Schedule": "@daily", "Environments": [{"name": "A", "valueFrom": {"fieldRef": {"fieldPath": "spec"}}}]})

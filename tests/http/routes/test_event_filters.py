@@ -32,6 +32,7 @@ async def test_run_filter_respects_visibility(client, external):
     assert await get_events(external, f"run={private}") == []
 
 
+@pytest.mark.slow
 async def test_time_filters_equal_a_scan_and_read_less(client, monkeypatch):
     monkeypatch.setattr(feed, "READ_BYTES", 1)  # one entry a page
     monkeypatch.setattr(feed, "SEARCH_PRECISION_ENTRIES", 2)

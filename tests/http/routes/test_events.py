@@ -241,6 +241,7 @@ async def test_job_filter_covers_remembered_runs(client: Client, monkeypatch: py
     assert [event for event in everything if event in known] == known
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("query", ["job=fib", "job=fib&from=0", "job=rare"])
 async def test_incomplete_response_has_header(client, monkeypatch, query):
     monkeypatch.setattr(tables, "TOMBSTONES_KEPT", 5)
@@ -260,6 +261,7 @@ async def test_lagging_disk_ends_at_written_index(service: MemoryService, extern
     assert len(events_of(await external_client.get("/events?consistency=stale&from=1"))) == 5
 
 
+@pytest.mark.slow
 async def test_compacted_cursor_reports_oldest_index(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("slimjobs.core.node.event_feed.feed.CACHE_SECONDS", 0)  # or the first page may still be served
     settings = MachineSettings(snapshot_interval_entries=20)

@@ -76,6 +76,7 @@ async def published(request, node, client, orchestrator):
     return job, runs
 
 
+@pytest.mark.slow_after(1)
 async def test_private_run_looks_like_unknown_one(client, external, published):
     job, runs = published
     unknown = "a" * 16
@@ -94,6 +95,7 @@ async def test_private_run_looks_like_unknown_one(client, external, published):
     assert [each["Status"] for each in (await client.get(f"/job/{job}")).json] == ["Queued", "Running", "Failed"]
 
 
+@pytest.mark.slow_after(1)
 async def test_lists_and_events_have_no_private_runs(client, external, published):
     job, runs = published
     own = await trigger(external, job)

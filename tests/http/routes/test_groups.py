@@ -121,6 +121,7 @@ async def test_run_of_a_schedule_is_the_group(client):
     assert (scheduled["Id"], await listed(client, group, "Job")) == (group, ["resize", "flaky"])
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("delete", [False, True])
 async def test_stopping_a_group_ends_its_items_in_steps(client, orchestrator, delete):
     group, following = await trigger(client, "album", items(600)), await trigger(client, "album")
@@ -146,6 +147,7 @@ async def test_cancelled_group_keeps_its_slot_while_an_item_stops(client, orches
     assert (await in_status(client, group, "Failed"))["Reason"] == "Cancelled"
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("target", ["/runs/{}/retry", "/runs/retry?status=Failed"])
 async def test_retry_repeats_each_failed_item_once(client, end, target):
     group = await trigger(client, "album", items(2))

@@ -46,6 +46,7 @@ async def items(client, group):
     return {each["Job"]: each["Id"] for each in (await client.get(f"/runs?group={group}")).json}
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("has_old_store", [False, True], ids=["lost", "behind"])
 async def test_progress_counts_the_items_that_left_the_state_meanwhile(start, orchestrator, tmp_path, has_old_store):
     data, old = tmp_path / "data", tmp_path / "old"

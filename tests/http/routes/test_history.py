@@ -200,6 +200,7 @@ async def drop_oldest(number, result):
     return msgspec.structs.replace(result, start=HistoryStart(9, 5000)) if number > 1 else result
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("form", "marker"), [("csv", b"ERROR: This export is incomplete"), ("ndjson", b'"status":503')]
 )

@@ -100,6 +100,7 @@ async def operator(tmp_path, orchestrator):
         yield started
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("target", GROUP_RETRIES)
 async def test_group_retry_repeats_only_undone_items(operator, target):
     group, ann, bob = await operator.failed_group("ann", "bob")
@@ -111,6 +112,7 @@ async def test_group_retry_repeats_only_undone_items(operator, target):
         assert len(await operator.unfinished("letters")) == 1
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("target", GROUP_RETRIES)
 async def test_repaired_group_succeeds_once(operator, target):
     group, ann = await operator.failed_group("ann")
@@ -181,6 +183,7 @@ async def test_group_and_its_retry_are_one_piece_of_work(operator):
     assert await operator.unfinished() == [["ann"]]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(("other", "count"), [(0, 0), (None, 0), (1, 1)])
 async def test_bulk_retry_sees_the_other_retries_of_a_run(operator, other, count):
     run = await trigger(operator.client, "letter")
@@ -197,6 +200,7 @@ async def test_repeating_a_success_is_new_work(operator):
     assert await operator.count() == 1
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("target", "rival"),
     [
@@ -231,6 +235,7 @@ async def test_replayed_bulk_retry_has_the_first_counts(operator):
         assert response.json == {"Count": 1, "SkippedRetried": 1, "SkippedCancelled": 1}
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("is_listed", [True, False])
 @pytest.mark.parametrize(("action", "status", "again"), [("cancel", "Failed", 409), ("delete", "Deleted", 404)])
 async def test_stopping_a_run_ends_its_tries_but_no_retry(operator, action, status, again, is_listed):
@@ -246,6 +251,7 @@ async def test_stopping_a_run_ends_its_tries_but_no_retry(operator, action, stat
     await operator.end(manual)
 
 
+@pytest.mark.slow
 async def test_tries_from_before_a_recovery_are_stopped(tmp_path, orchestrator):
     async with operating(tmp_path, orchestrator) as operator:
         firsts = {action: (await operator.tries())[0] for action in ("cancel", "delete")}
@@ -271,6 +277,7 @@ async def test_bulk_action_stops_the_groups_that_it_selects(operator, query, act
     assert await operator.count() == 0
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("is_active", [False, True])
 async def test_newest_trigger_of_a_key_has_the_last_word(operator, is_active):
     old = await trigger(operator.client, "publish", {"Args": ["v1"], "ConcurrencyKey": "page"})

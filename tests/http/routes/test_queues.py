@@ -80,6 +80,7 @@ async def test_history_accounts_for_the_wait(client, orchestrator):
     assert (cap["Since"], cap["Until"], cap["Ids"]) == (limited["Until"], -1, [first, second])
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("body", "text"),
     [

@@ -234,6 +234,7 @@ async def test_retries_give_external_text_no_internal_rights(node, client, exter
 # Many at once -------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("path", BULK)
 async def test_bulk_never_widens_filter(client, external, path):
     await queue(client, 2)
@@ -330,6 +331,7 @@ async def test_bulk_above_limit_does_nothing(client, monkeypatch):
     assert (await client.get("/runs?status=Failed")).json == []
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("matching", [0, 2])
 async def test_bulk_retry_with_key_enqueues_once(client, monkeypatch, matching):
     monkeypatch.setattr(run_actions, "MAX_BATCH", 3)
@@ -366,6 +368,7 @@ async def test_bulk_retry_bounds_bytes(node):
         assert await count(client, f"/runs/retry?id={first}") == 1
 
 
+@pytest.mark.slow
 async def test_repeated_bulk_retry_does_the_work_once(client, orchestrator):
     chain = [await trigger(client)]
     for earlier in range(3):
@@ -384,6 +387,7 @@ async def test_repeated_bulk_retry_does_the_work_once(client, orchestrator):
     assert [row.rpartition(",")[2] for row in rows] == ["Retried", "false", "true", "true", "true"]
 
 
+@pytest.mark.slow
 async def test_bulk_retry_leaves_out_only_what_was_not_asked_for(client, orchestrator, monkeypatch):
     failed, succeeded = [await ended(client, orchestrator, await trigger(client), code) for code in (1, 0)]
     await started(client)
@@ -400,6 +404,7 @@ async def test_bulk_retry_leaves_out_only_what_was_not_asked_for(client, orchest
     assert await retry_counts(client, "job=slow") == (1, 2, 1)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("headers", [{}, KEY])
 async def test_bulk_retry_leaves_out_run_that_is_retried_after_its_selection(
     node, client, orchestrator, monkeypatch, headers
@@ -446,6 +451,7 @@ async def test_bulk_retry_gives_up_if_it_is_always_overtaken(node, client, monke
     assert refused == [Trigger] * run_actions.MAX_SELECTIONS
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("action", ["cancel", "delete"])
 async def test_bulk_works_without_history(node, client, orchestrator, monkeypatch, action):
     monkeypatch.setattr(selection, "RUNS_PER_TURN", 2)
@@ -462,6 +468,7 @@ async def test_bulk_works_without_history(node, client, orchestrator, monkeypatc
     assert await count(client, f"/runs/{action}?caller=Internal&id={last}") == 1
 
 
+@pytest.mark.slow
 async def test_state_selects_the_same_runs_as_history(node, client, orchestrator):
     await configure(node, msgspec.structs.replace(SLOW, args=("Given", "words")))
     for code in (0, 1):

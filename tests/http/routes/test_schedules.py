@@ -302,6 +302,7 @@ async def test_forbid_policy_prevents_overlap(client: Client, live: LiveNode, wa
     assert (await fires(client, location, 3))[0]["Outcome"] == "Fired"
 
 
+@pytest.mark.slow
 async def test_replace_policy_deletes_previous_run(client: Client, wall: WallClock) -> None:
     location = await add_schedule(client, {"Schedule": "* * * * *", "ConcurrencyPolicy": "Replace"})
     wall.advance_to_midnight()

@@ -77,6 +77,7 @@ async def test_wait_ends_when_the_time_is_up(client):
     assert trio.current_time() - began >= 0.1
 
 
+@pytest.mark.slow
 async def test_wait_ends_with_the_present_status_if_its_poll_is_lost(client, node, monkeypatch):
     """A new leader starts a long poll again, and misses the changes before that."""
     query = node.query
@@ -123,6 +124,7 @@ async def test_wait_without_a_leader_keeps_the_id(client, node, monkeypatch):
     assert (response.status, list(response.json)) == (202, ["Id"])
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("query", ["wait=true", "wait=", "wait=-1", "wait=nan", "wait=0", "wait=%ff&%=&a;b", "other=1"])
 async def test_other_queries_are_ignored(client, query):
     response = await client.post(f"/job/open?{query}")

@@ -271,6 +271,7 @@ async def test_probe_behind_a_burst_of_connections_waits_few_passes() -> None:
     assert passes < burst / 2
 
 
+@pytest.mark.slow
 async def test_slow_head_times_out(clock: trio.abc.Clock) -> None:
     async with serving(hello) as client, await client.connect() as stream:
         connected = trio.current_time()

@@ -130,6 +130,7 @@ def test_counters_never_decrease(steps: list[tuple[int, int, int]]) -> None:
         before = now
 
 
+@pytest.mark.slow
 @settings(max_examples=50, deadline=None)
 @given(STEPS)
 def test_counters_are_complete_without_removals(steps: list[tuple[int, int, int]]) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import msgspec
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -116,6 +117,7 @@ DEFINITIONS = st.builds(
 )
 
 
+@pytest.mark.slow
 @given(DEFINITIONS, OVERRIDES)
 def test_other_fields_come_from_definition(definition: Definition, overrides: Overrides) -> None:
     merged = effective(definition, overrides)
@@ -134,6 +136,7 @@ def test_merge_is_idempotent(definition: Definition, overrides: Overrides) -> No
     assert effective(once, overrides) == once
 
 
+@pytest.mark.slow
 @given(DEFINITIONS, OVERRIDES)
 def test_merge_survives_encoding(definition: Definition, overrides: Overrides) -> None:
     stored = msgspec.msgpack.decode(msgspec.msgpack.encode(overrides), type=Overrides)

@@ -90,6 +90,7 @@ def test_pages_concatenate_to_full_list(steps: list[tuple[int, int, int]], limit
             assert tuple(shown) == rows(builder.state, job, status)
 
 
+@pytest.mark.slow_after(15)
 @pytest.mark.parametrize("seed", range(100))
 def test_paging_under_change_shows_each_run_once(seed: int) -> None:
     builder, rng = LogBuilder(), random.Random(seed)

@@ -9,6 +9,7 @@ from slimjobs.projections.runs.packed_table import CHUNK_BYTES, PackedTable
 
 
 # Ids of zeros and ones also occur across the borders of other ids, where a search must not find them.
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("seed", range(5))
 def test_table_behaves_like_a_dict(seed):
     rng, table, model = random.Random(seed), PackedTable(), {}

@@ -97,6 +97,7 @@ def test_batch_keeps_ended_runs_near_their_byte_limit():
     assert not builder.state.queued
 
 
+@pytest.mark.slow_after(2)
 @pytest.mark.parametrize("seed", range(8))
 def test_random_history_with_cancellations_keeps_invariants(seed):
     (builder, _), rng = with_runs(1, Limits(queued_jobs=12, finished_jobs=3, finished_bytes=700)), random.Random(seed)

@@ -76,6 +76,7 @@ def test_limit_of_zero_refuses_every_key():
     assert use(log_at(2, idempotency_keys=0), 1) == TooManyKeys(0, 24 * 3600)
 
 
+@pytest.mark.slow
 def test_busy_job_leaves_keys_for_others():
     log = log_at(2)
     fill(log, log.limits.idempotency_keys_per_job, "fib")

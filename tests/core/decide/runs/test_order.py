@@ -252,6 +252,7 @@ def random_step(builder, rng):
         builder.run_steps([(rng.randrange(14), rng.randrange(21), rng.randrange(21))])
 
 
+@pytest.mark.slow_after(2)
 @pytest.mark.parametrize("seed", range(25))
 def test_random_priorities_and_delays_keep_the_rules(seed):
     builder, rng = builder_with(), random.Random(seed)
@@ -270,6 +271,7 @@ def test_random_priorities_and_delays_keep_the_rules(seed):
     assert not builder.state.queued
 
 
+@pytest.mark.slow_after(8)
 @pytest.mark.parametrize("seed", range(40))
 def test_paging_with_priorities_shows_each_run_once(seed):
     builder, rng = builder_with(), random.Random(seed)

@@ -148,7 +148,7 @@ def random_steps(rng, count):
     return [(rng.randrange(14), rng.randrange(21), rng.randrange(21)) for _ in range(count)]
 
 
-@pytest.mark.parametrize("seed", seeds(20, fast=3))
+@pytest.mark.parametrize("seed", seeds(20, fast=1))
 def test_store_equals_fold_of_long_history(seed):
     rng = random.Random(seed)
     play([(random_steps(rng, 8), rng.randrange(len(FAULTS)), rng.randrange(21)) for _ in range(30)])

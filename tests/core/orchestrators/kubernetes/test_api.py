@@ -268,6 +268,7 @@ async def test_wakeup_after_deadline_raises_no_response(tmp_path: Path) -> None:
             await api.get(PODS, timeout_seconds=-0.001)
 
 
+@pytest.mark.slow
 async def test_get_is_retried(tmp_path: Path) -> None:
     statuses = iter([(500, ()), (429, ("Retry-After: 1",)), (503, ()), (404, ())])
 

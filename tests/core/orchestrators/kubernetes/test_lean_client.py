@@ -34,6 +34,7 @@ def test_client_loads_no_models() -> None:
     assert grown < MOST_KIB
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("module", ["slimjobs.core.orchestrators.kubernetes", "slimjobs.deploy.server.serve"])
 def test_client_is_imported_lazily(module: str) -> None:
     assert loaded(f"import {module}")[1] == set()

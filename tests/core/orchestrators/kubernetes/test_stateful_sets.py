@@ -125,6 +125,7 @@ async def test_lookup_is_cancellable(api: PodApiServer) -> None:
     assert trio.current_time() - scope.deadline < 10
 
 
+@pytest.mark.slow
 async def test_refused_connection_is_reported(api: PodApiServer) -> None:
     with trio.socket.socket() as probe:
         await probe.bind(("127.0.0.1", 0))
@@ -132,12 +133,14 @@ async def test_refused_connection_is_reported(api: PodApiServer) -> None:
         assert "Connection refused" in await failure_reason(api, KUBERNETES_SERVICE_PORT=str(port))
 
 
+@pytest.mark.slow
 async def test_untrusted_server_gets_no_token(api: PodApiServer, tmp_path: Path) -> None:
     (api.service_account / "ca.crt").write_bytes(Certificate.made(tmp_path).file.read_bytes())
     assert "CERTIFICATE_VERIFY_FAILED" in await failure_reason(api)
     assert api.requests == []
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("name", "content", "reason"),
     [
@@ -167,6 +170,7 @@ async def test_late_token_is_used(api: PodApiServer) -> None:
     assert api.requests[-1].authorization == "bearer a-late-token"
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("variable", ["KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"])
 async def test_missing_address_is_reported(api: PodApiServer, variable: str) -> None:
     assert (await failure_reason(api, **{variable: ""})).endswith("Service host/port is set but empty.")

@@ -160,6 +160,7 @@ async def test_watch_resumes_from_last_version(tmp_path: Path) -> None:
         assert sum(not request.watches for request in server.requests) == 1
 
 
+@pytest.mark.slow
 async def test_expired_version_relists_with_backoff(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         if not exchange.watches:
@@ -196,6 +197,7 @@ async def test_restored_api_server_is_relisted(tmp_path: Path) -> None:
         assert await next_events(changes, 5) == ["begins", "all: a", again, "all: a", "put b"]
 
 
+@pytest.mark.slow
 async def test_retry_after_is_honoured(tmp_path: Path) -> None:
     times: list[float] = []
 
@@ -216,6 +218,7 @@ async def test_retry_after_is_honoured(tmp_path: Path) -> None:
         assert times[1] - times[0] >= 1
 
 
+@pytest.mark.slow
 async def test_chunked_change_is_joined_and_bounded(tmp_path: Path) -> None:
     lists = count()
 

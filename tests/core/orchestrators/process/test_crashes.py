@@ -30,6 +30,7 @@ ESCAPE = "(setsid env -i sh -c 'echo $$ > {path}/new; mv {path}/new {path}/escap
 STAY = "echo $$ > {path}/pid; exec sleep 600"
 
 
+@pytest.mark.slow
 async def test_killed_node_kills_children_and_loses_attempts(
     tmp_path: Path,
 ) -> None:
@@ -49,6 +50,7 @@ async def test_killed_node_kills_children_and_loses_attempts(
         ]
 
 
+@pytest.mark.slow
 async def test_lost_attempt_counts_against_backoff_limit(tmp_path: Path) -> None:
     directory = tmp_path / "runner"
     script = f"if [ -e {tmp_path}/pid ]; then exit 5; fi; " + STAY.format(path=tmp_path)
@@ -62,6 +64,7 @@ async def test_lost_attempt_counts_against_backoff_limit(tmp_path: Path) -> None
         assert [attempt.reason for attempt in ended.attempts] == ["NodeLost", "Error"]
 
 
+@pytest.mark.slow
 async def test_sigterm_stops_children_and_exits_cleanly(tmp_path: Path) -> None:
     directory = tmp_path / "runner"
     script = f'trap "echo bye > {tmp_path}/bye; exit 1" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'

@@ -140,6 +140,7 @@ async def test_full_disk_does_not_delay_a_shutdown(tmp_path, full):
             await world.runner.close()
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("folder", ["objects", "outputs", "."])
 async def test_runner_goes_on_after_a_folder_was_deleted(tmp_path, folder):
     directory = tmp_path / "runner"

@@ -167,6 +167,7 @@ async def test_idle_object_is_deleted_on_a_full_disk(open_world, tmp_path: Path)
         await world.gone(job)
 
 
+@pytest.mark.slow_after(1)
 async def test_exit_is_persisted_after_a_disk_error(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         job = await world.start(script_job(f"while ! [ -e {tmp_path}/go ]; do sleep 0.01; done"))
@@ -241,6 +242,7 @@ async def test_slow_watcher_gets_a_new_list(open_world, tmp_path: Path, monkeypa
         assert await anext(slow) == ports.Changed(created)
 
 
+@pytest.mark.slow_after(1)
 async def test_closing_runner_is_unavailable(open_world, tmp_path: Path) -> None:
     world: World
     async with open_world(tmp_path) as world:

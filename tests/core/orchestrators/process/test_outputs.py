@@ -162,6 +162,7 @@ async def test_follow_finds_output_of_attempt_that_ends_during_the_open(tmp_path
     assert [chunk async for chunk in OutputBytes(stream)] == [b"quick\n"]
 
 
+@pytest.mark.slow_after(1)
 async def test_followers_are_independent(open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = await world.start(script_job("for n in $(seq 200); do echo $n; sleep 0.001; done"))

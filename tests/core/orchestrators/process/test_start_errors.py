@@ -45,6 +45,7 @@ CAUSES = {
 }
 
 
+@pytest.mark.slow_after(2)
 @pytest.mark.parametrize(("content", "code", "cause"), CAUSES.values(), ids=CAUSES)
 async def test_cause_is_named(tmp_path, content, code, cause):
     program = write_program(tmp_path, content)

@@ -51,6 +51,7 @@ class Gated(WithoutServices):
         raise ports.OutputUnavailable("what runs the jobs is away")
 
 
+@pytest.mark.slow
 async def test_absent_runner_is_reported_everywhere(tmp_path: Path) -> None:
     with free_address() as address:
         async with open_remote(address) as remote:
@@ -124,6 +125,7 @@ async def test_effects_share_one_connection() -> None:
         assert outcomes == [ports.Accepted()] * 2 * handlers.MAX_CONCURRENT_EFFECTS
 
 
+@pytest.mark.slow
 async def test_heartbeats_keep_and_silence_ends_a_stream(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(streams, "IDLE_TIMEOUT_SECONDS", 0.3)
     monkeypatch.setattr(handlers, "HEARTBEAT_SECONDS", 0.05)

@@ -55,6 +55,7 @@ GARBAGE = {
 }
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("garbage", GARBAGE.values(), ids=GARBAGE.keys())
 async def test_garbage_ends_only_its_connection(tmp_path: Path, garbage: bytes) -> None:
     with free_address() as address:

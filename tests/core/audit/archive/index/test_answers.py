@@ -67,6 +67,7 @@ def test_questions_read_few_of_many_parts():
         assert archive.store.calls + archive.index.calls < limit
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("before_gap", [0, 12])
 @pytest.mark.parametrize("snapshot", [20, 31])
 def test_replay_goes_on_at_the_oldest_snapshot_after_a_gap(tmp_path, monkeypatch, before_gap, snapshot):

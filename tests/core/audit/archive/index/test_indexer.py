@@ -47,6 +47,7 @@ def archive(monkeypatch):
     return archive.copy()
 
 
+@pytest.mark.slow
 def test_indexer_may_be_killed_before_any_write(archive):
     expected = archive.add_index().index.files
     for writes in range(len(expected)):

@@ -18,6 +18,7 @@ import pytest
 from slimjobs.deploy.cli.options import TimeParameter
 from tests.compatibility.mixed_versions.builds import extract_release
 from tests.compatibility.releases import FIRST_RELEASE, Archive
+from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.support.nodes import SLIMJOBS, Node, configuration, node, slimjobs
 from tests.support.processes import environment, until
 
@@ -65,7 +66,12 @@ def expired(past):
 @pytest.fixture(params=["--url", pytest.param("--directory", marks=pytest.mark.slow)])
 def command(request, past):
     source = past.node.url if request.param == "--url" else str(past.node.directory)
-    return lambda *arguments, **settings: slimjobs(*arguments, request.param, source, **settings)
+
+    def run(*arguments, **settings):
+        start = slimjobs if "TZ" in settings else slimjobs_in_process  # a process reads its time zone only once
+        return start(*arguments, request.param, source, **settings)
+
+    return run
 
 
 def names(result):

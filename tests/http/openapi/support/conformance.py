@@ -65,8 +65,13 @@ def check(schema: Schema, value: object) -> None:
 
 @cache
 def _validator(schema: str) -> jsonschema_rs.Draft202012Validator:
-    whole = {**json.loads(schema), "components": COMPONENTS}
-    return jsonschema_rs.Draft202012Validator(_closed(whole), validate_formats=False)
+    whole = {**_closed(json.loads(schema)), "components": _closed_components()}
+    return jsonschema_rs.Draft202012Validator(whole, validate_formats=False)
+
+
+@cache
+def _closed_components() -> Schema:
+    return {"schemas": _closed(COMPONENTS["schemas"])}
 
 
 def _closed(node: Any) -> Any:

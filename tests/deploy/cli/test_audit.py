@@ -50,7 +50,7 @@ def records():
 
 @pytest.fixture
 def directory(tmp_path):
-    options = StorageOptions(Retention(bytes=14_000), segment_bytes=2000)
+    options = StorageOptions(Retention(days=36_500, bytes=14_000), segment_bytes=2000)
     storage, state = Storage.open(DirectoryOnDisk(tmp_path), secrets.token_hex(16), options), State()
     storage.write_hard_state(HardState(1, 1))
     for index, record in enumerate(records(), 1):

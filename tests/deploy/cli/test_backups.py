@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import time
 from collections.abc import Mapping
 from itertools import pairwise
 from pathlib import Path
@@ -167,12 +168,12 @@ def test_large_schedules_are_restored_in_parts(tmp_path: Path) -> None:
 
 
 # Three thousand in one request took their leader more than a second. It was deposed, and nobody knew what was restored.
-@pytest.mark.dated
 @pytest.mark.slow
 def test_restore_limits_schedules_per_request(tmp_path: Path) -> None:
     file, ids = tmp_path / "many.json", (ScheduleId(number.to_bytes(10, "big")) for number in range(1000))
-    entries = tuple(BackupSchedule(each, "report", Plan("@yearly", "UTC"), next_due=1_700_000_000_000) for each in ids)
-    file.write_bytes(document(head_of(Backup("before", 500, 1_700_000_000_000, entries))))
+    taken_ms = int(time.time() - 3 * 365 * 86_400) * 1000  # the work of a restore grows with the age
+    entries = tuple(BackupSchedule(each, "report", Plan("@yearly", "UTC"), next_due=taken_ms) for each in ids)
+    file.write_bytes(document(head_of(Backup("before", 500, taken_ms, entries))))
     with node(tmp_path / "new", REPORT) as running:
         lines = slimjobs("restore", str(file), "--url", running.url).stderr.splitlines()
     restored = [int(line.split()[1]) for line in lines if line.endswith("of 1000 schedules")]

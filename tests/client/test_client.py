@@ -30,6 +30,7 @@ from slimjobs.client import (
     RequestRefused,
     ResponseLost,
     ServiceUnreachable,
+    UnexpectedServer,
     WaitTimeout,
 )
 from slimjobs.client.client import MAX_KEYED_RETRY_SECONDS
@@ -383,3 +384,8 @@ def test_calls_outlast_a_killed_node(tmp_path):
             (tmp_path / "go").touch()
             assert waiting.result().succeeded
             assert client.wait(triggering.result(), 30).succeeded
+
+
+@pytest.mark.parametrize(("status", "is_sign_in"), [(302, True), (401, True), (403, True), (404, False), (502, False)])
+def test_foreign_response_may_be_a_sign_in(status, is_sign_in):
+    assert ("sign-in" in str(UnexpectedServer("http://jobs", status))) == is_sign_in

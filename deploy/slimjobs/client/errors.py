@@ -76,6 +76,8 @@ class UnexpectedServer(ClientError):
 
     def __str__(self) -> str:
         note = _MAY_BE_DONE if self.outcome_unknown and self.status >= 500 else ""
+        if self.status in (302, 303, 401, 403):
+            note = "; if that is a proxy's sign-in, use the node's own address and a token"
         return f"the server at {self.url} is not slimjobs (it answered {self.status}){note}"
 
 

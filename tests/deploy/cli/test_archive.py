@@ -64,6 +64,24 @@ def test_archive_matches_the_log_without_secrets(made):
     assert made.forgotten.startswith("forgot archive")
 
 
+def test_verify_takes_the_public_key_as_questions_do(made):
+    verify = ("audit", "verify", made.archive)
+    assert succeeds(*verify, "--public-key", made.public) == succeeds(*verify, "--key", made.public)
+
+
+def test_keygen_names_its_files(tmp_path):
+    assert f"{tmp_path}/key.pub" in slimjobs("audit", "keygen", str(tmp_path / "key")).stderr
+
+
+def test_replay_suggests_a_job_for_a_misspelt_name(made):
+    result = slimjobs("replay", "--job", "faill", "--directory", str(made.data))
+    assert (result.returncode, "did you mean 'fail'?" in result.stderr) == (0, True)
+
+
+def test_empty_run_is_explained(made):
+    assert "is a variable unset?" in fails(2, "result", "", "--directory", made.data)
+
+
 def test_rewritten_log_is_detected(made, tmp_path):
     def forge(entry):
         if entry.kind is not EntryKind.RECORD:

@@ -126,9 +126,9 @@ async def test_secret_is_rotated_and_a_missing_one_lets_nobody_in(site):
 
 async def test_excluded_requests_and_pings_get_a_reason(site):
     for body, headers, reason in [
-        (push(ref="other"), {}, "another value at /ref"),
-        (push(ref=["main"]), {}, "another value at /ref"),
-        (push(deleted=True), {}, "another value at /deleted"),
+        (push(ref="other"), {}, "value at /ref does not match"),
+        (push(ref=["main"]), {}, "value at /ref does not match"),
+        (push(deleted=True), {}, "value at /deleted does not match"),
         (b"[1]", {}, "the body has none"),
         (push(), {"x-github-event": "ping"}, "ping"),
         (push(zen="Design for failure.", hook_id=1), {"x-github-event": "push"}, "ping"),

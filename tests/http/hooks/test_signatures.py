@@ -61,3 +61,8 @@ def test_time_may_be_five_minutes_off(scheme, vector, sign):
     verify(scheme, *vector, 1000 * (SIGNED_AT + sign * 300))
     with pytest.raises(ExpiredSignature, match="301 s off"):
         verify(scheme, *vector, 1000 * (SIGNED_AT + sign * 301))
+
+
+def test_missing_label_is_named():
+    with pytest.raises(InvalidSignature, match="begins with 'sha256='"):
+        verify(HookSignature.GITHUB, [b"key"], {b"x-hub-signature-256": b"ab"}, b"", 0)

@@ -57,12 +57,13 @@ def keygen(file: Path, name: str | None, replaces: Path | None) -> None:
         default_name = archive_keys.DEFAULT_KEY_NAME if earlier is None else earlier.public.name
         key = archive_keys.generate_key(default_name if name is None else name, earlier)
         key.save(file)
+    print_stderr(f"slimjobs: wrote the private key to {file}, and this public key to {file}.pub")
     click.echo(str(key.public))
 
 
 @audit_group.command("verify")
 @click.argument("archive")
-@click.option("--key", "key_file", required=True, type=_FILE, help="The public key.")
+@click.option("--key", "--public-key", "key_file", required=True, type=_FILE, help="The public key.")
 @click.option("--since", metavar="CHECKPOINT", type=_FILE, help="Also check that the archive extends this checkpoint.")
 @click.option("--directory", type=_FILE, help="Also compare the log in this data directory with the archive.")
 @click.option("--save", metavar="FILE", type=_FILE, help="Write the newest checkpoint, for a later --since.")

@@ -269,6 +269,8 @@ def split_name_and_id(text: str, kind: str = "run", list_command: str = "list") 
     """Split NAME/ID. `kind` is the kind of thing it names, and `list_command` the command that lists them. Raises
     `CommandError`.
     """
+    if not text:
+        raise CommandError(ExitCode.USAGE, f"the {kind} is given as an empty argument; is a variable unset?")
     name, slash, identifier = text.strip("/").partition("/")
     if not slash or not name or not identifier or "/" in identifier:
         raise CommandError(ExitCode.USAGE, f"'{text}' is not NAME/ID; 'slimjobs {list_command} NAME' shows the ids")

@@ -10,6 +10,7 @@ import click
 import msgspec
 
 from slimjobs.client.json_reader import JsonReader
+from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.decide.runs.deletion import unknown_run
 from slimjobs.deploy.cli import options
 from slimjobs.deploy.cli.json_stream import print_array
@@ -102,8 +103,8 @@ def replay(
         case (name, None):
             if as_json:
                 print_array(_runs(state, name))
-            else:
-                print_runs(name, _runs(state, name))
+            elif not print_runs(name, _runs(state, name)) and name not in state.current:
+                print_stderr(f"slimjobs: '{name}' was not defined at that time{did_you_mean(name, state.current)}")
         case (name, run):
             print_run(_run_detail(state, name, run), as_json)
 

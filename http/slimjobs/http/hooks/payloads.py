@@ -52,9 +52,9 @@ def exclusion(hook: Hook, values: Values) -> str:
     """Why `When` excludes this body; empty if it does not. Only administrators may see the wanted values."""
     for condition in hook.when:
         if condition.pointer not in values:
-            return f"When needs a value at {condition.pointer}, and the body has none."
+            return f"The body has no value at {condition.pointer}, so it does not match the hook's 'When'."
         if not _has_text(values[condition.pointer], condition.value):
-            return f"When needs another value at {condition.pointer}."
+            return f"The value at {condition.pointer} does not match the hook's 'When'."
     return ""
 
 

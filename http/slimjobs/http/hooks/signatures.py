@@ -63,7 +63,7 @@ def _github(headers: Headers) -> _Claim:
 
 def _stripe(headers: Headers) -> _Claim:
     items = _header(headers, "Stripe-Signature").split(b",")
-    time = next(iter(_after(b"t=", items)), b"")
+    time = _after(b"t=", items)[0]
     return _Claim(_after(b"v1=", items), hexlify, time + b".", time)
 
 
@@ -82,4 +82,6 @@ def _header(headers: Headers, name: str) -> bytes:
 
 
 def _after(label: bytes, items: Iterable[bytes]) -> list[bytes]:
-    return [each.removeprefix(label) for each in items if each.startswith(label)]
+    if not (values := [each.removeprefix(label) for each in items if each.startswith(label)]):
+        raise InvalidSignature(f"the signature's header has no part that begins with '{label.decode()}'")
+    return values

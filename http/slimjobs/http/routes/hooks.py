@@ -54,7 +54,9 @@ def match(path: str) -> tuple[declaration.Route, dict[str, str]] | None:
         {declaration.JSON_TYPE: (CreatedJson, CreatedJson(examples.ID))},
         REPLAYABLE,
     ),
-    declaration.json_spec(200, "No run was started.", IgnoredJson("When needs another value at /ref.")),
+    declaration.json_spec(
+        200, "No run was started.", IgnoredJson("The value at /ref does not match the hook's 'When'.")
+    ),
     refusals=declaration.ENQUEUE,
     parameters=(JOB, KEY),
     body=declaration.BodySpec(

@@ -129,7 +129,7 @@ async def test_excluded_requests_and_pings_get_a_reason(site):
         (push(ref="other"), {}, "value at /ref does not match"),
         (push(ref=["main"]), {}, "value at /ref does not match"),
         (push(deleted=True), {}, "value at /deleted does not match"),
-        (b"[1]", {}, "the body has none"),
+        (b"[1]", {}, "The body has no value at"),
         (push(), {"x-github-event": "ping"}, "ping"),
         (push(zen="Design for failure.", hook_id=1), {"x-github-event": "push"}, "ping"),
     ]:

@@ -12,6 +12,7 @@ from random import Random
 import msgspec
 
 from slimjobs.core import ports
+from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import RunId
 from tests.simulation.checkers.invariants import Invariant
 from tests.simulation.engine.orchestrator import FINAL
@@ -24,6 +25,11 @@ LONG_AGO_MS = 1_600_000_000_000
 
 def is_active(job: ports.ObservedJob) -> bool:
     return job.phase is not ports.Phase.SUSPENDED and job.phase not in FINAL
+
+
+def stuck_seconds(run: RunId, definition: Definition) -> int:
+    """How long a run holds its slot without starting. One in eight awaits its start deadline, even after the faults."""
+    return (definition.start_deadline_seconds or 0) if sum(run) % 8 == 0 else 0
 
 
 class FaultyOrchestrator(SharedOrchestrator):
@@ -81,8 +87,7 @@ class FaultyOrchestrator(SharedOrchestrator):
         return [name for name in names if self.objects[name].ending or self.objects[name].run not in self._unstartable]
 
     def _create(self, requested: ports.Job) -> ports.Outcome:
-        """Of the runs with a start deadline, one in eight never starts, even after the faults."""
-        if requested.definition.start_deadline_seconds is not None and sum(requested.run) % 8 == 0:
+        if stuck_seconds(requested.run, requested.definition):
             self._unstartable.add(requested.run)
         return super()._create(requested)
 

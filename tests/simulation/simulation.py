@@ -22,6 +22,7 @@ from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.raft import Index
+from slimjobs.projections.state import queued_numbers
 from tests.core.decide.support.log_builder import run_of
 from tests.simulation.bounds import check_bounds
 from tests.simulation.checkers.expiry_checker import TIMES_TO_LIVE, ExpiryChecker
@@ -43,7 +44,7 @@ from tests.simulation.requeues import Requeues
 from tests.simulation.run_operator import RunOperator
 from tests.simulation.scenario import ELECTION_SECONDS, Scenario, ScenarioResult
 from tests.simulation.schedules import draw_command, draw_declared, removals
-from tests.simulation.server import INSTALLATION, FaultyOrchestrator
+from tests.simulation.server import INSTALLATION, FaultyOrchestrator, stuck_seconds
 from tests.simulation.small_disks import SmallDisks
 from tests.simulation.start_deadlines import START_DEADLINES, StartDeadlineChecker
 from tests.simulation.worlds import DEPENDENCIES, SimulatedStoredWorld, SimulatedWorld
@@ -296,6 +297,9 @@ class Simulation(Chaos):
         self.world.discovery_changed()
         if self.has_schedules:
             self.world.timeline.after(SCHEDULES_KEPT_NS, self._end_schedules)
+        state = self.world.consistency.state
+        for run, packed in state.queued.items():  # with one slot, these waits add up
+            self.timeout_seconds += stuck_seconds(run, state.versions[queued_numbers(packed).definition].definition)
         super()._end_faults()
 
     # Without faults every instant fires in time. Then all schedules are removed, so that everything can settle.

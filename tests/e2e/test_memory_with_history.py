@@ -40,7 +40,7 @@ def test_rebuild_export_and_backup_fit_the_pod(tmp_path, record_property):
         node.ready()
         record_property("MiB at the start", at_start := pod.take_peak_mib())
         during_rebuild = node.trigger(JOBS[0])
-        until(lambda: is_rebuilt(node), "the history is rebuilt", SECONDS)
+        until(lambda: is_rebuilt(node), "the history is rebuilt", SECONDS, pause=0.5)
         record_property("MiB in the rebuild", pod.take_peak_mib())
         request = urllib.request.Request(f"{node.url}/runs", headers={"Accept": "text/csv"})
         with urllib.request.urlopen(request, timeout=SECONDS) as response:

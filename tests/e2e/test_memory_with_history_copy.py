@@ -48,7 +48,7 @@ def test_migration_and_copy_fit_the_pod(tmp_path, record_property):
             return node
 
         old = start(NODE, SlimData__HoldEventLevel="true").ready()
-        until(lambda: conditions(old) == ["Complete"], "the history is built", SECONDS)
+        until(lambda: conditions(old) == ["Complete"], "the history is built", SECONDS, pause=0.5)
         assert read_store(tmp_path / NODE, "PRAGMA user_version") == FIRST_VERSION
         old.kill()
 
@@ -64,7 +64,7 @@ def test_migration_and_copy_fit_the_pod(tmp_path, record_property):
         peers = ",".join(f"{name}=127.0.0.1:{port}" for name, port in ports.items())
         old, new = (start(name, SlimData__Peers=peers) for name in ports)
         new.ready()
-        until(lambda: conditions(old) == ["Complete"] * 2, "the history is copied", SECONDS)
+        until(lambda: conditions(old) == ["Complete"] * 2, "the history is copied", SECONDS, pause=0.5)
         for name, pod in pods.items():
             record_property(f"MiB of {name} in the copy", pod.take_peak_mib())
             assert pod.oom_kills == 0

@@ -50,15 +50,11 @@ def free_port() -> int:
 
 
 def until(probe: Callable[[], Any], description: str, seconds: float = HANG_SECONDS, pause: float = 0.01) -> Any:
-    """Poll until `probe` returns something true, and return that. Fail if it does not within this time.
-
-    A long wait polls less often, since the probes take the processor from the work that they wait for.
-    """
-    began = time.monotonic()
+    """Poll until `probe` returns something true, and return that. Fail if it does not within this time."""
+    deadline = time.monotonic() + seconds
     while not (result := probe()):
-        waited = time.monotonic() - began
-        assert waited < seconds, f"not within {seconds} s: {description}"
-        time.sleep(max(pause, min(waited / 30, 0.5)))
+        assert time.monotonic() < deadline, f"not within {seconds} s: {description}"
+        time.sleep(pause)
     return result
 
 

@@ -49,7 +49,7 @@ class RequestFiller:
                 return True
             return names <= measured.reached
 
-        until(is_settled, f"{names} are reached", TIMEOUT_SECONDS)
+        until(is_settled, f"{names} are reached", TIMEOUT_SECONDS, pause=0)
 
     def _send_largest_bodies(self, _):
         line = {"Name": WAITING_JOBS[0], "Args": ["x" * 1000]}

@@ -20,6 +20,7 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 from tests.cluster.control_plane import ControlPlane
+from tests.deploy.support.pods import PEER_PORT
 from tests.e2e.containers.support.compose import ComposeProject
 from tests.e2e.containers.support.engines import BUSYBOX, real_engine
 from tests.e2e.support.image import Image, built_image
@@ -70,6 +71,7 @@ def test_image_runs_job_as_pod_and_stops_on_sigterm(
         "KUBERNETES_SERVICE_PORT": str(plane.layout.api_port),
         "SlimFaas__HttpHost": "127.0.0.1",
         "SlimFaas__HttpPort": "0",
+        "SlimData__Port": str(PEER_PORT),
     }
     mounted = volumes(demo, tmp_path) | {ACCOUNT_FILES: service_account(plane, NAMESPACE, tmp_path / "account")}
     options = [*as_started(demo, mounted), "--hostname=slimfaas-0", *(f"--env={name}" for name in environment)]

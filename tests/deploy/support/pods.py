@@ -13,6 +13,10 @@ from pathlib import Path
 from typing import Final
 
 from tests.support.nodes import Node, configuration
+from tests.support.processes import WORKER
+
+PEER_PORT: Final = 13_262 + WORKER
+"""All pods of a StatefulSet use one port. Each worker of pytest has its own, since their pods share addresses."""
 
 # `slimjobs serve`, with what the command line cannot set: the service account, and the network of the pod. In that
 # network, the pod with ordinal 2 is at 127.0.1.3.
@@ -56,6 +60,8 @@ def pod(
     """A node in a pod of this name. It ends with the block. `launcher` is put before its command."""
     given = {"SlimData__Name": name, "SlimData__Directory": str(directory)}
     given["SlimFaas__JobsConfiguration"] = configuration({"echo": {"Command": ["/bin/echo"]}})
+    if "SlimData__Peers" not in {**environment, **settings}:
+        given["SlimData__Port"] = str(PEER_PORT)
     program = (*launcher, sys.executable, "-c", SERVE, str(service_account))
     with Node({**given, **environment, **settings}, program=program) as started:
         yield started

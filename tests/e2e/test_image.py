@@ -110,7 +110,9 @@ def test_compose_file_runs_jobs_and_dependencies(archive: Path) -> None:
         until(lambda: not engine.inspect("slimjobs-site-1")["State"]["Running"], "the idle site stops", pause=0.2)
 
         project.in_node("slimjobs", "run", "call")
-        [container] = until(lambda: engine.names("call"), "the job has a container", pause=0.2)
+        # Docker lists a container during its creation, when requests for it still get 404.
+        until(lambda: project.get("/job/call", token)[0]["Status"] == "Running", "the job runs", pause=0.2)
+        [container] = engine.names("call")
         until(lambda: engine.call("GET", f"/containers/{container}/logs?stdout=1"), "the job is ready", pause=0.2)
         assert "NoNewPrivs:\t1" in project.in_node("cat", "/proc/1/status")
         assert engine.inspect(container)["HostConfig"]["SecurityOpt"] == ["no-new-privileges"]

@@ -6,7 +6,8 @@ import sys
 
 import pytest
 
-from slimjobs.deploy.cli import main, tables
+from slimjobs.deploy.cli import tables
+from tests.deploy.cli.support.commands import in_process
 from tests.support.nodes import node
 
 ADMIN, CI = secrets.token_hex(32), secrets.token_hex(32)
@@ -31,19 +32,9 @@ def served(tmp_path_factory):
 
 @pytest.fixture
 def command(served, monkeypatch, capfd, tmp_path):
-    monkeypatch.setenv("SLIMJOBS_URL", served.url)
     monkeypatch.setenv("SLIMJOBS_TOKEN", ADMIN)
     monkeypatch.chdir(tmp_path)
-
-    def run(line, code=0):
-        monkeypatch.setattr("sys.argv", ["slimjobs", *line.split()])
-        with pytest.raises(SystemExit) as ended:
-            main.main()
-        printed = capfd.readouterr()
-        assert ended.value.code == code, printed
-        return printed
-
-    return run
+    return in_process(served.url, monkeypatch, capfd)
 
 
 @pytest.mark.slow

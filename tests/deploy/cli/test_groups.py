@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from slimjobs.client import InvalidArgument, RequestInvalid, WaitTimeout
-from slimjobs.deploy.cli import main
 from slimjobs.deploy.cli.tables import local_time
+from tests.deploy.cli.support.commands import in_process
 from tests.support.nodes import SLIMJOBS, TIMEOUT_SECONDS, configuration, node
 from tests.support.processes import environment
 
@@ -32,18 +32,8 @@ def served(tmp_path_factory):
 @pytest.fixture
 def command(served, monkeypatch, capfd, tmp_path):
     """Runs a command in this process, in an empty directory."""
-    monkeypatch.setenv("SLIMJOBS_URL", served.url)
     monkeypatch.chdir(tmp_path)
-
-    def run(line, code=0):
-        monkeypatch.setattr("sys.argv", ["slimjobs", *line.split()])
-        with pytest.raises(SystemExit) as ended:
-            main.main()
-        printed = capfd.readouterr()
-        assert ended.value.code == code, printed
-        return printed
-
-    return run
+    return in_process(served.url, monkeypatch, capfd)
 
 
 @pytest.mark.slow

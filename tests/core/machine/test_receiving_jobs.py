@@ -67,7 +67,7 @@ def runs_of(world, job="send"):
 
 
 def reported(world):
-    """The ids of the runs that the receiver was told of."""
+    """The ids of the runs that the receiver was notified about."""
     return [json.loads(each.overrides.environments[0].value)["data"]["Id"] for each in runs_of(world)]
 
 

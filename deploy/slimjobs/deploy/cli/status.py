@@ -29,7 +29,7 @@ def status(url: str, as_json: bool) -> None:
     """
     client = connect(url)
     problems: list[str] = []
-    # Scripts match the released wording, so only people are told of a next try.
+    # Scripts match the released wording, so only a terminal shows the next try.
     is_for_people = is_for_terminal() and not as_json
     failures = {
         name: _failure_text(run, _next_try(client, run) if is_for_people else None)

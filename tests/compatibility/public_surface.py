@@ -27,11 +27,6 @@ def wait_for(probe, description, seconds=TIMEOUT_SECONDS):
     return until(probe, description, seconds, POLL_SECONDS)
 
 
-def shifted_clock(seconds):
-    """The environment variables that shift a node's wall clock."""
-    return {"PYTHONPATH": Path(__file__).parent / "clock_shift", "TEST_CLOCK_OFFSET_NS": int(seconds * 1e9)}
-
-
 def json_lines(text):
     return [json.loads(line) for line in text.splitlines()]
 

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from tests.compatibility.public_surface import SLIMJOBS, json_lines, shifted_clock, wait_for, webhook_receiver
+from tests.compatibility.public_surface import SLIMJOBS, json_lines, wait_for, webhook_receiver
 from tests.compatibility.releases import (
     ARCHIVES,
     FIRST_RELEASE,
@@ -19,6 +19,7 @@ from tests.compatibility.releases import (
     differences,
     expectations,
 )
+from tests.support.clocks import shifted_clock
 
 CHECKED = {
     "archives": {"events", "commands", "answers", "keys", "new_run_of"},

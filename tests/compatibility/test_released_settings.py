@@ -18,13 +18,13 @@ from tests.compatibility.public_surface import (
     forbidding_server,
     peers,
     runner_address,
-    shifted_clock,
     wait_for,
     webhook_receiver,
 )
 from tests.compatibility.releases import FIRST_RELEASE, RELEASES, Archive
 from tests.compatibility.runner_limits import RUNNER_JOBS, assert_runner_limits
 from tests.support.api_server import write_kubeconfig
+from tests.support.clocks import shifted_clock
 from tests.support.processes import free_ports
 
 JOBS = json.dumps({"Configurations": {"blocked": {"Command": ["true"], "DependsOn": ["absent"]}}})

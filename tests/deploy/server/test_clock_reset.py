@@ -1,21 +1,14 @@
 """`slimjobs cluster reset-clock` on a real node, and the commands that read a log whose time goes back."""
 
 import json
-import sys
 import time
 
 import pytest
 
+from tests.support.clocks import shifted_clock
 from tests.support.nodes import Node, configuration, node, slimjobs
 
 JOBS = {"asleep": {"Command": ["/bin/true"], "DependsOn": ["nobody"]}}
-DAY_MS = 86_400_000
-A_DAY_AHEAD = (
-    sys.executable,
-    "-c",
-    f"import time; real = time.time_ns; time.time_ns = lambda: real() + {DAY_MS * 10**6}\n"
-    "from slimjobs.deploy.entry import main; main()",
-)
 
 
 def output(*arguments):
@@ -27,7 +20,7 @@ def output(*arguments):
 @pytest.mark.slow
 def test_reset_clock_keeps_the_log_readable(tmp_path):
     settings = {"SlimData__Directory": str(tmp_path), "SlimFaas__JobsConfiguration": configuration(JOBS)}
-    with Node(settings, program=A_DAY_AHEAD) as wrong:
+    with Node(settings | shifted_clock(86_400)) as wrong:
         early = wrong.trigger("asleep")
         wrong.client.request("POST", "/job-schedules/asleep", {"Schedule": "0 * * * *"})
         wrong.client.request("POST", "/job-schedules/asleep", {"Schedule": "0 * * * *", "Paused": True})

@@ -214,7 +214,7 @@ def test_time_names_an_offset_that_is_not_todays(browser, shown):
         visit(page, f"{shown.node.url}/#schedules")
         texts = page.evaluate("async (all) => all.map((await import('./static/lib/format.js')).shortTime)", twice)
     text = "2025-10-26 02:30:00"
-    assert texts in ([f"{text} UTC+2", text], [text, f"{text} UTC+1"])
+    assert texts == [f"{text} UTC+2", text]
 
 
 @pytest.mark.parametrize(("view", "name", "submit"), [("runs", "from", "Search"), ("at", "time", "Show")])

@@ -3,7 +3,6 @@
 import json
 import random
 import secrets
-import sys
 import time
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -26,20 +25,17 @@ from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage
 from slimjobs.projections.fold import apply
 from slimjobs.projections.snapshot import restore
+from tests.support.clocks import shifted_clock
 from tests.support.nodes import Node
 from tests.support.processes import until
 
 SECOND, MINUTE, HOUR = 1000, 60_000, 3_600_000
 PAST_MS = 26 * HOUR
+START_MS = 1_768_313_100_000
+"""The node's clock starts at 2026-01-13 14:05 UTC. So its history is always the same, and no schedule is due soon."""
 TOKEN = "showcase-token-0123456789abcdefghij"
 
-IN_THE_PAST = (
-    sys.executable,
-    "-c",
-    f"import time; now = time.time_ns; time.time_ns = lambda: now() - {PAST_MS + HOUR} * 1_000_000\n"
-    "from slimjobs.deploy.entry import main; main()",
-)
-WORKS = 'for part in $(seq 600); do echo "$0: part $part of 600 done"; sleep 1; done'
+WORKS = 'for part in $(seq 600); do echo "$0: part $part of 600 done"; sleep 5; done'
 FAILS = 'echo "exporting $*"; echo "error: the database is locked by another export" >&2; exit 3'
 RESIZES = """[ "$0" != notes.txt ] && echo "resized $0" && echo '{"width": 640}' > "$SLIMFAAS_RESULT_FILE" """
 KEPT_OUTPUT = b"""connecting to the database, attempt %d
@@ -186,13 +182,18 @@ def append_past_day(directory):
             if entry.kind is EntryKind.RECORD:
                 apply(state, entry.index, entry.payload, decode_record(entry.payload))
         day, term = PastDay(state), storage.hard_state.term
-        fields = day.fill(time.time_ns() // 1_000_000)
+        fields = day.fill(START_MS)
         for record in sorted(day.records, key=lambda each: each.at):
             storage.append(None, [Entry(storage.last_index + 1, term, EntryKind.RECORD, encode_record(record))])
         storage.sync()
     finally:
         storage.close()
     return fields
+
+
+def start_node(settings, configuration, at_ms):
+    clock = shifted_clock(at_ms / SECOND - time.time())
+    return Node({**settings, **clock, "SlimFaas__JobsConfiguration": json.dumps(configuration)})
 
 
 @contextmanager
@@ -209,22 +210,19 @@ def showcase(directory):
         **JOBS,
         "transcode": {**JOBS["transcode"], "Resources": {**RESOURCES, "Limits": {"cpu": "1", "memory": "1Gi"}}},
     }
-    with Node(
-        {**settings, "SlimFaas__JobsConfiguration": json.dumps({"Configurations": earlier, "Pools": POOLS})},
-        program=IN_THE_PAST,
-    ) as founder:
+    with start_node(settings, {"Configurations": earlier, "Pools": POOLS}, START_MS - PAST_MS - HOUR) as founder:
         founder.ready().stop()
     fields = append_past_day(directory / "data")
     schedules = {
         "send-digest": [{"Schedule": "30 6 * * MON-FRI", "TimeZone": "Europe/Paris", "Args": ["--list", "daily"]}]
     }
-    configuration = json.dumps({"Configurations": JOBS, "Schedules": schedules, "Pools": POOLS})
-    shown = Showcase(Node({**settings, "SlimFaas__JobsConfiguration": configuration}), *fields)
+    configuration = {"Configurations": JOBS, "Schedules": schedules, "Pools": POOLS}
+    shown = Showcase(start_node(settings, configuration, START_MS), *fields)
     try:
         call = shown.call
         call("POST", "/queues/reindex/pause", {"Reason": "the search cluster is being upgraded"})
         call("POST", "/jobs", [{"Name": "reindex", "Args": [index]} for index in ("products", "orders")])
-        call("POST", "/job/send-digest", {"Args": ["--list", "weekly"], "NotBefore": int(time.time()) * SECOND + HOUR})
+        call("POST", "/job/send-digest", {"Args": ["--list", "weekly"], "NotBefore": START_MS + HOUR})
         items = [{"Args": [name]} for name in ("beach.jpg", "notes.txt", "harbour.jpg", "market.jpg")]
         shown.group = call("POST", "/job/resize-album?wait=30", {"Items": items})["Id"]
         shown.item = call("GET", f"/runs?group={shown.group}&status=Succeeded")[0]["Id"]

@@ -207,14 +207,15 @@ def test_expired_run_shows_phases_and_output(page, shown):
     expect(page.get_by_role("log")).to_contain_text("attempt 2")
 
 
-def test_time_names_an_offset_that_is_not_todays(browser, shown):
+@pytest.mark.parametrize(("month", "offsets"), [(1, [" UTC+2", ""]), (7, ["", " UTC+1"])])
+def test_time_names_an_offset_that_is_not_todays(browser, shown, month, offsets):
     twice = [1_761_438_600_000, 1_761_442_200_000]  # 2025-10-26 02:30 in Paris
     with browser.new_context(timezone_id="Europe/Paris") as context:
         page = context.new_page()
+        page.clock.set_system_time(datetime(2026, month, 15, tzinfo=ZONE))
         visit(page, f"{shown.node.url}/#schedules")
         texts = page.evaluate("async (all) => all.map((await import('./static/lib/format.js')).shortTime)", twice)
-    text = "2025-10-26 02:30:00"
-    assert texts == [f"{text} UTC+2", text]
+    assert texts == [f"2025-10-26 02:30:00{offset}" for offset in offsets]
 
 
 @pytest.mark.parametrize(("view", "name", "submit"), [("runs", "from", "Search"), ("at", "time", "Show")])

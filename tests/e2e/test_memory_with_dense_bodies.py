@@ -117,6 +117,18 @@ def test_dense_bodies_at_all_nodes_at_once(cluster):
     assert queued(cluster) > 0
 
 
+def test_leader_refuses_what_only_the_follower_has_memory_for(cluster):
+    pod = cluster.groups[LEADER]
+    pod.set_limit(round(pod.anonymous_mib) + 8)  # as if other requests had taken the rest
+    restart(cluster)
+    items = compact({"Items": filling(BATCH_BYTES * 5 // 8, dense_bodies.OVERRIDES["arguments"])})
+    for target in ("/job/g", "/dry-run/g"):
+        response = send(cluster, FOLLOWER, Case("arguments", target, items))
+        assert (response.status, "the leader is short of memory" in response.text) == (503, True), response.text
+    assert send(cluster, FOLLOWER, Case("short", "/job/w", b"{}")).status == 202
+    assert queued(cluster) == 1
+
+
 def test_many_dense_runs_are_listed_cancelled_and_retried(cluster):
     batch = Case("batch", "/jobs", compact([{"Name": "w", "Args": ["ab"] * 1000}] * 10))
     for _ in range(32):

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import msgspec
 import pytest
 
 from slimjobs.core.decide.commands import DIGEST_BYTES, IdempotencyKey, RunRequest, RunsAccepted, Trigger
-from slimjobs.core.decide.errors import DiskFull, FieldError
+from slimjobs.core.decide.errors import DiskFull, FieldError, NoLeader, OutcomeUnknown
 from slimjobs.core.machine.cluster.messages import (
     ForwardedRequest,
+    ForwardedResponse,
     MemberReport,
     NotLeader,
     PeerMessage,
+    UndecodedRequest,
     validate_message,
 )
 from slimjobs.core.machine.cluster.reports import CheckpointHash, MemberReports
@@ -25,6 +28,7 @@ from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.cluster_steps import followers, full_disks, intercept_first, leader_of, three_nodes
 from tests.core.machine.support.requests import trigger
 from tests.eventlog.raft.support.single_node import ME, A, B, lead, node_with
+from tests.simulation.engine import network
 
 AT = Index(7)
 
@@ -66,6 +70,24 @@ def test_overtaken_request_is_ignored() -> None:
     world.deliver(leader.name, delayed[0])
     world.run_for(1)
     assert run_of(1) not in world.consistency.enqueued
+
+
+@pytest.mark.parametrize(("decoded", "refusal"), [(0, NoLeader), (1, OutcomeUnknown)])
+def test_undecoded_request_is_refused_unless_a_copy_was_applied(decoded, refusal, monkeypatch):
+    world, copies, decode = three_nodes(), [], network.decode_message
+
+    def decode_while_memory_lasts(body):
+        if isinstance(message := decode(body), ForwardedRequest):
+            copies.append(message)
+            if len(copies) > decoded:
+                return msgspec.msgpack.decode(body, type=UndecodedRequest)
+        return message
+
+    monkeypatch.setattr(network, "decode_message", decode_while_memory_lasts)
+    if decoded:
+        intercept_first(world, ForwardedResponse)
+    assert isinstance(world.request(followers(world)[0].name, trigger(1)), refusal)
+    assert (len(copies), run_of(1) in world.consistency.enqueued) == (decoded + 1, bool(decoded))
 
 
 def test_request_order_is_per_session() -> None:

@@ -49,6 +49,7 @@ class InputRouter:
         on(PeerConnected, self._peer_connected)
         on(PeerDisconnected, self._peer_disconnected)
         on_peer(messages.ForwardedRequest, self._forwarded)
+        on_peer(messages.UndecodedRequest, self._forwarded)
         on_peer(messages.ForwardedResponse, lambda response, _: parts.forwarder.on_response(response))
         on_peer(messages.NotLeader, parts.forwarder.on_not_leader)
         on_peer(messages.RequestCancelled, lambda each, _: parts.dispatcher.abandon_forwarded(each.sender, each.token))

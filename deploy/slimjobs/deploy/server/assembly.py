@@ -125,7 +125,7 @@ async def run_node(
         stateful_set = _stateful_set_peers(pod, settings, backend.api)
         watches_peers = pod is not None and pod.stateful_set.namespace == settings.namespace
         if peer_listeners:
-            transport = create_transport(node, settings, backend.authenticator if watches_peers else None)
+            transport = create_transport(node, settings, backend.authenticator if watches_peers else None, memory)
             await nursery.start(transport.run, peer_listeners)
             _start_peer_tasks(nursery, node, opened.machine, history, transport, stateful_set)
         await _start_node(

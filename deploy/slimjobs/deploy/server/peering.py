@@ -11,8 +11,10 @@ import trio
 from slimjobs.core.configuration.setting_types import Peer
 from slimjobs.core.configuration.settings import Settings
 from slimjobs.core.machine.cluster.messages import PeerMessage, decode_message, encode_message, validate_message
+from slimjobs.core.node.memory_budget import MemoryBudget
 from slimjobs.core.node.program import Node
 from slimjobs.core.ports import Authenticator
+from slimjobs.deploy.server.forwarded_requests import refused_request
 from slimjobs.deploy.server.peer_addresses import PeerAddressCheck
 from slimjobs.eventlog.transport.hello import Hello
 from slimjobs.eventlog.transport.sockets import PeerAddress, listen
@@ -31,13 +33,16 @@ class PortUnavailable(Exception):
 class MessageCodec:
     """The encoding of the machine's messages for the transport."""
 
+    def __init__(self, memory: MemoryBudget | None = None) -> None:
+        self._memory = memory or MemoryBudget()
+
     def encode(self, message: PeerMessage) -> bytes:
         """The message as one MessagePack value."""
         return encode_message(message)
 
     def decode(self, body: bytes, sender: Hello) -> PeerMessage:
         """Decode a message. Raises `MsgspecError` if it is invalid, `ValueError` if the sender may not send it."""
-        message: PeerMessage = decode_message(body)
+        message: PeerMessage = refused_request(body, self._memory) or decode_message(body)
         if message.sender != sender.node:
             raise ValueError(f"a message of node {message.sender:x}, sent by {sender.name} as node {sender.node:x}")
         if problem := validate_message(message):
@@ -70,7 +75,9 @@ def _is_loopback(host: str) -> bool:
         return host == "localhost"
 
 
-def create_transport(node: Node, settings: Settings, pods: Authenticator | None) -> Transport[PeerMessage]:
+def create_transport(
+    node: Node, settings: Settings, pods: Authenticator | None, memory: MemoryBudget | None = None
+) -> Transport[PeerMessage]:
     """Create the transport between this node and its peers. Raises `TlsUnusable`.
 
     `pods` watches the namespace of the node's StatefulSet, if the peers are its pods. They are then dialed at their
@@ -84,7 +91,7 @@ def create_transport(node: Node, settings: Settings, pods: Authenticator | None)
         _addresses(settings.peers),
         lambda: node.hello,
         node.check_peer,
-        MessageCodec(),
+        MessageCodec(memory),
         node.deliver,
         tls,
         allow_plaintext=settings.allow_plaintext_peers,

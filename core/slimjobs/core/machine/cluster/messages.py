@@ -40,6 +40,18 @@ class ForwardedRequest(msgspec.Struct, frozen=True, array_like=True, tag=32, gc=
     actor: Actor | None = None
 
 
+class PayloadTag(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The first item of an encoded command or query. The decoder skips the others."""
+
+    tag: str
+
+
+class UndecodedRequest(ForwardedRequest, frozen=True, tag=32):
+    """A `ForwardedRequest` as a node reads it that lacks the memory for its payload. It is refused, and never sent."""
+
+    payload: PayloadTag  # type: ignore[assignment]
+
+
 class ForwardedResponse(msgspec.Struct, frozen=True, array_like=True, tag=33, gc=False):
     """The response to `ForwardedRequest`, and the log index that it reflects."""
 

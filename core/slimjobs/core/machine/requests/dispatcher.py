@@ -6,9 +6,10 @@ from collections.abc import Callable, Collection, Iterable
 
 from slimjobs.core.decide.commands import Command
 from slimjobs.core.decide.errors import NoLeader
-from slimjobs.core.machine.cluster.messages import ForwardedRequest
+from slimjobs.core.machine.cluster.messages import ForwardedRequest, UndecodedRequest
 from slimjobs.core.machine.inputs import CommandRequest, Now, QueryRequest, Token
 from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.memory_gauge import REMEDY
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.requests.executor import CommandExecutor
 from slimjobs.core.machine.requests.forwarded_order import ForwardedOrder
@@ -22,6 +23,9 @@ MAX_WAITING = 10_000
 
 MAX_RUNS_PER_BATCH = 2_000
 """After so many triggered runs (some 10 ms of work) a call ends. A single longer batch is still decided at once."""
+
+# Not `QueueFull`: an earlier copy may have been applied, and the follower knows whether it has sent one.
+_SHORT_OF_MEMORY = NoLeader(f"the leader is short of memory for this request; split it, or try again later. {REMEDY}")
 
 
 class RequestDispatcher:
@@ -61,12 +65,14 @@ class RequestDispatcher:
         if not self._forwarded_order.admit(message):
             return
         token = self._outbox.register_forwarded(message.sender, message.token)
-        if token is not None:
-            payload = message.payload
-            if isinstance(payload, Command):
-                self.submit(CommandRequest(token, payload, message.cause, message.actor), now)
-            else:
-                self.submit(QueryRequest(token, payload), now)
+        if token is None:
+            return
+        if isinstance(message, UndecodedRequest):
+            self._outbox.respond(token, self._journal.committed, _SHORT_OF_MEMORY)
+        elif isinstance(message.payload, Command):
+            self.submit(CommandRequest(token, message.payload, message.cause, message.actor), now)
+        else:
+            self.submit(QueryRequest(token, message.payload), now)
 
     def requeue(self, requests: Iterable[PendingRequest]) -> None:
         """Put these requests back at the front of the queue."""

@@ -1,0 +1,53 @@
+"""A node decodes a forwarded request only if it has the memory for it."""
+
+import random
+
+import pytest
+
+from slimjobs.core.decide.commands import EndRuns
+from slimjobs.core.machine.cluster.messages import ForwardedRequest, SnapshotChunk, encode_message
+from slimjobs.core.node.memory_budget import RESERVE_BYTES, MemoryBudget
+from slimjobs.deploy.server.forwarded_requests import refused_request
+from slimjobs.eventlog.events.definitions import Overrides
+from tests.core.machine.support.requests import trigger
+
+MIB = 1 << 20
+
+
+def budget(free):
+    memory = MemoryBudget(RESERVE_BYTES + free)
+    memory.used = lambda: 0
+    return memory
+
+
+def forwarded(command):
+    return encode_message(ForwardedRequest(1, 2, 3, command, "internal", term=4, session=5))
+
+
+def batch(*args):
+    return forwarded(trigger(*range(50), overrides=Overrides(args=args)))
+
+
+@pytest.mark.parametrize("text", ["ab", "é", "\N{ROCKET}"])
+async def test_request_is_charged_for_its_values(text):
+    assert refused_request(batch(text * 1000), budget(MIB)) is None
+    assert refused_request(batch(*[text] * 1000), budget(8 * MIB)) is None
+    refused = refused_request(batch(*[text] * 1000), budget(4 * MIB))
+    assert (refused.sender, refused.to, refused.token, refused.term, refused.session) == (1, 2, 3, 4, 5)
+
+
+async def test_bodies_of_the_nodes_own_callers_count():
+    memory = budget(8 * MIB)
+    memory.promised = 4 * MIB
+    assert refused_request(batch(*["ab"] * 1000), memory) is not None
+    assert memory.refuses_requests
+
+
+async def test_short_requests_bulk_deletions_and_other_messages_always_pass():
+    chance = random.Random(1)
+    for body in (
+        forwarded(trigger(1, overrides=Overrides(args=("a" * 100,) * 100))),
+        forwarded(EndRuns(tuple(chance.randbytes(10) for _ in range(10_000)), True, keep_slots=False)),
+        encode_message(SnapshotChunk(1, 2, 3, 0, MIB, chance.randbytes(MIB))),
+    ):
+        assert refused_request(body, budget(-MIB)) is None

@@ -22,7 +22,7 @@ from tests.bench.contenders import in_rounds, ratio
 from tests.bench.served import served_node
 from tests.bench.table import Row, at_least, print_table
 from tests.bench.three_nodes import HOST
-from tests.compatibility.mixed_versions.builds import CURRENT, FIRST_CODE, Build, extract_release
+from tests.support.builds import CURRENT, FIRST_CODE, Build, extract_release
 from tests.core.node.history.support.month import RECORDS_PER_RUN, write_month
 from tests.support.nodes import SLIMJOBS
 

@@ -20,7 +20,7 @@ from slimjobs.core.orchestrators.process.outputs.losses import OutputLosses
 from slimjobs.core.orchestrators.process.outputs.store import OutputLabel, OutputStore, SizeLimit
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from tests.bench.table import Row, at_least, at_most, print_table, with_result
-from tests.compatibility.mixed_versions.builds import CURRENT, THIRD_CODE, Build, extract_release
+from tests.support.builds import CURRENT, THIRD_CODE, Build, extract_release
 from tests.support.nodes import Node, configuration
 from tests.support.processes import until
 

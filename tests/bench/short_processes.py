@@ -20,7 +20,7 @@ from typing import Final, NamedTuple
 from tests.bench.contenders import in_rounds, ratio
 from tests.bench.cpu_time import children_seconds
 from tests.bench.table import Row, at_least
-from tests.compatibility.mixed_versions.builds import CURRENT, FOURTH_CODE, REPOSITORY, extract_release
+from tests.support.builds import CURRENT, FOURTH_CODE, REPOSITORY, extract_release
 from tests.e2e.host.support.guest import PROGRAMS, Guest, booted
 from tests.e2e.host.support.host import install_package, until
 from tests.support.nodes import Node, configuration

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from slimjobs.client import Client, NotFound, RequestInvalid, ServerTooOld
-from tests.compatibility.mixed_versions.builds import extract_release
+from tests.support.builds import extract_release
 from tests.support.nodes import Node, configuration, slimjobs
 
 pytestmark = pytest.mark.slow

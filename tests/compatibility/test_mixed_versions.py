@@ -10,7 +10,7 @@ from itertools import pairwise
 import pytest
 
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
-from tests.compatibility.mixed_versions.builds import (
+from tests.support.builds import (
     CURRENT,
     FIRST_CODE,
     RELEASED_CODE,

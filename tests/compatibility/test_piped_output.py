@@ -14,7 +14,7 @@ from typing import NamedTuple
 import pytest
 
 from slimjobs.core.version import VERSION
-from tests.compatibility.mixed_versions.builds import CURRENT, RELEASED_CODE, extract_release
+from tests.support.builds import CURRENT, RELEASED_CODE, extract_release
 from tests.compatibility.releases import RELEASED, Release, differences
 from tests.timing import HANG_SECONDS
 

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
-from tests.compatibility.mixed_versions.builds import FOURTH_CODE, SECOND_CODE, THIRD_CODE, extract_release
+from tests.support.builds import FOURTH_CODE, SECOND_CODE, THIRD_CODE, extract_release
 from tests.compatibility.public_surface import SLIMJOBS, Installation, json_lines, wait_for
 from tests.compatibility.releases import FOURTH_RELEASE, SECOND_RELEASE, THIRD_RELEASE, Archive, expectations
 

@@ -15,7 +15,7 @@ from slimjobs.core.audit.archive.stores import DirectoryStore
 from slimjobs.core.audit.archive.view import open_view
 from slimjobs.deploy.cli.sources.event_log import state_at
 from slimjobs.projections.snapshot import snapshot_frames
-from tests.compatibility.mixed_versions.builds import THIRD_CODE, extract_release
+from tests.support.builds import THIRD_CODE, extract_release
 from tests.compatibility.public_surface import SLIMJOBS, Installation
 from tests.compatibility.releases import Archive, differences, expectations
 from tests.core.audit.archive.support.archives import files_of

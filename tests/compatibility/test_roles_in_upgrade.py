@@ -3,7 +3,7 @@
 import pytest
 
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
-from tests.compatibility.mixed_versions.builds import CURRENT, SECOND_CODE, extract_release
+from tests.support.builds import CURRENT, SECOND_CODE, extract_release
 from tests.compatibility.mixed_versions.cluster import Cluster
 
 pytestmark = pytest.mark.slow

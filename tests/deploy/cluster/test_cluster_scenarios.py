@@ -25,7 +25,7 @@ import pytest
 
 from slimjobs.eventlog.storage.log_reader import read_log
 from tests.deploy.cluster.support.machines import NAMES, Cluster, ClusterMember, HttpResult, cluster
-from tests.deploy.cluster.support.network import LOOPBACK, Cut
+from tests.support.network import LOOPBACK, Cut
 from tests.support.nodes import SLIMJOBS, Definitions, node, slimjobs
 from tests.support.processes import environment, until
 from tests.timing import HANG_SECONDS

@@ -8,7 +8,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.compatibility.mixed_versions.builds import extract_release
+from tests.support.builds import extract_release
 from tests.support.nodes import SLIMJOBS, Node, configuration, node, slimjobs
 from tests.support.processes import until
 

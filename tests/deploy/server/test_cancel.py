@@ -5,7 +5,7 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
-from tests.compatibility.mixed_versions.builds import CURRENT, extract_release
+from tests.support.builds import CURRENT, extract_release
 from tests.support.nodes import Node, node
 from tests.support.processes import alive, until
 

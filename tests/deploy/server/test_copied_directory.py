@@ -7,7 +7,7 @@ from contextlib import contextmanager
 import pytest
 
 from slimjobs.deploy.exits import ExitCode
-from tests.compatibility.mixed_versions.builds import extract_release
+from tests.support.builds import extract_release
 from tests.core.orchestrators.process.support.world import parent
 from tests.support.nodes import Node, configuration, node
 from tests.support.processes import alive, copy_while_paused, until

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import pytest
 
 from slimjobs.client import RequestRefused
-from tests.compatibility.mixed_versions.builds import extract_release
+from tests.support.builds import extract_release
 from tests.deploy.cluster.support.machines import NAMES, cluster
 from tests.deploy.support.volumes import MIB, VOLUME_BYTES, Volumes, max_bytes, tmpfs
 from tests.support.nodes import SLIMJOBS, Node, configuration, node

@@ -15,7 +15,7 @@ from slimjobs.client.watch import RunWatch
 from slimjobs.core.configuration.definitions import store_output_days
 from slimjobs.core.configuration.jobs import read_configuration
 from tests.client.support.relay import PASS, cut_after, refuse_with, relay
-from tests.compatibility.mixed_versions.builds import THIRD_CODE, extract_release
+from tests.support.builds import THIRD_CODE, extract_release
 from tests.support.nodes import Node, configuration, node, slimjobs
 from tests.support.processes import until
 

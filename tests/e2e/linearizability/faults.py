@@ -4,7 +4,7 @@ import shutil
 import time
 from concurrent.futures import wait
 
-from tests.deploy.cluster.support.network import Cut
+from tests.support.network import Cut
 
 
 def kill_leader(cluster, _recorder, random):

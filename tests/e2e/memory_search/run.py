@@ -16,7 +16,7 @@ from functools import partial
 from pathlib import Path
 
 from tests.cluster.control_plane import control_plane
-from tests.compatibility.mixed_versions.builds import CURRENT, RELEASED_CODE, extract_release
+from tests.support.builds import CURRENT, RELEASED_CODE, extract_release
 from tests.e2e.memory_search.support.clusters import ProcessCluster, kubernetes_cluster
 from tests.e2e.memory_search.support.episode import run_episode
 from tests.e2e.support.limit_scenario import grant_access

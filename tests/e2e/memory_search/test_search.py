@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from tests.compatibility.mixed_versions.builds import CURRENT, FOURTH_CODE, extract_release
+from tests.support.builds import CURRENT, FOURTH_CODE, extract_release
 from tests.e2e.memory_search.support.clusters import ProcessCluster, kubernetes_cluster
 from tests.e2e.memory_search.support.episode import run_episode
 from tests.support.http_requests import request, try_request

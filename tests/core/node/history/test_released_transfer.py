@@ -8,7 +8,7 @@ import pytest
 
 from slimjobs.core.node.history.transfer import PeerCopy, export_chunk
 from slimjobs.projections.history.views import HistoryStart, RunFilter
-from tests.compatibility.mixed_versions.builds import SECOND_CODE, extract_release
+from tests.support.builds import SECOND_CODE, extract_release
 from tests.core.decide.support.log_builder import FIB, LogBuilder
 from tests.core.node.history.support.logs import LoggedDirectory
 from tests.core.node.history.support.oracle import assert_equals_fold, ids_of

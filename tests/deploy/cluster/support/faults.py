@@ -11,7 +11,7 @@ from typing import Final
 from tests.deploy.cluster.support.committed_log import CommittedLog
 from tests.deploy.cluster.support.load import Load
 from tests.deploy.cluster.support.machines import Cluster, ClusterMember, set_aside
-from tests.deploy.cluster.support.network import Cut
+from tests.support.network import Cut
 from tests.support.processes import until
 
 SUSPEND_SECONDS: Final = 3.0

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 
-from tests.deploy.cluster.support.network import LOOPBACK, Network
+from tests.support.network import LOOPBACK, Network
 from tests.support.http_requests import request, try_request
 from tests.support.nodes import SLIMJOBS, Definitions, Node, configuration
 from tests.support.processes import free_ports, until

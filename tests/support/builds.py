@@ -19,7 +19,7 @@ import pytest
 
 from tests.support.processes import environment
 
-REPOSITORY = Path(__file__).resolve().parents[3]
+REPOSITORY = Path(__file__).resolve().parents[2]
 
 
 @dataclass(frozen=True)

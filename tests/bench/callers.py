@@ -15,7 +15,7 @@ from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.clock import Clock, SystemClock
-from slimjobs.core.node.configuration_task import proposal
+from slimjobs.core.node.configuration.task import proposal
 from slimjobs.core.node.history.live import LiveHistory
 from slimjobs.core.node.program import Node
 from slimjobs.core.node.startup import open_machine

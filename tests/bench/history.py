@@ -12,11 +12,11 @@ from pathlib import Path
 
 import trio
 
-from slimjobs.core.node.history.conditions import ALL_ROWS
-from slimjobs.core.node.history.limits import BoundedWriter, NodeState
-from slimjobs.core.node.history.reader import HistoryReader
-from slimjobs.core.node.history.schema import STORE_NAME, open_for_reading, store_bytes
-from slimjobs.core.node.history.writer import LogSource
+from slimjobs.core.node.history.queries.conditions import ALL_ROWS
+from slimjobs.core.node.history.queries.reader import HistoryReader
+from slimjobs.core.node.history.store.limits import BoundedWriter, NodeState
+from slimjobs.core.node.history.store.schema import STORE_NAME, open_for_reading, store_bytes
+from slimjobs.core.node.history.store.writer import LogSource
 from slimjobs.deploy.server.assembly import SWITCH_INTERVAL_SECONDS
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.roles import ADMINISTRATOR

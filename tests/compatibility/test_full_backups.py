@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from slimjobs.core.node.backups.blocks import FORMAT, BlockKind, BlockReader, BlockWriter
+from slimjobs.core.node.backups.restoration import restore_directory
 from slimjobs.core.node.history.offline import open_history
-from slimjobs.core.node.restoration import restore_directory
 from slimjobs.deploy.cli.sources.event_log import open_replayer
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.projections.history.views import ChangeFilter, RunFilter

@@ -55,16 +55,14 @@ print(*sys.modules, file=sys.stderr)
     done = subprocess.run([sys.executable, "-c", code, *commands.split()], check=True, capture_output=True, text=True)
     never = ("importlib.metadata", "rich", "structlog", "trio", "slimjobs.core.machine.machine")
     assert not {*never, *unused.split()} & {*done.stderr.split()}
-    of_node = {name.split(".")[3] for name in done.stderr.split() if name.startswith("slimjobs.core.node.")}
-    assert of_node <= {
-        "backups",
-        "configuration_files",
-        "configuration_source",
-        "event_feed",
-        "history",
-        "host",
-        "notifications",
-    }
+    prefix = "slimjobs.core.node."
+    of_node = {name.removeprefix(prefix) for name in done.stderr.split() if name.startswith(prefix)}
+    topics = {name.partition(".")[0] for name in of_node}
+    assert topics <= {"backups", "configuration", "event_feed", "history", "host", "notifications"}
+    of_configuration = {name for name in of_node if name.startswith("configuration.")}
+    assert of_configuration <= {"configuration.files", "configuration.source"}
+    assert not of_node & {"backups.full_backup", "backups.recovery", "backups.restoration", "backups.task"}
+    assert not of_node & {"notifications.hook_secrets", "notifications.links", "notifications.task"}
 
 
 @pytest.mark.slow

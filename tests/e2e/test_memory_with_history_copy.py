@@ -4,8 +4,8 @@ import sqlite3
 from contextlib import ExitStack, closing, suppress
 
 from slimjobs.client import ClientError
-from slimjobs.core.node.history.migrations import FIRST_VERSION
-from slimjobs.core.node.history.schema import STORE_NAME, open_for_reading
+from slimjobs.core.node.history.store.migrations import FIRST_VERSION
+from slimjobs.core.node.history.store.schema import STORE_NAME, open_for_reading
 from tests.core.node.history.support.month import JOBS, NODE, write_month
 from tests.e2e.support.cgroups import POD_MIB, memory_group
 from tests.support.nodes import SLIMJOBS, Node, configuration

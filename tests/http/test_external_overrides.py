@@ -8,7 +8,7 @@ import pytest
 import trio
 
 from slimjobs.core.configuration.jobs import read_configuration
-from slimjobs.core.node.configuration_task import proposal
+from slimjobs.core.node.configuration.task import proposal
 from slimjobs.core.ports import Create, OutputMissing, Rejected, Unavailable
 from slimjobs.http.context import ApiSettings
 from tests.http.support.client import Client, running

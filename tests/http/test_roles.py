@@ -6,7 +6,7 @@ import pytest
 import trio
 
 from slimjobs.core.decide.commands import Configure, DeclaredDefinition
-from slimjobs.core.node import access_tokens
+from slimjobs.core.node.access import tokens
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.roles import Role
 from slimjobs.eventlog.events.runs import parse_run_id
@@ -226,7 +226,7 @@ async def test_address_has_the_internal_role_and_keeps_public_jobs(node, tmp_pat
 
 
 async def test_change_of_a_role_ends_its_streams(clients, tmp_path, nursery, monkeypatch):
-    monkeypatch.setattr(access_tokens, "POLL_SECONDS", 0.01)
+    monkeypatch.setattr(tokens, "POLL_SECONDS", 0.01)
     nursery.start_soon(clients.tokens.reload_forever, lambda _: None)
     async with open_event_stream(clients.address, "/events?job=smoke", clients.read.headers) as stream:
         write_tokens(tmp_path / "tokens", read="read deploy-*")

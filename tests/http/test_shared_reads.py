@@ -11,9 +11,9 @@ import trio.testing
 from slimjobs.core.decide.errors import Unavailable
 from slimjobs.core.node.history import live
 from slimjobs.core.node.history.api import HistoryUnavailable
-from slimjobs.core.node.history.schema import STORE_NAME
-from slimjobs.core.node.history.trimming import trim_by_size
-from slimjobs.core.node.memory_budget import MemoryBudget
+from slimjobs.core.node.history.store.schema import STORE_NAME
+from slimjobs.core.node.history.store.trimming import trim_by_size
+from slimjobs.core.node.memory.budget import MemoryBudget
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Visibility
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume

@@ -10,7 +10,7 @@ from slimjobs.core.configuration.job_fields import DEFINITION_FIELDS, DEFINITION
 from slimjobs.core.configuration.readers import JsonObject
 from slimjobs.core.configuration.setting_types import ORIGINS
 from slimjobs.core.json.relaxed import RelaxedDocument
-from slimjobs.core.node.access_tokens import AccessTokens
+from slimjobs.core.node.access.tokens import AccessTokens
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, RestartPolicy, Visibility
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.routes.bodies import BadBody

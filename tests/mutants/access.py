@@ -243,7 +243,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "proxy-token-is-not-checked",
-        "core/node/access_tokens.py",
+        "core/node/access/tokens.py",
         "if digest not in self._lines.proxy_tokens:",
         "if False:",
         ("http/middleware/test_proxies.py::test_request_from_the_proxy_never_has_the_role_of_its_address",),

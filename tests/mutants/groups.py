@@ -9,7 +9,7 @@ WORK = "http/routes/test_pieces_of_work.py"
 MUTANTS = (
     Mutant(
         "group-retry-repeats-repaired-item",
-        "core/node/history/retries.py",
+        "core/node/history/queries/retries.py",
         "if skips.done_items and state is WorkState.DONE:",
         "if False:",
         (f"{WORK}::test_group_retry_repeats_only_undone_items[/runs/{{}}/retry]",),

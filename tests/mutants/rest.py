@@ -26,14 +26,14 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "rest-bulk-retry-takes-items-beside-their-group",
-        "core/node/history/retries.py",
+        "core/node/history/queries/retries.py",
         "            self._take_groups(skips)\n",
         "",
         ("simulation/rest/test_callers.py::test_failed_group_and_its_items_are_retried_once",),
     ),
     Mutant(
         "rest-group-retry-repeats-repaired-item",
-        "core/node/history/retries.py",
+        "core/node/history/queries/retries.py",
         "if skips.done_items and state is WorkState.DONE:",
         "if False:",
         CALLERS,

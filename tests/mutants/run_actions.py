@@ -31,7 +31,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "bulk-retry-writes-old-input-over-newer",
-        "core/node/history/retries.py",
+        "core/node/history/queries/retries.py",
         "if skips.superseded and keyed:",
         "if False:",
         ("http/routes/test_pieces_of_work.py::test_bulk_retry_writes_no_old_input_over_newer[0]",),

@@ -19,7 +19,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "copied-rows-keep-the-revision",
-        "core/node/history/writer.py",
+        "core/node/history/store/writer.py",
         "self.edits += 1",
         "pass",
         (f"{READS}::test_any_transaction_without_a_record_invalidates_responses",),

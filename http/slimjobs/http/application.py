@@ -27,7 +27,7 @@ from slimjobs.core.addresses import host_of
 from slimjobs.core.json.memory_cost import SMALL_COST
 from slimjobs.core.machine.memory_gauge import REQUEST_REFUSED
 from slimjobs.core.node.backups.api import BackupService
-from slimjobs.core.node.reservations import Share, current_reservation
+from slimjobs.core.node.memory.reservations import Share, current_reservation
 from slimjobs.core.node.service import NodeService
 from slimjobs.core.ports import Authenticator, NullAuthenticator
 from slimjobs.core.rate_limit import KeyedRateLimiter

@@ -26,7 +26,7 @@ from slimjobs.core.machine.requests.queries import (
 )
 from slimjobs.core.node.backups.api import BackupService, NoBackups
 from slimjobs.core.node.history.api import HistoryQueries
-from slimjobs.core.node.reservations import current_reservation
+from slimjobs.core.node.memory.reservations import current_reservation
 from slimjobs.core.node.service import NodeService, Reply
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
 from slimjobs.eventlog.events.roles import Right, Rights, Role
@@ -42,7 +42,7 @@ from slimjobs.http.server import ConnectionLimits
 from slimjobs.projections.views import RunDetail
 
 if TYPE_CHECKING:
-    from slimjobs.core.node.access_tokens import AccessTokens
+    from slimjobs.core.node.access.tokens import AccessTokens
 
 MAX_CONCURRENT_VIEWS: Final = 4
 """How many queries with a potentially large result run at once for internal callers; the same for external ones."""

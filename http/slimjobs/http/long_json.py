@@ -8,7 +8,7 @@ from typing import Final, TypeVar, cast
 
 import msgspec
 
-from slimjobs.core.node.reservations import READ_BYTES, current_reservation
+from slimjobs.core.node.memory.reservations import READ_BYTES, current_reservation
 from slimjobs.http.responses import JSON, Header, HttpResponse, StreamingResponse
 
 CHUNK_BYTES: Final = 64 * 1024

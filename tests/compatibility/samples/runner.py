@@ -24,7 +24,6 @@ from slimjobs.core.orchestrators.shared.protocol import (
     OutputEnd,
     RunnerHello,
 )
-from slimjobs.core.output_port import OutputGap, OutputPart, OutputPosition, OutputSelection, OutputSummary
 from slimjobs.core.ports import (
     Accepted,
     AlreadyExists,
@@ -62,7 +61,8 @@ from slimjobs.core.ports import (
     Unobserved,
     Vanished,
 )
-from slimjobs.core.runner_storage import StorageCondition, StoredObject
+from slimjobs.core.ports.output import OutputGap, OutputPart, OutputPosition, OutputSelection, OutputSummary
+from slimjobs.core.ports.runner_storage import StorageCondition, StoredObject
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Requeue
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from tests.compatibility.samples.common import (

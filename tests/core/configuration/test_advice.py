@@ -13,7 +13,7 @@ from slimjobs.core.configuration.cron import CronError, parse_cron, time_zone_co
 from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.configuration.nearest import nearest
 from slimjobs.core.configuration.quantities import QuantityError, parse_quantity
-from slimjobs.core.node.access_tokens import AccessTokens
+from slimjobs.core.node.access.tokens import AccessTokens
 
 
 def read_job(job):

@@ -7,7 +7,7 @@ import pytest
 
 from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.configuration.setting_types import BASE_URL
-from slimjobs.core.node.configuration_task import proposal
+from slimjobs.core.node.configuration.task import proposal
 from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, found_definition
 from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
 from slimjobs.eventlog.events.levels import blocking, encode

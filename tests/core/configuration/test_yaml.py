@@ -12,7 +12,7 @@ from slimjobs.core.configuration.texts import ConfigurationText
 from slimjobs.core.decide.definitions import decide_configuration
 from slimjobs.core.json import yaml_document
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
-from slimjobs.core.node.configuration_task import proposal
+from slimjobs.core.node.configuration.task import proposal
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.projections.state import State
 

@@ -21,7 +21,7 @@ from slimjobs.core.decide.commands import (
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.machine.inputs import DeliveryEnded, WebhooksLoaded
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.node.notification_links import NotificationLinks
+from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import message_variables
 from slimjobs.core.orchestrators.expansion import expand
 from slimjobs.core.orchestrators.kubernetes.manifest import manifest
@@ -396,7 +396,7 @@ def test_node_without_receivers_loads_none_of_this():
 import sys
 import slimjobs.deploy.server.serve
 from slimjobs.core.configuration.jobs import read_configuration
-from slimjobs.core.node.webhook_task import webhooks_loaded
+from slimjobs.core.node.notifications.task import webhooks_loaded
 from tests.core.machine.support.notifying import deliver, end_runs, wait
 from tests.simulation.engine.world import World
 read = read_configuration(sys.argv[1]).configuration

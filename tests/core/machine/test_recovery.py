@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from slimjobs.core.decide.commands import Removed, RemoveMember
-from slimjobs.core.node.recovery import recover_directory
+from slimjobs.core.node.backups.recovery import recover_directory
 from slimjobs.eventlog.raft import NodeId
 from tests.core.machine.support.cluster_steps import DEFINITIONS, NAMES, followers, leader_of
 from tests.simulation.engine.stored_disk import OPTIONS

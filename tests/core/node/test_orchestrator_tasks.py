@@ -10,7 +10,7 @@ from trio.testing import wait_all_tasks_blocked
 
 from slimjobs.core.machine.inputs import Input, JobObserved
 from slimjobs.core.machine.outputs import StartEffect
-from slimjobs.core.node.memory_budget import MemoryBudget
+from slimjobs.core.node.memory.budget import MemoryBudget
 from slimjobs.core.node.orchestrator_tasks import MAX_DELETIONS_PER_TURN, OrchestratorTasks
 from slimjobs.core.ports import Accepted, Changed, Job, Listed, Observation, ObservedJob, Phase, Unobserved, Vanished
 from slimjobs.core.supervisor.creation import PackedCreate

@@ -8,9 +8,9 @@ import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.node.history.api import HistoryError
-from slimjobs.core.node.history.conditions import ALL_ROWS
-from slimjobs.core.node.history.reader import HistoryReader
-from slimjobs.core.node.history.schema import STORE_NAME, open_for_reading, remove_store
+from slimjobs.core.node.history.queries.conditions import ALL_ROWS
+from slimjobs.core.node.history.queries.reader import HistoryReader
+from slimjobs.core.node.history.store.schema import STORE_NAME, open_for_reading, remove_store
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.projections.history.views import ChangeFilter, RunFilter

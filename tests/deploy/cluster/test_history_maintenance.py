@@ -7,7 +7,7 @@ import urllib.request
 
 import pytest
 
-from slimjobs.core.node.history.schema import STORE_NAME, remove_store
+from slimjobs.core.node.history.store.schema import STORE_NAME, remove_store
 from slimjobs.eventlog.storage.log_reader import read_log
 from tests.deploy.cluster.support.machines import cluster
 from tests.support.nodes import slimjobs
@@ -21,7 +21,7 @@ SHORT_LOG = {"SlimData__SnapshotIntervalEntries": "10", "SlimData__RetentionByte
 NEVER_COPYING = (
     sys.executable,
     "-c",
-    "from slimjobs.core.node.history import backfill; backfill.POLL_SECONDS = 1e6;"
+    "from slimjobs.core.node.history.copies import backfill; backfill.POLL_SECONDS = 1e6;"
     "from slimjobs.deploy.entry import main; main()",
 )
 

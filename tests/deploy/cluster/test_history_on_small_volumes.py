@@ -5,8 +5,8 @@ from contextlib import suppress
 import pytest
 
 from slimjobs.client import RequestRefused
-from slimjobs.core.node.history.limits import ballast_of
-from slimjobs.core.node.history.schema import STORE_NAME
+from slimjobs.core.node.history.store.limits import ballast_of
+from slimjobs.core.node.history.store.schema import STORE_NAME
 from tests.deploy.cluster.support.machines import NAMES, cluster
 from tests.deploy.support.volumes import MIB, tmpfs
 from tests.support.nodes import SLIMJOBS, slimjobs

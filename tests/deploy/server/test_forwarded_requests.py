@@ -6,8 +6,8 @@ import pytest
 
 from slimjobs.core.decide.commands import EndRuns
 from slimjobs.core.machine.cluster.messages import ForwardedRequest, SnapshotChunk, encode_message
-from slimjobs.core.node.memory_budget import RESERVE_BYTES, MemoryBudget
-from slimjobs.core.node.reservations import Share
+from slimjobs.core.node.memory.budget import RESERVE_BYTES, MemoryBudget
+from slimjobs.core.node.memory.reservations import Share
 from slimjobs.deploy.server.forwarded_requests import refused_request
 from slimjobs.eventlog.events.definitions import Overrides
 from tests.core.machine.support.requests import trigger

@@ -2,7 +2,7 @@ import pytest
 
 from slimjobs.core.configuration.settings import read_settings
 from slimjobs.core.node.host import detect_environment
-from slimjobs.core.node.memory_budget import CgroupLimit
+from slimjobs.core.node.memory.budget import CgroupLimit
 from slimjobs.deploy.server import heap
 
 V1, V2 = "memory.limit_in_bytes", "memory.max"

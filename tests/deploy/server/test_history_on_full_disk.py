@@ -6,8 +6,8 @@ from contextlib import contextmanager, suppress
 import pytest
 
 from slimjobs.client import RequestRefused
-from slimjobs.core.node.history.limits import ballast_of
-from slimjobs.core.node.history.schema import STORE_NAME
+from slimjobs.core.node.history.store.limits import ballast_of
+from slimjobs.core.node.history.store.schema import STORE_NAME
 from tests.core.node.history.support.month import JOBS, NODE, write_month
 from tests.deploy.support.volumes import VOLUME_BYTES, tmpfs
 from tests.support.nodes import SLIMJOBS, Node, configuration

@@ -15,7 +15,7 @@ from slimjobs.core.orchestrators.containers import attempts, creation, executor,
 from slimjobs.core.orchestrators.containers.engine import Engine, EngineError, filters
 from slimjobs.core.orchestrators.process import RunnerSettings
 from slimjobs.core.orchestrators.process import runner as process_runner
-from slimjobs.core.output_port import OutputBytes, OutputQuery, OutputSelection
+from slimjobs.core.ports.output import OutputBytes, OutputQuery, OutputSelection
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Resources
 from tests.core.orchestrators.process.support.world import QUICK
 from tests.core.orchestrators.support import contract

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from slimjobs.core.node.memory_budget import MAX_INTERVAL_SECONDS
+from slimjobs.core.node.memory.budget import MAX_INTERVAL_SECONDS
 from tests.e2e.host.support.guest import PROGRAMS
 from tests.e2e.host.support.host import HELD, MIB, NODE, TAKE, job, until
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from slimjobs.core.node.hook_secrets import load_keys
+from slimjobs.core.node.notifications.hook_secrets import load_keys
 from slimjobs.eventlog.events.definitions import Hook, HookSignature
 from slimjobs.http.hooks.signatures import ExpiredSignature, InvalidSignature, verify
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from slimjobs.core.node.access_tokens import AccessTokens
+from slimjobs.core.node.access.tokens import AccessTokens
 from slimjobs.core.ports import NullAuthenticator
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.http.context import ApiSettings

@@ -9,7 +9,7 @@ import pytest
 import trio
 from structlog.testing import capture_logs
 
-from slimjobs.core.node import access_tokens
+from slimjobs.core.node.access import tokens
 from slimjobs.core.ports import NullAuthenticator
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
@@ -35,7 +35,7 @@ async def clients(tmp_path, orchestrator):
 
 @pytest.fixture
 async def change_roles(clients, tmp_path, nursery, monkeypatch):
-    monkeypatch.setattr(access_tokens, "POLL_SECONDS", 0.01)
+    monkeypatch.setattr(tokens, "POLL_SECONDS", 0.01)
     send, reloads = trio.open_memory_channel(9)
     nursery.start_soon(clients.tokens.reload_forever, send.send_nowait)
 

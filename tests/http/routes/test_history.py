@@ -13,7 +13,7 @@ import trio
 from slimjobs.core.decide.errors import Unavailable
 from slimjobs.core.node.history import live
 from slimjobs.core.node.history.api import TOO_SLOW, HistoryRefused, HistoryTimeout, HistoryUnavailable, NoHistory
-from slimjobs.core.node.history.reader import HistoryReader
+from slimjobs.core.node.history.queries.reader import HistoryReader
 from slimjobs.core.ports import OutputUnavailable
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.roles import ADMINISTRATOR

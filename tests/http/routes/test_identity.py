@@ -6,8 +6,8 @@ import h11
 import pytest
 import trio
 
-from slimjobs.core.node import access_tokens
-from slimjobs.core.node.access_tokens import AccessTokens
+from slimjobs.core.node.access import tokens as access_tokens
+from slimjobs.core.node.access.tokens import AccessTokens
 from slimjobs.core.ports import CallerIdentity, NullAuthenticator
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.http.context import ApiSettings

@@ -9,8 +9,8 @@ import pytest
 
 from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.node.history import superseded
-from slimjobs.core.node.recovery import recover_directory
+from slimjobs.core.node.backups.recovery import recover_directory
+from slimjobs.core.node.history.queries import superseded
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.http.context import ApiSettings

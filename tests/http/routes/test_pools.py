@@ -5,7 +5,7 @@ import json
 import pytest
 
 from slimjobs.core.configuration.jobs import read_configuration
-from slimjobs.core.node.configuration_task import proposal
+from slimjobs.core.node.configuration.task import proposal
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiSettings

@@ -7,8 +7,8 @@ from contextlib import AsyncExitStack, asynccontextmanager
 import pytest
 import trio
 
-from slimjobs.core.node.memory_budget import MemoryBudget
-from slimjobs.core.node.reservations import MINIMUM_BYTES, Share
+from slimjobs.core.node.memory.budget import MemoryBudget
+from slimjobs.core.node.memory.reservations import MINIMUM_BYTES, Share
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.long_json import CHUNK_BYTES, json_array_response, long_json_response
 from slimjobs.http.metrics.process import MEMORY, ProcessMetrics
@@ -121,7 +121,7 @@ async def test_dense_body_is_refused_although_a_longer_text_is_not(client):
 
 
 async def test_read_is_refused_for_memory_but_not_after_a_proposal(client, metrics, monkeypatch):
-    monkeypatch.setattr("slimjobs.core.node.reservations.WAIT_SECONDS", 0)
+    monkeypatch.setattr("slimjobs.core.node.memory.reservations.WAIT_SECONDS", 0)
     assert metrics.memory.reservation(Share.ROLE).extend(MINIMUM_BYTES[Share.ROLE])
     for path in ("/job/fibonacci", "/log/records", "/log/snapshot"):
         assert_refused(await client.get(path))

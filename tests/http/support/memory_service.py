@@ -17,8 +17,8 @@ from slimjobs.core.node.event_feed.cursor import Cursor, EventPage, EventQuery, 
 from slimjobs.core.node.event_feed.records import RecordPage
 from slimjobs.core.node.history.api import NoHistory
 from slimjobs.core.node.service import Reply
-from slimjobs.core.output_port import output_port
 from slimjobs.core.ports import OutputMissing
+from slimjobs.core.ports.output import output_port
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Source, Visibility
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, ids_of_batch, job_object_name, run_id_text

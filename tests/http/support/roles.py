@@ -6,7 +6,7 @@ from ipaddress import ip_network
 from types import SimpleNamespace
 
 from slimjobs.core import ports
-from slimjobs.core.node.access_tokens import AccessTokens
+from slimjobs.core.node.access.tokens import AccessTokens
 from slimjobs.core.orchestrators.kubernetes.manifest import manifest
 from slimjobs.eventlog.events.roles import Role
 from slimjobs.eventlog.events.runs import run_id_text

@@ -4,10 +4,10 @@ import weakref
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from slimjobs.core.node.history.conditions import ALL_ROWS
-from slimjobs.core.node.history.reader import HistoryReader
-from slimjobs.core.node.history.schema import STORE_NAME, open_for_writing
-from slimjobs.core.node.history.tables import Meta, Tables
+from slimjobs.core.node.history.queries.conditions import ALL_ROWS
+from slimjobs.core.node.history.queries.reader import HistoryReader
+from slimjobs.core.node.history.store.schema import STORE_NAME, open_for_writing
+from slimjobs.core.node.history.store.tables import Meta, Tables
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.raft import EntryKind
 from slimjobs.projections.history.mapping import RowMapper

@@ -16,7 +16,8 @@ import trio
 import trio._core._run as run_of_trio
 from trio.testing import MockClock
 
-from slimjobs.core.node import configuration_source, startup
+from slimjobs.core.node import startup
+from slimjobs.core.node.configuration import source
 from slimjobs.eventlog.transport import outgoing
 from tests.simulation.programs.checked_machine import CheckedMachine
 from tests.simulation.programs.disk_task import DiskTask
@@ -83,7 +84,7 @@ def seeded(seed: int) -> Iterator[None]:
         stack.enter_context(patch.object(startup, "secrets", Secrets(random)))
         stack.enter_context(patch.object(startup, "DiskThread", DiskTask))
         stack.enter_context(patch.object(startup, "Machine", CheckedMachine))
-        stack.enter_context(patch.object(configuration_source, "texts_at", current_configuration))
+        stack.enter_context(patch.object(source, "texts_at", current_configuration))
         stack.enter_context(patch.object(outgoing, "random", random))
         stack.enter_context(patch.object(outgoing, "dial", dial))
         yield

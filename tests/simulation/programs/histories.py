@@ -8,10 +8,10 @@ from tempfile import TemporaryDirectory
 
 import trio
 
-from slimjobs.core.node.history.conditions import ALL_ROWS
-from slimjobs.core.node.history.limits import NoSpace, StoreDisplaced
 from slimjobs.core.node.history.live import LiveHistory
-from slimjobs.core.node.history.reader import HistoryReader
+from slimjobs.core.node.history.queries.conditions import ALL_ROWS
+from slimjobs.core.node.history.queries.reader import HistoryReader
+from slimjobs.core.node.history.store.limits import NoSpace, StoreDisplaced
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.raft import EntryKind
 from slimjobs.eventlog.storage.errors import StorageError

@@ -14,9 +14,9 @@ import trio
 
 from slimjobs.core.configuration.texts import ConfigurationText
 from slimjobs.core.machine.inputs import Now
-from slimjobs.core.node.configuration_source import ConfigurationSource
-from slimjobs.core.node.configuration_task import propose_forever
-from slimjobs.core.node.history.backfill import Backfill
+from slimjobs.core.node.configuration.source import ConfigurationSource
+from slimjobs.core.node.configuration.task import propose_forever
+from slimjobs.core.node.history.copies.backfill import Backfill
 from slimjobs.core.node.program import Node
 from slimjobs.core.node.startup import open_machine
 from slimjobs.deploy.server.node_settings import machine_settings

@@ -13,9 +13,9 @@ import trio
 from slimjobs.core.json.memory_cost import cost, shape_of_msgpack
 from slimjobs.core.machine.inputs import DiscoveryObserved, EffectEnded, Input, JobObserved, ScalingEnded, Tick
 from slimjobs.core.machine.outputs import StartEffect, StartScaling
-from slimjobs.core.node.memory_budget import MemoryBudget
+from slimjobs.core.node.memory.budget import MemoryBudget
+from slimjobs.core.node.memory.reservations import Share
 from slimjobs.core.node.output_tail import read_output_tail
-from slimjobs.core.node.reservations import Share
 from slimjobs.core.ports import Changed, Discovery, Orchestrator, ServicesListed, Vanished
 from slimjobs.core.supervisor.creation import PackedCreate
 from slimjobs.core.supervisor.output_reads import ReadOutput

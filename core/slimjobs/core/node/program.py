@@ -26,11 +26,11 @@ from slimjobs.core.machine.machine import Machine
 from slimjobs.core.node.clock import Clock
 from slimjobs.core.node.event_feed.feed import EventFeed, ReadPage
 from slimjobs.core.node.machine_service import MachineService, MakeRequest, SnapshotFile
-from slimjobs.core.node.memory_budget import MemoryBudget
+from slimjobs.core.node.memory.budget import MemoryBudget
 from slimjobs.core.node.orchestrator_tasks import OrchestratorTasks
 from slimjobs.core.node.service import Reply
-from slimjobs.core.output_port import OutputPort, output_port
 from slimjobs.core.ports import Discovery, Orchestrator
+from slimjobs.core.ports.output import OutputPort, output_port
 from slimjobs.core.supervisor.output_reads import ReadOutput
 from slimjobs.eventlog.storage.errors import StorageError
 from slimjobs.eventlog.storage.requests import DiskRequest, DiskResponse, Persist, SnapshotHeader

@@ -8,7 +8,7 @@ from typing import Final
 import trio
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
-from slimjobs.core.runner_storage import RunnerStorage, StorageCondition
+from slimjobs.core.ports.runner_storage import RunnerStorage, StorageCondition
 
 CHECK_SECONDS: Final = 1.0
 

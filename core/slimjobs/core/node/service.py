@@ -13,7 +13,7 @@ from slimjobs.core.machine.requests.queries import Query, View
 from slimjobs.core.node.event_feed.cursor import Cursor, EventPage, EventQuery
 from slimjobs.core.node.event_feed.records import RecordPage
 from slimjobs.core.node.history.api import HistoryService
-from slimjobs.core.output_port import OutputPort
+from slimjobs.core.ports.output import OutputPort
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId

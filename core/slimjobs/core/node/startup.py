@@ -13,7 +13,7 @@ import trio
 
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.node.history.writer import LogSource
+from slimjobs.core.node.history.store.writer import LogSource
 from slimjobs.core.node.lock import acquire_with_retry
 from slimjobs.core.node.program import NodeDisk
 from slimjobs.eventlog.events.cluster import ClusterFounded

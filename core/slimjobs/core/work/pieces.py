@@ -3,7 +3,7 @@
 A *piece of work* is a run with all its tries and retries, also those in a retry of its group. They form a tree by
 `RetryOf`, whose root is the *first run*. Whoever retries a success wants it done again, so that begins a new piece.
 
-`slimjobs.core.node.history.retries` walks the same trees in SQL, for thousands of runs at once.
+`slimjobs.core.node.history.queries.retries` walks the same trees in SQL, for thousands of runs at once.
 """
 
 from __future__ import annotations

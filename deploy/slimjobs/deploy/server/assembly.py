@@ -16,24 +16,24 @@ import trio
 from slimjobs.core.configuration.settings import Settings
 from slimjobs.core.machine.cluster.messages import PeerMessage
 from slimjobs.core.machine.machine import Machine
-from slimjobs.core.node.backup_task import back_up_forever, restorable_backup
 from slimjobs.core.node.backups.folder import BackupFolder
+from slimjobs.core.node.backups.full_backup import FullBackups
+from slimjobs.core.node.backups.task import back_up_forever, restorable_backup
 from slimjobs.core.node.clock import SystemClock
-from slimjobs.core.node.configuration_source import ConfigurationSource
-from slimjobs.core.node.configuration_task import propose_forever
+from slimjobs.core.node.configuration.source import ConfigurationSource
+from slimjobs.core.node.configuration.task import propose_forever
 from slimjobs.core.node.declared_services import Declaration
-from slimjobs.core.node.full_backup import FullBackups
-from slimjobs.core.node.history.backfill import Backfill
+from slimjobs.core.node.history.copies.backfill import Backfill
 from slimjobs.core.node.history.live import LiveHistory
-from slimjobs.core.node.notification_links import NotificationLinks
+from slimjobs.core.node.notifications.links import NotificationLinks
+from slimjobs.core.node.notifications.task import WebhookTask
 from slimjobs.core.node.problem_log import log_problems_forever
 from slimjobs.core.node.program import Node
 from slimjobs.core.node.runner_attention import report_storage_forever
 from slimjobs.core.node.startup import OpenedNode, open_machine
-from slimjobs.core.node.webhook_task import WebhookTask
 from slimjobs.core.orchestrators.kubernetes.access import Access
 from slimjobs.core.ports import Authenticator
-from slimjobs.core.runner_storage import RunnerStorage
+from slimjobs.core.ports.runner_storage import RunnerStorage
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.local_token import write_local_token
 from slimjobs.deploy.server.backend import open_backend
@@ -52,7 +52,7 @@ from slimjobs.http.middleware.proxies import HiddenProxyDetector
 from slimjobs.http.server import ServerCertificate, listen, port_of, serve
 
 if TYPE_CHECKING:
-    from slimjobs.core.node.access_tokens import AccessTokens
+    from slimjobs.core.node.access.tokens import AccessTokens
     from slimjobs.core.orchestrators.kubernetes.api import Api
     from slimjobs.deploy.server.scaling import StatefulSetPeers
 
@@ -213,7 +213,7 @@ def _access_tokens(settings: Settings) -> AccessTokens | None:
     """The named tokens, if the settings have any. Raises `CommandError` with the problems of their file."""
     if settings.access_token_file is None:
         return None
-    from slimjobs.core.node.access_tokens import AccessTokens  # most nodes do not need it
+    from slimjobs.core.node.access.tokens import AccessTokens  # most nodes do not need it
 
     tokens = AccessTokens(settings.access_token_file)
     if tokens.problems:

@@ -13,7 +13,7 @@ import msgspec
 from slimjobs.core.decide.commands import Configure, EndRuns
 from slimjobs.core.json.memory_cost import SMALL_COST, SMALL_SIZE, cost, shape_of_msgpack
 from slimjobs.core.machine.cluster.messages import UndecodedRequest
-from slimjobs.core.node.memory_budget import MemoryBudget
+from slimjobs.core.node.memory.budget import MemoryBudget
 
 _NEVER_REFUSED: Final = {kind.__struct_config__.tag for kind in (EndRuns, Configure)}
 """Operators need these to end a shortage. They pass even if their reservation does not fit."""

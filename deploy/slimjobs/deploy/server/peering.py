@@ -11,7 +11,7 @@ import trio
 from slimjobs.core.configuration.setting_types import Peer
 from slimjobs.core.configuration.settings import Settings
 from slimjobs.core.machine.cluster.messages import PeerMessage, decode_message, encode_message, validate_message
-from slimjobs.core.node.memory_budget import MemoryBudget
+from slimjobs.core.node.memory.budget import MemoryBudget
 from slimjobs.core.node.program import Node
 from slimjobs.core.ports import Authenticator
 from slimjobs.deploy.server.forwarded_requests import refused_request

@@ -11,8 +11,8 @@ import structlog
 import trio
 
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
-from slimjobs.core.node.configuration_memory import reserve_at_start
-from slimjobs.core.node.configuration_source import ConfigurationSource
+from slimjobs.core.node.configuration.memory import reserve_at_start
+from slimjobs.core.node.configuration.source import ConfigurationSource
 from slimjobs.core.node.host import SERVICE_ACCOUNT, detect_environment, in_container
 from slimjobs.core.node.program import StateDiverged, VersionTooOld
 from slimjobs.core.orchestrators.errors import AddressTaken, CgroupUnusable, DamagedObject, EngineAddressInvalid

@@ -9,7 +9,7 @@ from typing import Final
 from slimjobs.core.configuration.jobs import Configuration
 from slimjobs.core.configuration.nearest import nearest
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
-from slimjobs.core.node.notification_links import NotificationLinks
+from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.deploy.simulation.disk import VirtualDirectory
 from slimjobs.deploy.simulation.messages import Behaviour, SimulationError
 from slimjobs.deploy.simulation.node import Surroundings, VirtualNode

@@ -10,7 +10,7 @@ from typing import Final
 from slimjobs.core.configuration.host import Environment
 from slimjobs.core.configuration.jobs import Configuration, read_configuration
 from slimjobs.core.configuration.settings import PREFIXES, OrchestratorKind, Settings, read_settings
-from slimjobs.core.node.configuration_files import load_path
+from slimjobs.core.node.configuration.files import load_path
 from slimjobs.deploy.simulation.messages import GivenConfiguration, SimulationError
 
 _ORCHESTRATOR: Final = "slimfaas__orchestrator"

@@ -22,15 +22,15 @@ from slimjobs.core.decide.commands import Command, RunsAccepted
 from slimjobs.core.decide.errors import NotPossible, OutcomeUnknown, Refusal, Unavailable, UnavailableKind
 from slimjobs.core.machine import inputs, outputs
 from slimjobs.core.machine.requests.queries import Query, ShowRun
-from slimjobs.core.node.configuration_task import proposal
+from slimjobs.core.node.backups.full_backup import FullBackups
+from slimjobs.core.node.configuration.task import proposal
 from slimjobs.core.node.event_feed.feed import EventFeed
-from slimjobs.core.node.full_backup import FullBackups
 from slimjobs.core.node.machine_service import MachineService, MakeRequest
+from slimjobs.core.node.notifications.task import webhooks_loaded
 from slimjobs.core.node.output_tail import output_read
 from slimjobs.core.node.service import Reply
 from slimjobs.core.node.startup import OpenedNode, machine_from_log
-from slimjobs.core.node.webhook_task import webhooks_loaded
-from slimjobs.core.output_port import OutputPort
+from slimjobs.core.ports.output import OutputPort
 from slimjobs.core.supervisor.output_reads import OutputRead, ReadOutput
 from slimjobs.deploy.server.node_settings import machine_settings, storage_options
 from slimjobs.deploy.simulation.disk import OnDemandHistory, VirtualDirectory

@@ -12,8 +12,8 @@ from slimjobs.core.orchestrators.process.outputs.directory import stored_until
 from slimjobs.core.orchestrators.process.outputs.reading import OutputStream
 from slimjobs.core.orchestrators.process.outputs.tracks import Extent
 from slimjobs.core.orchestrators.process.states import RunObject
-from slimjobs.core.output_port import OutputItem, OutputQuery
 from slimjobs.core.ports import OutputMissing
+from slimjobs.core.ports.output import OutputItem, OutputQuery
 from slimjobs.deploy.simulation.timeline import Timeline
 
 

@@ -9,7 +9,7 @@ import msgspec
 from slimjobs.core.configuration.webhooks import JobWebhook, WebhookFormat, Webhooks
 from slimjobs.core.machine.inputs import DeliveryEnded
 from slimjobs.core.machine.outputs import StartDelivery
-from slimjobs.core.node.notification_links import NotificationLinks
+from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import message_body, message_variables
 from slimjobs.core.node.notifications.sender import kept_output
 from slimjobs.deploy.simulation.disk import OnDemandHistory

@@ -10,8 +10,8 @@ import trio
 
 from slimjobs.core.decide.commands import IdempotencyKey, RunRequest, Trigger
 from slimjobs.core.decide.errors import FieldError, Forbidden
-from slimjobs.core.node.hook_secrets import given_keys, load_keys
 from slimjobs.core.node.notifications.endpoints import WebhookError
+from slimjobs.core.node.notifications.hook_secrets import given_keys, load_keys
 from slimjobs.eventlog.events.definitions import Definition, Hook, HookSignature, Overrides
 from slimjobs.eventlog.events.roles import HOOK_OWNER, Grant, Rights, Role
 from slimjobs.http.context import ApiContext, BadRequest, RequestContext

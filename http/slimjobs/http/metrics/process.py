@@ -12,7 +12,7 @@ from typing import Final, Protocol
 
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.errors import DiskFull, QueueFull, Refusal, TooManyKeys
-from slimjobs.core.node.memory_budget import MemoryBudget
+from slimjobs.core.node.memory.budget import MemoryBudget
 from slimjobs.eventlog.histogram import Histogram, histogram
 from slimjobs.eventlog.storage.files import Volume
 

@@ -47,7 +47,7 @@ from slimjobs.http.middleware.origins import is_cross_origin
 from slimjobs.http.middleware.sidecars import LOCAL_TOKEN_HEADER, may_be_sidecar
 
 if TYPE_CHECKING:
-    from slimjobs.core.node.access_tokens import AccessTokens, Credential
+    from slimjobs.core.node.access.tokens import AccessTokens, Credential
 
 Network = IPv4Network | IPv6Network
 Headers = Mapping[bytes, bytes]

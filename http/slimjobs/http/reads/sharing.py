@@ -20,7 +20,7 @@ from typing import Final, NamedTuple
 import trio
 
 from slimjobs.core.decide.errors import Refusal
-from slimjobs.core.node.memory_budget import REQUEST_MARGIN_BYTES, MemoryBudget
+from slimjobs.core.node.memory.budget import REQUEST_MARGIN_BYTES, MemoryBudget
 from slimjobs.core.node.service import NodeService
 from slimjobs.http.problems import plain_problem, refusal_response
 from slimjobs.http.reads.turns import Turns

@@ -16,7 +16,7 @@ from slimjobs.core.decide.errors import NotPossible, Unavailable, UnavailableKin
 from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.node.backups.api import BackupUnavailable, SnapshotPage
 from slimjobs.core.node.event_feed.records import RecordPage
-from slimjobs.core.node.reservations import current_reservation
+from slimjobs.core.node.memory.reservations import current_reservation
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.archives import ARCHIVE_ID, ArchiveAdvanced, ArchiveForgotten, is_archive_id
 from slimjobs.eventlog.events.roles import Right

@@ -11,10 +11,18 @@ from typing import Final
 import msgspec
 import trio
 
-from slimjobs.core import output_port
 from slimjobs.core.node.history import rendering
-from slimjobs.core.node.reservations import current_reservation
-from slimjobs.core.output_port import OutputGap, OutputItem, OutputPart, OutputPosition, OutputSummary
+from slimjobs.core.node.memory.reservations import current_reservation
+from slimjobs.core.ports.output import (
+    OutputGap,
+    OutputItem,
+    OutputPart,
+    OutputPosition,
+    OutputQuery,
+    OutputSelection,
+    OutputSummary,
+    close_output,
+)
 from slimjobs.http.context import ApiContext
 from slimjobs.http.middleware.negotiation import preferred
 from slimjobs.http.responses import Header, HttpResponse, StreamingResponse, json_body
@@ -85,10 +93,10 @@ async def output_response(
 ) -> StreamingResponse:
     """The live output of an object, or the stored one of an attempt. Its index is 0. Raises OutputMissing."""
     follow, position = arguments[FOLLOW] and arguments.request.method != "HEAD", arguments[POSITION]
-    selection = output_port.OutputSelection(position, arguments[TIMESTAMPS], stored=stored_attempt is not None)
+    selection = OutputSelection(position, arguments[TIMESTAMPS], stored=stored_attempt is not None)
     attempt, tail = stored_attempt or arguments[ATTEMPT], arguments[TAIL] if position is None else None
     current_reservation().release()  # the orchestrator may take long
-    items = api.service.job_output.read_output(output_port.OutputQuery(name, uid, attempt, tail, follow, selection))
+    items = api.service.job_output.read_output(OutputQuery(name, uid, attempt, tail, follow, selection))
     first: OutputItem | None = OutputSummary()
     with trio.move_on_after(IDLE_SECONDS if follow and not selection.stored else math.inf):
         first = await anext(items, None)
@@ -148,7 +156,7 @@ async def _parts(
             with trio.move_on_after(idle_seconds):
                 item = await anext(rest, None)
     finally:
-        await output_port.close_output(rest)
+        await close_output(rest)
 
 
 def _position_text(position: OutputPosition) -> str:

@@ -17,7 +17,7 @@ from slimjobs.core.decide.errors import NotPossible, UnknownRun
 from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.machine.requests.table import MAX_WAIT_SECONDS
 from slimjobs.core.node.history.api import HistoryError
-from slimjobs.core.node.reservations import current_reservation
+from slimjobs.core.node.memory.reservations import current_reservation
 from slimjobs.eventlog.events.runs import RunId, parse_run_id, run_id_text
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.routes.creation import CreatedJson

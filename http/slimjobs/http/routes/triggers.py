@@ -23,7 +23,7 @@ from slimjobs.core.decide.commands import (
 )
 from slimjobs.core.decide.errors import FieldError, Invalid, OutcomeUnknown, Unavailable, UnavailableKind
 from slimjobs.core.machine.requests.queries import CheckTrigger
-from slimjobs.core.node.reservations import current_reservation
+from slimjobs.core.node.memory.reservations import current_reservation
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.roles import Right

@@ -20,8 +20,8 @@ from slimjobs.core.addresses import host_of
 from slimjobs.core.configuration.parameters import MAX_PARAMETER_BYTES
 from slimjobs.core.decide.runs.group_items import MAX_ITEMS
 from slimjobs.core.json.memory_cost import SMALL_SIZE, Shape, cost, shape_of_json
-from slimjobs.core.node.memory_budget import MemoryBudget
-from slimjobs.core.node.reservations import current_reservation
+from slimjobs.core.node.memory.budget import MemoryBudget
+from slimjobs.core.node.memory.reservations import current_reservation
 from slimjobs.http.metrics.process import LONG_BODIES, LONG_RESPONSES, MEMORY
 
 SHORT_BYTES: Final = 4 * 1024  # bodies up to this size are always read: all connections together hold little of them

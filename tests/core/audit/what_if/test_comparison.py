@@ -14,7 +14,7 @@ from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.definitions import decide_configuration
 from slimjobs.core.decide.schedules.management import run_id_for_instant
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
-from slimjobs.core.node.configuration_task import proposal
+from slimjobs.core.node.configuration.task import proposal
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events import schedules as schedule_events
 from slimjobs.eventlog.events.cluster import Checkpoint, ClockReset, ClusterFounded, DependencyChanged, LevelRaised

@@ -10,10 +10,10 @@ from slimjobs.core.decide.commands import RestoreBackup
 from slimjobs.core.decide.runs.restrictions import DEFINITION_WAIT_MS, end_due_restrictions, next_restriction_end
 from slimjobs.core.decide.schedules.restore import decide_restore
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
-from slimjobs.core.node.backup_task import restorable_backup
 from slimjobs.core.node.backups.document import UnusableBackup, document, head_of, read, read_head, split
 from slimjobs.core.node.backups.folder import BackupFolder
 from slimjobs.core.node.backups.reading import read_summary
+from slimjobs.core.node.backups.task import restorable_backup
 from slimjobs.eventlog.events.cluster import ClusterFounded, DefinitionDeclared, LevelRaised
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.queues import PoolPaused, QueueLimitChanged, QueuePaused, QueueResumed

@@ -12,8 +12,8 @@ from slimjobs.core.decide.commands import Configure, DeclaredDefinition, RunRequ
 from slimjobs.core.decide.errors import EventsGone
 from slimjobs.core.node.event_feed.cursor import OLDEST, Cursor, EventPage, EventQuery
 from slimjobs.core.node.event_feed.feed import WAKE_INTERVAL_SECONDS, EventFeed
-from slimjobs.core.node.memory_budget import MemoryBudget
-from slimjobs.core.node.reservations import Share
+from slimjobs.core.node.memory.budget import MemoryBudget
+from slimjobs.core.node.memory.reservations import Share
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
 from slimjobs.eventlog.raft import Index

@@ -13,10 +13,10 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from slimjobs.core.decide.decision import Limits
-from slimjobs.core.node.history import transfer
-from slimjobs.core.node.history.schema import wal_of
-from slimjobs.core.node.history.tables import Tables
-from slimjobs.core.node.history.trimming import trim_by_age, trim_by_size
+from slimjobs.core.node.history.copies import transfer
+from slimjobs.core.node.history.store.schema import wal_of
+from slimjobs.core.node.history.store.tables import Tables
+from slimjobs.core.node.history.store.trimming import trim_by_age, trim_by_size
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.projections.history import rules
 from slimjobs.projections.history.views import HistoryStart, RunFilter

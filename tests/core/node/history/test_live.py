@@ -13,8 +13,8 @@ from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.requests.queries import ShowStatus
 from slimjobs.core.node.history import live
 from slimjobs.core.node.history.api import HistoryTimeout, HistoryUnavailable
-from slimjobs.core.node.history.schema import STORE_NAME
-from slimjobs.core.node.history.writer import HistoryWriter
+from slimjobs.core.node.history.store.schema import STORE_NAME
+from slimjobs.core.node.history.store.writer import HistoryWriter
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume
 from slimjobs.projections.history.views import RunFilter

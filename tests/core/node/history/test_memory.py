@@ -11,8 +11,8 @@ import trio.testing
 
 from slimjobs.core.node.history import api, live
 from slimjobs.core.node.history.live import READERS
-from slimjobs.core.node.memory_budget import MemoryBudget
-from slimjobs.core.node.reservations import READ_BYTES, Reservation, Share
+from slimjobs.core.node.memory.budget import MemoryBudget
+from slimjobs.core.node.memory.reservations import READ_BYTES, Reservation, Share
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded

@@ -7,8 +7,8 @@ import pytest
 
 from slimjobs.core.node.history.api import HistoryUnavailable
 from slimjobs.core.node.history.offline import open_history
-from slimjobs.core.node.history.schema import STORE_NAME
-from slimjobs.core.node.history.trimming import trim_by_size
+from slimjobs.core.node.history.store.schema import STORE_NAME
+from slimjobs.core.node.history.store.trimming import trim_by_size
 from slimjobs.eventlog.events.cluster import Checkpoint
 from slimjobs.eventlog.events.record import Record, decode_record, encode_record
 from slimjobs.eventlog.events.runs import RunEnqueued, RunsExpired

@@ -4,8 +4,8 @@ import pytest
 import trio
 
 from slimjobs.core.node.history import live
-from slimjobs.core.node.history.limits import BoundedWriter, NoSpace, StoreDisplaced
 from slimjobs.core.node.history.problems import NO_SPACE
+from slimjobs.core.node.history.store.limits import BoundedWriter, NoSpace, StoreDisplaced
 from slimjobs.projections.history.views import HistoryCondition
 from tests.bench.callers import running_node, trigger
 from tests.timing import HANG_SECONDS

@@ -15,9 +15,9 @@ from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.configuration.webhooks import WebhookFormat
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.history.api import NoHistory
-from slimjobs.core.node.notification_links import NotificationLinks
 from slimjobs.core.node.notifications import connection
 from slimjobs.core.node.notifications import sender as sender_module
+from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import MAX_OUTPUT_CHARACTERS, message_body
 from slimjobs.core.node.notifications.retry_after import retry_after_seconds
 from slimjobs.core.node.notifications.sender import WebhookSender

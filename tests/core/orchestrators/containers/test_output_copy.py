@@ -8,7 +8,7 @@ from slimjobs.core.orchestrators.containers.log_frames import ROTATED, TimedText
 from slimjobs.core.orchestrators.containers.output import OutputCopy
 from slimjobs.core.orchestrators.process.outputs.directory import OutputFiles, times_path
 from slimjobs.core.orchestrators.process.outputs.reading import OutputReader
-from slimjobs.core.output_port import OutputGap, OutputQuery
+from slimjobs.core.ports.output import OutputGap, OutputQuery
 
 NOTICE, GAP = loss(ROTATED).content, OutputGap(None, "engine")
 

@@ -3,7 +3,7 @@
 import pytest
 
 from slimjobs.core.orchestrators.kubernetes.log_lines import LogLines
-from slimjobs.core.output_port import OutputSelection
+from slimjobs.core.ports.output import OutputSelection
 
 TEXTS = [b"one\n", b"\n", b"same time\n", b"stderr is late\n", b"2030-01-01T00:00:09.000000000Z own\n", b"42"]
 LINES = [b"2030-01-01T01:00:00.00000000%d+01:00 %s" % each for each in zip((1, 3, 3, 2, 4, 5), TEXTS, strict=True)]

@@ -9,8 +9,8 @@ import pytest
 
 from slimjobs.core.orchestrators.kubernetes.objects import Annotations, PodObject
 from slimjobs.core.orchestrators.kubernetes.outputs import ContainerRef, OutputRequest, find_container, log_path
-from slimjobs.core.output_port import OutputPosition, OutputSelection
 from slimjobs.core.ports import OutputMissing
+from slimjobs.core.ports.output import OutputPosition, OutputSelection
 from tests.core.orchestrators.kubernetes.support.objects import (
     NAME,
     UID,

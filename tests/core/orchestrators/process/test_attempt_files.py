@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from slimjobs.core import ports
-from slimjobs.core.node.notification_links import NotificationLinks
+from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import message_variables
 from slimjobs.core.orchestrators.process import open_runner
 from slimjobs.core.orchestrators.process.attempt_files import MAX_SECRET_BYTES, result_of

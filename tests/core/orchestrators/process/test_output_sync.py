@@ -11,8 +11,8 @@ import trio.testing
 
 from slimjobs.core.orchestrators.process import RunnerSettings, run_drivers
 from slimjobs.core.orchestrators.process.outputs.syncing import OutputSyncer
-from slimjobs.core.output_port import OutputGap, OutputQuery, OutputSummary
 from slimjobs.core.ports import OutputMissing, Phase
+from slimjobs.core.ports.output import OutputGap, OutputQuery, OutputSummary
 from tests.core.orchestrators.process.support.world import open_world, script_job, until
 from tests.timing import HANG_SECONDS
 

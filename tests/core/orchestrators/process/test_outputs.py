@@ -17,8 +17,8 @@ from slimjobs.core.orchestrators.process.attempts import Attempt
 from slimjobs.core.orchestrators.process.guard.output import TimedOutput
 from slimjobs.core.orchestrators.process.outputs.directory import OutputFiles, times_path
 from slimjobs.core.orchestrators.process.outputs.reading import OutputReader, OutputStream
-from slimjobs.core.output_port import OutputBytes, OutputGap, OutputPosition, OutputQuery, OutputSelection
 from slimjobs.core.ports import OutputMissing, Phase
+from slimjobs.core.ports.output import OutputBytes, OutputGap, OutputPosition, OutputQuery, OutputSelection
 from slimjobs.eventlog.utc import utc_millis
 from tests.core.orchestrators.process.support.world import make_job, script_job, until
 

@@ -15,7 +15,7 @@ from slimjobs.core.orchestrators.process import open_runner
 from slimjobs.core.orchestrators.process.outputs import store
 from slimjobs.core.orchestrators.process.outputs.directory import DAY_MS, RESERVE_BYTES, STORE_NAME
 from slimjobs.core.orchestrators.process.run_drivers import RunnerContext
-from slimjobs.core.output_port import OutputBytes, OutputQuery, OutputSelection
+from slimjobs.core.ports.output import OutputBytes, OutputQuery, OutputSelection
 from slimjobs.eventlog.storage.files import Volume
 from tests.core.orchestrators.process.support.output_disk import MIB, Disk, noise
 from tests.core.orchestrators.process.support.world import QUICK, script_job, watched

@@ -15,9 +15,9 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from slimjobs.core.audit.archive.seeds import PROGRESS_EVENTS, GapSeed
-from slimjobs.core.node.history import seeding
-from slimjobs.core.node.history.schema import open_for_reading, open_for_writing
-from slimjobs.core.node.history.tables import EACH, Meta, Tables, json_array
+from slimjobs.core.node.history.store import seeding
+from slimjobs.core.node.history.store.schema import open_for_reading, open_for_writing
+from slimjobs.core.node.history.store.tables import EACH, Meta, Tables, json_array
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history.mapping import NewRows, RowMapper

@@ -18,10 +18,10 @@ from slimjobs.core.audit.archive.search import UnsearchedFields, is_real_match
 from slimjobs.core.audit.archive.seeds import GapSeed, SeededView
 from slimjobs.core.audit.archive.selection import RunSelection, enqueuing_only, has_waited, in_batches
 from slimjobs.core.audit.archive.view import ArchiveView
-from slimjobs.core.node.history.conditions import ALL_ROWS
-from slimjobs.core.node.history.reader import HistoryReader
+from slimjobs.core.node.history.queries.conditions import ALL_ROWS
+from slimjobs.core.node.history.queries.reader import HistoryReader
 from slimjobs.core.node.history.rendering import ChangeJson, HistoryRunDetailJson, HistoryRunJson
-from slimjobs.core.node.history.schema import STORE_NAME
+from slimjobs.core.node.history.store.schema import STORE_NAME
 from slimjobs.eventlog.events.cluster import DependencyChanged
 from slimjobs.eventlog.events.record import TYPE_NAMES, Record
 from slimjobs.eventlog.events.runs import RunId, run_id_text

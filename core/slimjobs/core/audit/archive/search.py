@@ -8,9 +8,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from slimjobs.core.audit.archive.lines import DIGEST_BYTES, DIGEST_PREFIX
-from slimjobs.core.node.history.conditions import ALL_ROWS, of_runs
+from slimjobs.core.node.history.queries.conditions import ALL_ROWS, of_runs
 from slimjobs.core.node.history.rendering import HistoryRunJson
-from slimjobs.core.node.history.tables import Tables
+from slimjobs.core.node.history.store.tables import Tables
 from slimjobs.projections.history.rows import StoredTrigger
 from slimjobs.projections.history.views import RunFilter
 

@@ -1,4 +1,4 @@
-"""Builds the trigger that repeats ended runs. `slimjobs.core.node.history.retries` has the rule that selects them."""
+"""Builds the trigger that repeats ended runs. `slimjobs.core.node.history.queries.retries` selects them."""
 
 from __future__ import annotations
 

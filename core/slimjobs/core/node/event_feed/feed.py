@@ -24,7 +24,7 @@ from slimjobs.core.node.event_feed.cursor import END, OLDEST, Cursor, EventPage,
 from slimjobs.core.node.event_feed.filter import EventFilter, StateResolver, known_from
 from slimjobs.core.node.event_feed.records import RecordPage, StoredRecord
 from slimjobs.core.node.event_feed.rendering import render_event
-from slimjobs.core.node.reservations import Reservation, Reservations, Share, current_reservation
+from slimjobs.core.node.memory.reservations import Reservation, Reservations, Share, current_reservation
 from slimjobs.eventlog.events.record import Record, decode_event, split_record
 from slimjobs.eventlog.raft.types import EntryKind, Index
 from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, Page

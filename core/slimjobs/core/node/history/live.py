@@ -25,14 +25,16 @@ from slimjobs.core.machine.inputs import HistoryReport
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.memory_gauge import REQUEST_REFUSED
 from slimjobs.core.machine.problems.problem import Problem
-from slimjobs.core.node.history import api, schema, transfer
-from slimjobs.core.node.history.conditions import ALL_ROWS, Scope
-from slimjobs.core.node.history.connections import ReadConnections
-from slimjobs.core.node.history.limits import BoundedWriter, NodeState, NoSpace, StoreDisplaced, ballast_of
+from slimjobs.core.node.history import api
+from slimjobs.core.node.history.copies import transfer
 from slimjobs.core.node.history.problems import NO_SPACE, Losses, StoreFacts
-from slimjobs.core.node.history.reader import HistoryReader
-from slimjobs.core.node.history.writer import LogSource, StoreUnusable
-from slimjobs.core.node.reservations import Share, current_reservation
+from slimjobs.core.node.history.queries.conditions import ALL_ROWS, Scope
+from slimjobs.core.node.history.queries.connections import ReadConnections
+from slimjobs.core.node.history.queries.reader import HistoryReader
+from slimjobs.core.node.history.store import schema
+from slimjobs.core.node.history.store.limits import BoundedWriter, NodeState, NoSpace, StoreDisplaced, ballast_of
+from slimjobs.core.node.history.store.writer import LogSource, StoreUnusable
+from slimjobs.core.node.memory.reservations import Share, current_reservation
 from slimjobs.eventlog.events.roles import EXTERNAL, Rights
 from slimjobs.eventlog.raft import NodeId
 from slimjobs.eventlog.storage.retention import Retention

@@ -16,13 +16,13 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from slimjobs.core.node.history.api import HistoryDamaged, HistoryError, HistoryQueries, HistoryUnavailable
-from slimjobs.core.node.history.conditions import ALL_ROWS
-from slimjobs.core.node.history.reader import HistoryReader
+from slimjobs.core.node.history.copies.transfer import import_chunk
+from slimjobs.core.node.history.queries.conditions import ALL_ROWS
+from slimjobs.core.node.history.queries.reader import HistoryReader
 from slimjobs.core.node.history.rendering import ChangeJson, HistoryRunDetailJson, HistoryRunJson
-from slimjobs.core.node.history.schema import STORE_NAME, is_damage, open_for_reading, remove_store, wal_of
-from slimjobs.core.node.history.tables import Meta, Tables
-from slimjobs.core.node.history.transfer import import_chunk
-from slimjobs.core.node.history.writer import HistoryWriter, LogSource, StoreUnusable, check_belongs
+from slimjobs.core.node.history.store.schema import STORE_NAME, is_damage, open_for_reading, remove_store, wal_of
+from slimjobs.core.node.history.store.tables import Meta, Tables
+from slimjobs.core.node.history.store.writer import HistoryWriter, LogSource, StoreUnusable, check_belongs
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.files import DirectoryOnDisk

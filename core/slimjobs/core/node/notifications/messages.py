@@ -14,7 +14,7 @@ import msgspec
 
 from slimjobs.core.configuration.webhooks import WebhookFormat
 from slimjobs.core.job_context import NOTIFICATION_VARIABLES
-from slimjobs.core.node.notification_links import NotificationLinks
+from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.retries import describe_attempt
 from slimjobs.core.terminal_text import plain_text
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, NotifyOutcome

@@ -15,9 +15,9 @@ from slimjobs.core.configuration.webhooks import Webhook, Webhooks, http_webhook
 from slimjobs.core.machine.inputs import DeliveryEnded
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.history.api import HistoryError, HistoryQueries, HistoryService
-from slimjobs.core.node.notification_links import NotificationLinks
 from slimjobs.core.node.notifications.connection import CONNECTION_ERRORS, ReceiverConnection, connect, describe_failure
 from slimjobs.core.node.notifications.endpoints import Endpoint, WebhookError, load_endpoint
+from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import message_body, message_headers, message_variables
 from slimjobs.core.node.notifications.retry_after import retry_after_seconds
 from slimjobs.eventlog.events.roles import ADMINISTRATOR

@@ -31,7 +31,7 @@ from slimjobs.core.orchestrators.kubernetes.outcomes import (
 from slimjobs.core.orchestrators.kubernetes.outputs import MAX_CONCURRENT_STREAMS, OutputRequest, PodOutput
 from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
 from slimjobs.core.orchestrators.kubernetes.sidecars import sidecar_patches
-from slimjobs.core.output_port import OutputBytes, OutputItem, OutputQuery
+from slimjobs.core.ports.output import OutputBytes, OutputItem, OutputQuery
 from slimjobs.eventlog.events.runs import parse_run_id
 
 GIVE_UP_PATCH: Final = {"activeDeadlineSeconds": 1}

@@ -12,7 +12,7 @@ from datetime import datetime
 from functools import lru_cache
 from typing import Final
 
-from slimjobs.core.output_port import ENGINE, OutputGap, OutputPart, OutputPosition, OutputSelection
+from slimjobs.core.ports.output import ENGINE, OutputGap, OutputPart, OutputPosition, OutputSelection
 
 _TIME: Final = re.compile(rb"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)\.(\d{9})(Z|[+-]\d\d:\d\d) ")
 _START_OF_TIME: Final = re.compile(rb"\d[\dTZ:.+-]{0,34} ?")

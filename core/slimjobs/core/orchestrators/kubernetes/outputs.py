@@ -18,8 +18,8 @@ from slimjobs.core.orchestrators.kubernetes.api import Api, ApiError, ApiRespons
 from slimjobs.core.orchestrators.kubernetes.log_lines import LogLines
 from slimjobs.core.orchestrators.kubernetes.numbering import NO_STARTS, AttemptStarts, first_numbers
 from slimjobs.core.orchestrators.kubernetes.pump import Pump, Send
-from slimjobs.core.output_port import OutputPart, OutputSelection
 from slimjobs.core.ports import OutputMissing, OutputUnavailable
+from slimjobs.core.ports.output import OutputPart, OutputSelection
 from slimjobs.eventlog.utc import utc_seconds
 
 IDLE_SECONDS: Final = 30.0

@@ -34,8 +34,8 @@ from slimjobs.core.orchestrators.process.run_drivers import RunDriver, RunnerCon
 from slimjobs.core.orchestrators.process.service_manager import ServiceManager, prepare
 from slimjobs.core.orchestrators.process.store import ObjectStore, Step, open_store
 from slimjobs.core.orchestrators.process.uids import new_uid
-from slimjobs.core.output_port import OutputBytes, OutputItem, OutputQuery
-from slimjobs.core.runner_storage import StorageCondition, StoredObject
+from slimjobs.core.ports.output import OutputBytes, OutputItem, OutputQuery
+from slimjobs.core.ports.runner_storage import StorageCondition, StoredObject
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume
 

@@ -31,9 +31,9 @@ from slimjobs.core.orchestrators.shared.protocol import (
     framed,
     list_parts,
 )
-from slimjobs.core.output_port import OutputQuery, close_output, output_port
 from slimjobs.core.ports import Listed, OutputMissing, OutputUnavailable, Runner, Scale, ServiceWatch
-from slimjobs.core.runner_storage import RunnerStorage
+from slimjobs.core.ports.output import OutputQuery, close_output, output_port
+from slimjobs.core.ports.runner_storage import RunnerStorage
 
 MAX_CONCURRENT_EFFECTS: Final = 64
 """The limit for each connection. Further requests wait unread. A node sends fewer."""

@@ -21,8 +21,8 @@ import msgspec
 
 from slimjobs.core import ports
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.output_port import OutputPart, OutputSelection, OutputSummary
-from slimjobs.core.runner_storage import StorageCondition, StoredObject
+from slimjobs.core.ports.output import OutputPart, OutputSelection, OutputSummary
+from slimjobs.core.ports.runner_storage import StorageCondition, StoredObject
 from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.transport.frames import frame

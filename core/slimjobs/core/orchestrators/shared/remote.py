@@ -15,7 +15,6 @@ from slimjobs.core.configuration.setting_types import RunnerAddress
 from slimjobs.core.orchestrators.shared.calls import EffectClient
 from slimjobs.core.orchestrators.shared.protocol import IDLE_TIMEOUT_SECONDS, ForOutput
 from slimjobs.core.orchestrators.shared.streams import RemoteObservations, RemoteOutput, RemoteServiceWatch
-from slimjobs.core.output_port import CountedOutput, OutputBytes, OutputItem, OutputQuery
 from slimjobs.core.ports import (
     Delete,
     Effect,
@@ -28,7 +27,8 @@ from slimjobs.core.ports import (
     Scale,
     Stop,
 )
-from slimjobs.core.runner_storage import StorageCondition, StoredObject
+from slimjobs.core.ports.output import CountedOutput, OutputBytes, OutputItem, OutputQuery
+from slimjobs.core.ports.runner_storage import StorageCondition, StoredObject
 from slimjobs.eventlog.events.runs import RunId
 
 

@@ -27,8 +27,8 @@ from slimjobs.core.orchestrators.shared.protocol import (
     Reply,
     framed,
 )
-from slimjobs.core.output_port import OutputItem
-from slimjobs.core.runner_storage import StorageCondition, StoredObject
+from slimjobs.core.ports.output import OutputItem
+from slimjobs.core.ports.runner_storage import StorageCondition, StoredObject
 
 NEXT: Final = Next()
 READ_AHEAD: Final = 128

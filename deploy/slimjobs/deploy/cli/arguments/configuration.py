@@ -11,7 +11,7 @@ from slimjobs.core.configuration.jobs import Configuration, read_texts
 from slimjobs.core.configuration.texts import ConfigurationText
 from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.json.tree import JsonMembers
-from slimjobs.core.node.configuration_files import ConfigurationUnreadable, advice_about, argument_texts
+from slimjobs.core.node.configuration.files import ConfigurationUnreadable, advice_about, argument_texts
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 

@@ -27,8 +27,8 @@ from slimjobs.core.audit.schedules import ScheduleAudit
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.node.backups.api import SnapshotPage
 from slimjobs.core.node.event_feed.records import RecordPage, StoredRecord
-from slimjobs.core.node.history.conditions import ALL_ROWS
-from slimjobs.core.node.history.reader import HistoryReader
+from slimjobs.core.node.history.queries.conditions import ALL_ROWS
+from slimjobs.core.node.history.queries.reader import HistoryReader
 from slimjobs.eventlog.events.record import encode_record
 from slimjobs.eventlog.events.runs import GroupEnqueued, RunEnqueued, parse_run_id, run_id_text
 from slimjobs.eventlog.raft import Membership

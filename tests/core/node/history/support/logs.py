@@ -5,11 +5,11 @@ from contextlib import closing, contextmanager
 
 import msgspec
 
-from slimjobs.core.node.history.conditions import ALL_ROWS
-from slimjobs.core.node.history.reader import HistoryReader
-from slimjobs.core.node.history.schema import STORE_NAME, open_for_reading, remove_store
-from slimjobs.core.node.history.transfer import PeerCopy, export_chunk
-from slimjobs.core.node.history.writer import HistoryWriter, LogSource
+from slimjobs.core.node.history.copies.transfer import PeerCopy, export_chunk
+from slimjobs.core.node.history.queries.conditions import ALL_ROWS
+from slimjobs.core.node.history.queries.reader import HistoryReader
+from slimjobs.core.node.history.store.schema import STORE_NAME, open_for_reading, remove_store
+from slimjobs.core.node.history.store.writer import HistoryWriter, LogSource
 from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.raft import Entry, EntryKind, HardState, Membership

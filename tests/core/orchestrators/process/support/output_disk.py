@@ -12,7 +12,7 @@ from slimjobs.core.orchestrators.process.outputs import store
 from slimjobs.core.orchestrators.process.outputs.directory import Outputs, times_path
 from slimjobs.core.orchestrators.process.outputs.reading import OutputReader
 from slimjobs.core.orchestrators.process.states import Program, RunObject
-from slimjobs.core.output_port import OutputQuery, OutputSelection
+from slimjobs.core.ports.output import OutputQuery, OutputSelection
 from slimjobs.eventlog.storage.files import Volume
 
 MIB = 2**20

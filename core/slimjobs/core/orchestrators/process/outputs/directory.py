@@ -14,7 +14,6 @@ from urllib.parse import quote, unquote
 import structlog
 import trio
 
-from slimjobs.core import output_port
 from slimjobs.core.orchestrators.process.guard.output import LACKS_SPACE
 from slimjobs.core.orchestrators.process.output_budget import BASIC_OUTPUT_BYTES
 from slimjobs.core.orchestrators.process.outputs.losses import OutputLosses
@@ -25,7 +24,8 @@ from slimjobs.core.orchestrators.process.outputs.tracks import RingFile
 from slimjobs.core.orchestrators.process.states import RunObject
 from slimjobs.core.orchestrators.process.uids import uid_prefix
 from slimjobs.core.ports import OutputMissing
-from slimjobs.core.runner_storage import StoredObject
+from slimjobs.core.ports.output import DISK, MAX_OUTPUT, MAX_STORED_OUTPUT
+from slimjobs.core.ports.runner_storage import StoredObject
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.storage.files import PRIVATE_DIRECTORY_MODE, Volume, make_directory
 
@@ -76,7 +76,7 @@ class OutputFiles:
     def gap_cause(self) -> str:
         marks = Marks(times := self.times())
         were_marks_refused = times is not None and not marks
-        return output_port.DISK if marks.flags & LACKS_SPACE or were_marks_refused else output_port.MAX_OUTPUT
+        return DISK if marks.flags & LACKS_SPACE or were_marks_refused else MAX_OUTPUT
 
 
 class Outputs:
@@ -254,7 +254,7 @@ class Outputs:
             _log.warning("the disk is short of space, so less output is stored, or none", lacking_bytes=-spare)
         self._is_short_of_space = is_short or (self._is_short_of_space and spare < allowed // 10)
         size = min(allowed, max(self._store.size() + spare, _small_store_bytes(volume)))
-        return SizeLimit(size, output_port.MAX_STORED_OUTPUT if size == self._max_stored_bytes else output_port.DISK)
+        return SizeLimit(size, MAX_STORED_OUTPUT if size == self._max_stored_bytes else DISK)
 
     def _trim(self, limit: SizeLimit) -> Iterator[bool]:
         while self._store.trim(limit.size, self._now_ms()):

@@ -24,8 +24,8 @@ from slimjobs.core.orchestrators.process.outputs.directory import Outputs
 from slimjobs.core.orchestrators.process.outputs.reading import OutputStream
 from slimjobs.core.orchestrators.process.outputs.tracks import RingFile
 from slimjobs.core.orchestrators.process.states import RunObject
-from slimjobs.core.output_port import OutputItem, OutputPart, OutputPosition, OutputQuery, OutputSelection
 from slimjobs.core.ports import OutputMissing
+from slimjobs.core.ports.output import OutputItem, OutputPart, OutputPosition, OutputQuery, OutputSelection
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.utc import utc_millis
 

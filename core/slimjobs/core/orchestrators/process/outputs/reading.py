@@ -8,12 +8,20 @@ from typing import Final, NamedTuple, Protocol
 
 import trio
 
-from slimjobs.core import output_port
 from slimjobs.core.orchestrators.process.executor import LiveAttempt
 from slimjobs.core.orchestrators.process.guard.output import HAS_LOSS, LOST_POWER, MARK_BYTES
 from slimjobs.core.orchestrators.process.outputs.tracks import CHUNK_BYTES, Extent, Track, tail_position
-from slimjobs.core.output_port import OutputGap, OutputItem, OutputPart, OutputPosition, OutputQuery, OutputSummary
 from slimjobs.core.ports import OutputMissing, OutputUnavailable
+from slimjobs.core.ports.output import (
+    DISK,
+    ENGINE,
+    OutputGap,
+    OutputItem,
+    OutputPart,
+    OutputPosition,
+    OutputQuery,
+    OutputSummary,
+)
 from slimjobs.eventlog.utc import utc_millis
 
 _MAX_TIMED_LINES: Final = 4096
@@ -58,7 +66,7 @@ class Marks:
         """The gap for output that was lost at an unknown position."""
         if not (flags := self.flags) & HAS_LOSS:
             return None
-        return OutputGap(None, output_port.DISK if flags & LOST_POWER else output_port.ENGINE)
+        return OutputGap(None, DISK if flags & LOST_POWER else ENGINE)
 
     @property
     def are_complete(self) -> bool:
@@ -124,7 +132,7 @@ class OutputReader:
         start, extent, cause = self._position, self._text.extent(), self._output.gap_cause()
         if not extent.gap_start <= start < extent.gap_end:  # the file is damaged, or a power failure cut it short
             following = self._text.after_damage(start)
-            self._position, cause = following if start < following < known_end else known_end, output_port.DISK
+            self._position, cause = following if start < following < known_end else known_end, DISK
         elif start == self._skipped_to:  # the job outruns this reader, which needs a head start
             self._position = (extent.gap_end + extent.end) // 2
         else:

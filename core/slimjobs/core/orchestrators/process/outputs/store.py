@@ -28,7 +28,7 @@ from slimjobs.core.orchestrators.process.outputs.schema import (
     is_valid,
 )
 from slimjobs.core.orchestrators.process.outputs.tracks import CHUNK_BYTES, Extent, Track, read_range
-from slimjobs.core.output_port import DISK
+from slimjobs.core.ports.output import DISK
 from slimjobs.eventlog.storage.files import OUT_OF_SPACE, PRIVATE_FILE_MODE, Volume, sync_directory
 
 _log = structlog.get_logger("slimjobs.runner")

@@ -15,7 +15,7 @@ from slimjobs.core.audit.what_if.comparison import WhatIfReport, compare_period
 from slimjobs.core.audit.what_if.digests import accept_digests
 from slimjobs.core.audit.what_if.figures import JobFigures
 from slimjobs.core.decide.decision import Limits
-from slimjobs.core.node.configuration_task import proposal
+from slimjobs.core.node.configuration.task import proposal
 from slimjobs.deploy.cli.arguments.configuration import load_argument
 from slimjobs.deploy.cli.arguments.options import MIN_TIME_MS, ArchiveLocation, LogLocation, load_settings
 from slimjobs.deploy.cli.printing.tables import duration_text, print_line, print_table

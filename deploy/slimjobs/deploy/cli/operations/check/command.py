@@ -19,8 +19,8 @@ from slimjobs.core.configuration.severity import InputWarning, Severity, strict_
 from slimjobs.core.configuration.texts import ConfigurationText
 from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.json.tree import JsonMembers
-from slimjobs.core.node.configuration_files import ConfigurationUnreadable, advice_about, argument_texts, display_name
-from slimjobs.core.node.configuration_source import ConfigurationSource
+from slimjobs.core.node.configuration.files import ConfigurationUnreadable, advice_about, argument_texts, display_name
+from slimjobs.core.node.configuration.source import ConfigurationSource
 from slimjobs.core.node.host import detect_environment
 from slimjobs.deploy.cli.arguments.configuration import is_manifest, print_advice
 from slimjobs.deploy.cli.arguments.options import FileName, json_option

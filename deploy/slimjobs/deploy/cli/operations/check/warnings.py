@@ -195,7 +195,7 @@ def _unusable_hooks(configuration: Configuration) -> Iterator[InputWarning]:
     """Signed hooks whose secret is invalid, or cannot be read here."""
     for job, definition in configuration.definitions.items():
         if definition.hook is not None and definition.hook.signature is not None:
-            from slimjobs.core.node.hook_secrets import load_keys  # most configurations do not need it
+            from slimjobs.core.node.notifications.hook_secrets import load_keys  # most configurations do not need it
 
             try:
                 load_keys(definition.hook)

@@ -12,9 +12,9 @@ import msgspec
 
 from slimjobs.core.configuration.settings import Settings
 from slimjobs.core.node.backups.blocks import BlockReader, BrokenBackup, NewerBackup
+from slimjobs.core.node.backups.recovery import NothingToRecover, Recovered, recover_directory
+from slimjobs.core.node.backups.restoration import DirectoryNotEmpty, restore_directory
 from slimjobs.core.node.history.api import HistoryError
-from slimjobs.core.node.recovery import NothingToRecover, Recovered, recover_directory
-from slimjobs.core.node.restoration import DirectoryNotEmpty, restore_directory
 from slimjobs.deploy.cli.arguments.options import FileName, json_option, load_settings
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.directory import DirectoryUnusable, prepare_directory

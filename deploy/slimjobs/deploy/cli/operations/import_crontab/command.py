@@ -10,7 +10,7 @@ import click
 
 from slimjobs.core.configuration.jobs import read_texts
 from slimjobs.core.configuration.texts import ConfigurationText
-from slimjobs.core.node.configuration_files import display_name
+from slimjobs.core.node.configuration.files import display_name
 from slimjobs.core.text_files import TextFileError, read_text_argument
 from slimjobs.deploy.cli.arguments.options import FileName
 from slimjobs.deploy.cli.operations.import_crontab.conversion import Conversion

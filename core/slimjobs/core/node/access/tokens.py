@@ -1,0 +1,185 @@
+"""The named tokens and the roles of a proxy's users that are in force: `token_file` as it was last read."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final, NamedTuple, NoReturn
+
+import structlog
+import trio
+
+from slimjobs.core.node.access.token_file import LineKind, RoleLine, TokenFile, proxy_name
+from slimjobs.core.text_files import TextFileError, read_text_file
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, USER_OWNER, Grant, Rights, Role
+
+SETTING: Final = "SlimFaas__AccessTokenFile"
+POLL_SECONDS: Final = 1.0
+MAX_FILE_BYTES: Final = 64 * 1024
+MAX_PROBLEMS: Final = 10
+MAX_REMEMBERED_USERS: Final = 1000
+NO_ROLE: Final = "none"
+
+_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.configuration")
+
+
+class Credential(NamedTuple):
+    """What a caller has signed in with: a named token, or the proxy's word for a user."""
+
+    name: str
+    owner: str  # see `roles`; it differs between a token and a user of one name
+    rights: Rights  # EXTERNAL for a user whom no line gives a role
+    digest: bytes  # of the named token, or of the proxy's
+    groups: bytes | None = None  # the proxy's header; None for a named token
+
+
+class AccessTokens:
+    """The tokens of a file as it was last read, and its `problems`.
+
+    The valid lines of a file are in force even if others are invalid, and an unreadable file has no tokens. If the
+    previous tokens stayed instead, a typing error in one line would silently undo the revocation of another.
+    """
+
+    def __init__(self, file: Path) -> None:
+        self._file = file
+        self._key = os.urandom(32)
+        self._lines = TokenFile(b"", self._digest)
+        self._in_use: dict[trio.CancelScope, Credential] = {}
+        self._user_roles: dict[str, str] = {}  # at each user's last request, least recent first
+        self._version: bytes | None = None
+        self.problems: tuple[str, ...] = ()
+        self._update(self._read())
+
+    @property
+    def token_names(self) -> frozenset[str]:
+        return frozenset(line.name for line in self._lines.tokens.values())
+
+    @property
+    def has_proxy_lines(self) -> bool:
+        return bool(self._lines.proxy_tokens or self._lines.users_and_groups)
+
+    def find(self, token: bytes) -> Credential | None:
+        """The holder of a named token. Only keyed digests are compared, so the time that this takes reveals none."""
+        return self._holder(self._digest(token))
+
+    def find_user(self, proxy_token: bytes, user: bytes, groups: bytes) -> Credential | None:
+        """The user in a proxy's headers, with an empty name if they have no valid one. None if its token is wrong."""
+        found = self._user(self._digest(proxy_token), proxy_name(user) or "", groups)
+        if found is not None and found.name:
+            self._track_role(found)
+        return found
+
+    def is_revoked(self, credential: Credential) -> bool:
+        """Whether it is no longer accepted, or would get other rights now."""
+        if credential.groups is None:
+            return self._holder(credential.digest) != credential
+        return self._user(credential.digest, credential.name, credential.groups) != credential
+
+    @contextmanager
+    def until_revoked(self, credential: Credential) -> Iterator[trio.CancelScope]:
+        """Cancel the block once the credential `is_revoked`: a stream or a wait would keep the old rights."""
+        with trio.CancelScope() as scope:
+            if self.is_revoked(credential):
+                scope.cancel()
+            self._in_use[scope] = credential
+            try:
+                yield scope
+            finally:
+                del self._in_use[scope]
+
+    async def reload_forever(self, report: Callable[[tuple[str, ...]], None]) -> NoReturn:
+        """Read the file every second, and report its problems whenever it has changed."""
+        while True:
+            await trio.sleep(POLL_SECONDS)
+            before = self._lines
+            if not self._update(await trio.to_thread.run_sync(self._read, abandon_on_cancel=True)):
+                continue
+            _log.info("read the changed access tokens", tokens=len(self._lines.tokens), problems=len(self.problems))
+            report(self.problems)
+            old, new = _roles_by_name(before), _roles_by_name(self._lines)
+            for key in old | new:
+                _log_if_changed(*key, old.get(key, NO_ROLE), new.get(key, NO_ROLE))
+            for scope, credential in self._in_use.items():
+                if self.is_revoked(credential):
+                    scope.cancel()
+
+    def _holder(self, digest: bytes) -> Credential | None:
+        line = self._lines.tokens.get(digest)
+        return None if line is None else Credential(line.name, line.name, _rights(line, line.name), digest)
+
+    def _user(self, digest: bytes, name: str, groups: bytes) -> Credential | None:
+        if digest not in self._lines.proxy_tokens:
+            return None
+        member_of = {proxy_name(each.strip()) for each in groups.split(b",")}
+        owner = USER_OWNER.format(name)
+        for line in self._lines.users_and_groups if name else ():
+            if line.name == name if line.kind is LineKind.USER else line.name in member_of:
+                return Credential(name, owner, _rights(line, owner), digest, groups)
+        return Credential(name, owner, EXTERNAL, digest, groups)
+
+    def _track_role(self, user: Credential) -> None:
+        """Log a change since the user's last request. Joining a group changes the role, but not the file."""
+        role = _role_text(user.rights)
+        _log_if_changed(LineKind.USER, user.name, self._user_roles.pop(user.name, role), role)
+        self._user_roles[user.name] = role
+        if len(self._user_roles) > MAX_REMEMBERED_USERS:
+            del self._user_roles[next(iter(self._user_roles))]
+
+    def _digest(self, secret: bytes) -> bytes:
+        return hashlib.blake2b(secret, key=self._key, digest_size=32).digest()
+
+    def _read(self) -> bytes | str:
+        """The file's content, or why it cannot be read."""
+        try:
+            return read_text_file(self._file, MAX_FILE_BYTES)
+        except TextFileError as error:
+            return f"cannot be read: {error}"
+
+    def _update(self, content: bytes | str) -> bool:
+        """Put the result of `_read` in force. False if it is the same as before."""
+        version = content.encode() if isinstance(content, str) else self._digest(content)
+        if version == self._version:
+            return False
+        self._version = version
+        self._lines = TokenFile(b"" if isinstance(content, str) else content, self._digest)
+        if isinstance(content, str):
+            self.problems = (f"{SETTING}: {self._file} {content}; no named token is accepted",)
+            return True
+        for number, warning in self._lines.warnings.items():
+            _log.warning("check this line of the token file", file=str(self._file), line=number, reason=warning)
+        problems = [
+            f"{SETTING}: line {number} of {self._file} is not accepted: {error}"
+            for number, error in self._lines.errors.items()
+        ]
+        if len(problems) > MAX_PROBLEMS:
+            problems[MAX_PROBLEMS:] = [f"{SETTING}: {len(problems) - MAX_PROBLEMS} further lines are not accepted"]
+        self.problems = tuple(problems)
+        return True
+
+
+def _rights(line: RoleLine, owner: str) -> Rights:
+    if line.role is None:
+        return EXTERNAL
+    return ADMINISTRATOR if line.role is Role.ADMIN else Rights(False, Grant(line.role, owner, line.jobs))
+
+
+def _role_text(rights: Rights) -> str:
+    return " ".join((rights.role or NO_ROLE, *(rights.grant.jobs if rights.grant else ())))
+
+
+def _roles_by_name(lines: TokenFile) -> dict[tuple[LineKind, str], str]:
+    """The roles that the valid lines of each name give."""
+    roles = defaultdict(set)
+    for line in (*lines.tokens.values(), *lines.users_and_groups):
+        if line.role is not None:
+            roles[line.kind, line.name].add(_role_text(_rights(line, line.name)))
+    return {key: "; ".join(sorted(texts)) for key, texts in roles.items()}
+
+
+def _log_if_changed(kind: LineKind, name: str, before: str, after: str) -> None:
+    if before != after:
+        _log.info("role changed", kind=kind.value, name=name, before=before, after=after)

@@ -1,0 +1,144 @@
+"""Where the jobs configuration comes from: a variable, or a file or folder that is checked for changes.
+
+If a reload fails, the last valid configuration stays in force and `problems` says why.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable
+from hashlib import blake2b
+from itertools import chain
+from pathlib import Path
+from typing import Final
+
+from slimjobs.core.configuration.job_warnings import configuration_warnings
+from slimjobs.core.configuration.jobs import EMPTY, Configuration, ConfigurationResult, read_texts
+from slimjobs.core.configuration.settings import OrchestratorKind, Settings
+from slimjobs.core.configuration.severity import InputWarning
+from slimjobs.core.configuration.texts import ConfigurationText, ReserveMemory, is_yaml_name, reserve_nothing
+from slimjobs.core.json.memory_cost import cost, shape_of_msgpack
+from slimjobs.core.json.relaxed import ConfigurationProblem
+from slimjobs.core.node.configuration.files import (
+    ConfigurationTooLarge,
+    ConfigurationUnreadable,
+    advice_about,
+    texts_at,
+)
+from slimjobs.eventlog.events.levels import encode
+
+POLL_SECONDS: Final = 1.0
+
+
+class ConfigurationSource:
+    """The configuration in force, and the problems of the newest text or, if that is valid, its warnings.
+
+    Call `load`, and do not start if `configuration` is None then. Afterwards, call `reload` every `POLL_SECONDS`.
+    """
+
+    def __init__(self, text: str, file: Path | None = None, orchestrator: OrchestratorKind | None = None) -> None:
+        self.configuration: Configuration | None = None
+        self.problems: tuple[ConfigurationProblem, ...] = ()
+        self.warnings: tuple[InputWarning, ...] = ()
+        self.advice: list[str] = []
+        self.lacks_memory = False
+        """Whether the problem is a lack of memory, which may pass. See `retry`."""
+        self.file = file
+        self._text = text
+        self._orchestrator = orchestrator
+        self._enforces_resources: Callable[[], bool] = lambda: False
+        self._loaded_digest = self._last_digest = b""
+
+    @classmethod
+    def of(cls, settings: Settings) -> ConfigurationSource:
+        """The source that the settings name; they never name two."""
+        return cls(settings.jobs_configuration, settings.jobs_configuration_file, settings.orchestrator)
+
+    @property
+    def is_absent(self) -> bool:
+        """Whether no configuration was given; an empty one is written as `{}`."""
+        return self.file is None and not self._text.strip()
+
+    @property
+    def name(self) -> str:
+        """The file or setting that the configuration comes from; empty if none was given."""
+        if self.file is not None:
+            return str(self.file)
+        return "" if self.is_absent else "SlimFaas__JobsConfiguration"
+
+    def load(self, reserve: ReserveMemory = reserve_nothing) -> None:
+        """Read the source for the first time. For a folder, this waits until two reads are equal."""
+        while not self.reload(reserve):
+            time.sleep(POLL_SECONDS)
+
+    def reload(self, reserve: ReserveMemory = reserve_nothing) -> bool:
+        """Read the source again. True if new content was loaded, valid or not.
+
+        Blocks on the disk: call it in a thread. `reserve` may raise `ConfigurationTooLarge`.
+        """
+        texts: list[ConfigurationText] = []
+        error, lacks_memory = "", False
+        try:
+            texts = [ConfigurationText(self._text)] if self.file is None else texts_at(self.file, reserve)
+        except (ConfigurationUnreadable, ConfigurationTooLarge) as unreadable:
+            error, lacks_memory = str(unreadable), isinstance(unreadable, ConfigurationTooLarge)
+        digest = _digest(texts, error)
+        is_repeated, self._last_digest = digest == self._last_digest, digest
+        if digest == self._loaded_digest or (not is_repeated and self._needs_two_reads()):
+            return False
+        self._loaded_digest = digest
+        try:
+            result = ConfigurationResult.failure(error) if error else self._read(texts, reserve)
+        except ConfigurationTooLarge as too_large:
+            result, lacks_memory = ConfigurationResult.failure(str(too_large)), True
+        self.problems, self.warnings, self.lacks_memory = result.problems, (), lacks_memory
+        self.advice = [] if result.problems else advice_about(self.file, result)
+        if result.configuration is not None:
+            self.configuration = result.configuration
+            self._find_warnings(result.configuration)
+        return True
+
+    def use_runner(self, enforces_resources: Callable[[], bool]) -> None:
+        """Make the warnings fit the runner, which is opened after the first `load`."""
+        self._enforces_resources = enforces_resources
+        if self.configuration is not None and enforces_resources():
+            self._find_warnings(self.configuration)
+
+    def _find_warnings(self, configuration: Configuration) -> None:
+        is_enforced = self._enforces_resources()
+        self.warnings = tuple(configuration_warnings(configuration, self._orchestrator, enforces_resources=is_enforced))
+
+    def retry(self) -> None:
+        """Make the next `reload` load the content even if it has not changed."""
+        self._loaded_digest = b""
+
+    def _read(self, texts: list[ConfigurationText], reserve: ReserveMemory) -> ConfigurationResult:
+        if self.is_absent:
+            return ConfigurationResult(EMPTY)
+        result = read_texts(texts, lambda name, size: reserve(name or self.name, size))
+        if result.configuration is not None:
+            largest = max(texts, key=lambda text: len(text.content))
+            reserve(largest.name or self.name, _proposal_cost(result.configuration))
+        return result
+
+    # Half a JSON file is invalid. Half a folder, or half a YAML file that is being saved, can be valid and lack jobs.
+    def _needs_two_reads(self) -> bool:
+        if self.file is None:
+            return False
+        return os.path.isdir(self.file) or (is_yaml_name(self.file.name) and self.configuration is not None)
+
+
+def _proposal_cost(configuration: Configuration) -> int:
+    """What a configuration takes on its way into the log and the state. One decoded copy exists already."""
+    parts = [*configuration.definitions.values(), *chain.from_iterable(configuration.schedules.values())]
+    shapes = (shape_of_msgpack(encode(each))._replace(objects=1) for each in parts)
+    return sum(cost(shape) - shape.decoded for shape in shapes)
+
+
+def _digest(texts: list[ConfigurationText], error: str) -> bytes:
+    digest = blake2b(error.encode())
+    for content, name, _ in texts:
+        digest.update(f"{name}\0{len(content)}\0".encode())
+        digest.update(content if isinstance(content, bytes) else content.encode(errors="surrogatepass"))
+    return digest.digest()

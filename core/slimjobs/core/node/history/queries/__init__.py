@@ -1,0 +1,12 @@
+"""Answers the queries that `history.api` declares. Each reads the SQLite file in one transaction.
+
+Read `reader` first. It answers the simple queries itself, and passes the others on:
+
+- `details` collects everything about one run, and `shared_waits` finds its waits for a pool or a concurrency key.
+- `comparison` compares a run with the last success of its job.
+- `overview` reports on all jobs at once, and `groups` on the items of a group.
+- `retries` selects the runs to repeat, and `superseded` finds those that would write old input over newer.
+
+The queries share three modules. `conditions` turns filters and a caller's rights into SQL, `triggers` reads overrides
+in bounded memory, and `connections` keeps connections open between queries.
+"""

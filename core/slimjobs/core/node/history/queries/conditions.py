@@ -1,0 +1,166 @@
+"""Turns filters and a caller's rights into SQL conditions. Users' values are always bound parameters."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from slimjobs.core.node.history.store.schema import NOT_SUCCEEDED, PERIOD_MS, STATUS_CODES
+from slimjobs.core.node.history.store.tables import EACH, LAST_SEQ, OWNER_PREFIX, Tables, Value, json_array
+from slimjobs.eventlog.events.levels import encode
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, Rights
+from slimjobs.projections.history.rows import StoredRun
+from slimjobs.projections.history.views import ChangeTopic, HistoryStatus, RunFilter
+
+LAST_MS: Final = 10**17
+
+MAX_INDEXED_CALLERS: Final = 32
+"""A name that more callers have, such as `Internal`, is found faster by a scan."""
+
+
+class Scope(NamedTuple):
+    """The rows that a caller may see: those that its role covers.
+
+    An external caller has none. It sees the public rows of these `names`, or with `inverted` of all other jobs.
+    """
+
+    viewer: Rights
+    names: frozenset[str] = frozenset()
+    inverted: bool = False
+
+    def includes(self, job: str) -> bool:
+        return self.viewer.covers(job) if self.viewer.has_role else (job in self.names) != self.inverted
+
+    def includes_run(self, row: StoredRun) -> bool:
+        is_shown = self.viewer.only_owner in (None, row.owner) if self.viewer.has_role else not row.private
+        return is_shown and self.includes(row.job)
+
+
+ALL_ROWS: Final = Scope(ADMINISTRATOR)
+
+
+class Conditions:
+    """A WHERE clause and its parameters."""
+
+    def __init__(self) -> None:
+        self.sql = "1"
+        self.parameters: list[Value] = []
+
+    def add(self, sql: str, *parameters: Value) -> None:
+        self.sql += f" AND {sql}"
+        self.parameters += map(bindable, parameters)
+
+
+def visible(scope: Scope) -> Conditions:
+    """Selects the rows that a caller may see. A row of a private job stays hidden when the job becomes public."""
+    where = Conditions()
+    if (grant := scope.viewer.grant) is not None:
+        patterns = grant.jobs or ("?*",)  # changes of the cluster have no job
+        where.add(f"({' OR '.join(['+job GLOB ?'] * len(patterns))})", *patterns)
+        if (owner := scope.viewer.only_owner) is not None:
+            where.add("+caller IN (SELECT caller FROM callers WHERE name = ?)", OWNER_PREFIX + owner)
+    elif not scope.viewer.has_role:
+        among = "NOT IN" if scope.inverted else "IN"
+        where.add(f"NOT private AND +job {among} {EACH}", json_array(scope.names))
+    return where
+
+
+def restores() -> Conditions:
+    """Selects the changes that record a restore. The action has no column, and no valid text contains these bytes."""
+    kind_name_job_action = (ChangeTopic.CLUSTER, "", "", "Restored")
+    where = Conditions()
+    where.add("instr(body, ?)", b"".join(map(encode, kind_name_job_action)))
+    return where
+
+
+def add_caller(where: Conditions, scope: Scope, name: str) -> None:
+    """Select the rows that this name requested. For any caller but an administrator, that matches none."""
+    if scope.viewer.is_admin:
+        where.add("caller IN (SELECT caller FROM callers WHERE name = ?)", name.casefold())
+    else:
+        where.add("caller IS NOT NULL AND caller IS NULL")
+
+
+def index_for(tables: Tables, scope: Scope, where: RunFilter) -> str:
+    """The index that probably leaves the fewest rows. The file has no statistics for SQLite's planner."""
+    if where.ids:
+        return "INDEXED BY runs_by_id"
+    if where.schedule is not None or where.group is not None:
+        return "INDEXED BY runs_by_schedule"
+    if where.reason:
+        return "INDEXED BY runs_by_reason"
+    if where.statuses and HistoryStatus.SUCCEEDED not in where.statuses:
+        return "INDEXED BY runs_by_status"
+    if where.caller is not None and scope.viewer.is_admin:
+        count = "SELECT count(*) FROM callers WHERE name = ?"
+        if tables.number(count, (bindable(where.caller.casefold()),)) <= MAX_INDEXED_CALLERS:
+            return "INDEXED BY runs_by_caller"
+    return "NOT INDEXED" if where.job is None else "INDEXED BY runs_by_job"
+
+
+def of_runs(tables: Tables, scope: Scope, selected: RunFilter, before: int | None = None) -> Conditions:
+    """Selects the visible runs that match a filter and have a `seq` below `before`."""
+    where = visible(scope)
+    for column, value in (
+        ("job", selected.job),
+        ("reason", selected.reason or None),
+        ("schedule", selected.schedule),
+    ):
+        if value is not None:
+            where.add(f"{column} = ?", value)
+    if selected.group is not None:
+        where.add("schedule = hex(?)", selected.group)  # see `groups`
+    if selected.ids:
+        where.add(f"id IN ({', '.join('?' * len(selected.ids))})", *selected.ids)
+    if selected.statuses:
+        where.add(f"status IN ({', '.join(sorted({str(STATUS_CODES[each]) for each in selected.statuses}))})")
+        if HistoryStatus.SUCCEEDED not in selected.statuses:
+            where.add(NOT_SUCCEEDED)
+    if selected.caller is not None:
+        add_caller(where, scope, selected.caller)
+    if (key := selected.concurrency_key) is not None:
+        # The search in the bytes is fast, and leaves few rows to decode.
+        decoded = "CASE WHEN instr(body, CAST(? AS BLOB)) THEN concurrency_key(body) END"
+        where.add(f"(SELECT {decoded} FROM triggers WHERE triggers.seq = runs.seq) = ?", key, key)
+    if selected.text:
+        shown = "1" if scope.viewer.is_admin else "NOT has_template"
+        # `tables` explains the letters. Only administrators may learn anything about the values of parameters.
+        arguments = "substr(args, 1, instr(args || 'P', 'P'))"
+        given = "args" if scope.viewer.is_admin else arguments
+        where.add(
+            f"""coalesce(
+                (SELECT CASE WHEN instr({given}, ?) THEN 1 WHEN substr(args, 1, 1) != 'D' THEN 0 END
+                    FROM triggers WHERE triggers.seq = runs.seq),
+                definition IN (SELECT number FROM definitions WHERE {shown} AND instr({arguments}, ?)))""",
+            *[selected.text.casefold()] * 2,
+        )
+    ended_from, enqueued_before = selected.from_ms, selected.to_ms
+    if selected.strict_from and selected.from_ms is not None:
+        where.add("(ended_at IS NOT NULL OR enqueued_at >= ?)", selected.from_ms)
+    if selected.started is not None:
+        where.add("(admitted_at IS NOT NULL) = ?", selected.started)
+    for sql, at in (("admitted_at <= ?", selected.active_at), ("coalesce(admitted_at > ?, 1)", selected.queued_at)):
+        if at is not None:
+            where.add(sql, at)
+            ended_from = max(at + 1, ended_from or 0)
+            enqueued_before = min(at + 1, LAST_MS if enqueued_before is None else enqueued_before)
+    low, high = 0, LAST_SEQ if before is None else before - 1
+    if ended_from is not None:
+        where.add("(ended_at IS NULL OR ended_at >= ?)", ended_from)
+        period = bindable(ended_from // PERIOD_MS)
+        low = min(
+            tables.number("SELECT min(first_ended) FROM periods WHERE period >= ?", (period,), LAST_SEQ),
+            tables.number("SELECT min(seq) FROM runs WHERE ended_at IS NULL", (), LAST_SEQ),
+        )
+    if enqueued_before is not None:
+        where.add("enqueued_at < ?", enqueued_before)
+        period = bindable(enqueued_before // PERIOD_MS)
+        high = min(high, tables.number("SELECT max(last_enqueued) FROM periods WHERE period <= ?", (period,)))
+    where.add("seq BETWEEN ? AND ?", low, high)
+    return where
+
+
+def bindable(value: Value) -> Value:
+    """The nearest value that SQLite can take: integers have 64 bits, and texts no lone surrogates."""
+    if isinstance(value, int):
+        return max(-LAST_SEQ, min(LAST_SEQ, value))
+    return value.encode(errors="backslashreplace").decode() if isinstance(value, str) else value

@@ -1,0 +1,375 @@
+"""Answers history queries from the SQLite file, each in one transaction (see `HistoryQueries`)."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial, wraps
+from typing import Any, Concatenate, Final, ParamSpec, TypeVar
+
+import msgspec
+
+from slimjobs.core.decide.runs.retries import ItemsToRetry
+from slimjobs.core.json.memory_cost import Shape, cost
+from slimjobs.core.node.history import api, rendering
+from slimjobs.core.node.history.queries import conditions as history_conditions
+from slimjobs.core.node.history.queries import overview, retries
+from slimjobs.core.node.history.queries.comparison import ComparisonQuery
+from slimjobs.core.node.history.queries.details import result_fields, run_detail
+from slimjobs.core.node.history.queries.groups import progress_of, without_hidden_groups
+from slimjobs.core.node.history.queries.triggers import TriggerReader
+from slimjobs.core.node.history.store.schema import is_damage
+from slimjobs.core.node.history.store.tables import EACH, Tables, json_array, within
+from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.projections.history import rows as history_rows
+from slimjobs.projections.history import views
+from slimjobs.projections.history.gaps import gaps_of
+from slimjobs.projections.views import Progress
+
+PAGE_BYTES: Final = 512 * 1024
+"""A page ends with the row that reaches this size."""
+
+PAGE_MEMORY_BYTES: Final = 4 << 20
+"""A page of runs is shortened further if their decoded overrides take more, or if memory is short."""
+
+STILL_COPYING: Final = (
+    "This node is still copying history from other nodes, and the request may concern runs that it lacks; nothing was "
+    "done. Try again when 'slimjobs cluster status' exits with 0, ask another node, or begin the period later."
+)
+
+_CHECK_STEPS: Final = 200_000
+"""SQLite runs this many instructions, a few ms, between two checks for cancellation."""
+
+_P = ParamSpec("_P")
+_T = TypeVar("_T")
+
+
+def _query(method: Callable[Concatenate[HistoryReader, _P], _T]) -> Callable[Concatenate[HistoryReader, _P], _T]:
+    @wraps(method)
+    def in_transaction(reader: HistoryReader, /, *args: _P.args, **keywords: _P.kwargs) -> _T:
+        return reader.transact(partial(method, reader, *args, **keywords))
+
+    return in_transaction
+
+
+class HistoryReader:
+    """The queries of one caller, limited to its `scope`.
+
+    A query is interrupted once `is_cancelled` says so, and refused while the store is before `min_index`. While
+    the store `is_copying`, a selection of runs for an action is refused if the copy may still change it.
+    `groups` has the progress of the unfinished groups in the node's state. `take_memory` is asked for the bytes
+    that rows will need, and says whether they are available.
+    """
+
+    def __init__(
+        self,
+        connection: sqlite3.Connection,
+        scope: history_conditions.Scope,
+        is_cancelled: Callable[[], bool] = lambda: False,
+        min_index: int = 0,
+        is_copying: bool = False,
+        groups: Mapping[RunId, Progress] | None = None,
+        take_memory: Callable[[int], bool] = lambda _: True,
+    ) -> None:
+        self._take_memory = take_memory
+        self.tables = Tables(connection)
+        self._scope, self._is_cancelled, self._min_index = scope, is_cancelled, min_index
+        self._is_copying, self._groups = is_copying, groups or {}
+        self._definitions: dict[int, Definition | None] = {}
+        connection.set_progress_handler(is_cancelled, _CHECK_STEPS)
+
+    def transact(self, query: Callable[[], _T]) -> _T:
+        """Run a query in a read transaction, with `progress` as of then. Raises `HistoryError`."""
+        connection = self.tables.connection
+        try:
+            connection.execute("BEGIN")
+            meta = self.tables.meta()
+            if meta is None:
+                raise api.HistoryDamaged("The history is being rebuilt from the log.")
+            if meta.seeding is not None or meta.progress.index < self._min_index:
+                raise api.HistoryUnavailable("The history is catching up with the log.")
+            self.progress = meta.progress
+            return query()
+        except Exception as error:
+            if getattr(error, "sqlite_errorcode", None) == sqlite3.SQLITE_INTERRUPT:
+                raise api.HistoryTimeout(api.TOO_SLOW) from None
+            if is_damage(error):
+                raise api.HistoryDamaged(f"The history is damaged, and a new one is being built: {error}.") from error
+            if isinstance(error, sqlite3.Error):
+                raise api.HistoryUnavailable(f"The history cannot be read: {error}.") from error
+            raise
+        finally:
+            self._definitions.clear()
+            connection.rollback()
+
+    def _result(self, value: _T, cursor: int | None = None) -> views.HistoryResult[_T]:
+        return views.HistoryResult(value, self.progress.start, self.progress.index, cursor, self.progress.at)
+
+    def _search(
+        self, selected: views.RunFilter, before: int | None = None
+    ) -> tuple[str, history_conditions.Conditions]:
+        """The INDEXED BY clause and the conditions that find these runs."""
+        return history_conditions.index_for(self.tables, self._scope, selected), history_conditions.of_runs(
+            self.tables, self._scope, selected, before
+        )
+
+    def _page(self, select: str, where: history_conditions.Conditions, limit: int) -> tuple[list[int], bool]:
+        """The `seq` of a page's rows, and whether more follow. `select` gives `seq` and `size`."""
+        select = f"{select} WHERE {where.sql} ORDER BY seq DESC LIMIT ?"
+        sizes = self.tables.tuples(
+            tuple[int, int], "seq, size", select, (*where.parameters, history_conditions.bindable(limit + 1))
+        )
+        seqs = within(sorted(sizes, reverse=True)[:limit], PAGE_BYTES)
+        size_of = dict(sizes)
+        while not self._take_memory(cost(Shape(sum(size_of[seq] for seq in seqs)))) and len(seqs) > 1:
+            del seqs[len(seqs) // 2 :]
+        return seqs, len(seqs) < len(sizes)
+
+    # Runs -----------------------------------------------------------------------------------------------------------
+
+    @_query
+    def runs(
+        self, where: views.RunFilter, limit: int, before: int | None = None
+    ) -> views.HistoryResult[list[rendering.HistoryRunJson]]:
+        """See `HistoryQueries`."""
+        size = """length(body) + coalesce(
+            (SELECT length(body) FROM triggers WHERE triggers.seq = runs.seq), 0
+        ) + coalesce((SELECT length(args) FROM definitions WHERE number = definition), 0)"""
+        index, conditions = self._search(where, before)
+        seqs, has_more = self._page(f"SELECT seq, {size} AS size FROM runs {index}", conditions, limit)
+        triggers = TriggerReader(self.tables, self._take_memory, PAGE_MEMORY_BYTES).read_leading(seqs)
+        rows = sorted(self.tables.at(history_rows.StoredRun, "runs", triggers), key=lambda row: -row.seq)
+        has_more |= len(rows) < len(seqs)
+        return self._result(self._runs_json(rows, triggers), rows[-1].seq if has_more else None)
+
+    def _definition(self, number: int) -> Definition | None:
+        if number not in self._definitions:
+            declared = self.tables.definition(number)
+            if len(self._definitions) == 32:
+                self._definitions.clear()
+            self._definitions[number] = None if declared is None else declared.definition
+        return self._definitions[number]
+
+    def _runs_json(
+        self, rows: list[history_rows.StoredRun], triggers: Mapping[int, history_rows.StoredTrigger]
+    ) -> list[rendering.HistoryRunJson]:
+        seqs = [row.seq for row in rows]
+        select = f"SELECT seq FROM runs WHERE seq IN {EACH} AND {retries.has_retry('runs')}"
+        retried = set(self.tables.tuples(tuple[int], "seq", select, (json_array(seqs),)))
+        return [
+            rendering.run_json(
+                row,
+                triggers[row.seq].overrides,
+                self._definition(row.definition),
+                retried=(row.seq,) in retried,
+                progress=progress_of(self.tables, row, self._groups.get(row.id)) if row.is_group else None,
+                viewer=self._scope.viewer,
+            )
+            for row in without_hidden_groups(self.tables, self._scope, rows)
+        ]
+
+    def _find(self, run: RunId) -> history_rows.StoredRun | None:
+        where = history_conditions.visible(self._scope)
+        where.add("id = ?", run)
+        select = f"SELECT body FROM runs INDEXED BY runs_by_id WHERE {where.sql} ORDER BY seq DESC LIMIT 1"
+        return next(iter(self.tables.bodies(history_rows.StoredRun, select, where.parameters)), None)
+
+    @_query
+    def row(self, run: RunId) -> views.HistoryResult[history_rows.StoredRun | None]:
+        """See `HistoryQueries`."""
+        return self._result(self._find(run))
+
+    @_query
+    def run(self, run: RunId) -> views.HistoryResult[rendering.HistoryRunDetailJson | None]:
+        """See `HistoryQueries`."""
+        if (row := self._find(run)) is None:
+            return self._result(None)
+        (trigger,) = self.tables.at(history_rows.StoredTrigger, "triggers", [row.seq]) or [history_rows.NO_TRIGGER]
+        (summary,) = self._runs_json([row], {row.seq: trigger})
+        return self._result(
+            run_detail(self.tables, self._scope, row, trigger, self._definition(row.definition), summary)
+        )
+
+    @_query
+    def comparison(self, run: RunId) -> views.HistoryResult[rendering.ComparisonJson | None]:
+        """See `HistoryQueries`."""
+        row, query = self._find(run), ComparisonQuery(self.tables, self._scope, self._take_memory)
+        return self._result(None if row is None else query.compare(row, gaps_of(self.progress.start)))
+
+    @_query
+    def output(self, run: RunId, attempt: int | None = None) -> views.HistoryResult[views.HistoryOutput | None]:
+        """See `HistoryQueries`."""
+        row = self._find(run)
+        if row is None:
+            return self._result(None)
+        select = f"""SELECT body FROM outputs WHERE seq = ? AND attempt = coalesce(?, attempt)
+            AND attempt != {history_rows.RESULT_ATTEMPT} ORDER BY attempt DESC LIMIT 1"""
+        return self._result(
+            next(
+                iter(self.tables.bodies(views.HistoryOutput, select, (row.seq, history_conditions.bindable(attempt)))),
+                None,
+            )
+        )
+
+    @_query
+    def result(self, run: RunId) -> views.HistoryResult[dict[str, Any]]:
+        """See `HistoryQueries`."""
+        row = self._find(run)
+        return self._result({} if row is None else result_fields(self.tables, row))
+
+    # Selections for cancelling, deleting and retrying ---------------------------------------------------------------
+
+    @_query
+    def last_try(self, run: RunId) -> history_rows.StoredRun | None:
+        """See `HistoryQueries`."""
+        row = self._find(run)
+        while row is not None and row.failure is not None and row.failure.requeued_as is not None:
+            row = self._find(row.failure.requeued_as)
+        return row
+
+    @_query
+    def listed_ids(self, where: views.RunFilter, limit: int) -> views.HistoryResult[bytearray]:
+        """See `HistoryQueries`."""
+        if where.caller is not None or where.schedule is not None:
+            self._require_details(where)
+        ids = bytearray()
+        for seqs in self._matches(*self._search(where), "listed", limit, 2000):
+            rows = self.tables.tuples(
+                tuple[int, str], "seq, hex(id)", f"SELECT * FROM runs WHERE seq IN {EACH}", (json_array(seqs),)
+            )
+            ids += bytes.fromhex("".join(digits for _, digits in sorted(rows)))
+        return self._result(ids)
+
+    @_query
+    def retry_counts(self, where: views.RunFilter, skips: views.RetrySkips) -> views.HistoryResult[views.RetryCounts]:
+        """See `HistoryQueries`."""
+        self._require_rows(where)
+        query = retries.RetryQuery(self.tables, *self._search(where), skips)
+        return self._result(query.counts(query.count_taken()))
+
+    @_query
+    def retry_sources(
+        self, where: views.RunFilter, skips: views.RetrySkips, limit: int, max_bytes: int
+    ) -> views.HistoryResult[views.RetrySelection]:
+        """See `HistoryQueries`."""
+        self._require_rows(where)
+        sources: list[views.RetrySource] = []
+        index, conditions = self._search(where)
+        query = retries.RetryQuery(self.tables, index, conditions, skips)
+        size, triggers = 0, TriggerReader(self.tables, self._take_memory)
+        for seqs in self._matches(index, conditions, query.is_taken, limit, 100):
+            size += self.tables.number(
+                f"SELECT sum(length(body)) FROM triggers WHERE seq IN {EACH}", (json_array(seqs),)
+            )
+            if size > max_bytes and len(sources) + len(seqs) > 1:
+                raise api.HistoryTooLarge(
+                    f"The overrides and paths of the matching runs have more than {max_bytes} bytes "
+                    "(SlimFaas__MaxBatchBytes); nothing was done. Narrow the filter."
+                )
+            sources += retries.sources_at(self.tables, triggers, seqs)
+        return self._result(views.RetrySelection(sources, query.counts(len(sources))))
+
+    @_query
+    def items_to_retry(self, groups: list[RunId], skips: views.RetrySkips, max_bytes: int) -> dict[RunId, ItemsToRetry]:
+        """See `HistoryQueries`."""
+        return retries.items_to_retry(
+            self.tables, TriggerReader(self.tables, self._take_memory), groups, skips, max_bytes
+        )
+
+    # The end of the period does not matter: a run from before a gap may have ended, or been retried, within it.
+    def _require_rows(self, selected: views.RunFilter) -> None:
+        """Raise `HistoryIncomplete` if the copy may bring further runs, or details, that the filter concerns."""
+        if not self._is_copying:
+            return
+        since = max(selected.from_ms or 0, selected.active_at or 0, selected.queued_at or 0)
+        if selected.ids:
+            rows = map(self._find, selected.ids)
+            is_known = all(row is not None and row.index >= self.progress.start.index for row in rows)
+        else:
+            is_known = since > self.progress.start.at
+        if not is_known:
+            raise api.HistoryIncomplete(STILL_COPYING)
+        self._require_details(selected)
+
+    def _require_details(self, selected: views.RunFilter) -> None:
+        """Raise `HistoryIncomplete` if the filter may match a run whose caller and schedule are still to be copied."""
+        if not self._is_copying:
+            return
+        selected = msgspec.structs.replace(selected, caller=None, schedule=None)
+        index, where = self._search(selected, self.progress.start.index << history_rows.POSITION_BITS)
+        select = f"SELECT 1 FROM runs {index} WHERE {where.sql} AND seq & {history_rows.UNKNOWN_POSITIONS}"
+        if self.tables.value(select, where.parameters):
+            raise api.HistoryIncomplete(STILL_COPYING)
+
+    def _matches(
+        self, index: str, where: history_conditions.Conditions, condition: str, limit: int, page_rows: int
+    ) -> Iterator[list[int]]:
+        """The `seq` of all matching runs in pages, oldest first. Raises `HistoryTooLarge` before the first page."""
+        select = f"SELECT seq FROM runs {index} WHERE {where.sql} AND {condition} LIMIT {limit + 1}"
+        # A table in SQLite's memory takes a dozen bytes per run, and a list of Python's integers forty.
+        connection = self.tables.connection
+        connection.execute("CREATE TEMP TABLE matches (seq INTEGER PRIMARY KEY)")  # gone with the transaction
+        if connection.execute(f"INSERT INTO matches {select}", where.parameters).rowcount > limit:
+            raise api.HistoryTooLarge(f"More than {limit} runs match; nothing was done. Narrow the filter.")
+        page, after = "SELECT seq FROM matches WHERE seq > ? ORDER BY seq LIMIT ?", -1
+        while seqs := sorted(seq for (seq,) in self.tables.tuples(tuple[int], "seq", page, (after, page_rows))):
+            yield seqs
+            after = seqs[-1]
+
+    # All jobs at once -----------------------------------------------------------------------------------------------
+
+    @_query
+    def last_ended(self, names: Iterable[str] | None = None) -> views.HistoryResult[dict[str, history_rows.StoredRun]]:
+        """See `HistoryQueries`."""
+        ids = self.progress.last_ended
+        rows = self.tables.runs(ids.values() if names is None else [ids[name] for name in names if name in ids])
+        rows = [row for row in rows if self._scope.includes_run(row)]
+        return self._result({row.queue or row.job: row for row in rows})
+
+    @_query
+    def recent(self, limit: int) -> views.HistoryResult[list[rendering.RecentJson]]:
+        """See `HistoryQueries`."""
+        return self._result(overview.recent_outcomes(self.tables, self._scope, limit))
+
+    @_query
+    def last_failures(self) -> dict[str, rendering.OutcomeJson]:
+        """See `HistoryQueries`."""
+        return overview.last_failures(self.tables, self._scope)
+
+    @_query
+    def loads(self, at: int, job: str | None = None) -> views.HistoryResult[list[views.JobLoad]]:
+        """See `HistoryQueries`."""
+        return self._result(overview.loads_at(self.tables, self._scope, at, job))
+
+    @_query
+    def stats(self, where: views.StatsFilter) -> views.HistoryResult[list[rendering.StatsJson]]:
+        """See `HistoryQueries`."""
+        return self._result(overview.stats(self.tables, self._scope, where, self._is_cancelled, self._take_memory))
+
+    # Changes --------------------------------------------------------------------------------------------------------
+
+    @_query
+    def changes(
+        self, where: views.ChangeFilter, limit: int, before: int | None = None
+    ) -> views.HistoryResult[list[rendering.ChangeJson]]:
+        """See `HistoryQueries`."""
+        conditions, viewer = history_conditions.visible(self._scope), self._scope.viewer
+        if where.kind is views.ChangeTopic.CLUSTER and viewer.grant is not None and viewer.only_owner is None:
+            conditions = history_conditions.restores()  # after a restore, runs of any job may be missing
+        for sql, value in (
+            ("job = ?", where.job),
+            ("kind = ?", where.kind and where.kind.value),
+            ("at >= ?", where.from_ms),
+            ("at < ?", where.to_ms),
+            ("seq < ?", before),
+        ):
+            if value is not None:
+                conditions.add(sql, value)
+        if where.caller is not None:
+            history_conditions.add_caller(conditions, self._scope, where.caller)
+        # As fields, a change takes several times the memory of its row.
+        seqs, has_more = self._page("SELECT seq, 4 * length(body) AS size FROM changes", conditions, limit)
+        rows = sorted(self.tables.at(history_rows.StoredChange, "changes", seqs), key=lambda row: -row.seq)
+        changes = [rendering.change_json(row, viewer) for row in rows]
+        return self._result(changes, seqs[-1] if has_more else None)

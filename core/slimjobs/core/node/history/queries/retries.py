@@ -1,0 +1,220 @@
+"""Selects what a retry of failures or of a group repeats: no piece of work that has succeeded or is under way.
+
+`slimjobs.core.work.pieces` defines a piece of work and its first run. They are found here by the column `retry_of`.
+Runs count whether or not the caller may see them. `RecentRetries` notices the retries that come after the selection.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from slimjobs.core.decide.commands import ItemRequest
+from slimjobs.core.decide.runs.retries import ItemsToRetry
+from slimjobs.core.node.history.api import HistoryTooLarge
+from slimjobs.core.node.history.queries.conditions import Conditions
+from slimjobs.core.node.history.queries.groups import ITEMS
+from slimjobs.core.node.history.queries.superseded import select_superseded
+from slimjobs.core.node.history.queries.triggers import TriggerReader
+from slimjobs.core.node.history.store.schema import NOT_SUCCEEDED, STATUS_CODES
+from slimjobs.core.node.history.store.tables import EACH, Tables, Value, json_array
+from slimjobs.eventlog.events.cluster import DefinitionDeclared
+from slimjobs.eventlog.events.runs import CANCELLED, RunId
+from slimjobs.projections.history.rows import OUTCOME_UNKNOWN, StoredRun, StoredTrigger
+from slimjobs.projections.history.views import HistoryStatus, RetryCounts, RetrySkips, RetrySource, WorkState
+from slimjobs.projections.runs.groups import final_progress
+
+_SUCCEEDED: Final = STATUS_CODES[HistoryStatus.SUCCEEDED]
+_PAGE_ROWS: Final = 200
+_PAGE_DEFINITIONS: Final = 16
+
+
+def has_retry(row: str) -> str:
+    """SQL for whether the row with this alias was retried or requeued."""
+    return f"EXISTS (SELECT 1 FROM runs AS retry INDEXED BY runs_by_original WHERE retry.retry_of = {row}.id)"
+
+
+def _first_run(row: str) -> str:
+    """SQL for the id with which the work of a row began. That run may have been trimmed."""
+    return f"""CASE WHEN {row}.retry_of IS NULL THEN {row}.id ELSE (
+        WITH RECURSIVE line (id, depth) AS (
+            SELECT {row}.id, 0
+            UNION ALL
+            SELECT child.retry_of, depth + 1 FROM line CROSS JOIN runs AS child INDEXED BY runs_by_id
+            WHERE child.id = line.id AND child.retry_of IS NOT NULL AND NOT EXISTS (
+                SELECT 1 FROM runs AS parent INDEXED BY runs_by_id
+                WHERE parent.id = child.retry_of AND parent.status = {_SUCCEEDED})
+        ) SELECT id FROM (SELECT id, max(depth) FROM line)) END"""
+
+
+def _work_state(row: str) -> str:
+    """SQL for the `WorkState` of a row that has ended without success."""
+    return f"""CASE WHEN {row}.retry_of IS NULL AND NOT {has_retry(row)} THEN {WorkState.UNDONE} ELSE (
+        WITH RECURSIVE work (id, state) AS (
+            SELECT {_first_run(row)}, {WorkState.UNDONE}
+            UNION ALL
+            SELECT other.id, CASE
+                WHEN other.ended_at IS NULL THEN {WorkState.UNDER_WAY}
+                WHEN other.status = {_SUCCEEDED} THEN {WorkState.DONE}
+                WHEN other.seq <= {row}.seq THEN {WorkState.UNDONE}
+                WHEN other.reason = '{OUTCOME_UNKNOWN}' AND NOT {has_retry("other")} THEN {WorkState.UNKNOWN}
+                ELSE {WorkState.FAILED_AGAIN} END
+            FROM work CROSS JOIN runs AS other INDEXED BY runs_by_original WHERE other.retry_of = work.id
+        ) SELECT max(state) FROM work) END"""
+
+
+def _failed_items(group: str) -> str:
+    return f"{ITEMS.format(group)} AND {NOT_SUCCEEDED}"
+
+
+_HAS_ITEMS: Final = f"EXISTS (SELECT 1 FROM {ITEMS.format('runs.id')})"
+_IS_REPAIRED: Final = f"{_work_state('item')} = {WorkState.DONE}"
+_GROUP_STATE: Final = f"""max({_work_state("runs")}, coalesce(
+    (SELECT max(nullif({_work_state("item")}, {WorkState.DONE})) FROM {_failed_items("runs.id")}), 0))"""
+"""A group is under way while one of its items is. It is done only by a success of its own, which has the follow-ups."""
+
+
+class RetryQuery:
+    """Sorts the runs that match `where` into taken and skipped ones, within one transaction."""
+
+    def __init__(self, tables: Tables, index: str, where: Conditions, skips: RetrySkips) -> None:
+        """Narrows `where` to the runs that are counted."""
+        self._tables, self._index, self._where = tables, index, where
+        # Decoding a row is slow, so it is done only where the definition makes that necessary.
+        groups, keyed, replacing = [], [], []
+        for each in self._definitions():
+            if each.definition.group_of:
+                groups.append(str(each.number))
+            elif each.definition.replace_queued:
+                keyed.append(str(each.number))
+                if each.definition.requeue is not None:
+                    replacing.append(str(each.number))
+        self._cancelled = f"{skips.cancelled:d} AND reason = '{CANCELLED}'"
+        self._retried = "0"
+        if skips.retried:  # a replaced run counts too: another run has its work, with newer input
+            self._retried = f"""{NOT_SUCCEEDED} AND ({has_retry("runs")}
+                OR (reason = '{CANCELLED}' OR definition IN ({", ".join(replacing)})) AND is_replaced(body)
+                OR {_work_state("runs")} != {WorkState.UNDONE})"""
+        if skips.by_group:
+            where.add(
+                f"""CASE WHEN {_HAS_ITEMS} THEN EXISTS (SELECT 1 FROM {_failed_items("runs.id")})
+                WHEN definition IN ({", ".join(groups)}) THEN NOT is_empty_group(body) ELSE 1 END"""
+            )
+            self._take_groups(skips)
+        if skips.superseded and keyed:
+            failures = f"""SELECT seq FROM {self._matching}
+                AND {NOT_SUCCEEDED} AND definition IN ({", ".join(keyed)}) AND {self.is_taken}"""
+            self._retried += f" OR seq IN ({select_superseded(tables, failures, where.parameters)})"
+
+    @property
+    def is_taken(self) -> str:
+        """SQL for whether a row of `runs` is retried."""
+        return f"CASE WHEN {self._cancelled} THEN 0 WHEN {self._retried} THEN 0 ELSE 1 END"
+
+    def count_taken(self) -> int:
+        return self._tables.number(f"SELECT sum({self.is_taken}) FROM {self._matching}", self._where.parameters)
+
+    def counts(self, taken: int) -> RetryCounts:
+        """All counts, given the one that is expensive to find."""
+        select = f"SELECT count(*), total({self._cancelled}) FROM {self._matching}"
+        matching, cancelled = map(int, self._tables.connection.execute(select, self._where.parameters).fetchone())
+        return RetryCounts(taken, matching - taken - cancelled, cancelled)
+
+    @property
+    def _matching(self) -> str:
+        return f"runs {self._index} WHERE {self._where.sql}"
+
+    def _definitions(self) -> Iterator[DefinitionDeclared]:
+        select = f"SELECT DISTINCT definition FROM {self._matching}"
+        numbers = [each for (each,) in self._tables.tuples(tuple[int], "definition", select, self._where.parameters)]
+        for at in range(0, len(numbers), _PAGE_DEFINITIONS):
+            page = (json_array(numbers[at : at + _PAGE_DEFINITIONS]),)
+            yield from self._tables.bodies(
+                DefinitionDeclared, f"SELECT body FROM definitions WHERE number IN {EACH}", page
+            )
+
+    def _take_groups(self, skips: RetrySkips) -> None:
+        """Choose the groups first, and leave out the other runs whose work their retries will do."""
+        is_taken, piece = self.is_taken, "seq"
+        if skips.done_items:
+            is_taken, piece = f"{is_taken} AND {_GROUP_STATE} <= {WorkState.FAILED_AGAIN}", _first_run("runs")
+            if skips.repaired_groups:
+                is_taken += f" AND EXISTS (SELECT 1 FROM {_failed_items('runs.id')} AND NOT {_IS_REPAIRED})"
+            self._retried += f""" OR {_HAS_ITEMS} AND id NOT IN (SELECT id FROM taken_groups)
+                OR {NOT_SUCCEEDED} AND (retry_of IS NOT NULL OR {has_retry("runs")}) AND {_first_run("runs")} IN (
+                    SELECT {_first_run("item")} FROM taken_groups CROSS JOIN {_failed_items("taken_groups.id")}
+                    AND ({skips.retried:d} OR NOT {_IS_REPAIRED}))"""
+        self._tables.connection.execute(  # the table is gone with the transaction
+            f"""CREATE TEMP TABLE taken_groups AS SELECT id, max(seq) AS newest FROM {self._matching}
+            AND CASE WHEN {_HAS_ITEMS} THEN {is_taken} END GROUP BY {piece}""",
+            self._where.parameters,
+        )
+        self._where.add("(typeof(schedule) != 'text' OR schedule NOT IN (SELECT hex(id) FROM taken_groups))")
+
+
+def sources_at(tables: Tables, triggers: TriggerReader, seqs: list[int]) -> Iterator[RetrySource]:
+    """What a retry needs of the rows with these values of `seq`, oldest first."""
+    select = f"""SELECT seq, {_first_run("runs")} AS first_run,
+        CASE WHEN {_HAS_ITEMS} THEN {_GROUP_STATE} ELSE {WorkState.UNDONE} END AS state FROM runs WHERE seq IN {EACH}"""
+    for row, trigger, first_run, state in _rows(tables, triggers, select, json_array(seqs)):
+        progress = final_progress(each.event for each in row.events)
+        yield RetrySource(
+            id=row.id,
+            job=row.job,
+            status=row.status,
+            reason=row.reason,
+            overrides=trigger.overrides,
+            path=trigger.path,
+            instant=row.instant,
+            scheduled_date=row.scheduled_date,
+            external=row.is_external,
+            trusted=row.trusted,
+            declared=trigger.declared,
+            owner=row.owner,
+            is_group=row.is_group,
+            failed_items=None if progress is None else progress.failed,
+            first_run=first_run,
+            group_state=state,
+        )
+
+
+def items_to_retry(
+    tables: Tables, triggers: TriggerReader, groups: list[RunId], skips: RetrySkips, max_bytes: int
+) -> dict[RunId, ItemsToRetry]:
+    """See `HistoryQueries`."""
+    select = f"SELECT sum(length(body)) FROM triggers WHERE seq IN (SELECT seq FROM {_failed_items('?')})"
+    if len(groups) > 1 and sum(tables.number(select, (each,)) for each in groups) > max_bytes:
+        raise HistoryTooLarge(
+            f"The overrides of the items of the matching groups have more than {max_bytes} bytes "
+            "(SlimFaas__MaxBatchBytes); nothing was done. Narrow the filter."
+        )
+    return {group: _items_of(tables, triggers, group, skips) for group in groups}
+
+
+def _items_of(tables: Tables, triggers: TriggerReader, group: RunId, skips: RetrySkips) -> ItemsToRetry:
+    select = f"""SELECT seq, {_first_run("item")} AS first_run, {_work_state("item")} AS state
+        FROM {_failed_items("?")} AND seq > ? ORDER BY seq LIMIT {_PAGE_ROWS}"""
+    items, after = ItemsToRetry(), -1
+    while page := list(_rows(tables, triggers, select, group, after)):
+        for row, trigger, first_run, state in page:
+            if skips.done_items and state is WorkState.DONE:
+                items.repaired += 1
+            else:
+                items.requests.append(ItemRequest(row.job, replace(trigger.overrides, not_before=None), row.id))
+                items.first_runs += first_run or b""
+            after = row.seq
+    return items
+
+
+def _rows(
+    tables: Tables, triggers: TriggerReader, select: str, *parameters: Value
+) -> Iterator[tuple[StoredRun, StoredTrigger, RunId | None, WorkState]]:
+    """Read the runs of a SELECT of `seq`, `first_run` and `state`, in order. A first run itself has None."""
+    found = sorted(tables.tuples(tuple[int, str, WorkState], "seq, hex(first_run), state", select, parameters))
+    rows = {each.seq: each for each in tables.at(StoredRun, "runs", (seq for seq, _, _ in found))}
+    by_seq = triggers.read(rows)
+    for seq, digits, state in found:
+        first_run = RunId(bytes.fromhex(digits))
+        yield rows[seq], by_seq[seq], None if first_run == rows[seq].id else first_run, state

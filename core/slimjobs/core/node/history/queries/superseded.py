@@ -1,0 +1,119 @@
+"""Finds the failures of `ReplaceQueued` jobs whose retry would write old input over newer.
+
+A failure is *superseded* if a later trigger that may replace it has a run that has succeeded or is unfinished. A try or
+a retry has the input of the trigger with which its series began, so that trigger gives it its age and its owner.
+
+Concurrency keys have no index. So each pass takes a limited number of failures, and reads the later runs of their jobs
+once, newest first.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from itertools import islice
+from typing import Final, NamedTuple
+
+import msgspec
+
+from slimjobs.core.node.history.api import HistoryTooLarge
+from slimjobs.core.node.history.store.schema import NOT_SUCCEEDED
+from slimjobs.core.node.history.store.tables import EACH, LAST_SEQ, Tables, Value, json_array
+from slimjobs.projections.history.rows import StoredRun, StoredTrigger
+from slimjobs.projections.runs.replacement import owner_may_replace
+
+MAX_FAILURES: Final = 50_000
+"""Each takes up to 20 bytes of SQLite's memory."""
+
+FAILURES_PER_PASS: Final = 2000
+PAGE_ROWS: Final = 100
+PAGE_BYTES: Final = 128 << 10
+
+_OLDEST_OF_SERIES: Final = """(
+    WITH RECURSIVE line (seq, retry_of) AS (
+        SELECT runs.seq, runs.retry_of
+        UNION ALL
+        SELECT parent.seq, parent.retry_of FROM line CROSS JOIN runs AS parent INDEXED BY runs_by_id
+        WHERE parent.id = line.retry_of
+    ) SELECT min(seq) FROM line)"""
+
+_decode_trigger: Final = msgspec.msgpack.Decoder(StoredTrigger).decode
+
+
+class _KeyedRun(NamedTuple):
+    seq: int
+    job: str
+    key: str
+    owner: str
+    trigger_seq: int
+    """0 if the history no longer has the run with which its series began."""
+
+
+def select_superseded(tables: Tables, failures: str, parameters: Sequence[Value]) -> str:
+    """SQL that selects the superseded ones among `failures`, a SELECT of `seq`. It is valid within the transaction.
+
+    Raises `HistoryTooLarge`.
+    """
+    execute = tables.connection.execute
+    execute("CREATE TEMP TABLE failures (seq INTEGER PRIMARY KEY)")
+    execute("CREATE TEMP TABLE superseded (seq INTEGER PRIMARY KEY)")
+    if execute(f"INSERT INTO failures {failures} LIMIT {MAX_FAILURES + 1}", parameters).rowcount > MAX_FAILURES:
+        raise HistoryTooLarge(f"More than {MAX_FAILURES} runs match; nothing was done. Narrow the filter.")
+    runs = _keyed_runs(tables, "failures CROSS JOIN runs USING (seq) WHERE 1", (), lambda _: True)
+    while part := list(islice(runs, FAILURES_PER_PASS)):
+        for job in {run.job for run in part}:
+            found = json_array(_superseded_in(tables, job, [run for run in part if run.job == job]))
+            execute(f"INSERT INTO superseded SELECT * FROM {EACH}", (found,))
+    return "SELECT seq FROM superseded"
+
+
+def _superseded_in(tables: Tables, job: str, failures: list[_KeyedRun]) -> Iterator[int]:
+    waiting: dict[str, list[_KeyedRun]] = defaultdict(list)
+    for run in failures:
+        waiting[run.key].append(run)
+    later = f"runs INDEXED BY runs_by_job WHERE job = ? AND seq > ? AND (ended_at IS NULL OR NOT {NOT_SUCCEEDED})"
+    oldest = min(run.trigger_seq for run in failures)
+    for new in _keyed_runs(tables, later, (job, oldest), lambda key: key in waiting):
+        for old in waiting.pop(new.key, ()):
+            if old.trigger_seq < new.trigger_seq and owner_may_replace(new.owner, old.owner):
+                yield old.seq
+            elif old.trigger_seq < new.seq:  # otherwise all remaining rows are older than it
+                waiting[new.key].append(old)
+        if not waiting:
+            return
+
+
+def _keyed_runs(
+    tables: Tables, runs: str, parameters: Sequence[Value], is_wanted: Callable[[str], bool]
+) -> Iterator[_KeyedRun]:
+    """Those of these runs to whose trigger `ReplaceQueued` applied, and whose key `is_wanted`, newest first."""
+    select_oldest = f"SELECT seq, {_OLDEST_OF_SERIES} AS oldest FROM runs WHERE seq IN {EACH}"
+    for seqs in _pages(tables, runs, parameters):
+        triggers = map(_decode_trigger, tables.at(msgspec.Raw, "triggers", seqs))
+        keys = {each.seq: key for each in triggers if (key := each.overrides.concurrency_key) and is_wanted(key)}
+        oldest = dict(tables.tuples(tuple[int, int], "seq, oldest", select_oldest, (json_array(keys),)))
+        rows = {row.seq: row for row in tables.at(StoredRun, "runs", oldest.values())}
+        for seq in sorted(keys, reverse=True):
+            if _is_replaceable(first := rows[oldest[seq]]):
+                yield _KeyedRun(seq, first.job, keys[seq], first.owner, 0 if first.retry_of else first.seq)
+
+
+def _is_replaceable(oldest: StoredRun) -> bool:
+    """A retry whose original was trimmed counts too, unless it may be that of an item or a make-up."""
+    if oldest.debounce_until is not None:
+        return True
+    return oldest.retry_of is not None and oldest.group is None and oldest.instant < 0
+
+
+def _pages(tables: Tables, runs: str, parameters: Sequence[Value]) -> Iterator[list[int]]:
+    """The `seq` of these runs, newest first. A page ends after `PAGE_BYTES` of rows and overrides."""
+    size = "length(body) + coalesce((SELECT length(body) FROM triggers WHERE triggers.seq = runs.seq), 0)"
+    select = f"SELECT seq, {size} AS size FROM {runs} AND seq < ? ORDER BY seq DESC LIMIT {PAGE_ROWS}"
+    before = LAST_SEQ
+    while rows := sorted(tables.tuples(tuple[int, int], "seq, size", select, (*parameters, before))):
+        page, total = [], 0
+        while rows and total < PAGE_BYTES:
+            before, row_bytes = rows.pop()
+            page.append(before)
+            total += row_bytes
+        yield page

@@ -1,0 +1,245 @@
+"""The SQLite file of the history: its tables, and how it is opened.
+
+Each row is a MessagePack `body` (see `slimjobs.projections.history.rows`), beside the columns that queries filter by.
+Lists are read in the order of an index, or sorted under a LIMIT. So temporary storage stays small, and SQLite needs no
+writable directory but that of the file.
+"""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+from contextlib import suppress
+from itertools import count
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.node.history.store.migrations import FIRST_VERSION
+from slimjobs.eventlog.events.runs import CANCELLED
+from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE, TEMPORARY_SUFFIX, DirectoryOnDisk
+from slimjobs.projections.history.rows import StoredRun, StoredTrigger
+from slimjobs.projections.history.views import HistoryStatus
+from slimjobs.projections.queues.holds import start_time
+from slimjobs.projections.runs.groups import final_progress
+
+STORE_NAME: Final = "history.sqlite"
+
+SET_ASIDE_PREFIX: Final = "unreadable-history-"
+"""With a number, the name of a folder in the data directory that has a store which the node could not use."""
+
+CACHE_KIB: Final = 256
+"""Per connection. The operating system caches the file as well, in memory that it can reclaim."""
+
+WRITER_STATEMENTS, READER_STATEMENTS = 128, 32
+"""The prepared statements that a connection keeps. Those of bulk retries are large, and differ with the filter."""
+
+PAGE_BYTES: Final = 4096
+
+PERIOD_MS: Final = 300_000
+"""`periods` has, for each time span this long, the first run that ended in it and the last that was enqueued in it.
+They turn a range of times into one of `seq`, also if the clock was reset."""
+
+STATUS_CODES: Final = {
+    HistoryStatus.QUEUED: 0,
+    HistoryStatus.PENDING: 1,
+    HistoryStatus.RUNNING: 2,
+    HistoryStatus.SUCCEEDED: 3,
+    HistoryStatus.FAILED: 4,
+    HistoryStatus.IMAGE_PULL_BACK_OFF: 5,
+    HistoryStatus.DELETED: 6,
+}
+"""The values of `runs.status`. They are stored, also in the conditions of indexes, so none may change."""
+
+NOT_SUCCEEDED: Final = f"status != {STATUS_CODES[HistoryStatus.SUCCEEDED]}"
+IS_ACTIVE: Final = (
+    f"status IN ({STATUS_CODES[HistoryStatus.PENDING]}, {STATUS_CODES[HistoryStatus.RUNNING]},"
+    f" {STATUS_CODES[HistoryStatus.IMAGE_PULL_BACK_OFF]}) AND {NOT_SUCCEEDED}"
+)
+IS_OUTCOME: Final = (
+    f"status IN ({STATUS_CODES[HistoryStatus.SUCCEEDED]}, {STATUS_CODES[HistoryStatus.FAILED]})"
+    f" AND reason IS NOT '{CANCELLED}'"
+)
+
+# Several columns hold more than their names say. Released stores have these values, so they stay. Give new data a table
+# of its own.
+#
+#   runs.schedule      A blob is the id of a schedule. A text is the id of a group in hexadecimal digits, and marks the
+#                      last try of one of its items (`StoredRun.origin`).
+#   runs.caller        A hash of the actor's names and of the run's owner.
+#   callers.name       One of those names, case-folded, or the owner after `tables.OWNER_PREFIX`.
+#   triggers.args      The case-folded arguments, then `P` and `name=value` for each parameter. A leading `D` stands for
+#                      the definition's arguments. NULL if neither is overridden.
+#   definitions.args   The same, with the defaults of the parameters.
+#   outputs.attempt    0 (`RESULT_ATTEMPT`) is the run's result, not the output of an attempt.
+#   outputs.failed     The output could not be read. It says nothing about the attempt's outcome.
+#   dependencies.name  A dependency, or a name that none can have: for a queue's pause or limit, or a pool's pause or
+#                      size (`slimjobs.projections.queues.history`). The `reason` in the body then has the sentence that
+#                      describes the pause or limit, or the size in digits.
+_TABLES: Final = f"""
+CREATE TABLE meta (id INTEGER PRIMARY KEY, body);
+CREATE TABLE runs (
+    seq INTEGER PRIMARY KEY, id, job, definition, caller, schedule, status, reason,
+    enqueued_at, delay_ms, admitted_at, ended_at, private, listed, retry_of, body
+);
+CREATE INDEX runs_by_id ON runs (id);
+CREATE INDEX runs_by_job ON runs (job);
+CREATE INDEX runs_by_outcome ON runs (definition, ended_at) WHERE {IS_OUTCOME};
+CREATE INDEX runs_by_end ON runs (ended_at);
+CREATE INDEX runs_by_caller ON runs (caller) WHERE caller IS NOT NULL;
+CREATE INDEX runs_by_schedule ON runs (schedule) WHERE schedule IS NOT NULL;
+CREATE INDEX runs_by_status ON runs (status, seq, job) WHERE {NOT_SUCCEEDED};
+CREATE INDEX runs_by_reason ON runs (reason) WHERE reason IS NOT NULL;
+CREATE INDEX runs_by_original ON runs (retry_of) WHERE retry_of IS NOT NULL;
+CREATE TABLE triggers (seq INTEGER PRIMARY KEY, args, body);
+CREATE TABLE outputs (seq, attempt, failed, body, UNIQUE (seq, attempt));
+CREATE TABLE callers (name, caller, PRIMARY KEY (name, caller)) WITHOUT ROWID;
+CREATE TABLE periods (period INTEGER PRIMARY KEY, first_ended, last_enqueued);
+CREATE TABLE sums (key UNIQUE, job, private, body);
+CREATE TABLE definitions (number INTEGER PRIMARY KEY, name, has_template, args, replaced, body);
+CREATE TABLE subjects (key UNIQUE, body);
+CREATE TABLE changes (seq INTEGER PRIMARY KEY, at, kind, job, caller, private, body);
+CREATE TABLE dependencies (seq INTEGER PRIMARY KEY, at, name, body);
+CREATE INDEX dependencies_by_name ON dependencies (name);
+"""
+
+_DAMAGE_CODES: Final = frozenset(
+    {sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_IOERR_READ, sqlite3.SQLITE_IOERR_SHORT_READ}
+)
+_DAMAGE_TEXTS: Final = ("no such table", "no such column", "no such index", "unsupported file format", "JSON cannot")
+
+
+def open_for_writing(path: Path) -> sqlite3.Connection:
+    """Open the file, and create it if it is missing or empty. The connection may move between threads."""
+    if not path.exists():  # closing a descriptor of a file in use would release SQLite's locks on it
+        _resume_set_aside(path)
+        remove_store(path)
+        os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, PRIVATE_FILE_MODE))
+    connection = _connect(path, "mode=rw", WRITER_STATEMENTS)
+    try:
+        # A power failure may lose the last transactions, which are then read from the log again.
+        connection.execute("PRAGMA synchronous = NORMAL")
+        if not connection.execute("PRAGMA page_count").fetchone()[0]:
+            connection.executescript(
+                f"PRAGMA page_size = {PAGE_BYTES}; PRAGMA auto_vacuum = INCREMENTAL;"
+                f"BEGIN; {_TABLES} PRAGMA user_version = {FIRST_VERSION}; COMMIT;"
+            )
+        connection.executescript(
+            "PRAGMA journal_mode = WAL; PRAGMA wal_autocheckpoint = 0; PRAGMA secure_delete = FAST;"
+            "PRAGMA busy_timeout = 50"
+        )
+    except BaseException:
+        connection.close()
+        raise
+    return connection
+
+
+def open_for_reading(path: Path, *, immutable: bool = False) -> sqlite3.Connection:
+    """Open the file read-only. With `immutable`, SQLite takes no locks and creates no files beside it."""
+    return _connect(path, "mode=ro&immutable=1" if immutable else "mode=ro", READER_STATEMENTS)
+
+
+def _connect(path: Path, option: str, statements: int) -> sqlite3.Connection:
+    uri = f"{path.absolute().as_uri()}?{option}"
+    connection = sqlite3.connect(
+        uri, timeout=1.0, uri=True, isolation_level=None, check_same_thread=False, cached_statements=statements
+    )
+    try:
+        connection.create_function("concurrency_key", 1, _concurrency_key, deterministic=True)
+        connection.create_function("is_replaced", 1, _is_replaced, deterministic=True)
+        connection.create_function("is_empty_group", 1, _is_empty_group, deterministic=True)
+        connection.create_function("scheduled_at", 1, _scheduled_at, deterministic=True)
+        connection.create_function("started_at", 1, _started_at, deterministic=True)
+        connection.executescript(f"PRAGMA cache_size = -{CACHE_KIB}; PRAGMA temp_store = MEMORY")
+    except BaseException:
+        connection.close()
+        raise
+    return connection
+
+
+def _concurrency_key(trigger: bytes) -> str | None:
+    return msgspec.msgpack.decode(trigger, type=StoredTrigger).overrides.concurrency_key
+
+
+def _is_replaced(run: bytes) -> bool:
+    failure = msgspec.msgpack.decode(run, type=StoredRun).failure
+    return failure is not None and failure.replaced_by is not None
+
+
+def _is_empty_group(run: bytes) -> bool:
+    progress = final_progress(each.event for each in msgspec.msgpack.decode(run, type=StoredRun).events)
+    return progress is not None and progress.total == 0
+
+
+def _scheduled_at(run: bytes) -> int | None:
+    instant = msgspec.msgpack.decode(run, type=StoredRun).instant
+    return instant if instant >= 0 else None
+
+
+def _started_at(run: bytes) -> int | None:
+    return start_time(msgspec.msgpack.decode(run, type=StoredRun).later_events())
+
+
+def is_damage(error: BaseException) -> bool:
+    """Whether an error shows that the file's contents are unusable, as opposed to a failing or full disk."""
+    if isinstance(error, sqlite3.Error):
+        code = getattr(error, "sqlite_errorcode", 0)  # an extended code, whose low byte is the primary one
+        return code in _DAMAGE_CODES or code & 0xFF in _DAMAGE_CODES or str(error).startswith(_DAMAGE_TEXTS)
+    return isinstance(error, msgspec.DecodeError | UnicodeDecodeError)
+
+
+def wal_of(path: Path) -> Path:
+    """The path of the store's write-ahead log."""
+    return path.with_name(f"{path.name}-wal")
+
+
+def _files(path: Path) -> list[str]:
+    return [f"{path}{suffix}" for suffix in ("", "-wal", "-shm", "-journal")]
+
+
+def store_bytes(path: Path) -> int:
+    """The size of the store with its write-ahead log."""
+    size = 0
+    for file in _files(path):
+        with suppress(FileNotFoundError):
+            size += os.path.getsize(file)
+    return size
+
+
+def remove_store(path: Path) -> None:
+    """Remove the store's files. No connection of this process may be open."""
+    for file in _files(path):
+        Path(file).unlink(missing_ok=True)
+
+
+def set_aside_folders(directory: Path) -> list[str]:
+    """The folders with stores that were set aside."""
+    return [name for name in DirectoryOnDisk(directory).folders() if name.startswith(SET_ASIDE_PREFIX)]
+
+
+def set_aside_store(path: Path) -> None:
+    """Move the store's files into a new folder beside them. No connection of this process may be open.
+
+    The folder has a temporary name until it has all files. The main file moves first, so after a crash the store is
+    either untouched, or it is missing and `open_for_writing` moves the rest.
+    """
+    taken = set_aside_folders(path.parent)
+    names = (name for number in count(1) if (name := f"{SET_ASIDE_PREFIX}{number}") not in taken)
+    folders = (f"{name}{TEMPORARY_SUFFIX}" for name in names)
+    _move_files(path, next(folder for folder in folders if not (path.parent / folder / path.name).exists()))
+
+
+def _resume_set_aside(path: Path) -> None:
+    for folder in set_aside_folders(path.parent):
+        if folder.endswith(TEMPORARY_SUFFIX):
+            _move_files(path, folder)
+
+
+def _move_files(path: Path, temporary_folder: str) -> None:
+    directory = DirectoryOnDisk(path.parent)
+    for file in map(Path, _files(path)):
+        if file.exists():
+            directory.move_into(temporary_folder, file.name)
+    directory.rename(temporary_folder, temporary_folder.removesuffix(TEMPORARY_SUFFIX))
+    directory.sync_names()

@@ -1,0 +1,90 @@
+"""Gives a node the webhooks of its configuration, and reads their URLs and secrets again every second.
+
+It also checks the secrets of incoming hooks, so that a missing one is reported before a delivery is refused.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from slimjobs.core.configuration.webhooks import JobWebhook, WebhookFormat, Webhooks, http_webhooks, receiving_jobs
+from slimjobs.core.machine.inputs import DeliveryEnded, WebhooksLoaded
+from slimjobs.core.machine.outputs import StartDelivery
+from slimjobs.core.node.configuration.source import ConfigurationSource
+from slimjobs.core.node.notifications.links import NotificationLinks
+from slimjobs.core.node.program import Node
+from slimjobs.eventlog.events.definitions import Hook
+
+if TYPE_CHECKING:
+    from slimjobs.core.node.notifications.sender import WebhookSender
+
+POLL_SECONDS: Final = 1.0
+
+
+class WebhookTask:
+    """Every node has its own webhooks, since they are not in the log. Only the leader's are used."""
+
+    def __init__(self, node: Node, source: ConfigurationSource, links: NotificationLinks) -> None:
+        self._node = node
+        self._source = source
+        self._links = links
+        self._sender: WebhookSender | None = None
+        self._loaded: Webhooks | None = None
+        self._reported: WebhooksLoaded | None = None
+        self._lock = trio.Lock()
+
+    @property
+    def _configured(self) -> Webhooks:
+        return {} if self._source.configuration is None else self._source.configuration.webhooks
+
+    @property
+    def _signed_hooks(self) -> dict[str, Hook]:
+        jobs = {} if self._source.configuration is None else self._source.configuration.definitions
+        return {name: job.hook for name, job in jobs.items() if job.hook is not None and job.hook.signature}
+
+    async def run(self) -> None:
+        """Follow the configuration and the files that it names, until cancelled."""
+        try:
+            while True:
+                await self._reload()
+                if self._source.file is None and not self._loaded and not self._signed_hooks:
+                    return
+                await trio.sleep(POLL_SECONDS)
+        finally:
+            if self._sender is not None:
+                self._sender.close_idle()
+
+    async def send(self, started: StartDelivery) -> DeliveryEnded:
+        """Make one request, or render the message for a job."""
+        if self._loaded != self._configured:
+            await self._reload()
+        if self._sender is None or (webhook := (self._loaded or {}).get(started.webhook)) is None:
+            return DeliveryEnded(started.webhook, started.id, "it is not in the leader's configuration")
+        if isinstance(webhook, JobWebhook):
+            return await self._sender.render(started)
+        return await self._sender.send(started)
+
+    async def _reload(self) -> None:
+        async with self._lock:
+            webhooks = self._configured
+            if webhooks and self._sender is None:
+                from slimjobs.core.node.notifications.sender import WebhookSender  # most nodes never need it
+
+                self._sender = WebhookSender(self._node.history, self._links, lambda: self._node.wall_ms)
+            problems = () if self._sender is None else await self._sender.reload(webhooks)
+            self._loaded = webhooks
+            if hooks := self._signed_hooks:
+                from slimjobs.core.node.notifications.hook_secrets import secret_problems  # most nodes never need it
+
+                problems += await trio.to_thread.run_sync(secret_problems, hooks)
+            if (loaded := webhooks_loaded(webhooks, problems)) != self._reported:
+                self._reported = loaded
+                self._node.report_webhooks(loaded)
+
+
+def webhooks_loaded(webhooks: Webhooks, problems: tuple[str, ...] = ()) -> WebhooksLoaded:
+    """What the machine needs to know of these webhooks."""
+    slack = frozenset(name for name, each in http_webhooks(webhooks).items() if each.format is WebhookFormat.SLACK)
+    return WebhooksLoaded(frozenset(webhooks), problems, slack, receiving_jobs(webhooks))

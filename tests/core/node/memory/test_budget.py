@@ -1,0 +1,79 @@
+"""The limit of the control group, and the measurement of this process against a budget."""
+
+import mmap
+
+import pytest
+import trio
+
+from slimjobs.core.node.memory.budget import PROBLEM_SECONDS, RESERVE_BYTES, MemoryBudget, cgroup_limit
+
+MIB = 1 << 20
+V1, NONE_IN_V1 = "4:memory:/pods/a\n3:cpu,cpuacct:/\n0::/\n", "9223372036854771712"
+
+
+@pytest.mark.parametrize(
+    ("own", "files", "expected"),
+    [
+        ("0::/\n", {"memory.max": "79691776\n"}, 79691776),
+        ("0::/\n", {"memory.max": "max\n"}, None),
+        ("0::/pods/a\n", {"pods/a/memory.max": "max", "pods/memory.max": "500"}, 500),
+        ("0::/pods/a\n", {"pods/a/memory.max": "400", "pods/memory.max": "500"}, 400),
+        ("0::/\n", {"memory.max": "max\n", "memory.high": "300\n"}, 300),
+        ("0::/\n", {"memory.max": "400\n", "memory.high": "max\n"}, 400),
+        ("0::/\n", {"memory.max": "400\n", "memory.high": "500\n"}, 400),
+        ("0::/pods/a\n", {"pods/a/memory.max": "400", "pods/memory.high": "300"}, 300),
+        (V1, {"memory/memory.limit_in_bytes": "300"}, 300),
+        (V1, {"memory/pods/a/memory.limit_in_bytes": "200", "memory/memory.limit_in_bytes": NONE_IN_V1}, 200),
+        (V1, {"memory/memory.limit_in_bytes": NONE_IN_V1}, None),
+        ("", {}, None),
+        (None, {}, None),
+    ],
+)
+def test_cgroup_limit(tmp_path, own, files, expected):
+    for name, content in (files | ({} if own is None else {"own": own})).items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(content)
+    found = cgroup_limit(tmp_path, tmp_path / "own")
+    assert (found and found.size) == expected
+
+
+def budget_with(free, **options):
+    return MemoryBudget(MemoryBudget().used() + RESERVE_BYTES + free, **options)
+
+
+def allocated(size):
+    block = mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE)
+    block[:: mmap.PAGESIZE] = b"x" * (size // mmap.PAGESIZE)
+    return block
+
+
+async def test_budget_without_limit_allows_everything():
+    assert MemoryBudget().allows(1 << 50)
+
+
+async def test_budget_refuses_while_memory_is_in_use(autojump_clock):
+    budget = budget_with(10 * MIB)
+    assert budget.allows(MIB)
+    assert not budget.refuses_requests
+    with allocated(20 * MIB):
+        assert not budget.allows(0)
+    assert budget.allows(MIB)
+    assert budget.refuses_requests
+    await trio.sleep(PROBLEM_SECONDS)
+    assert not budget.refuses_requests
+
+
+async def test_budget_releases_free_heap_before_it_refuses():
+    blocks = []
+    budget = budget_with(10 * MIB, release=lambda: blocks.pop().close())
+    blocks.append(allocated(20 * MIB))
+    assert budget.allows(MIB)
+
+
+async def test_socket_buffers_count_and_connections_are_shed(tmp_path, autojump_clock):
+    (tmp_path / "memory.stat").write_text(f"anon 1\nsock {30 * MIB}\nshmem 0\n")
+    budget, excess = budget_with(10 * MIB, cgroup=tmp_path), []
+    budget.shed = excess.append
+    with trio.CancelScope() as scope:
+        await budget.watch(scope.cancel)
+    assert excess == [pytest.approx(22 * MIB, abs=5 * MIB)]

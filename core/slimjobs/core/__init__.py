@@ -4,7 +4,7 @@ It has three layers. The first is pure: no I/O, clock or randomness. Time and ne
 outside world is returned as values. So the simulator runs the same logic as a real node.
 
 - `json/`, `configuration/`: read definitions, schedules and settings from text
-- `ports`: what a node asks of an orchestrator, and what it observes there
+- `ports/`: what a node asks of an orchestrator, and what it observes there
 - `attention`: an entry of the list of what needs attention
 - `terminal_text`: a job's output without colours and progress bars
 - `decide/`: turns the state and a command into events or a refusal

@@ -1,4 +1,4 @@
-"""Load shedding while memory is short. The measurements are inputs from `node.memory_budget`.
+"""Load shedding while memory is short. The measurements are inputs from `node.memory.budget`.
 
 Every member holds the same state, so the leader refuses new work while any of them is short. Work that frees memory
 continues, and so does a minimum of new work (`MINIMUM`), which fits into the budget's reserve.

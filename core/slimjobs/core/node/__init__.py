@@ -4,22 +4,30 @@ The machine makes all decisions, but cannot wait, read or write. `program` colle
 peers, results of the disk, observations, time), passes it to the machine, and carries out the machine's outputs:
 
     http --- service ---> program <---> machine
-                           |  |  '----> orchestrator_tasks, webhook_task     effects; their outcomes return as inputs
-                 peers <---'  '-------> the log on disk ---> event_feed, history, full_backup
+                           |  |  '----> orchestrator_tasks, notifications    effects; their outcomes return as inputs
+                 peers <---'  '-------> the log on disk ---> event_feed, history, backups
 
 Readers of the log use their own threads and see only committed records, so no commit waits for them. Background tasks
 change the state only by sending commands, like any caller.
 
-- Starting: `host` detects the environment, and `startup` opens the directory, with `lock`.
-- Running: `service` is what `http` may use, and `program` implements it, with `clock` and `selection`.
-- Memory: `memory_budget` measures it, and `reservations` and `configuration_memory` hand it out.
-- Effects: `orchestrator_tasks` with `output_tail` and `declared_services`; `webhook_task` with `notifications`.
-- Files that operators edit: `configuration_task` proposes what `configuration_source` reloads from
-  `configuration_files`; `access_tokens` reloads
-  the `token_file`.
-- Reports and copies: `problem_log`; `backup_task` and `full_backup`, with the formats in `backups`.
-- For a stopped node: `recovery` makes a new cluster from its directory, and `restoration` from a full backup.
+The modules here start and run the machine:
 
-The subpackages import none of these modules. The package imports neither `core.audit` nor an orchestrator's
-implementation; `deploy.server` connects the parts.
+- Starting: `host` detects the environment, and `startup` opens the directory, with `lock`.
+- Running: `service` is what `http` may use. `machine_service` and `program` implement it, with `clock` and `selection`.
+- Effects: `orchestrator_tasks` carries them out, with `output_tail` and `declared_services`.
+- Reports: `problem_log` writes log messages. `attention` and `runner_attention` collect what needs attention.
+
+Each other topic has a package:
+
+- `configuration/` reloads the jobs configuration, and proposes it to the log.
+- `access/` reloads the file of tokens and roles.
+- `memory/` measures the process, and hands out what is free.
+- `event_feed/` delivers committed events to clients.
+- `history/` keeps runs and changes in SQLite, after the state has forgotten them.
+- `notifications/` sends requests to webhooks.
+- `backups/` makes and restores backups.
+
+In these packages, only a module named `task` imports `program`. Their `__init__` modules import nothing, so a node or a
+command loads only what it uses. The node imports neither `core.audit` nor an orchestrator's implementation;
+`deploy.server` connects the parts.
 """

@@ -7,11 +7,10 @@ One writer follows the log in a thread, and stores its position with each transa
 has reached the cluster's read index, and then runs in a thread with a connection of its own. If the store fails, the
 node reports a problem and goes on running jobs.
 
-- The file: `schema`, `migrations`, and `tables` (rows to SQL and back).
-- Writing: `writer` follows the log, and `seeding` continues at a snapshot. `limits` decides when `trimming` drops rows.
-- Copying: `backfill` asks the peers, `transfer` has the chunks, and `merging` stores their runs.
-- Reading: `api` declares the queries, and `reader` answers them, with `conditions`, `details`, `comparison`
-  and `overview`.
-- Text: `filters` parses what users send. `rendering`, `differences` and `csv_export` make what they get.
-- Running it: `live` in a node, with `problems`; `offline` for commands. Only `live` and `backfill` import trio.
+- `store/` has the file and its writer, `queries/` reads it, and `copies/` fills its gaps from peers.
+- `api` declares the queries and their errors, for callers that must not load SQLite.
+- `filters` parses what users send. `rendering`, `differences` and `csv_export` make what they get.
+- `live` runs the history in a node, and `problems` describes what it lacks. `offline` opens it for commands.
+
+Only `live` and `copies.backfill` import trio.
 """

@@ -1,9 +1,12 @@
-"""Sends notifications to webhooks. It is imported only when the configuration has one.
+"""Sends notifications to webhooks.
 
 The machine's `leader.notifier` decides what is sent when. This package makes at most one request for each
 `StartDelivery`. URLs and secrets do not leave it: its error texts are fixed, and never those of an exception or a
 receiver. It may not import `http` or `deploy`.
 
 Read `sender` first, then `endpoints` (URLs and secrets), `messages` (bodies and signatures), `connection` (HTTP) and
-`retry_after`.
+`retry_after`. A node imports them only when its configuration needs them.
+
+Every node imports `links` and `task`, which gives it the configured webhooks and reloads their secrets. The secrets of
+incoming hooks are stored in the same way, so the task also checks those, with `hook_secrets`.
 """

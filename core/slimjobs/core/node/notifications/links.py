@@ -1,4 +1,4 @@
-"""The links in a notification. It is outside `notifications`, which a node without webhooks does not import."""
+"""The links in a notification. Every node imports this module, so it must not import `sender`."""
 
 from __future__ import annotations
 

@@ -123,7 +123,7 @@ def of_runs(tables: Tables, scope: Scope, selected: RunFilter, before: int | Non
         where.add(f"(SELECT {decoded} FROM triggers WHERE triggers.seq = runs.seq) = ?", key, key)
     if selected.text:
         shown = "1" if scope.viewer.is_admin else "NOT has_template"
-        # `tables` explains the letters. Only administrators may learn anything about the values of parameters.
+        # `store.tables` explains the letters. Only administrators may learn anything about the values of parameters.
         arguments = "substr(args, 1, instr(args || 'P', 'P'))"
         given = "args" if scope.viewer.is_admin else arguments
         where.add(

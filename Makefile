@@ -47,51 +47,27 @@ unexport PYTHONDONTWRITEBYTECODE
 
 VENV ?= .venv
 BIN := $(VENV)/bin
-# Only wheels are installed: building an sdist would bring in unpinned build dependencies. The thousand models of the
-# Kubernetes client are not compiled: that took half of the time, and they are never loaded. The modules of the
-# test tools are compiled when they are first used.
-PIP_INSTALL := pip install --quiet --disable-pip-version-check --no-deps
-BY_HASH := --require-hashes --only-binary :all: --no-compile
-INSTALL := $(BIN)/python -m $(PIP_INSTALL)
-LOCKED := $(INSTALL) $(BY_HASH)
-COMPILED := $(BIN)/python -m compileall -q -x /kubernetes/ $(VENV)/lib
-RESOLVE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 \
-	--fork-strategy fewest --generate-hashes --no-annotate --no-emit-index-url --no-header --upgrade
+# The oldest Kubernetes that the chart's kubeVersion allows, and the newest Python that is tested.
+OLDEST := 1.30.3
+NEWEST_PYTHON := 3.14
+
+# The rules that install the environment and the tools, and `make lock`.
+include tools.mk
+
 # The numbers of workers suit two processors: the fast tests mostly compute, and the others often wait.
 # tests/scheduling.py sets the order of the files.
 PYTEST := $(BIN)/python -m pytest --dist loadfile --no-loadscope-reorder
 # Naming the files that use a marker saves collecting all others. The second argument goes to grep.
 files_marked = $$(grep -rlF --include='test_*.py' $(2) mark.$(1) tests | sort)
-E2E_TOOLS := $(VENV)/.tools $(VENV)/.go $(VENV)/.npm $(VENV)/s3/.installed $(VENV)/docker/.installed $(VENV)/compose/.installed \
-	$(VENV)/cron/.installed
 NEWEST_PAGES := not recipes
-BROWSER_TESTS := tests/e2e/dashboard
-NPM_FLAGS := --loglevel=error --ignore-scripts --no-audit --no-fund
-# Programs from conda-forge. The oldest release is the one that the chart's kubeVersion allows.
-CONDA := micromamba create --quiet --yes --override-channels --channel conda-forge --prefix
-OLDEST := 1.30.3
-KUBELET := 1.34.3
-COREDNS := 1.8.4
-GITEA := 1.25.5
-NOMAD := 1.11.3
-HELM := 4.2.0
-ACTIONLINT := 1.7.12
-NEWEST_PYTHON := 3.14
-OLDEST_PREFIX := $(abspath $(VENV))/kubernetes-server-$(OLDEST)
-KUBELET_PREFIX := $(abspath $(VENV))/kubernetes-node-$(KUBELET)-coredns-$(COREDNS)
-NOMAD_PREFIX := $(abspath $(VENV))/nomad-$(NOMAD)
-HELM_PREFIX := $(abspath $(VENV))/helm-$(HELM)
-ACTIONLINT_PREFIX := $(abspath $(VENV))/actionlint-$(ACTIONLINT)
-PYTHON_PREFIX := $(abspath $(VENV))/python-$(NEWEST_PYTHON)
 NEWEST_VENV := $(abspath $(VENV))/newest
-DOCS_VENV := $(VENV)/docs
 
 ENGINE ?= docker
 SEEDS ?= 100
 FIRST ?= 0
 
 .PHONY: help demo lint test test-slow test-future test-newest soak sim mutants e2e e2e-oldest e2e-kubelet screenshots image \
-	e2e-host release-check test-release linearizability memory-search docs test-docs dist lint-workflow format lock bench clean
+	e2e-host release-check test-release linearizability memory-search docs test-docs dist lint-workflow format bench clean
 
 help:
 	@sed -n 's/^#   make/make/p' Makefile
@@ -199,15 +175,6 @@ format: $(VENV)/.tools
 	$(BIN)/ruff check --fix
 	$(BIN)/ruff format
 
-# The development lock is constrained by the runtime's, so that tests run with the versions that users install.
-lock: $(VENV)/.tools
-	$(RESOLVE) pyproject.toml --extra s3 --group build --output-file requirements.lock
-	$(RESOLVE) pyproject.toml --extra s3 --group build --group dev --constraint requirements.lock --output-file requirements-dev.lock
-	$(RESOLVE) --group cluster --output-file requirements-cluster.lock
-	$(RESOLVE) --group docs --output-file requirements-docs.lock
-	cd $(BROWSER_TESTS) && npm install $(NPM_FLAGS) --package-lock-only --omit-lockfile-registry-resolved --save-exact \
-		axe-core@latest eslint@9 @eslint/js@9 typescript@5
-
 # The Go compiler builds etcd and the control plane. Nomad is only installed if its section is measured.
 bench: $(VENV)/.tools $(VENV)/.go $(if $(filter nomad,$(or $(ARGS),nomad)),$(NOMAD_PREFIX)/.installed) \
 		$(if $(filter containers,$(or $(ARGS),containers)),$(VENV)/docker/.installed)
@@ -216,104 +183,3 @@ bench: $(VENV)/.tools $(VENV)/.go $(if $(filter nomad,$(or $(ARGS),nomad)),$(NOM
 clean:
 	rm -rf $(VENV) dist build .mypy_cache .pytest_cache .ruff_cache .import_linter_cache .hypothesis .coverage*
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
-
-# Stamp files: the environment is created again when its lock changes. If only pyproject.toml did, the project alone is
-# installed again.
-$(VENV)/.locked: requirements.lock
-	@python="$(PYTHON)"; \
-	for candidate in python3.11 python3.12 python3.13 python3.14 python3 python; do \
-		[ -n "$$python" ] && break; \
-		! $$candidate -c 'import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 11))' 2>/dev/null || python=$$candidate; \
-	done; \
-	if ! $${python:-false} -c 'import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then \
-		echo 'slimjobs needs Python 3.11 or newer with its venv module (Debian: apt install python3-venv);' \
-			"PYTHON=... says where it is" >&2; \
-		exit 1; \
-	fi; \
-	echo "setting up $(VENV) with $$python ..." >&2; \
-	$$python -m venv --clear $(VENV)
-	@$(LOCKED) -r requirements.lock
-	@$(COMPILED)
-	@touch $@
-
-$(VENV)/.installed: $(VENV)/.locked pyproject.toml
-	@$(INSTALL) --no-index --no-build-isolation --editable .
-	@touch $@
-
-$(VENV)/.tools: $(VENV)/.installed requirements-dev.lock
-	@$(LOCKED) -r requirements-dev.lock
-	@touch $@
-
-$(VENV)/.go: $(VENV)/.installed requirements-cluster.lock
-	@$(LOCKED) -r requirements-cluster.lock
-	@touch $@
-
-# The site's generator has an environment of its own, so that it changes no version that the tests use.
-$(DOCS_VENV)/.installed: $(VENV)/.locked requirements-docs.lock
-	@$(BIN)/python -m venv --clear $(@D)
-	@$(@D)/bin/python -m $(PIP_INSTALL) $(BY_HASH) -r requirements-docs.lock
-	@touch $@
-
-$(OLDEST_PREFIX)/.installed: $(VENV)/.locked
-	@$(CONDA) $(@D) kubernetes-server==$(OLDEST)
-	@touch $@
-
-$(KUBELET_PREFIX)/.installed: $(VENV)/.locked
-	@$(CONDA) $(@D) kubernetes-node==$(KUBELET) coredns==$(COREDNS)
-	@touch $@
-
-$(NOMAD_PREFIX)/.installed: $(VENV)/.locked
-	@$(CONDA) $(@D) nomad==$(NOMAD)
-	@touch $@
-
-$(VENV)/hook-senders/.installed: $(VENV)/.locked
-	@rm -rf $(@D)
-	@$(CONDA) $(abspath $(@D)) --no-deps gitea==$(GITEA)
-	@cd $(@D) && apt-get -qq -o APT::Sandbox::User=root download prometheus-alertmanager && dpkg-deb --extract *.deb . && rm *.deb
-	@touch $@
-
-$(HELM_PREFIX)/.installed: $(VENV)/.locked
-	@$(CONDA) $(@D) kubernetes-helm==$(HELM)
-	@touch $@
-
-$(ACTIONLINT_PREFIX)/.installed: $(VENV)/.locked
-	@$(CONDA) $(@D) actionlint==$(ACTIONLINT)
-	@touch $@
-
-$(PYTHON_PREFIX)/.installed: $(VENV)/.locked
-	@$(CONDA) $(@D) python=$(NEWEST_PYTHON)
-	@touch $@
-
-# SeaweedFS, an S3 server for the tests of archives.
-$(VENV)/s3/.installed: $(VENV)/.locked
-	@$(CONDA) $(abspath $(@D)) seaweedfs==4.18
-	@touch $@
-
-# Debian's Docker engine is only unpacked: an installation would start it, and could replace the machine's own.
-$(VENV)/docker/.installed: $(VENV)/.locked
-	@mkdir -p $(@D)
-	@cd $(@D) && apt-get -qq -o APT::Sandbox::User=root download docker.io containerd tini && \
-		for package in *.deb; do dpkg-deb --extract "$$package" . && rm "$$package" || exit 1; done
-	@touch $@
-
-# So is its cron, with which `slimjobs import crontab` is compared.
-$(VENV)/cron/.installed: $(VENV)/.locked
-	@mkdir -p $(@D)
-	@cd $(@D) && apt-get -qq -o APT::Sandbox::User=root download cron && dpkg-deb --extract cron_*.deb . && rm cron_*.deb
-	@touch $@
-
-$(VENV)/compose/.installed: $(VENV)/.locked
-	@$(CONDA) $(abspath $(@D)) docker-compose==5.5.1
-	@touch $@
-
-# For the recipe for signing in. This nginx has other defaults than Debian's.
-$(VENV)/proxies/.installed: $(VENV)/.locked
-	@$(CONDA) $(abspath $(@D)) oauth2-proxy==7.15.1 nginx==1.31.1
-	@touch $@
-
-# axe-core, ESLint and TypeScript, for the dashboard's tests. They go beside the Python packages, to keep the sources clean.
-$(VENV)/.npm: $(VENV)/.locked $(BROWSER_TESTS)/package-lock.json
-	@mkdir -p $(VENV)/npm
-	@cp $(BROWSER_TESTS)/package.json $(BROWSER_TESTS)/package-lock.json $(VENV)/npm
-	@cd $(VENV)/npm && npm ci $(NPM_FLAGS) --include=dev
-	@touch $@

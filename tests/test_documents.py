@@ -190,7 +190,7 @@ def test_every_decision_is_in_the_index() -> None:
 def test_documented_commands_parse() -> None:
     typed = [words for page in GUIDES for words in commands(page) if words[0] in ("slimjobs", "make")]
     assert {words[0] for words in typed} == {"slimjobs", "make"}
-    targets = set(re.findall(r"^([\w-]+):", read("Makefile"), re.M))
+    targets = set(re.findall(r"^([\w-]+):", read("Makefile") + read("tools.mk"), re.M))
     for program, *arguments in typed:
         if program == "slimjobs":
             _parse(slimjobs, arguments)

@@ -81,7 +81,7 @@ def test_every_dependency_has_a_lower_bound():
 
 
 def test_libraries_whose_internals_we_use_have_an_upper_bound():
-    names = ("flask", "h2", "hypercorn", "kubernetes", "pyyaml", "quart", "quart-trio", "werkzeug")
+    names = ("flask", "h2", "hypercorn", "kubernetes", "pyyaml", "quart", "quart-trio", "trio", "werkzeug")
     assert [name for name in names if not any(each.operator in ("<", "==") for each in DECLARED[name].specifier)] == []
 
 

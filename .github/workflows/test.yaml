@@ -41,7 +41,7 @@ jobs:
           init-shell: none
       - name: Cache the compiled control plane
         if: matrix.stages == 'e2e'
-        uses: actions/cache@v4
+        uses: actions/cache@v6
         with:
           path: ~/.cache/slimjobs-test-cluster
           key: control-plane-${{ hashFiles('tests/cluster/go/*', 'tests/cluster/helm/*', 'tests/cluster/binary.py') }}

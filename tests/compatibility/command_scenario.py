@@ -57,6 +57,10 @@ spec:
   jobTemplate: {spec: {template: {spec: {containers: [{name: a, image: "a:1", env: [{name: A, value: n}]}]}}}}
 """,
 }
+CRONTABS = {
+    "user.crontab": "REGION=west\n# The nightly report\n0 3 * * MON-FRI ./report --all\n@hourly date +\\%F\n",
+    "system.crontab": "*/15 * * * * root cd /srv && ./clean\n",
+}
 
 
 class Shell:
@@ -105,7 +109,7 @@ def runs(sh, service):
         sh.both("wait {run}", "show {run}", "explain {run}", "result {run}", f"list {job}", run=run)
         for flags in ("", "--tail 1", "--attempt 1 --timestamps", "--follow"):
             sh(f"logs {{run}} {flags}", run=run)
-        sh.both("retry --wait {run}", "cancel {run}", run=run)
+        sh.both("explain --compare {run}", "retry --wait {run}", "cancel {run}", run=run)
     sh.section = "failures"
     sh.both("status", "list", "list broken --status Failed", "retry --failed --dry-run", "retry --failed --yes")
     sh("retry --failed")
@@ -154,6 +158,11 @@ def configurations(sh, _):
     sh.both("simulate jobs.json --from 2024-03-29 --for 3d --takes nightly=1h..2h")
     sh("completion bash")
     sh("--version")
+
+
+def crontabs(sh, _):
+    for arguments in ("user.crontab", "--system system.crontab", "missing.crontab"):
+        sh(f"import crontab {arguments}")
 
 
 def roles(sh, service):
@@ -235,6 +244,7 @@ SECTIONS = (
     schedules,
     history,
     configurations,
+    crontabs,
     roles,
     stored_data,
     cluster,
@@ -247,7 +257,7 @@ SECTIONS = (
 
 
 def main():
-    for name, text in (ITEMS | CONFIGURATIONS).items():
+    for name, text in (ITEMS | CONFIGURATIONS | CRONTABS).items():
         Path(name).write_text(text, "utf-8")
     shell, tokens = Shell(), {role: role for role in ("read", "trigger", "operate")}
     with Simulation(CONFIGURATION, start="2024-03-01T00:00Z", tokens=tokens) as service:

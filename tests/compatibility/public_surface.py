@@ -90,6 +90,8 @@ class Node:
 
     def _observed(self, expectation):
         response = self.request("GET", expectation["get"])
+        if "only" in expectation and response.status == 200:
+            return [entry for entry in response.body if not differences(expectation["only"], entry)]
         if not expectation.get("digest"):
             return response.body
         headers = {name: response.headers[name] for name in expectation["holds"]}

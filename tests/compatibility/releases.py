@@ -5,7 +5,7 @@ To add a release, put its folder into `released/` and record its checksums there
     sha256sum COMMIT/* > COMMIT.sha256
 
 The `test_released_*` modules then run against it, and name the routes, flags and settings that no test uses yet. Also
-add it to `RELEASED_CODE` in `mixed_versions/builds.py`.
+add it to `RELEASED_CODE` in `tests/support/builds.py`.
 """
 
 import json
@@ -84,6 +84,7 @@ FIRST_RELEASE = Release(RELEASED / "32f4a49")
 SECOND_RELEASE = Release(RELEASED / "9c22740")
 THIRD_RELEASE = Release(RELEASED / "3eea37c")
 FOURTH_RELEASE = Release(RELEASED / "9fd1c5c")
+FIFTH_RELEASE = Release(RELEASED / "a559167")
 
 
 def expectations(section):

@@ -3,7 +3,14 @@
 import pytest
 
 from tests.compatibility.public_surface import SLIMJOBS, json_lines
-from tests.compatibility.releases import FIRST_RELEASE, FOURTH_RELEASE, SECOND_RELEASE, THIRD_RELEASE, Archive
+from tests.compatibility.releases import (
+    FIFTH_RELEASE,
+    FIRST_RELEASE,
+    FOURTH_RELEASE,
+    SECOND_RELEASE,
+    THIRD_RELEASE,
+    Archive,
+)
 
 HOLD = {"SlimData__HoldEventLevel": "true"}
 
@@ -14,7 +21,9 @@ def runs_of(node):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("release", "level"), [(FIRST_RELEASE, 1), (SECOND_RELEASE, 2), (THIRD_RELEASE, 3), (FOURTH_RELEASE, 4)], ids=str
+    ("release", "level"),
+    [(FIRST_RELEASE, 1), (SECOND_RELEASE, 2), (THIRD_RELEASE, 3), (FOURTH_RELEASE, 4), (FIFTH_RELEASE, 5)],
+    ids=str,
 )
 def test_backup_is_restored_without_a_needless_rise_of_the_level(release, level, tmp_path):
     archive, file = Archive(release, "stopped.tar.gz"), tmp_path / "all.backup"

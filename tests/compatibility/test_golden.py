@@ -36,6 +36,7 @@ RELEASED_LEVELS = {
     2: "fa246eb4a8edf7e6ef7f3069180a40b7ebddc503fbf688d239d06ebf2b0ce9bd",
     3: "1769c0342847ce01df135e2ba9bfc1eeaabdbb96d73d6944c5ed665498708958",
     4: "78c81c16725e2e1f9be41eb32fe382c6810ac1af90a1ea07f7e2829d6c4621ed",
+    5: "8ae4cdaf2b6666f8cb582203f0526096acf684f926b559fab5a1ab5da5740f28",
 }
 """The SHA-256 of all lines of each released level. A release adds its level here."""
 

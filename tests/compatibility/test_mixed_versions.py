@@ -9,7 +9,9 @@ from itertools import pairwise
 
 import pytest
 
-from slimjobs.eventlog.events.levels import EVENT_LEVEL
+from tests.compatibility.mixed_versions.cluster import Cluster
+from tests.compatibility.mixed_versions.processes import UnexpectedExit
+from tests.compatibility.next_level import build_above
 from tests.support.builds import (
     CURRENT,
     FIRST_CODE,
@@ -17,8 +19,6 @@ from tests.support.builds import (
     copy_with_priority_field,
     extract_release,
 )
-from tests.compatibility.mixed_versions.cluster import Cluster
-from tests.compatibility.mixed_versions.processes import UnexpectedExit
 
 pytestmark = pytest.mark.slow
 
@@ -68,14 +68,14 @@ def wait_for_schedules(cluster):
     cluster.wait_for("every schedule to fire", all_fired)
 
 
-def assert_refuses_new_level(node, release):
+def assert_refuses_new_level(node, release, new_level):
     code, output = node.wait_for_exit(), node.output()
     # Release 0.1.0 reads its snapshot before the level, and takes a table of level 3 or later for damage.
     if code == 4 and release != FIRST_CODE:  # later releases also stop at such a snapshot, but name the level
-        assert f"has event level {EVENT_LEVEL}, but this version supports only {release.event_level}" in output
+        assert f"has event level {new_level}, but this version supports only {release.event_level}" in output
     elif code != 4:
         assert code == 2, output
-        assert f"uses event level {EVENT_LEVEL}, but this node supports only {release.event_level}" in output
+        assert f"uses event level {new_level}, but this node supports only {release.event_level}" in output
         assert "start a newer version" in output
 
 
@@ -109,7 +109,7 @@ def stop_and_audit(cluster):
 
 
 @pytest.mark.parametrize("release", [*OLDER_RELEASES, RELEASED_CODE[-1]], ids=str)
-def test_rolling_upgrade_and_rollback_lose_nothing(cluster, release, old):
+def test_rolling_upgrade_and_rollback_lose_nothing(cluster, release, old, tmp_path):
     a, b, c = cluster.nodes
     founding_levels = [event["Level"] for event in cluster.events_of_type("LevelRaised")]
     # Release 0.1.0 has no history, and at its level a node that received a snapshot cannot copy older rows.
@@ -122,8 +122,9 @@ def test_rolling_upgrade_and_rollback_lose_nothing(cluster, release, old):
     verify_history()
 
     # With the level held, a fully upgraded cluster still allows a rollback.
+    new, new_level = build_above(release.event_level, tmp_path / "next-level")
     for node in (a, b, c):
-        cluster.restart(node, CURRENT, **HOLD)
+        cluster.restart(node, new, **HOLD)
     cluster.lead(c)
     assert [cluster.event_level(node) for node in cluster.nodes] == [release.event_level] * 3
     cluster.restart(c, old)
@@ -131,25 +132,25 @@ def test_rolling_upgrade_and_rollback_lose_nothing(cluster, release, old):
 
     # Without the setting, the last old node holds the level.
     for node in (a, b):
-        cluster.restart(node, CURRENT)
+        cluster.restart(node, new)
     wait_for_schedules(cluster)
     assert cluster.event_level(a) == release.event_level
     assert [event["Level"] for event in cluster.events_of_type("LevelRaised")] == founding_levels
 
-    cluster.restart(c, CURRENT)
-    cluster.wait_for("the new level", lambda: all(cluster.event_level(node) == EVENT_LEVEL for node in cluster.nodes))
+    cluster.restart(c, new)
+    cluster.wait_for("the new level", lambda: all(cluster.event_level(node) == new_level for node in cluster.nodes))
     cluster.verify_progress()
 
     # Now the release refuses to run, and leaves the directory usable.
     c.stop()
     c.start(old)
-    assert_refuses_new_level(c, release)
-    cluster.rejoin(c, CURRENT)
+    assert_refuses_new_level(c, release, new_level)
+    cluster.rejoin(c, new)
     cluster.lead(c)
     verify_history()
 
     stop_and_audit(cluster)
-    assert [event["Level"] for event in cluster.events_of_type("LevelRaised")] == [*founding_levels, EVENT_LEVEL]
+    assert [event["Level"] for event in cluster.events_of_type("LevelRaised")] == [*founding_levels, new_level]
 
 
 @pytest.mark.release_check

@@ -14,8 +14,8 @@ from typing import NamedTuple
 import pytest
 
 from slimjobs.core.version import VERSION
-from tests.support.builds import CURRENT, RELEASED_CODE, extract_release
 from tests.compatibility.releases import RELEASED, Release, differences
+from tests.support.builds import CURRENT, RELEASED_CODE, extract_release
 from tests.timing import HANG_SECONDS
 
 pytestmark = [pytest.mark.slow, pytest.mark.dated]
@@ -32,30 +32,8 @@ class Correction(NamedTuple):
     text: str
 
 
-CORRECTIONS = {
-    "items: run --dry-run --json --items ranges.txt whole": Correction(
-        "lines of text that 0.3.0 accepted were refused as invalid JSON", 0, '{"Args": ["[100,200)"]}'
-    ),
-    "role trigger: diff jobs.json": Correction(
-        "unchanged pools and schedules were called added", 0, "not compared: Pools and Schedules"
-    ),
-    "repeated_work: retry index --failed --dry-run": Correction(
-        "old input was retried over a newer success of its key", 0, "0 runs would be retried"
-    ),
-    "repeated_work: schedule run {moved} --from 2024-03-01 --to 2024-03-01 --dry-run": Correction(
-        "a day that had succeeded before the schedule moved was called missed", 1, "12:15+09:00  unknown"
-    ),
-    "after the outage: status": Correction(
-        "nothing needed attention although the nightly run was skipped", 1, "schedule run nightly/"
-    ),
-    **{
-        f"configurations: check {strict}cron-job.yaml{as_json}": Correction(
-            "a value that kubectl reads as a boolean, and so refuses, passed without a warning", 0, "in quotes"
-        )
-        for strict in ("", "--strict ")
-        for as_json in ("", " --json")
-    },
-}
+CORRECTIONS: dict[str, Correction] = {}
+"""By the name of the step, such as "role trigger: diff jobs.json"."""
 
 NOT_COMPARED = {
     "serve": "it runs until it is stopped, and prints only log messages",

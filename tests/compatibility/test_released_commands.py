@@ -161,7 +161,7 @@ def version(command):
     assert re.fullmatch(r"slimjobs, version \d+\.\d+\S*\n", command.run("--version"))
 
 
-@exercise("audit", "cluster", "log", "pool", "queue", "schedule")
+@exercise("audit", "cluster", "import", "log", "pool", "queue", "schedule")
 def group(command):
     command.run("no-such-command", exit_code=2)
 
@@ -209,6 +209,7 @@ def runner(command, tmp_path):
         "Process",
     ]
     limits += ["--max-stored-output-bytes", "1Mi", "--no-new-privileges", "true", "--pass-proxy-variables", "false"]
+    limits += ["--linger-seconds", 1, "--enforce-resources", "false"]
     logging = ["--log-format", "console", "--log-level", "debug", "--forward-output", "true"]
     with (
         runner_address() as address,
@@ -323,6 +324,15 @@ def result(command, node, tmp_path):
 @exercise("schema")
 def schema(command):
     assert "Configurations" in json.loads(command.run())["properties"]
+
+
+@exercise("import crontab")
+def import_crontab(command):
+    for flags, line in [([], "0 3 * * * echo hello\n"), (["--system"], "0 3 * * * root echo hello\n")]:
+        configuration = command.run(*flags, "-", stdin=line)
+        assert "Command: [/bin/sh, -c, 'echo hello']" in configuration
+        assert "Schedule: '0 3 * * *'" in configuration
+        assert SLIMJOBS.json("check", "-", stdin=configuration)["Valid"]
 
 
 @exercise("diff")
@@ -586,6 +596,8 @@ def explain(command, old_directory, node, signed, indexed):
     assert command.json(OLD_RUN, "--directory", old_directory)["Events"][0]["Type"] == "RunEnqueued"
     assert command.json(SIGNED_RUN, "--archive", signed / "archive")["Job"] == "fail"
     assert command.json(node.trigger("blocked"), "--url", node.url)["Job"] == "blocked"
+    earlier, later = (node.run_to_success("sum") for _ in range(2))
+    assert command.json(later, "--compare", "--url", node.url)["Comparison"]["LastSuccess"]["Id"] == earlier
 
 
 @exercise("replay")

@@ -10,6 +10,7 @@ import pytest
 from tests.compatibility.public_surface import SLIMJOBS, json_lines, wait_for, webhook_receiver
 from tests.compatibility.releases import (
     ARCHIVES,
+    FIFTH_RELEASE,
     FIRST_RELEASE,
     FOURTH_RELEASE,
     RELEASED,
@@ -113,7 +114,7 @@ def test_fixtures_are_unchanged(release):
 
 
 def test_no_release_is_removed():
-    assert {FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE} <= set(RELEASES)
+    assert {FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE} <= set(RELEASES)
     assert {file.stem for file in RELEASED.glob("*.sha256")} == set(map(str, RELEASES))
 
 

@@ -5,9 +5,17 @@ import json
 import pytest
 
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
-from tests.support.builds import FOURTH_CODE, SECOND_CODE, THIRD_CODE, extract_release
+from tests.compatibility.next_level import build_above
 from tests.compatibility.public_surface import SLIMJOBS, Installation, json_lines, wait_for
-from tests.compatibility.releases import FOURTH_RELEASE, SECOND_RELEASE, THIRD_RELEASE, Archive, expectations
+from tests.compatibility.releases import (
+    FIFTH_RELEASE,
+    FOURTH_RELEASE,
+    SECOND_RELEASE,
+    THIRD_RELEASE,
+    Archive,
+    expectations,
+)
+from tests.support.builds import FIFTH_CODE, FOURTH_CODE, SECOND_CODE, THIRD_CODE, extract_release
 
 pytestmark = pytest.mark.slow
 
@@ -44,23 +52,30 @@ def test_history_is_whole_before_and_after_the_level_rises(release, name, expect
 
 @pytest.mark.parametrize(
     ("release", "code"),
-    [(SECOND_RELEASE, SECOND_CODE), (THIRD_RELEASE, THIRD_CODE), (FOURTH_RELEASE, FOURTH_CODE)],
+    [
+        (SECOND_RELEASE, SECOND_CODE),
+        (THIRD_RELEASE, THIRD_CODE),
+        (FOURTH_RELEASE, FOURTH_CODE),
+        (FIFTH_RELEASE, FIFTH_CODE),
+    ],
     ids=str,
 )
-def test_history_survives_a_rollback_and_a_refused_one(release, code, tmp_path):
+def test_history_survives_a_rollback_and_a_refused_one(release, code, tmp_path, tmp_path_factory):
     """A single node has no peer from which it could copy rows that it has lost."""
     archive = Archive(release, "killed.tar.gz")
     expected = release.load("expected.json")["histories"][archive.name]
     root, level = archive.unpack(tmp_path / "data"), code.event_level
     build = extract_release(tmp_path / "released", release=code)
     old = Installation(build.write_script(tmp_path))
+    new_build, new_level = build_above(level, tmp_path / "next-level")
+    new = Installation(new_build.write_script(tmp_path_factory.mktemp("new")))
 
     assert_serves_history(SLIMJOBS, archive, root, expected, level, SlimData__HoldEventLevel="true")
     assert_serves_history(old, archive, root, expected, level)
     build.check_imports(tmp_path / "imports")
-    assert_serves_history(SLIMJOBS, archive, root, expected, EVENT_LEVEL)
+    assert_serves_history(new, archive, root, expected, new_level)
 
     with old.serve(root / archive.nodes[0], SlimData__RetentionDays=36_500) as node:
-        node.process.wait_for_output(f"the cluster uses event level {EVENT_LEVEL}, but this node supports only {level}")
+        node.process.wait_for_output(f"the cluster uses event level {new_level}, but this node supports only {level}")
         assert node.process.popen.wait() == 2
-    assert_serves_history(SLIMJOBS, archive, root, expected, EVENT_LEVEL)
+    assert_serves_history(new, archive, root, expected, new_level)

@@ -13,7 +13,14 @@ import pytest
 from tests.compatibility.openapi_changes import breaking_changes
 from tests.compatibility.openapi_client import ReleasedClient
 from tests.compatibility.public_surface import SLIMJOBS, forbidding_server, json_lines, wait_for
-from tests.compatibility.releases import FIRST_RELEASE, RELEASES, SECOND_RELEASE, THIRD_RELEASE, differences
+from tests.compatibility.releases import (
+    FIRST_RELEASE,
+    FOURTH_RELEASE,
+    RELEASES,
+    SECOND_RELEASE,
+    THIRD_RELEASE,
+    differences,
+)
 from tests.support.api_server import write_kubeconfig
 
 pytestmark = pytest.mark.parametrize("release", RELEASES, ids=str)
@@ -339,6 +346,19 @@ def use_lists_for_audits(client):
     assert page["Cluster"] == client.node.get("/cluster")["ClusterId"]
 
 
+def use_attention_and_comparisons(client):
+    node, stale = client.node, {"consistency": "stale"}
+    assert "hooked" in [entry["Job"] for entry in client.call("GET", "/attention", 200, stale).body]
+    client.call("GET", "/attention", 304, {"If-None-Match": "*"})  # other runs may still change the list
+
+    earlier, later = (node.run_to_success("greet", {"Args": [word]}) for word in ("earlier", "later"))
+    template, run = "/runs/{id}/comparison", {"id": later}
+    compared = client.call("GET", template, 200, run)
+    assert compared.body["LastSuccess"]["Id"] == earlier
+    assert len(compared.body["Differences"]) == 1
+    client.call("GET", template, 304, {**run, **stale, "If-None-Match": compared.headers["ETag"]})
+
+
 @pytest.fixture(scope="module")
 def shared_node(tmp_path_factory):
     """For tests that do not depend on the node's history."""
@@ -385,6 +405,8 @@ def test_every_route_works_with_every_parameter_and_field(release, tmp_path):
             use_hooks_and_retries(client)
             use_stored_output(client)
             use_lists_for_audits(client)
+        if release not in (FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE):
+            use_attention_and_comparisons(client)
     assert client.unused() == set()
 
 

@@ -48,7 +48,7 @@ IRREGULAR_FLAGS = {"SlimData__Name": "--node-name", "SlimData__Port": "--raft-po
 CLIENT_VARIABLES = ("SLIMJOBS_URL", "SLIMJOBS_TOKEN")
 CA_VARIABLE = "SLIMJOBS_CA_FILE"
 JOB_VARIABLES = ("SLIMFAAS_JOB_ID", "SLIMFAAS_JOB_PATH", "SLIMFAAS_SERVICE_OUTPUT")
-CONTEXT_VARIABLES = ("SLIMFAAS_JOB_NAME", "SLIMFAAS_JOB_ATTEMPT", "SLIMFAAS_SCHEDULED_AT")
+CONTEXT_VARIABLES = ("SLIMFAAS_JOB_NAME", "SLIMFAAS_JOB_ATTEMPT", "SLIMFAAS_SCHEDULED_AT", "SLIMFAAS_SCHEDULED_DATE")
 PARENT_VARIABLE = "SLIMFAAS_PARENT_JOB_ID"
 RESULT_VARIABLE = "SLIMFAAS_RESULT_FILE"
 RECEIVER_VARIABLES = ("SLIMFAAS_NOTIFICATION_TEXT", "SLIMFAAS_NOTIFICATION")
@@ -290,6 +290,19 @@ def own_runner(launcher):
         assert_runner_limits(node.wait_until_ready())
 
 
+@scenario("SlimFaas__LingerSeconds", "SlimFaas__EnforceResources")
+def background_processes(launcher):
+    """Enforcement is only shown to be accepted: its effect needs a delegated cgroup."""
+    job = {"Command": ["sh", "-c", "(sleep 6; echo late) &"]}  # by default, it would be killed after 5 s
+    with launcher.serve(
+        SlimFaas__JobsConfiguration=json.dumps({"Configurations": {"detach": job}}),
+        SlimFaas__LingerSeconds=600,
+        SlimFaas__EnforceResources="false",
+    ) as node:
+        run_id = node.wait_until_ready().run_to_success("detach")
+        assert node.get(f"/job/detach/{run_id}/logs") == "late\n"
+
+
 def assert_snapshots_and_removes_old_events(launcher, settings):
     """Retention removes whole segments of 8 MiB, once a snapshot covers them."""
     with launcher.serve(SlimFaas__JobsConfiguration=JOBS, **settings) as node:
@@ -313,15 +326,15 @@ def retention_by_size(launcher):
     assert_snapshots_and_removes_old_events(launcher, settings)
 
 
-@scenario("SlimFaas__Orchestrator", "SlimFaas__Namespace", "SlimFaas__Installation")
+@scenario("SlimFaas__Orchestrator", "SlimFaas__Namespace", "SlimFaas__Installation", "SlimFaas__GatePods")
 def kubernetes(launcher):
-    """The installation is only shown to be accepted: its effect is a label of Jobs, which this server refuses."""
+    """The installation and the gates are only shown to be accepted: they change Jobs, which this server refuses."""
     with forbidding_server() as (url, requests):
         environment = {"KUBECONFIG": write_kubeconfig(launcher.root / "kubeconfig", url)}
         with launcher.serve("process", environment, SlimFaas__Orchestrator="Process") as node:
             node.wait_until_ready()
         assert requests == []
-        settings = {"SlimFaas__Namespace": "mine", "SlimFaas__Installation": "ours"}
+        settings = {"SlimFaas__Namespace": "mine", "SlimFaas__Installation": "ours", "SlimFaas__GatePods": "true"}
         with launcher.serve("kubernetes", environment, SlimFaas__Orchestrator="Kubernetes", **settings):
             wait_for(lambda: any("/namespaces/mine/jobs" in path for path, _ in requests), "a list of Jobs")
 
@@ -451,7 +464,7 @@ def test_jobs_get_their_context_variables(tmp_path):
         schedule = node.wait_until_ready().request("POST", "/job-schedules/first", {"Schedule": "@yearly"}).body["Id"]
         parent = node.request("POST", f"/job-schedules/first/{schedule}/run?for=2024-01-01").body["Id"]
         [child] = wait_for(lambda: node.get("/job/second?status=Succeeded"), "the follow-up")
-        assert node.get(f"/job/first/{parent}/logs") == "first\n1\n2024-01-01T00:00:00Z\n"
+        assert node.get(f"/job/first/{parent}/logs") == "first\n1\n2024-01-01T00:00:00Z\n2024-01-01\n"
         assert node.get(f"/job/second/{child['Id']}/logs") == f"{parent}\n"
 
 

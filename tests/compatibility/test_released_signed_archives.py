@@ -15,11 +15,11 @@ from slimjobs.core.audit.archive.stores import DirectoryStore
 from slimjobs.core.audit.archive.view import open_view
 from slimjobs.deploy.cli.sources.event_log import state_at
 from slimjobs.projections.snapshot import snapshot_frames
-from tests.support.builds import THIRD_CODE, extract_release
 from tests.compatibility.public_surface import SLIMJOBS, Installation
 from tests.compatibility.releases import Archive, differences, expectations
 from tests.core.audit.archive.support.archives import files_of
 from tests.core.audit.archive.support.indexes import assert_same_history
+from tests.support.builds import THIRD_CODE, extract_release
 
 pytestmark = [pytest.mark.slow, pytest.mark.parametrize(("release", "name", "expected"), expectations("signed"))]
 
@@ -76,8 +76,9 @@ def test_index_changes_neither_archive_nor_answers(release, name, expected, tmp_
 
     assert files_of(folder / "archive") == before
     verified = released_command.json("audit", "verify", store.location, "--key", folder / "test-only.key.pub")
-    [released] = expected["verify"]  # the command is that of 0.3.0, which knows no index
-    assert differences({key: value for key, value in released.items() if key != "Index"}, verified) == []
+    [released] = expected["verify"]
+    later_keys = {"Index", "GapTimes"}  # the command is that of 0.3.0
+    assert differences({key: value for key, value in released.items() if key not in later_keys}, verified) == []
     with open_view(store, index, key.verifiers) as view:
         assert view.indexed_parts == verified["Parts"]
         assert_same_history(view, store, tmp_path, 20)

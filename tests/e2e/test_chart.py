@@ -429,7 +429,10 @@ def test_own_labels_replace_recommended_ones() -> None:
 
 @pytest.mark.parametrize(
     ("commit", "values"),
-    [("32f4a49", {}), *((commit, {"archive": CHOSEN["archive"]}) for commit in ("9c22740", "3eea37c", "9fd1c5c"))],
+    [
+        ("32f4a49", {}),
+        *((commit, {"archive": CHOSEN["archive"]}) for commit in ("9c22740", "3eea37c", "9fd1c5c", "a559167")),
+    ],
 )
 def test_released_installation_can_be_upgraded(
     admin: AdminApi, tmp_path: Path, commit: str, values: Mapping[str, Any]

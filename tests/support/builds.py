@@ -38,7 +38,8 @@ FIRST_CODE = ReleasedCode("0.1.0", "32f4a497548504f8491ced9a75843e6346870b0b", 1
 SECOND_CODE = ReleasedCode("0.2.0.dev0", "9c22740f737e30934c028210f9dadfcef86bc2e0", 2)
 THIRD_CODE = ReleasedCode("0.3.0", "3eea37c4154669fe808ad69ca24f38fd8df1e8a5", 3)
 FOURTH_CODE = ReleasedCode("0.4.0", "9fd1c5c66e77bd813f1d6f6b39ea1d6e250d0682", 4)
-RELEASED_CODE = (FIRST_CODE, SECOND_CODE, THIRD_CODE, FOURTH_CODE)
+FIFTH_CODE = ReleasedCode("0.5.0", "a559167e06ff9abb1f8b137d4e9acbd3105a1dd3", 5)
+RELEASED_CODE = (FIRST_CODE, SECOND_CODE, THIRD_CODE, FOURTH_CODE, FIFTH_CODE)
 
 # `slimjobs` is a namespace package, so an editable install adds the working tree to every process. The launcher limits
 # the package to one tree, and at exit lists the files that were really imported.

@@ -7,10 +7,10 @@ import time
 
 import pytest
 
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from tests.e2e.kubelet.support.cluster import RealCluster
 from tests.e2e.kubelet.support.images import RELEASED_NODE, released_tree
 from tests.e2e.kubelet.support.installation import eventually
-from tests.e2e.kubelet.support.judge import AFTER_DELETE
 from tests.e2e.kubelet.support.scene import new_scene
 from tests.e2e.kubelet.support.workload import chart_values
 
@@ -135,14 +135,12 @@ def test_release_is_upgraded(cluster, tmp_path):
     with new_scene(cluster, tmp_path, {}, chart=chart, node_image=RELEASED_NODE) as scene:
         with scene.workload.running():
             runs = scene.start_long_runs(scene.machine_of_leader())
-            old, level = scene.nodes.pods(), scene.workload.get("/cluster")["EventLevel"]
+            old = scene.nodes.pods()
             scene.nodes.upgrade_chart(**chart_values(scene.ledger))
             scene.nodes.until_ready(3, without=old)
-            deleted_before = scene.ledger.notes("deleted")
-            eventually(lambda: scene.workload.get("/cluster")["EventLevel"] > level, "the event level rises")
+            eventually(
+                lambda: scene.workload.get("/cluster")["EventLevel"] == EVENT_LEVEL, "this version's event level"
+            )
             assert scene.finish(runs) == UNDISTURBED
-        violations = scene.violations()
-        # The old release acknowledges a deletion although a kubelet is about to start the pod.
-        assert [each for each in violations.pop(AFTER_DELETE, ()) if each.run not in deleted_before] == []
-        assert violations == {}
+        assert scene.violations() == {}
         assert [row for row in scene.workload.runs() if row["Status"] == "Failed"] == []

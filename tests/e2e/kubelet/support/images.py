@@ -20,7 +20,7 @@ PAUSE: Final = "localhost/pause:1"
 FIBONACCI: Final = "localhost/fibonacci-batch:1"
 NODE: Final = "localhost/slimjobs:test"
 RELEASED_NODE: Final = "localhost/slimjobs:released"
-RELEASE: Final = "9fd1c5c"
+RELEASE: Final = "a559167"
 """The commit of the release from which the tests upgrade."""
 ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
 

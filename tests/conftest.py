@@ -12,8 +12,9 @@ import pytest
 import structlog
 from hypothesis import HealthCheck, settings
 
-from tests.scheduling import FIRST, FORKING, is_listed, position
-from tests.support import forking
+from slimjobs.client import Client
+from tests.scheduling import FIRST, position
+from tests.support import forking, stall
 from tests.timing import run_with_idle_clock
 
 E2E = Path(__file__).parent / "e2e"
@@ -33,6 +34,16 @@ settings.load_profile("untimed")
 
 # By default, rich draws each logged traceback with its local variables, which takes over a second.
 structlog.dev.ConsoleRenderer.get_active().exception_formatter = structlog.dev.plain_traceback
+
+
+def pytest_addoption(parser):
+    parser.addoption("--stall", action="store_true", help="delay log messages and pause after waits, to find races")
+
+
+def pytest_configure(config):
+    stall.is_enabled = config.getoption("--stall")
+    if stall.is_enabled:
+        Client.wait = stall.pause_after()(Client.wait)
 
 
 @pytest.hookimpl(wrapper=True)
@@ -64,7 +75,8 @@ def pytest_collection_modifyitems(config, items):
 
 @pytest.hookimpl(tryfirst=True)  # before the test's fixtures
 def pytest_runtest_setup(item):
-    forking.is_enabled = is_listed(item.path, FORKING)
+    forking.is_enabled = not item.get_closest_marker("real_start")
+    stall.begin_test()
 
 
 @pytest.fixture(scope="session", autouse=True)

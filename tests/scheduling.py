@@ -1,4 +1,4 @@
-"""Which test files start first, which never run together, and which fork their processes. Paths are below tests/."""
+"""Which test files start first, and which never run together. Paths are below tests/."""
 
 from fnmatch import fnmatch
 from functools import cache
@@ -33,29 +33,6 @@ FIRST = (
     "deploy/demo/*",
 )
 """Long files. If one of them started late, the other workers would be idle at the end."""
-
-FORKING = (
-    "client/*",
-    "compatibility/test_backups_at_held_levels.py",
-    "compatibility/test_held_level.py",
-    "compatibility/test_released_data.py",
-    "compatibility/test_released_history.py",
-    "compatibility/test_released_signed_archives.py",
-    "deploy/cli/*",
-    "deploy/server/test_audit_trail.py",
-    "deploy/server/test_cancel.py",
-    "deploy/server/test_copied_directory.py",
-    "deploy/server/test_dependencies.py",
-    "deploy/server/test_interrupted_jobs.py",
-    "deploy/server/test_run_warnings.py",
-    "deploy/server/test_service_meshes.py",
-    "deploy/server/test_stored_output.py",
-    "e2e/dashboard/*",
-    "e2e/linearizability/*",
-    "e2e/test_faults.py",
-    "testing/test_real_node.py",
-)
-"""Their nodes and commands skip the imports. support/forking.py says which tests must not be listed."""
 
 
 @cache

@@ -10,7 +10,7 @@ from tests.support.clocks import shifted_clock
 from tests.support.nodes import node, slimjobs
 from tests.support.processes import alive
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.real_start]
 
 YEAR_SECONDS = 365 * 86_400
 

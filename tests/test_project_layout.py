@@ -48,7 +48,7 @@ def files() -> Iterator[Path]:
 
 
 def test_scheduling_names_existing_files() -> None:
-    assert [each for each in (*scheduling.FIRST, *scheduling.FORKING) if not any(scheduling.TESTS.glob(each))] == []
+    assert [each for each in scheduling.FIRST if not any(scheduling.TESTS.glob(each))] == []
 
 
 @pytest.mark.parametrize("root", ROOTS)

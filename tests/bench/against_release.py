@@ -22,8 +22,8 @@ from tests.bench.contenders import in_rounds, ratio
 from tests.bench.served import served_node
 from tests.bench.table import Row, at_least, print_table
 from tests.bench.three_nodes import HOST
-from tests.support.builds import CURRENT, FIRST_CODE, Build, extract_release
 from tests.core.node.history.support.month import RECORDS_PER_RUN, write_month
+from tests.support.builds import CURRENT, FIRST_CODE, Build, extract_release
 from tests.support.nodes import SLIMJOBS
 
 TITLE: Final = f"Beside release {FIRST_CODE.version}"

@@ -25,7 +25,7 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 
 import trio
 
-from tests.support.processes import free_ports
+from tests.support.ports import free_ports
 
 HOST: Final = "127.0.0.1"
 REQUEST: Final = bytes(250)

@@ -19,7 +19,7 @@ from tests.bench.contenders import PAGE_SIZE, PARALLEL_RUNS, PAYLOAD_BYTES, Lead
 from tests.bench.loopback_only import require_loopback_only
 from tests.bench.wrk import HOST, KEY, HttpRequest, LoadError
 from tests.cluster.components import Component
-from tests.support.processes import free_ports
+from tests.support.ports import free_ports
 
 DISPATCH: Final = json.dumps({"Payload": base64.b64encode(b"x" * PAYLOAD_BYTES).decode()})
 TASK_MIB: Final = 128

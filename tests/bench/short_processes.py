@@ -20,9 +20,9 @@ from typing import Final, NamedTuple
 from tests.bench.contenders import in_rounds, ratio
 from tests.bench.cpu_time import children_seconds
 from tests.bench.table import Row, at_least
-from tests.support.builds import CURRENT, FOURTH_CODE, REPOSITORY, extract_release
 from tests.e2e.host.support.guest import PROGRAMS, Guest, booted
 from tests.e2e.host.support.host import install_package, until
+from tests.support.builds import CURRENT, FOURTH_CODE, REPOSITORY, extract_release
 from tests.support.nodes import Node, configuration
 
 PARALLEL: Final = 8

@@ -14,7 +14,8 @@ from typing import Final
 
 from tests.support.http_requests import Response, try_request
 from tests.support.nodes import SLIMJOBS
-from tests.support.processes import Process, environment, free_ports, until
+from tests.support.ports import free_ports
+from tests.support.processes import Process, environment, until
 
 JOB: Final = "bench"
 ELECTION_MS: Final = 1000

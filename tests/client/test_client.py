@@ -38,7 +38,8 @@ from slimjobs.core.decide.runs.idempotency import SHORT_KEY_LIFETIME_MS
 from tests.client.support.relay import BAD_GATEWAY, PASS, cut_after, foreign, problem, refuse_with, relay, replace_with
 from tests.support.documents import blocks, table
 from tests.support.nodes import node
-from tests.support.processes import free_ports, until
+from tests.support.ports import free_ports
+from tests.support.processes import until
 from tests.timing import HANG_SECONDS
 
 PAGE = "docs/reference/python-client.md"

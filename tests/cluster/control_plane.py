@@ -25,7 +25,7 @@ from typing import Any, Final, NamedTuple
 from tests.cluster.api import AdminApi, on_loopback
 from tests.cluster.binary import built
 from tests.cluster.components import Component
-from tests.support.processes import WORKER, WORKERS, free_ports
+from tests.support.ports import free_ports, loopback_subnet
 
 IMAGES: Final = Path(__file__).parent / "images.json"
 # Long requests, such as watches, are logged when they begin. Only requests of service accounts are logged.
@@ -203,7 +203,7 @@ def commands(layout: Layout) -> Mapping[str, list[str]]:
     for number in range(layout.nodes):
         name, logs = f"node-{number}", str(layout.directory / f"pods-{number}")
         command[name] = ["node", *administrator, "--name", name, "--logs", logs, "--images", str(layout.images)]
-        command[name] += ["--subnet", str(1 + number * WORKERS + WORKER)]  # pods of other workers use the same ports
+        command[name] += ["--subnet", str(loopback_subnet(number))]
     return command
 
 

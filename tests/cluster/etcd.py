@@ -10,7 +10,8 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from tests.cluster.components import START_SECONDS, Component
-from tests.support.processes import free_ports, until
+from tests.support.ports import free_ports
+from tests.support.processes import until
 
 HEARTBEAT_MS: Final = 100
 ELECTION_MS: Final = 1000

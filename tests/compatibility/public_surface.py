@@ -19,7 +19,8 @@ from tests.support import forking
 from tests.support.clocks import shifted_clock
 from tests.support.http_requests import request
 from tests.support.mock_server import MockHandler, MockServer
-from tests.support.processes import Process, free_port, free_ports, until
+from tests.support.ports import free_port, free_ports
+from tests.support.processes import Process, until
 
 TIMEOUT_SECONDS = 60
 POLL_SECONDS = 0.05

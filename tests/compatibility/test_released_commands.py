@@ -26,7 +26,7 @@ from tests.compatibility.releases import (
     differences,
 )
 from tests.compatibility.runner_limits import RUNNER_JOBS, assert_runner_limits
-from tests.support.processes import free_ports
+from tests.support.ports import free_ports
 
 pytestmark = pytest.mark.slow
 

@@ -25,7 +25,8 @@ from tests.compatibility.releases import FIRST_RELEASE, RELEASES, Archive
 from tests.compatibility.runner_limits import RUNNER_JOBS, assert_runner_limits
 from tests.support.api_server import write_kubeconfig
 from tests.support.clocks import shifted_clock
-from tests.support.processes import free_ports, paused
+from tests.support.ports import free_ports
+from tests.support.processes import paused
 
 JOBS = json.dumps({"Configurations": {"blocked": {"Command": ["true"], "DependsOn": ["absent"]}}})
 # The label of each limit in `slimfaas_jobs_limit`, and a value that is not its default.

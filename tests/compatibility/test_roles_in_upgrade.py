@@ -3,8 +3,8 @@
 import pytest
 
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
-from tests.support.builds import CURRENT, SECOND_CODE, extract_release
 from tests.compatibility.mixed_versions.cluster import Cluster
+from tests.support.builds import CURRENT, SECOND_CODE, extract_release
 
 pytestmark = pytest.mark.slow
 

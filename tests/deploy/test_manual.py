@@ -17,7 +17,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.documents import REPOSITORY, blocks
-from tests.support.processes import environment, free_ports
+from tests.support.ports import free_ports
+from tests.support.processes import environment
 from tests.support.transcripts import Transcript, saved_files
 from tests.timing import HANG_SECONDS
 

@@ -24,7 +24,8 @@ from tests.compatibility.public_surface import SLIMJOBS
 from tests.compatibility.releases import Archive, expectations
 from tests.core.audit.archive.support.archives import KEY, MemoryLog, archive, lines_of, prove, read_records, run_id
 from tests.core.audit.archive.support.s3_mock import use_only_endpoint
-from tests.support.processes import Process, free_ports
+from tests.support.ports import free_ports
+from tests.support.processes import Process
 
 WEED = Path(sys.prefix, "s3/bin/weed")  # `make e2e` installs it
 ACCESS_KEY, SECRET_KEY = "archiver", "only-for-this-test"

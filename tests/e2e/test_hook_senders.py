@@ -21,7 +21,8 @@ from tests.support.documents import blocks
 from tests.support.hook_senders import SECRET
 from tests.support.http_requests import request, try_request
 from tests.support.nodes import node
-from tests.support.processes import Process, free_ports, until
+from tests.support.ports import free_ports
+from tests.support.processes import Process, until
 from tests.timing import HANG_SECONDS
 
 pytestmark = pytest.mark.release_check

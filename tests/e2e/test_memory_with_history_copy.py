@@ -9,7 +9,8 @@ from slimjobs.core.node.history.store.schema import STORE_NAME, open_for_reading
 from tests.core.node.history.support.month import JOBS, NODE, write_month
 from tests.e2e.support.cgroups import POD_MIB, memory_group
 from tests.support.nodes import SLIMJOBS, Node, configuration
-from tests.support.processes import free_ports, until
+from tests.support.ports import free_ports
+from tests.support.processes import until
 from tests.timing import HANG_SECONDS
 
 RUNS = 100_000

@@ -1,23 +1,24 @@
-"""Source trees to run as processes: releases from git history, the working tree, and patched copies of it.
+"""The code that a node or a command runs: the working tree, a release from git history, or a patched copy.
 
-All of them use the interpreter and the libraries of the test run.
+Source trees use the interpreter and the libraries of the test run.
 """
 
 import ast
 import fcntl
 import io
-import os
 import shlex
 import shutil
 import subprocess
 import sys
 import zipfile
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import pytest
 
+from tests.support import forking
 from tests.support.processes import environment
+from tests.timing import HANG_SECONDS
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 
@@ -41,20 +42,29 @@ FOURTH_CODE = ReleasedCode("0.4.0", "9fd1c5c66e77bd813f1d6f6b39ea1d6e250d0682", 
 FIFTH_CODE = ReleasedCode("0.5.0", "a559167e06ff9abb1f8b137d4e9acbd3105a1dd3", 5)
 RELEASED_CODE = (FIRST_CODE, SECOND_CODE, THIRD_CODE, FOURTH_CODE, FIFTH_CODE)
 
-# `slimjobs` is a namespace package, so an editable install adds the working tree to every process. The launcher limits
-# the package to one tree, and at exit lists the files that were really imported.
-LAUNCHER = """
-import atexit, pathlib, sys
-import slimjobs
+# `slimjobs` is a namespace package, so an editable install adds the working tree to every process. This program limits
+# the package to one tree. At exit, it fails if it has imported a file of another.
+FROM_TREE = """
+import atexit, os, pathlib, sys
 
-tree, report = map(pathlib.Path, sys.argv[1:3])
-sys.argv[:3] = ["slimjobs"]
-slimjobs.__path__ = [str(portion) for portion in tree.glob("*/slimjobs")]
+tree = pathlib.Path(sys.argv[1])
+sys.argv[:2] = ["slimjobs"]
+sys.path[:0] = roots = [str(portion.parent) for portion in tree.glob("*/slimjobs")]
+os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, [*roots, os.environ.get("PYTHONPATH")]))
+os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+sys.dont_write_bytecode = False
+
+import slimjobs
+slimjobs.__path__ = [f"{root}/slimjobs" for root in roots]
 
 @atexit.register
-def report_imports():
+def check_imports():
     modules = [module for name, module in list(sys.modules.items()) if name.startswith("slimjobs.")]
-    report.write_text("\\n".join(module.__file__ for module in modules if getattr(module, "__file__", None)))
+    files = [module.__file__ for module in modules if getattr(module, "__file__", None)]
+    foreign = [file for file in files if not file.startswith(f"{tree}/")]
+    if foreign or not files:
+        os.write(2, f"imported slimjobs from outside {tree}: {foreign}\\n".encode())
+        os._exit(99)
 
 from slimjobs.deploy.entry import main
 main()
@@ -63,40 +73,40 @@ main()
 
 @dataclass(frozen=True)
 class Build:
-    """A source tree with the import roots of the repository."""
+    """`program` is the command line that stands for `slimjobs`. `tree` has its source, if it runs from one."""
 
     name: str
-    tree: Path
+    program: tuple
+    tree: Path | None = None
 
-    def command(self, import_report, *arguments):
-        """The command line of `slimjobs`. Unless it is killed, it lists its source files in `import_report`."""
-        return [sys.executable, "-P", "-c", LAUNCHER, str(self.tree), str(import_report), *arguments]
+    def under(self, *prefix):
+        """The same code, run by another command such as `nsenter` or `prlimit`."""
+        return replace(self, program=(*prefix, *self.program))
 
-    def environment(self, settings):
-        """An environment in which only these settings configure the service, and bytecode is cached."""
-        inherited = environment({})
-        inherited.pop("PYTHONDONTWRITEBYTECODE", None)
-        roots = [str(portion.parent) for portion in self.tree.glob("*/slimjobs")]
-        return inherited | {"PYTHONPATH": os.pathsep.join(roots)} | settings
+    def run(self, *arguments, stdin="", timeout=HANG_SECONDS, **settings):
+        """Run a command, and capture its output. The settings are variables of its environment."""
+        command = [*self.program, *map(str, arguments)]
+        return forking.run(command, env=environment(settings), stdin=stdin, timeout=timeout)
 
     def write_script(self, directory):
-        """Write a `slimjobs` command into this directory, and return that. Its import report is the file `imports`."""
+        """Write a `slimjobs` command into this directory, and return the directory."""
         script = directory / "slimjobs"
-        roots = self.environment({})["PYTHONPATH"]
-        command = shlex.join(["env", f"PYTHONPATH={roots}", *self.command(directory / "imports")])
-        script.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
+        script.write_text(f'#!/bin/sh\nexec {shlex.join(self.program)} "$@"\n')
         script.chmod(0o755)
         return directory
 
-    def check_imports(self, import_report):
-        """Assert that a process that has exited imported slimjobs from this tree only."""
-        files = [Path(line) for line in import_report.read_text().splitlines()]
-        assert files, f"the {self.name} process reported no imports"
-        foreign = [file for file in files if not file.is_relative_to(self.tree)]
-        assert not foreign, f"the {self.name} process imported code from outside {self.tree}: {foreign}"
+
+CURRENT = Build("current", forking.SLIMJOBS, REPOSITORY)
 
 
-CURRENT = Build("current", REPOSITORY)
+def patched(code):
+    """The working tree, in a new interpreter that first runs this Python code."""
+    return Build("patched", (sys.executable, "-c", f"{code}\n{forking.MAIN}"))
+
+
+def from_tree(name, tree):
+    """The code in a tree with the import roots of the repository. Its bytecode is cached."""
+    return Build(name, (sys.executable, "-P", "-c", FROM_TREE, str(tree)), tree)
 
 
 def extract_release(tree, *more_paths, release=FIRST_CODE):
@@ -106,7 +116,7 @@ def extract_release(tree, *more_paths, release=FIRST_CODE):
         (tree / root.name).symlink_to(root)
     if more_paths:
         _extract(release, tree, *more_paths)
-    return Build("released", tree)
+    return from_tree("released", tree)
 
 
 def _shared_source(release):
@@ -160,7 +170,7 @@ def copy_with_priority_field(tree, *, gated):
         imports = [] if gate_path == path else [f"from {module} import EVENT_LEVEL, added"]
         lines[start:start] = [*imports, f'@added(EVENT_LEVEL, "{name}")']
     path.write_text("\n".join(lines) + "\n")
-    return Build("gated" if gated else "ungated", tree)
+    return from_tree("gated" if gated else "ungated", tree)
 
 
 def _find_top_level(tree, kind, name):

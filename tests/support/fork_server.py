@@ -13,7 +13,6 @@ import socket
 import sys
 import time
 
-from slimjobs.deploy import entry
 from slimjobs.deploy.cli.main import slimjobs
 from slimjobs.http.lean_imports import import_web_framework
 
@@ -67,7 +66,7 @@ def main():
     import_everything()
     channel, *streams = fork_for_each_request()
     with open(channel, "rb") as lines:
-        arguments, variables, directory = json.loads(lines.readline())
+        (code, *arguments), variables, directory = json.loads(lines.readline())
         fork_and_report(channel, streams)
     take_streams(streams)
     os.chdir(directory)
@@ -75,7 +74,7 @@ def main():
     os.environ.update(variables)
     time.tzset()
     sys.argv = ["slimjobs", *arguments]
-    entry.main()
+    exec(code, {"__name__": "__main__"})
 
 
 if __name__ == "__main__":

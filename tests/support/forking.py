@@ -1,11 +1,12 @@
 """Starts `slimjobs` by forking a process that has already imported it. Imports are most of the cost of a start.
 
 A forked process has its own arguments, environment, directory, streams, signals and exit code. It shares its modules,
-its hash seed and the prefix of its request ids with the others, and has the server's resource limits and command line.
-So tests of imports, memory, limits or determinism must not use it. `FORKING` in tests/scheduling.py lists its users.
+its hash seed and the prefix of its request ids with others, and has the server's resource limits and command line. So
+tests of start-up, imports, memory, limits and packaging are marked `real_start`. Benchmarks never fork.
 """
 
 import atexit
+import itertools
 import json
 import os
 import signal
@@ -19,18 +20,37 @@ from contextlib import ExitStack, suppress
 from functools import cache
 from pathlib import Path
 
-SLIMJOBS = (sys.executable, "-c", "from slimjobs.deploy.entry import main; main()")
+MAIN = "from slimjobs.deploy.entry import main; main()"
+SLIMJOBS = (sys.executable, "-c", MAIN)
 SCRIPT = (os.path.join(sysconfig.get_path("scripts"), "slimjobs"),)
 STARTUP_VARIABLES = ("PYTHON", "LANG", "LC_", "LD_", "MALLOC_", "DATEFUDGE")
 """Prefixes of the variables that are read when the interpreter starts. Each set of values gets its own server."""
 
+SERVER = Path(__file__).with_name("fork_server.py")
+
 is_enabled = False
+
+_code_by_program = {SLIMJOBS: MAIN, SCRIPT: MAIN}
+_server_numbers = itertools.cycle(range(3))
+"""The nodes of a cluster come from different servers. With one hash seed, they would agree on the order of a set."""
+
+
+def forkable(code):
+    """The command that runs this Python code. The code must also work if slimjobs is already imported."""
+    _code_by_program[program := (sys.executable, "-c", code)] = code
+    return program
+
+
+def is_forked(pid):
+    return os.fsencode(SERVER) in Path(f"/proc/{pid}/cmdline").read_bytes()
 
 
 def popen(command, **options):
     """Like `subprocess.Popen`. While forking is enabled, the working tree's `slimjobs` is forked."""
-    arguments = _forkable_arguments(command)
-    return subprocess.Popen(command, **options) if arguments is None else ForkedProcess(arguments, **options)
+    is_supported = options["stdin"] == subprocess.DEVNULL and options.keys() <= ForkedProcess.OPTIONS
+    if is_supported and (arguments := _forkable_arguments(command)):
+        return ForkedProcess(arguments, next(_server_numbers), **options)
+    return subprocess.Popen(command, **options)
 
 
 def run(command, *, env, stdin, timeout):
@@ -43,7 +63,7 @@ def run(command, *, env, stdin, timeout):
         tempfile.TemporaryFile("w+", encoding="utf-8") as stdout,
         tempfile.TemporaryFile("w+", encoding="utf-8") as stderr,
     ):
-        process = ForkedProcess(arguments, env=env, stdout=stdout, stderr=stderr)
+        process = ForkedProcess(arguments, 0, env=env, stdout=stdout, stderr=stderr)
         try:
             process.wait(timeout)
         finally:
@@ -55,27 +75,35 @@ def run(command, *, env, stdin, timeout):
 
 
 def _forkable_arguments(command):
+    """The Python code of a command and its arguments, or None if it needs a real start."""
     words = tuple(map(str, command))
-    return next((words[len(each) :] for each in (SLIMJOBS, SCRIPT) if is_enabled and words[: len(each)] == each), None)
+    for program, code in _code_by_program.items():
+        if is_enabled and words[: len(program)] == program:
+            return code, *words[len(program) :]
+    return None
 
 
 class ForkedProcess:
     """The part of `subprocess.Popen` that the harnesses use. Its stdin is empty, and only stderr can be a pipe."""
 
-    def __init__(self, arguments, *, env, stdout, stderr, stdin=subprocess.DEVNULL, cwd=".", text=False):
+    OPTIONS = frozenset(("env", "cwd", "stdin", "stdout", "stderr"))
+
+    def __init__(self, arguments, server_number, *, stdout, stderr, stdin=subprocess.DEVNULL, env=os.environ, cwd="."):
         assert stdin == subprocess.DEVNULL
         self.args = arguments
         self.stdin = self.stderr = self.returncode = None
-        server = _server(frozenset(each for each in env.items() if each[0].startswith(STARTUP_VARIABLES)))
+        server = _server(
+            frozenset(each for each in env.items() if each[0].startswith(STARTUP_VARIABLES)), server_number
+        )
         self._channel, channel = socket.socketpair()
         with channel, open(os.devnull) as empty, ExitStack() as stack:
             if stderr == subprocess.PIPE:
                 reading, writing = os.pipe()
-                self.stderr = os.fdopen(reading, "r" if text else "rb")
+                self.stderr = os.fdopen(reading, "rb")
                 stderr = stack.enter_context(os.fdopen(writing, "wb"))
             files = channel, empty, stdout or sys.__stdout__, stderr or sys.__stderr__
             socket.send_fds(server, [b"\n"], [file.fileno() for file in files])
-        self._channel.sendall(json.dumps([arguments, env, os.path.abspath(cwd)], default=os.fspath).encode() + b"\n")
+        self._channel.sendall(json.dumps([arguments, dict(env), os.path.abspath(cwd)], default=str).encode() + b"\n")
         self.pid = self._receive()
         self._waiter = threading.Thread(target=self._receive_exit_code, daemon=True)
         self._waiter.start()
@@ -108,11 +136,11 @@ class ForkedProcess:
 
 
 @cache
-def _server(variables):
+def _server(variables, _number):
     """The socket of a server with these variables, which runs as long as this process."""
     ours, theirs = socket.socketpair()
     with theirs:
-        command = [sys.executable, "-P", Path(__file__).with_name("fork_server.py")]
+        command = [sys.executable, "-P", SERVER]
         server = subprocess.Popen(command, stdin=theirs, env=dict(variables))
     atexit.register(server.wait)
     atexit.register(ours.close)

@@ -5,7 +5,7 @@ import json
 from contextlib import closing
 from dataclasses import dataclass, field
 
-from tests.support.processes import LOOPBACK
+from tests.support.ports import LOOPBACK
 from tests.timing import HANG_SECONDS
 
 

@@ -11,7 +11,7 @@ import enum
 import socket
 import struct
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
 from itertools import permutations
 from types import TracebackType
@@ -19,9 +19,10 @@ from typing import Final, TypeVar
 
 import trio
 
+from tests.support.ports import LOOPBACK, free_port
+
 R = TypeVar("R")
 
-LOOPBACK: Final = "127.0.0.1"
 CHUNK: Final = 65536
 TIMEOUT_SECONDS: Final = 10.0
 RESET: Final = struct.pack("ii", 1, 0)
@@ -154,10 +155,9 @@ class Network:
     Connections arrive there from the address `source`.
     """
 
-    def __init__(self, ports: dict[str, int], proxies: Sequence[int], source: str = LOOPBACK) -> None:
+    def __init__(self, ports: dict[str, int], source: str = LOOPBACK) -> None:
         self._source = source
-        pairs = list(permutations(ports, 2))
-        self._ports, self._pairs = ports, dict(zip(pairs, proxies, strict=True))
+        self._ports, self._pairs = ports, {pair: free_port() for pair in permutations(ports, 2)}
         self._started = threading.Event()
         self._thread = threading.Thread(target=trio.run, args=(self._run,), daemon=True)
 

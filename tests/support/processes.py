@@ -1,59 +1,31 @@
-"""Starts, watches and stops processes, and picks their ports.
-
-The release tests use this module, so it imports nothing of the product.
-"""
+"""Starts, watches and stops processes."""
 
 from __future__ import annotations
 
-import itertools
 import os
-import random
 import shutil
 import signal
-import socket
 import subprocess
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from signal import SIGTERM
 from typing import Any, Final, Self
 
-from tests.support import forking
+from tests.support import forking, stall
 from tests.timing import HANG_SECONDS, within
 
-LOOPBACK: Final = "127.0.0.1"
-PORTS: Final = range(15_000, 32_000)
-"""Below the ports that the kernel assigns, so that no outgoing connection takes one while its server is down."""
-WORKER: Final = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
-WORKERS: Final = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
 SETTING_PREFIXES: Final = ("slimfaas__", "slimdata__", "slimjobs", "kube")
 
 
-def _candidate_ports() -> Iterator[int]:
-    """A port stays free until its server has started. So each worker of pytest has its own, and takes them in turn."""
-    ports = PORTS[WORKER::WORKERS]
-    return itertools.cycle(random.SystemRandom().sample(ports, len(ports)))
-
-
-_CANDIDATE_PORTS: Final = _candidate_ports()
-
-
-def free_ports(count: int) -> list[int]:
-    ports: list[int] = []
-    while len(ports) < count:
-        with socket.socket() as probe, suppress(OSError):
-            probe.bind((LOOPBACK, port := next(_CANDIDATE_PORTS)))
-            ports.append(port)
-    return ports
-
-
-def free_port() -> int:
-    return free_ports(1)[0]
-
-
+@stall.pause_after()
 def until(probe: Callable[[], Any], description: str, seconds: float = HANG_SECONDS, pause: float = 0.01) -> Any:
     """Poll until `probe` returns something true, and return that. Fail if it does not within this time."""
+    return _poll(probe, description, seconds, pause)
+
+
+def _poll(probe: Callable[[], Any], description: str, seconds: float = HANG_SECONDS, pause: float = 0.01) -> Any:
     deadline = time.monotonic() + seconds
     while not (result := probe()):
         assert time.monotonic() < deadline, f"not within {seconds} s: {description}"
@@ -84,12 +56,16 @@ class Process:
         return self if self.popen else self.start()
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        self.kill()
         if error is not None:
             self._explain(error)
+        self.kill()
 
     def _explain(self, error: BaseException) -> None:
-        error.add_note(f"last output of {self.log or self.command[-1]}:\n{self.output[-2000:]}")
+        if (note := self._describe()) not in getattr(error, "__notes__", ()):
+            error.add_note(note)
+
+    def _describe(self) -> str:
+        return f"last output of {self.log or self.command[-1]}:\n{self._read_log()[-2000:]}"
 
     @property
     def pid(self) -> int:
@@ -101,7 +77,16 @@ class Process:
 
     @property
     def output(self) -> str:
-        return self.log.read_text(errors="replace") if self.log else ""
+        """All that it has written, once it has ended."""
+        self._require_exit()
+        return self._read_log()
+
+    def _require_exit(self) -> None:
+        assert not self.is_running, "its last lines may be under way: use expect_log(), or stop it first"
+        self.exit_code()
+
+    def _read_log(self) -> str:
+        return self.log.read_text(errors="replace") if self.log and self.popen else ""
 
     def until(
         self, probe: Callable[[], Any], description: str, seconds: float = HANG_SECONDS, pause: float = 0.05
@@ -109,7 +94,9 @@ class Process:
         """Like the function `until`, but fail as soon as the process has ended, and show its output."""
 
         def probe_while_running() -> Any:
-            was_running, result = self.is_running, probe()
+            if not (was_running := self.is_running):
+                self.exit_code()  # its output is then complete
+            result = probe()
             assert result or was_running, f"exited with {self.popen.returncode} before: {description}"
             return result
 
@@ -123,8 +110,13 @@ class Process:
         """Like the function `within`, for this process and its descendants."""
         within(seconds, {self.pid, *descendants(self.pid)}, probe, description)
 
-    def wait_for_output(self, text: str) -> None:
-        self.until(lambda: text in self.output, f"{text!r} is in the output")
+    def expect_log(self, text: str, *, times: int = 1) -> str:
+        """Wait until it has written so many whole lines with this text. Returns the last of them."""
+
+        def found() -> list[str]:
+            return [line for line in self._read_log().split("\n")[:-1] if text in line][times - 1 :]
+
+        return self.until(found, f"it has written {text!r} {times} times")[0]
 
     def signal(self, number: signal.Signals) -> None:
         self.popen.send_signal(number)
@@ -155,16 +147,19 @@ class Process:
 
 def memory_mib(pid: int, field: str = "VmRSS") -> float:
     """The resident memory of a process. The field `VmHWM` is its peak, and `RssAnon` its anonymous part."""
+    assert not forking.is_forked(pid), "mark a test of memory with `real_start`"
     return int(Path(f"/proc/{pid}/status").read_text().partition(f"{field}:")[2].split()[0]) / 1024
 
 
-def environment(settings: Mapping[str, str]) -> dict[str, str]:
+def environment(settings: Mapping[str, object]) -> dict[str, str]:
     """The environment for a process, without those of the tests' own variables that would configure the service.
 
     It names a container engine that does not exist, so that no test reaches the one of this machine by default.
+    A setting that is None is not set at all.
     """
     inherited = {name: value for name, value in os.environ.items() if not name.lower().startswith(SETTING_PREFIXES)}
-    return {**inherited, "DOCKER_HOST": "unix:///dev/null/no-engine", **settings}
+    variables = {**inherited, "DOCKER_HOST": "unix:///dev/null/no-engine", **settings}
+    return {name: str(value) for name, value in variables.items() if value is not None}
 
 
 def descendants(pid: int) -> set[int]:
@@ -188,7 +183,7 @@ def paused(pid: int) -> Iterator[None]:
     """Suspend a process during the block. The block begins when all its threads have stopped."""
     os.kill(pid, signal.SIGSTOP)
     try:
-        until(lambda: {_state(thread) for thread in os.listdir(f"/proc/{pid}/task")} <= set("TZX"), "it is paused")
+        _poll(lambda: {_state(thread) for thread in os.listdir(f"/proc/{pid}/task")} <= set("TZX"), "it is paused")
         yield
     finally:
         os.kill(pid, signal.SIGCONT)

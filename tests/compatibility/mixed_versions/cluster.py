@@ -9,7 +9,8 @@ from collections import defaultdict
 
 from tests.compatibility.mixed_versions.load import Load, Trigger
 from tests.compatibility.mixed_versions.processes import TIMEOUT_SECONDS, Member, Node
-from tests.support.processes import LOOPBACK, free_ports, until
+from tests.support.ports import LOOPBACK, free_ports
+from tests.support.processes import until
 
 NAMES = ("a", "b", "c")
 CHECKPOINT_INTERVAL_ENTRIES = 40

@@ -31,7 +31,8 @@ from tests.support.nodes import (
     node,
     slimjobs,
 )
-from tests.support.processes import environment, free_ports, until
+from tests.support.ports import free_ports
+from tests.support.processes import environment, until
 
 DEFINITIONS: Definitions = {
     "echo": {"Command": ["/bin/echo", "said:"]},

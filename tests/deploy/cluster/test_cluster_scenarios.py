@@ -25,8 +25,9 @@ import pytest
 
 from slimjobs.eventlog.storage.log_reader import read_log
 from tests.deploy.cluster.support.machines import NAMES, Cluster, ClusterMember, HttpResult, cluster
-from tests.support.network import LOOPBACK, Cut
+from tests.support.network import Cut
 from tests.support.nodes import SLIMJOBS, Definitions, node, slimjobs
+from tests.support.ports import LOOPBACK
 from tests.support.processes import environment, until
 from tests.timing import HANG_SECONDS
 

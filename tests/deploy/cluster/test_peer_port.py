@@ -10,13 +10,13 @@ import pytest
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.transport.frames import FrameReader, frame
 from slimjobs.eventlog.transport.hello import PROTOCOL, Hello
-from tests.support.builds import extract_release
 from tests.deploy.cluster.support.load import Load
 from tests.deploy.cluster.support.machines import SETTLE_SECONDS, cluster
-from tests.support.network import LOOPBACK
 from tests.eventlog.transport.support.certificates import Authority
+from tests.support.builds import extract_release
 from tests.support.nodes import Node
 from tests.support.nodes import node as single_node
+from tests.support.ports import LOOPBACK
 from tests.support.processes import until
 
 pytestmark = pytest.mark.slow

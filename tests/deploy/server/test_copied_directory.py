@@ -7,8 +7,8 @@ from contextlib import contextmanager
 import pytest
 
 from slimjobs.deploy.exits import ExitCode
-from tests.support.builds import extract_release
 from tests.core.orchestrators.process.support.world import parent
+from tests.support.builds import extract_release
 from tests.support.nodes import Node, configuration, node
 from tests.support.processes import alive, copy_while_paused, until
 

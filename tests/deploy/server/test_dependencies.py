@@ -20,7 +20,8 @@ import pytest
 
 from tests.core.orchestrators.process.support.service_world import LISTENING, started
 from tests.support.nodes import Node, node
-from tests.support.processes import alive, assert_orphans_end, descendants, free_port, free_ports, until
+from tests.support.ports import free_port, free_ports
+from tests.support.processes import alive, assert_orphans_end, descendants, until
 
 # Like LISTENING, but it waits for a file first.
 GATED: Final = f"""

@@ -17,7 +17,8 @@ from slimjobs.client import Client, RequestRefused, ServiceUnreachable
 from slimjobs.deploy.cli.client import connect
 from slimjobs.eventlog.storage.space import FIRST_SEGMENT_BYTES
 from tests.support.nodes import Definitions, Node, configuration, node
-from tests.support.processes import free_ports, until
+from tests.support.ports import free_ports
+from tests.support.processes import until
 
 DEFINITIONS: Definitions = {"long": {"Command": ["/bin/sleep", "1000"]}, "echo": {"Command": ["/bin/echo"]}}
 LARGE_QUEUE = {"SlimFaas__MaxQueuedJobs": "1000000", "SlimFaas__MaxQueuedBytes": "1Gi"}

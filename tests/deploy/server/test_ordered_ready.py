@@ -9,7 +9,8 @@ from tests.core.orchestrators.kubernetes.support.clients import api
 from tests.deploy.support.pods import pod
 from tests.support.api_server import FORBIDDEN, SILENCE, CannedResponse, stateful_set
 from tests.support.nodes import connect
-from tests.support.processes import free_ports, until
+from tests.support.ports import free_ports
+from tests.support.processes import until
 
 __all__ = ["api"]
 

@@ -31,7 +31,8 @@ from tests.support.nodes import (
     node,
     slimjobs,
 )
-from tests.support.processes import alive, descendants, free_port, free_ports, until
+from tests.support.ports import free_port, free_ports
+from tests.support.processes import alive, descendants, until
 
 QUICK: Final = {"SlimFaas__BackoffSeconds": "0.01"}
 

@@ -8,9 +8,9 @@ from contextlib import contextmanager
 import pytest
 
 from slimjobs.client import RequestRefused
-from tests.support.builds import extract_release
 from tests.deploy.cluster.support.machines import NAMES, cluster
 from tests.deploy.support.volumes import MIB, VOLUME_BYTES, Volumes, max_bytes, tmpfs
+from tests.support.builds import extract_release
 from tests.support.nodes import SLIMJOBS, Node, configuration, node
 from tests.support.processes import until
 

@@ -6,17 +6,17 @@ to which the names of the headless service resolve.
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+from tests.support.builds import Build
+from tests.support.forking import forkable
 from tests.support.nodes import Node, configuration
-from tests.support.processes import WORKER
+from tests.support.ports import free_port
 
-PEER_PORT: Final = 13_262 + WORKER
-"""All pods of a StatefulSet use one port. Each worker of pytest has its own, since their pods share addresses."""
+PEER_PORT: Final = free_port()
+"""All pods of a StatefulSet use one port."""
 
 # `slimjobs serve`, with what the command line cannot set: the service account, and the network of the pod. In that
 # network, the pod with ordinal 2 is at 127.0.1.3.
@@ -48,20 +48,15 @@ except CommandError as error:
 """
 
 
-@contextmanager
-def pod(
-    name: str,
-    directory: Path,
-    service_account: Path,
-    environment: Mapping[str, str],
-    launcher: Sequence[str] = (),
-    **settings: str,
-) -> Iterator[Node]:
-    """A node in a pod of this name. It ends with the block. `launcher` is put before its command."""
+def in_pod(service_account: Path) -> Build:
+    """The working tree, in a pod that has this service account."""
+    return Build("pod", (*forkable(SERVE), str(service_account)))
+
+
+def pod(name: str, directory: Path, service_account: Path, environment: Mapping[str, str], **settings: str) -> Node:
+    """A node in a pod of this name, for a `with` statement."""
     given = {"SlimData__Name": name, "SlimData__Directory": str(directory)}
     given["SlimFaas__JobsConfiguration"] = configuration({"echo": {"Command": ["/bin/echo"]}})
     if "SlimData__Peers" not in {**environment, **settings}:
         given["SlimData__Port"] = str(PEER_PORT)
-    program = (*launcher, sys.executable, "-c", SERVE, str(service_account))
-    with Node({**given, **environment, **settings}, program=program) as started:
-        yield started
+    return Node({**given, **environment, **settings}, build=in_pod(service_account))

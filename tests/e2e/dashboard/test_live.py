@@ -11,7 +11,8 @@ from tests.deploy.cluster.support.machines import cluster
 from tests.e2e.dashboard.support.browser import NARROW, card, confirm, fact, press, row, visit
 from tests.e2e.dashboard.support.jobs import SLEEPS, SUCCEEDS, WAITS, ended, post
 from tests.support.nodes import node
-from tests.support.processes import free_ports, until
+from tests.support.ports import free_ports
+from tests.support.processes import until
 
 LONG_NAME = "a_very.long-name-of-a-job-that-a-cron-job-has-000052"
 COUNTS = 'for line in $(seq 3000); do echo "line $line"; [ $line -lt 200 ] || sleep 0.2; done'

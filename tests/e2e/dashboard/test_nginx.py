@@ -27,7 +27,8 @@ from tests.e2e.dashboard.support.oauth2_proxy import PROGRAMS, oauth2_proxy
 from tests.e2e.dashboard.support.sign_in_service import is_listening, sign_in_service
 from tests.support.documents import read
 from tests.support.nodes import node
-from tests.support.processes import environment, free_ports, until
+from tests.support.ports import free_ports
+from tests.support.processes import environment, until
 from tests.support.transcripts import Transcript, saved_files
 from tests.timing import HANG_SECONDS
 

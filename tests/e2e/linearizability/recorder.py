@@ -9,7 +9,8 @@ from contextlib import closing, contextmanager
 from http.client import HTTPConnection, HTTPException
 
 from tests.e2e.linearizability.workload import NO_RESPONSE, WRITES
-from tests.support.processes import LOOPBACK, until
+from tests.support.ports import LOOPBACK
+from tests.support.processes import until
 from tests.timing import HANG_SECONDS
 
 CLIENTS_PER_NODE = 3

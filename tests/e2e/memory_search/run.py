@@ -16,10 +16,10 @@ from functools import partial
 from pathlib import Path
 
 from tests.cluster.control_plane import control_plane
-from tests.support.builds import CURRENT, RELEASED_CODE, extract_release
 from tests.e2e.memory_search.support.clusters import ProcessCluster, kubernetes_cluster
 from tests.e2e.memory_search.support.episode import run_episode
 from tests.e2e.support.limit_scenario import grant_access
+from tests.support.builds import CURRENT, RELEASED_CODE, extract_release
 
 INSTALLATIONS = ("own-runner", "shared-runner", "kubernetes")
 RELEASES = {each.version: each for each in RELEASED_CODE}

@@ -7,9 +7,9 @@ from functools import partial
 
 import pytest
 
-from tests.support.builds import CURRENT, FOURTH_CODE, extract_release
 from tests.e2e.memory_search.support.clusters import ProcessCluster, kubernetes_cluster
 from tests.e2e.memory_search.support.episode import run_episode
+from tests.support.builds import CURRENT, FOURTH_CODE, extract_release
 from tests.support.http_requests import request, try_request
 from tests.support.processes import until
 

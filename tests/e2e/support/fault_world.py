@@ -21,7 +21,8 @@ from tests.e2e.support.namespaces import new_namespace
 from tests.e2e.support.proxy import Proxy, api_proxy
 from tests.e2e.support.recorder import CLUSTER, JOB, RUN, Recorder, check_history, outcomes, recording
 from tests.support.nodes import Node, configuration, slimjobs
-from tests.support.processes import free_ports, until
+from tests.support.ports import free_ports
+from tests.support.processes import until
 
 IMAGE: Final = "axaguildev/fibonacci-batch:latest"
 RESOURCES: Final = {"Requests": {"cpu": "1m", "memory": "1Mi"}, "Limits": {"cpu": "1m", "memory": "1Mi"}}

@@ -12,7 +12,8 @@ from tests.e2e.support.log_seeding import append_events
 from tests.e2e.support.manifests import NAMESPACE
 from tests.e2e.support.node_pods import pod_by_name
 from tests.eventlog.transport.support.certificates import Authority
-from tests.support.processes import free_ports, until
+from tests.support.ports import free_ports
+from tests.support.processes import until
 
 NAMES = ("slimfaas-0", "slimfaas-1", "slimfaas-2")
 LEADER = NAMES[0]

@@ -6,18 +6,19 @@ their Role allows.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.support.pods import pod
+from tests.deploy.support.pods import in_pod, pod
 from tests.e2e.support.manifests import Manifest, one
+from tests.support.clusters import Cluster
 from tests.support.nodes import Node
-from tests.support.processes import free_ports
 
 ACCOUNT: Final = "slimfaas"
+PODS: Final = ("slimfaas-0", "slimfaas-1", "slimfaas-2")
 TOKEN_SECONDS: Final = 3600
 
 
@@ -59,62 +60,38 @@ def as_mounted(objects: list[Manifest], directory: Path, name: str = "slimfaas")
 def only_pod(
     plane: ControlPlane, namespace: str, environment: Mapping[str, str], directory: Path, **settings: str
 ) -> Iterator[Node]:
-    """The pod `slimfaas-0`, alone, with this environment and the addresses that it needs."""
-    directory.mkdir(exist_ok=True)
-    with _pod(plane, namespace, "slimfaas-0", directory, {**environment, **settings}) as node:
+    """The pod `slimfaas-0`, alone and ready."""
+    with pod_by_name(plane, namespace, "slimfaas-0", environment, directory, **settings) as node:
         yield node.ready()
 
 
-@contextmanager
 def three_pods(
-    plane: ControlPlane, namespace: str, environment: Mapping[str, str], directory: Path, **settings: str
-) -> Iterator[list[Node]]:
-    """All pods. The names of their headless service do not resolve here, so they get the addresses of their peers."""
-    ports = {f"slimfaas-{ordinal}": port for ordinal, port in enumerate(free_ports(3))}
-    peers = ",".join(f"{name}=127.0.0.1:{port}" for name, port in ports.items())
-    given = {**environment, **settings, "SlimData__Peers": peers}
-    with ExitStack() as stack:
-        nodes = []
-        for name in ports:
-            (directory / name).mkdir(parents=True)
-            nodes.append(stack.enter_context(_pod(plane, namespace, name, directory / name, given)))
-        yield [node.ready() for node in nodes]
+    plane: ControlPlane, namespace: str, environment: Mapping[str, str], directory: Path, **options: Any
+) -> Cluster:
+    """All pods, not started yet. They get the addresses of their peers, so they need no StatefulSet."""
+    directory.mkdir(parents=True, exist_ok=True)
+    build = in_pod(service_account(plane, namespace, directory / "serviceaccount"))
+    return Cluster(directory, {**environment, **_location(plane, namespace)}, names=PODS, build=build, **options)
 
 
-@contextmanager
 def pod_by_name(
-    plane: ControlPlane,
-    namespace: str,
-    name: str,
-    environment: Mapping[str, str],
-    directory: Path,
-    launcher: Sequence[str] = (),
-    **settings: str,
-) -> Iterator[Node]:
+    plane: ControlPlane, namespace: str, name: str, environment: Mapping[str, str], directory: Path, **settings: str
+) -> Node:
     """A pod that finds its peers through the StatefulSet, as in production."""
     directory.mkdir(exist_ok=True)
-    with _pod(plane, namespace, name, directory, {**environment, **settings}, launcher) as node:
-        yield node
+    stateful_set, _, _ = name.rpartition("-")  # the StatefulSet, and its service account
+    account = service_account(plane, namespace, directory / "serviceaccount", stateful_set)
+    where = _location(plane, namespace) | {"SlimData__Directory": str(directory / "database")}
+    return pod(name, directory / "database", account, {**environment, **settings, **where})
 
 
-def _pod(
-    plane: ControlPlane,
-    namespace: str,
-    name: str,
-    directory: Path,
-    environment: Mapping[str, str],
-    launcher: Sequence[str] = (),
-) -> AbstractContextManager[Node]:
-    where = {
+def _location(plane: ControlPlane, namespace: str) -> dict[str, str]:
+    return {
         "KUBERNETES_SERVICE_HOST": "127.0.0.1",
         "KUBERNETES_SERVICE_PORT": str(plane.layout.api_port),
         "no_proxy": "127.0.0.1",
         "SlimFaas__Orchestrator": "Kubernetes",
         "SlimFaas__Namespace": namespace,
         "SlimFaas__HttpHost": "127.0.0.1",
-        "SlimData__Directory": str(directory / "database"),
         "SlimData__BackupDirectory": "",
     }
-    stateful_set, _, _ = name.rpartition("-")  # the StatefulSet, and its service account
-    account = service_account(plane, namespace, directory / "serviceaccount", stateful_set)
-    return pod(name, directory / "database", account, {**environment, **where}, launcher)

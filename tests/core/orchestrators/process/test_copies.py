@@ -18,7 +18,8 @@ from tests.core.orchestrators.process.support.world import (
     unlocked,
     until,
 )
-from tests.support.processes import alive, copy_while_paused, free_port
+from tests.support.ports import free_port
+from tests.support.processes import alive, copy_while_paused
 
 
 def first_attempt_stays(path):

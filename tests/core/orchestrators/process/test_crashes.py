@@ -24,7 +24,8 @@ from tests.core.orchestrators.process.support.world import (
     unlocked,
     until,
 )
-from tests.support.processes import alive, free_port
+from tests.support.ports import free_port
+from tests.support.processes import alive
 
 ESCAPE = "(setsid env -i sh -c 'echo $$ > {path}/new; mv {path}/new {path}/escaped; exec sleep 600' < /dev/null &);"
 STAY = "echo $$ > {path}/pid; exec sleep 600"

@@ -22,7 +22,8 @@ from tests.core.orchestrators.process.support.world import (
     script_job,
     until,
 )
-from tests.support.processes import alive, free_port
+from tests.support.ports import free_port
+from tests.support.processes import alive
 
 FULL = Unavailable("the runner's disk: No space left on device")
 LONG_BACKOFF = RunnerSettings(backoff_seconds=3600)

@@ -22,7 +22,8 @@ from tests.core.orchestrators.process.support.world import (
     until,
     watched,
 )
-from tests.support.processes import alive, free_port
+from tests.support.ports import free_port
+from tests.support.processes import alive
 
 # No test may depend on the end of this grace period, or on the retry after this back-off.
 PATIENT = RunnerSettings(backoff_seconds=3600, grace_seconds=2 * TIMEOUT_SECONDS)

@@ -8,7 +8,7 @@ import pytest
 import trio
 
 from slimjobs.core.orchestrators.process.port_probe import HOST, is_listening
-from tests.support.processes import free_port
+from tests.support.ports import free_port
 from tests.timing import HANG_SECONDS
 
 

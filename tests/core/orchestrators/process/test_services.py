@@ -22,7 +22,8 @@ from tests.core.orchestrators.process.support.service_world import (
     started,
 )
 from tests.core.orchestrators.process.support.world import parent, pid_in, until
-from tests.support.processes import alive, free_port
+from tests.support.ports import free_port
+from tests.support.processes import alive
 
 GONE_9 = "its process ended with exit code 137, and is being restarted"
 

@@ -10,7 +10,7 @@ import trio
 from slimjobs.core.configuration.services import Service
 from tests.core.orchestrators.process.support.service_world import serving
 from tests.core.orchestrators.process.support.world import make_job, open_world
-from tests.support.processes import free_port
+from tests.support.ports import free_port
 
 SCRIPT = "#!/bin/sh\necho hello\n"
 CRLF = SCRIPT.replace("\n", "\r\n").encode()

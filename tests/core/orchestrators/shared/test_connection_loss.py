@@ -22,7 +22,7 @@ from tests.core.orchestrators.shared.support.shared_world import (
     open_shared_world,
     served,
 )
-from tests.support.processes import free_port
+from tests.support.ports import free_port
 
 
 class Gated(WithoutServices):

@@ -16,9 +16,9 @@ from types import SimpleNamespace
 import pytest
 
 from slimjobs.deploy.cli.arguments.options import TimeParameter
-from tests.support.builds import extract_release
 from tests.compatibility.releases import FIRST_RELEASE, Archive
 from tests.deploy.cli.support.commands import slimjobs_in_process
+from tests.support.builds import extract_release
 from tests.support.nodes import SLIMJOBS, Node, configuration, node, slimjobs
 from tests.support.processes import copy_while_paused, environment, until
 

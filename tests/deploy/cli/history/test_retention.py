@@ -5,8 +5,8 @@ import time
 
 import pytest
 
-from tests.support.builds import extract_release
 from tests.compatibility.releases import FIRST_RELEASE, Archive
+from tests.support.builds import extract_release
 from tests.support.nodes import Node, configuration, node, slimjobs
 from tests.support.processes import paused, until
 

@@ -12,7 +12,8 @@ from slimjobs.deploy.cli.operations.diff.command import diff
 from slimjobs.deploy.exits import CommandError
 from tests.support import nodes
 from tests.support.mock_server import MockHandler, MockServer
-from tests.support.processes import free_ports, until
+from tests.support.ports import free_ports
+from tests.support.processes import until
 
 JOBS = """\
 Pools: {db: {Slots: 1}}

@@ -23,7 +23,7 @@ from tests.deploy.cluster.support.client_history import (
     TriggerIntent,
     UnknownTrigger,
 )
-from tests.support.network import LOOPBACK
+from tests.support.ports import LOOPBACK
 
 CLIENTS: Final = 32
 RESPONSE_TIMEOUT_SECONDS: Final = 20.0

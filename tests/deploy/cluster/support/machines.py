@@ -12,10 +12,11 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 
-from tests.support.network import LOOPBACK, Network
 from tests.support.http_requests import request, try_request
+from tests.support.network import Network
 from tests.support.nodes import SLIMJOBS, Definitions, Node, configuration
-from tests.support.processes import free_ports, until
+from tests.support.ports import LOOPBACK, free_ports
+from tests.support.processes import until
 from tests.timing import HANG_SECONDS
 
 NAMES: Final = ("node-0", "node-1", "node-2")

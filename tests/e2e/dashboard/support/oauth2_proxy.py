@@ -15,7 +15,8 @@ from cryptography.hazmat.primitives.asymmetric import padding, rsa
 
 from tests.e2e.dashboard.support.sign_in_service import GROUPS, is_listening
 from tests.support.mock_server import MockHandler, MockServer
-from tests.support.processes import free_ports, until
+from tests.support.ports import free_ports
+from tests.support.processes import until
 
 PROGRAMS = Path(sys.prefix, "proxies")
 CLIENT = "slimjobs"

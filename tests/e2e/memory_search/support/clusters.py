@@ -7,7 +7,8 @@ from tests.e2e.support.cgroups import POD_MIB, memory_group
 from tests.e2e.support.limited_cluster import NAMES, LimitedCluster
 from tests.e2e.support.manifests import NAMESPACE
 from tests.support.nodes import Node
-from tests.support.processes import free_ports, until
+from tests.support.ports import free_ports
+from tests.support.processes import until
 
 JOBS_MIB = 4096
 

@@ -16,7 +16,7 @@ from slimjobs.core.configuration.services import Service
 from slimjobs.core.node.declared_services import Declaration, DeclaredServices
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from tests.core.orchestrators.process.support.world import QUICK, TIMEOUT_SECONDS, until
-from tests.support.processes import free_port
+from tests.support.ports import free_port
 
 # Writes its pid before it listens, and accepts connections for ever. All replicas share the port (SO_REUSEPORT).
 LISTENING = """

@@ -49,7 +49,7 @@ VENV ?= .venv
 BIN := $(VENV)/bin
 # The oldest Kubernetes that the chart's kubeVersion allows, and the newest Python that is tested.
 OLDEST := 1.30.3
-NEWEST_PYTHON := 3.14
+NEWEST_PYTHON := 3.15
 
 # The rules that install the environment and the tools, and `make lock`.
 include tools.mk

@@ -49,7 +49,7 @@ lock: $(VENV)/.tools
 # installed again.
 $(VENV)/.locked: requirements.lock
 	@python="$(PYTHON)"; \
-	for candidate in python3.11 python3.12 python3.13 python3.14 python3 python; do \
+	for candidate in python3.11 python3.12 python3.13 python3.14 python3.15 python3 python; do \
 		[ -n "$$python" ] && break; \
 		! $$candidate -c 'import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 11))' 2>/dev/null || python=$$candidate; \
 	done; \

@@ -10,13 +10,18 @@ from typing import Any
 
 import msgspec
 
+from slimjobs.deploy.simulation.omitted_fields import OMITTED_NONE, ComparesGivenFields, OmittedDict
+
 
 class SimulationError(Exception):
     """A simulation cannot do what was asked. The message says why."""
 
 
-class Attempt(msgspec.Struct, frozen=True):
-    """An attempt that the simulation executed."""
+class Attempt(ComparesGivenFields, frozen=True):
+    """An attempt that the simulation executed.
+
+    Comparisons ignore each of `parameters`, `concurrency_key` and `scheduled_at` that the constructor was not given.
+    """
 
     job: str
     run_id: str
@@ -27,10 +32,10 @@ class Attempt(msgspec.Struct, frozen=True):
     finished_at: datetime | None = None
     exit_code: int | None = None
     """None while it runs, and if an outage killed it."""
-    parameters: dict[str, str] = {}
+    parameters: dict[str, str] = msgspec.field(default_factory=OmittedDict)
     """The texts that the job gets, including defaults."""
-    concurrency_key: str | None = None
-    scheduled_at: datetime | None = None
+    concurrency_key: str | None = OMITTED_NONE
+    scheduled_at: datetime | None = OMITTED_NONE
 
     def __hash__(self) -> int:
         return hash((self.run_id, self.number))

@@ -25,6 +25,9 @@ FIRST_LEVEL: Final = 1
 EVENT_LEVEL: Final = 5
 """The highest level that this code supports. The first addition after a release raises it by one."""
 
+_HIDES_FIELDS_FROM_LEVEL: Final = 6
+"""The fields of earlier levels are shown as their release showed them."""
+
 T = TypeVar("T")
 _Class = TypeVar("_Class", bound=type)
 
@@ -35,18 +38,39 @@ class Addition(NamedTuple):
     level: int
     name: str
     optional: bool = False
+    show_default: bool = False
+    show_in_text: bool = False
+
+    @property
+    def is_hidden_at_default(self) -> bool:
+        return self.level >= _HIDES_FIELDS_FROM_LEVEL and not self.show_default
+
+    @property
+    def is_hidden_in_text(self) -> bool:
+        return self.level >= _HIDES_FIELDS_FROM_LEVEL and not self.show_in_text
 
 
 _added_types: Final[dict[type, Addition]] = {}
 _added_members: Final[dict[type, dict[str, Addition]]] = {}
 
 
-def added(level: int, *members: str, optional: bool = False, name: str = "") -> Callable[[_Class], _Class]:
+def added(
+    level: int,
+    *members: str,
+    optional: bool = False,
+    name: str = "",
+    show_default: bool = False,
+    show_in_text: bool = False,
+) -> Callable[[_Class], _Class]:
     """Declares that a level added these fields of a struct or members of an enum; without any, the whole struct.
 
     Added fields come last and have a default that means the old behaviour. An `optional` field only adds information,
     such as who made a request: below its level it is left out, and the request still succeeds. `name` is
     what error messages call the addition, if not its own name in PascalCase.
+
+    An upgrade must not change the events that scripts read. From level 6 on, an event's JSON therefore omits an added
+    field that has its default, unless `show_default` is set. Its text line omits the field whatever the value, unless
+    `show_in_text` is set.
     """
 
     def declare(kind: _Class) -> _Class:
@@ -58,7 +82,7 @@ def added(level: int, *members: str, optional: bool = False, name: str = "") -> 
             _added_types[kind] = Addition(level, name or kind.__name__)
         for member in members:
             label = name or member.title().replace("_", "")
-            _added_members.setdefault(kind, {})[member] = Addition(level, label, optional)
+            _added_members.setdefault(kind, {})[member] = Addition(level, label, optional, show_default, show_in_text)
         return kind
 
     return declare

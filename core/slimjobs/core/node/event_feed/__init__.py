@@ -5,5 +5,6 @@ which is valid on every node. For each request, `feed` waits until the log is co
 disk. `filter` finds the job of each event and drops what the caller may not see, and `rendering` makes JSON of the
 rest, without the messages that `redaction` withholds. A slow client therefore only falls behind, and needs no buffer.
 
-`text` formats an event for the command line. `records` has the pages of unchanged records that archivers get.
+`text` formats an event for the command line, and `fields` names the fields for both forms. `records` has the pages of
+unchanged records that archivers get.
 """

@@ -3,33 +3,41 @@
     {"Index": "7.0", "At": 1795557215058, "Cause": "internal", "Type": "RunEnqueued", "Job": "greet", "Id": ..., ...}
 
 `Index` is the index of the entry and the position of the event in it. After `Type` come the fields of the event, with
-the names that the configuration and REST use; empty ones are left out.
+the names that the configuration and REST use; empty ones are left out. So are fields from level 6 on that have their
+default, unless `added` declares otherwise.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import cache
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from slimjobs.core.configuration.rendering import redact, render_hook, render_parameters, render_variable
 from slimjobs.core.node.event_feed.cursor import Cursor
+from slimjobs.core.node.event_feed.fields import field_name
 from slimjobs.core.node.event_feed.redaction import redacted
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import Actor
-from slimjobs.eventlog.events.cluster import CheckpointAgreed, DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides
+from slimjobs.eventlog.events.levels import addition_of
 from slimjobs.eventlog.events.record import Event, Record, type_name
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, Rights
-from slimjobs.eventlog.events.runs import RUN_ID_BYTES, KeyUsed, RunAdmitted, RunId, run_id_text, unpack_ids
-from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunAdmitted, RunId, run_id_text, unpack_ids
 
 _EMPTY: Final[tuple[object, ...]] = (None, "", {})
 
 EventJson = dict[str, Any]  # JSON, for which Python has no exact type
 _Renderer = Callable[[Any, Rights], Any]
+
+
+class _Field(NamedTuple):
+    attribute: str
+    name: str  # for users
+    render: _Renderer | None  # None for a plain text or number
+    hidden_values: tuple[object, ...]
 
 
 def render_event(cursor: Cursor, record: Record, event: Event, job: str | None, *, viewer: Rights) -> EventJson:
@@ -59,8 +67,10 @@ def actor_fields(actor: Actor) -> EventJson:
 
 
 def _add_fields(fields: EventJson, struct: msgspec.Struct, viewer: Rights) -> None:
-    for field, name, render in _fields_of(type(struct)):
+    for field, name, render, hidden_values in _fields_of(type(struct)):
         value = getattr(struct, field)
+        if value in hidden_values:
+            continue
         if render is not None:
             value = render(value, viewer)
         if value not in _EMPTY:
@@ -68,20 +78,16 @@ def _add_fields(fields: EventJson, struct: msgspec.Struct, viewer: Rights) -> No
 
 
 @cache
-def _fields_of(kind: type[msgspec.Struct]) -> tuple[tuple[str, str, _Renderer | None], ...]:
-    """The fields of a struct: each with its name for users, and what renders it unless it is a plain text or number."""
+def _fields_of(kind: type[msgspec.Struct]) -> tuple[_Field, ...]:
     return tuple(
-        (
+        _Field(
             field.name,
-            _NAMES.get((kind, field.name)) or _COMMON_NAMES.get(field.name) or _pascal(field.name),
+            field_name(kind, field.name),
             _RENDERERS.get(field.name, None if field.type in (int, str, bool) else _render),
+            (field.default,) if (addition := addition_of(kind, field.name)) and addition.is_hidden_at_default else (),
         )
         for field in msgspec.structs.fields(kind)
     )
-
-
-def _pascal(name: str) -> str:
-    return "".join(word.capitalize() for word in name.removesuffix("_ms").split("_"))
 
 
 def _render(value: Any, viewer: Rights) -> Any:
@@ -124,18 +130,6 @@ def _ids(value: tuple[RunId, ...] | bytes, _: Rights) -> list[str]:
 def _document(value: bytes | None, _: Rights) -> msgspec.Raw | None:
     return None if value is None else msgspec.Raw(value)
 
-
-_COMMON_NAMES: Final = {"run": "Id", "runs": "Ids", "note": "Reason", "cpu_ms": "CpuSeconds"}
-"""Fields that get another name for users than in the code, in every event."""
-
-_NAMES: Final[Mapping[tuple[type, str], str]] = {
-    **{(kind, "name"): "Job" for kind in (DefinitionDeclared, DefinitionRemoved)},
-    **{(kind, "index"): "BackupIndex" for kind in (BackupExpected, BackupRestored)},
-    (KeyUsed, "lifetime_ms"): "LifetimeMs",
-    (BackupExpected, "at"): "BackupAt",
-    (CheckpointAgreed, "index"): "Checkpoint",
-}
-"""The same for single event types. No field may be shown as `Index` or `At`, which every event has already."""
 
 _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "run": _id,

@@ -1,4 +1,4 @@
-"""A rendered event as a line for the command line. Imports no event types: a client has only their JSON."""
+"""A rendered event as a line for the command line. It starts from the JSON, since a client has nothing else."""
 
 from __future__ import annotations
 
@@ -7,11 +7,12 @@ from typing import Any, Final
 
 import msgspec
 
+from slimjobs.core.node.event_feed.fields import paths_hidden_in_text
 from slimjobs.eventlog.utc import utc_offset_millis
 
 _HEAD: Final = frozenset({"Index", "At", "Cause", "Type", "Job", "Id"})
 _NOT_LISTED: Final = _HEAD | {"CpuSeconds", "PeakMemoryBytes", "ScheduledDate"}
-"""Scripts read these lines, so fields that would appear in them without any change by the user are only in JSON."""
+"""These fields of level 5 are only in JSON. Later fields need no entry: their declaration with `added` decides."""
 
 
 def format_event(fields: Mapping[str, Any], *, as_json: bool) -> str:
@@ -23,5 +24,19 @@ def format_event(fields: Mapping[str, Any], *, as_json: bool) -> str:
         return msgspec.json.encode(fields).decode()
     at = utc_offset_millis(fields["At"])
     run = "/".join(fields[key] for key in ("Job", "Id") if key in fields)
-    rest = [f"{key}={msgspec.json.encode(value).decode()}" for key, value in fields.items() if key not in _NOT_LISTED]
+    listed = {key: value for key, value in fields.items() if key not in _NOT_LISTED}
+    for path in paths_hidden_in_text(fields["Type"]):
+        listed = _without(listed, *path)
+    rest = [f"{key}={msgspec.json.encode(value).decode()}" for key, value in listed.items()]
     return " ".join(filter(None, (fields["Index"], at, fields.get("Cause", ""), fields["Type"], run, *rest)))
+
+
+def _without(value: Any, key: str, *below: str) -> Any:
+    """A copy of a JSON value without the field at this path, and without an object that had only this field."""
+    if isinstance(value, list):
+        return [_without(each, key, *below) for each in value]
+    if not isinstance(value, dict) or key not in value:
+        return value
+    if below and (rest := _without(value[key], *below)) != {}:
+        return value | {key: rest}
+    return {name: each for name, each in value.items() if name != key}

@@ -7,7 +7,7 @@ neither the hold, nor the rise, nor that the release refuses to start afterwards
 import shutil
 
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
-from tests.support.builds import CURRENT, REPOSITORY, Build
+from tests.support.builds import CURRENT, REPOSITORY, from_tree
 
 
 def build_above(level, tree):
@@ -20,4 +20,4 @@ def build_above(level, tree):
     levels = tree / "eventlog/slimjobs/eventlog/events/levels.py"
     before, after = levels.read_text().split(f"EVENT_LEVEL: Final = {EVENT_LEVEL}\n")
     levels.write_text(f"{before}EVENT_LEVEL: Final = {level} + 1\n{after}")
-    return Build("next-level", tree), level + 1
+    return from_tree("next-level", tree), level + 1

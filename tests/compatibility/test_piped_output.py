@@ -5,6 +5,7 @@ list after a release.
 """
 
 import json
+import os
 import re
 import subprocess
 import sys
@@ -16,6 +17,7 @@ import pytest
 from slimjobs.core.version import VERSION
 from tests.compatibility.releases import RELEASED, Release, differences
 from tests.support.builds import CURRENT, RELEASED_CODE, extract_release
+from tests.support.processes import environment
 from tests.timing import HANG_SECONDS
 
 pytestmark = [pytest.mark.slow, pytest.mark.dated]
@@ -61,15 +63,18 @@ VARYING = [
 def run_scenario(build, version, directory):
     LAST_RELEASE.unpack("stopped.tar.gz", directory / "stored")
     LAST_RELEASE.unpack("signed.tgz", directory / "signed")
+    roots = os.pathsep.join(str(portion.parent) for portion in build.tree.glob("*/slimjobs"))
     subprocess.run(
         [sys.executable, "-P", Path(__file__).with_name("command_scenario.py")],
         cwd=directory,
-        env=build.environment({"TZ": "Europe/Paris"}),
+        env=environment({"TZ": "Europe/Paris", "PYTHONPATH": roots, "PYTHONDONTWRITEBYTECODE": None}),
         stdin=subprocess.DEVNULL,
         timeout=10 * HANG_SECONDS,
         check=True,
     )
-    build.check_imports(directory / "imports")
+    imported = (directory / "imports").read_text().splitlines()
+    assert imported
+    assert [file for file in imported if not Path(file).is_relative_to(build.tree)] == []
     results = json.loads((directory / "results.json").read_text())
     assert f" {version} " in results["cluster: cluster status"][1], "the service is of another build"
     return results

@@ -151,19 +151,20 @@ class Node(Process):
 
     # Its log messages -------------------------------------------------------------------------------------------------
 
-    def expect_log(self, text, *, times=1, **fields):
+    def expect_log(self, *texts, times=1, **fields):
         """Wait until it has logged so many matching messages since its last start. Returns the last of them.
 
-        A message matches if its event contains this text, and each of these fields contains the given text.
+        A message matches if its event contains all these texts, and each of these fields contains the given text.
         """
 
         def matches(message):
-            return all(part in str(message.get(name, "")) for name, part in {"event": text, **fields}.items())
+            parts = [*(("event", text) for text in texts), *fields.items()]
+            return all(part in str(message.get(name, "")) for name, part in parts)
 
         def found():
             return [line.message for line in self._logs[-1].arrived if matches(line.message)][times - 1 :]
 
-        return self.until(found, f"{self.name} has logged {text!r} {fields or ''} {times} times", pause=0.01)[0]
+        return self.until(found, f"{self.name} has logged {texts} {fields or ''} {times} times", pause=0.01)[0]
 
     @property
     def _lines(self):

@@ -15,6 +15,7 @@ from hypothesis import HealthCheck, settings
 from slimjobs.client import Client
 from tests.scheduling import FIRST, position
 from tests.support import forking, stall
+from tests.support.jobs import HeldJob
 from tests.timing import run_with_idle_clock
 
 E2E = Path(__file__).parent / "e2e"
@@ -77,6 +78,11 @@ def pytest_collection_modifyitems(config, items):
 def pytest_runtest_setup(item):
     forking.is_enabled = not item.get_closest_marker("real_start")
     stall.begin_test()
+
+
+@pytest.fixture
+def held(tmp_path):
+    return HeldJob(tmp_path)
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -24,7 +24,7 @@ from tests.e2e.containers.support.engines import BUSYBOX, REGISTRY, kill_inside
 from tests.e2e.containers.support.worlds import open_world, until
 from tests.timing import HANG_SECONDS
 
-UNTIL_GO = "echo ready; until [ -e /shared/go ]; do sleep 0.05; done"
+READY = "echo ready; hold"
 OBEYS = "trap 'exit 0' TERM; trap 'echo reloaded' HUP"
 LOGIN = {"username": "ci", "password": "pass:word"}
 HTPASSWD = "ci:$2b$04$3Uyx05tzaDElSkzBZR3T/e2om6puXE.4saWlec/ib/DypnT5d9dRW"
@@ -119,18 +119,18 @@ async def test_missing_mounts_and_an_empty_secret_get_a_warning_each_time(engine
         await until(lambda job=job: engine.has_none(job.name))
 
 
-async def test_memory_limit_kills(engine, world, tmp_path, monkeypatch):
+async def test_memory_limit_kills(held, engine, world, tmp_path, monkeypatch):
     # containerd can lose a kill that comes just after the start or just before the exit, so the job waits at both.
-    script = f"{UNTIL_GO}; tail /dev/zero; code=$?; while [ -e /shared/go ]; do sleep 0.05; done; exit $code"
+    script = held.script(f"{READY}; tail /dev/zero; code=$?; hold exit; exit $code")
     job = await started(world, sharing(tmp_path, script, resources=Resources(limits={"memory": "16Mi"})))
     client = Engine(str(engine.socket))
     container = await client.inspect(f"{job.name}-1")
-    (tmp_path / "go").touch()
+    held.release()
     await world.has_written(job, b"ready\nKilled\n")
     if engine.kind == "docker":
         kills = filters(container=[container.id], event=["oom"])
         await until(lambda: engine.call("GET", f"/events?since=1&until={time.time():.9f}&{kills}"))
-    (tmp_path / "go").unlink()
+    held.release("exit")
     job = await world.ended(job)
     assert endings(job) == [(137, "OOMKilled")] or (engine.kind, endings(job)) == ("podman", [(137, "Error")])
 
@@ -227,19 +227,19 @@ async def test_log_that_the_engine_drops_while_no_runner_watches_is_reported(eng
     assert output.endswith(b"0\nend\n")
 
 
-async def test_secret_is_masked_in_output_and_result_after_adoption_and_rotation(engine, tmp_path):
+async def test_secret_is_masked_in_output_and_result_after_adoption_and_rotation(held, engine, tmp_path):
     (secret := tmp_path / "secret").write_text("correct-horse\n")
     tmp_path.chmod(0o755)
     fields = {
         "environments": (EnvironmentVariable("KEY", file=str(secret)),),
         "container": options(Mounts=[f"{tmp_path}:/shared"], User="1234"),
     }
-    script = f'{UNTIL_GO}; echo "${{#KEY}} $KEY"; printf "is $KEY" > $SLIMFAAS_RESULT_FILE'
+    script = held.script(f'{READY}; echo "${{#KEY}} $KEY"; printf "is $KEY" > $SLIMFAAS_RESULT_FILE')
     async with open_world(engine, tmp_path / "runner") as world:
         job = await started(world, shell(script, keep_result=True, **fields))
     secret.unlink()
     async with open_world(engine, tmp_path / "runner") as world:
-        (tmp_path / "go").touch()
+        held.release()
         assert (await world.ended(job)).result == ports.ObservedResult(b"is ***")
         assert await world.output(job) == b"ready\n13 ***\n"
         without = await world.run(shell("true", **fields))
@@ -248,11 +248,11 @@ async def test_secret_is_masked_in_output_and_result_after_adoption_and_rotation
     assert not [each for each in tmp_path.rglob("*") if each.is_file() and b"correct-horse" in each.read_bytes()]
 
 
-async def test_containers_that_ended_or_vanished_without_a_runner(engine, tmp_path):
+async def test_containers_that_ended_or_vanished_without_a_runner(held, engine, tmp_path):
     async with open_world(engine, tmp_path / "runner") as world:
-        ended = await started(world, sharing(tmp_path, f"{UNTIL_GO}; echo late; exit 5"))
+        ended = await started(world, sharing(tmp_path, held.script(f"{READY}; echo late; exit 5")))
         removed = await started(world, shell(UNTIL_TERMINATED))
-    (tmp_path / "go").touch()
+    held.release()
     engine.call("POST", f"/containers/{ended.name}-1/wait")
     engine.call("DELETE", f"/containers/{removed.name}-1?force=1")
     async with open_world(engine, tmp_path / "runner") as world:
@@ -263,11 +263,11 @@ async def test_containers_that_ended_or_vanished_without_a_runner(engine, tmp_pa
 
 
 @ON_BRIDGE
-async def test_exit_while_the_engine_is_dead_is_not_lost(engine, world, tmp_path):
-    job = await started(world, sharing(tmp_path, f"{UNTIL_GO}; echo unobserved", backoff_limit=1))
+async def test_exit_while_the_engine_is_dead_is_not_lost(held, engine, world, tmp_path):
+    job = await started(world, sharing(tmp_path, held.script(f"{READY}; echo unobserved"), backoff_limit=1))
     engine.kill()
     try:
-        (tmp_path / "go").touch()
+        held.release()
         await until(lambda: "unobserved" not in engine.run("ps", "axww"))
     finally:
         engine.start()
@@ -433,15 +433,15 @@ async def stop_container(engine, job, request="stop"):
     await trio.to_thread.run_sync(engine.call, "POST", f"/containers/{job.name}-1/{request}")
 
 
-async def test_container_that_exits_with_0_when_it_is_stopped_is_retried(engine, world, tmp_path):
-    script = f"[ $SLIMFAAS_JOB_ATTEMPT = 2 ] && exit; {OBEYS}; {UNTIL_GO}"
-    stopped = await started(world, shell(script, backoff_limit=1))
-    finishes = await started(world, shell(script, finishes_on_stop=True))
+async def test_container_that_exits_with_0_when_it_is_stopped_is_retried(held, engine, world, tmp_path):
+    script = held.script(f"[ $SLIMFAAS_JOB_ATTEMPT = 2 ] && exit; {OBEYS}; {READY}")
+    stopped = await started(world, sharing(tmp_path, script, backoff_limit=1))
+    finishes = await started(world, sharing(tmp_path, script, finishes_on_stop=True))
     reloaded = await started(world, sharing(tmp_path, script))
     await stop_container(engine, stopped)
     await stop_container(engine, finishes, "kill?signal=TERM")
     engine.call("POST", f"/containers/{reloaded.name}-1/kill?signal=HUP")
-    (tmp_path / "go").touch()
+    held.release()
     stopped, finishes, reloaded = [await world.ended(each) for each in (stopped, finishes, reloaded)]
     assert endings(stopped) == [STOPPED[engine.kind], (0, "Completed")]
     assert endings(finishes) == endings(reloaded) == [(0, "Completed")]
@@ -450,11 +450,11 @@ async def test_container_that_exits_with_0_when_it_is_stopped_is_retried(engine,
 
 
 @pytest.mark.parametrize("has_rebooted", [False, True])
-async def test_next_runner_tells_a_stop_from_an_end_or_warns(engine, tmp_path, monkeypatch, has_rebooted):
+async def test_next_runner_tells_a_stop_from_an_end_or_warns(held, engine, tmp_path, monkeypatch, has_rebooted):
     async with open_world(engine, tmp_path / "runner") as world:
-        stopped, done = [await started(world, sharing(tmp_path, f"{OBEYS}; {UNTIL_GO}")) for _ in range(2)]
+        stopped, done = [await started(world, sharing(tmp_path, held.script(f"{OBEYS}; {READY}"))) for _ in range(2)]
     await stop_container(engine, stopped)
-    (tmp_path / "go").touch()
+    held.release()
     engine.call("POST", f"/containers/{done.name}-1/wait")
     if has_rebooted:
         monkeypatch.setattr(interruptions, "boot_time_ms", lambda: 1000 * time.time())
@@ -464,17 +464,17 @@ async def test_next_runner_tells_a_stop_from_an_end_or_warns(engine, tmp_path, m
         assert (done.phase, bool(done.attempts[0].warning)) == (ports.Phase.SUCCEEDED, has_rebooted)
 
 
-async def test_restart_of_docker_interrupts_its_containers(engine, tmp_path):
+async def test_restart_of_docker_interrupts_its_containers(held, engine, tmp_path):
     if engine.kind != "docker":
         pytest.skip("Podman's containers do not depend on its service")
-    script = f"{OBEYS}; {UNTIL_GO}"
+    script = held.script(f"{OBEYS}; {READY}")
     engine.stop()
     engine.start(live_restore=False)
     try:
         async with open_world(engine, tmp_path / "absent") as world:
-            unseen = await started(world, shell(script))
+            unseen = await started(world, sharing(tmp_path, script))
         async with open_world(engine, tmp_path / "present") as world:
-            seen = await started(world, shell(script))
+            seen = await started(world, sharing(tmp_path, script))
             await trio.to_thread.run_sync(engine.stop)
             await world.wait_for(lambda: world.jobs[seen.name].reason == "Interrupted")
     finally:

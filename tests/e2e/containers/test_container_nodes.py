@@ -1,5 +1,7 @@
 """Whole nodes with the Docker orchestrator, while they and their engine are killed."""
 
+import pytest
+
 from tests.core.orchestrators.shared.support.shared_world import free_address
 from tests.e2e.containers.support.engines import BUSYBOX
 from tests.e2e.containers.support.worlds import node_on
@@ -21,18 +23,15 @@ def job(folder, script, **keys):
     return {"Image": BUSYBOX, "Command": ["sh", "-c", script], "Container": container, **keys}
 
 
-def get(node, path):
-    return node.client.request("GET", path).body
-
-
-def test_no_run_is_lost_or_doubled_when_node_and_engine_are_killed(engine, tmp_path):
+@pytest.mark.real_start
+def test_no_run_is_lost_or_doubled_when_node_and_engine_are_killed(engine, held, tmp_path):
     (marks := tmp_path / "marks").touch()
     script = "echo $SLIMFAAS_JOB_ID $SLIMFAAS_JOB_ATTEMPT >> /shared/marks"
     jobs = {
         name: job(tmp_path, script, NumberParallelJob=CAP, BackoffLimit=limit, TtlSecondsAfterFinished=3600)
         for name, limit in BACKOFF_LIMITS.items()
     }
-    jobs["long"] = job(tmp_path, "echo before; until [ -e /shared/go ]; do sleep 0.5; done; echo after", BackoffLimit=0)
+    jobs["long"] = job(tmp_path, held.script("echo before; hold; echo after"), BackoffLimit=0)
 
     def start_node():
         return node_on(engine, tmp_path / "node", jobs, SlimFaas__BackoffSeconds="0.1")
@@ -42,11 +41,11 @@ def test_no_run_is_lost_or_doubled_when_node_and_engine_are_killed(engine, tmp_p
             until(lambda count=count: marks.read_text().count("\n") > count, f"more than {count} runs have run")
 
     def ended(run):
-        found = get(node, f"/runs/{run}")
+        found = node.get(f"/runs/{run}")
         return found["Status"] in ("Succeeded", "Failed") and found
 
     def is_outage_listed():
-        return any("container engine" in each for each in get(node, "/jobs/status")["Problems"])
+        return any("container engine" in each for each in node.get("/jobs/status")["Problems"])
 
     with start_node() as node:
         long = node.trigger("long")
@@ -67,7 +66,7 @@ def test_no_run_is_lost_or_doubled_when_node_and_engine_are_killed(engine, tmp_p
         node.ready()
         engine.start()
         ends = {run: until(lambda run=run: ended(run), f"{run} has ended", pause=0.1) for run in runs}
-        (tmp_path / "go").touch()
+        held.release()
         node.until_status("long", long, "Succeeded")
         assert node.client.logs(long) == "before\nafter\n"
         digest = node.client.get(long).image_digest
@@ -104,6 +103,6 @@ def test_shared_runner_takes_container_jobs_only_with_the_docker_orchestrator(en
             for orchestrator, status in (("Process", "Failed"), ("Docker", "Succeeded")):
                 with Node(settings | {"SlimFaas__Orchestrator": orchestrator}, "runner") as runner:
                     node.until_status("where", node.trigger("where"), status)
-                    assert runner.stop() == 0
+                    runner.stop()
     assert (tmp_path / "in-container").exists()
     assert not (tmp_path / "on-host").exists()

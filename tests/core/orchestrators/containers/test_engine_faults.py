@@ -15,9 +15,10 @@ from slimjobs.core.orchestrators.errors import EngineAddressInvalid
 from slimjobs.core.orchestrators.process import runner as process_runner
 from slimjobs.core.orchestrators.shared import listening
 from slimjobs.eventlog.events.definitions import Resources
-from tests.core.orchestrators.process.support.world import QUICK, open_world, until, watched
+from tests.core.orchestrators.process.support.world import QUICK, open_world, watched
 from tests.core.orchestrators.shared.support.shared_world import free_address
 from tests.core.orchestrators.support.contract import endings, shell
+from tests.timing import until
 
 NEVER, LONG_AGO = "0001-01-01T00:00:00Z", "2020-01-01T00:00:00Z"
 IMAGE_ID, DIGEST, OTHER_DIGEST = (f"sha256:{digit * 64}" for digit in "123")

@@ -12,9 +12,9 @@ from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from slimjobs.core.orchestrators.process.runner import wall_clock_ms
 from slimjobs.core.ports import Accepted, Phase
 from slimjobs.eventlog.events.runs import run_id_text
-from tests.core.orchestrators.process.support.world import make_job, open_world, pid_in, script_job, until, watched
+from tests.core.orchestrators.process.support.world import make_job, open_world, pid_in, ready, script_job, watched
 from tests.support.processes import alive
-from tests.timing import HANG_SECONDS
+from tests.timing import HANG_SECONDS, until
 
 
 async def test_process_gets_a_minimal_environment(open_world, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -147,13 +147,11 @@ async def test_clock_step_affects_no_deadline_or_backoff(
         assert (await world.ended(job)).phase is Phase.SUCCEEDED
 
 
-async def test_delete_allows_the_grace_period(open_world, tmp_path: Path) -> None:
+async def test_delete_allows_the_grace_period(held, open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
-        script = (
-            f'trap "echo bye > {tmp_path}/bye; exit 0" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'
-        )
+        script = held.script(f'trap "echo bye > {tmp_path}/bye; exit 0" TERM; hold')
         job = await world.start(script_job(script))
-        pid = await pid_in(tmp_path / "pid")
+        pid = await ready(held)
         assert await world.delete(job) == Accepted()
         last = await world.gone(job)
         assert (last.ending, last.phase, last.attempts[0].exit_code) == (True, Phase.SUCCEEDED, 0)
@@ -161,11 +159,11 @@ async def test_delete_allows_the_grace_period(open_world, tmp_path: Path) -> Non
         assert not alive(pid)
 
 
-async def test_delete_kills_after_the_grace_period(tmp_path: Path, mock_clock: trio.testing.MockClock) -> None:
+async def test_delete_kills_after_the_grace_period(held, tmp_path: Path, mock_clock: trio.testing.MockClock) -> None:
     mock_clock.rate = 1
     async with open_world(tmp_path / "runner", RunnerSettings(grace_seconds=200)) as world:
-        job = await world.start(script_job(f'trap "" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'))
-        pid = await pid_in(tmp_path / "pid")
+        job = await world.start(script_job(held.script('trap "" TERM; hold')))
+        pid = await ready(held)
         await world.delete(job)
         assert await world.delete(job) == Accepted()
         await until(lambda: world.jobs[job.name].ending)
@@ -197,10 +195,12 @@ async def test_exit_kills_the_process_group(open_world, tmp_path: Path) -> None:
 ESCAPE = "(setsid env -i sh -c 'echo $$ > {path}/new; mv {path}/new {path}/pid; exec sleep 600' < /dev/null &);"
 
 
-async def test_exit_kills_escaped_descendants(open_world, tmp_path: Path) -> None:
+async def test_exit_kills_escaped_descendants(held, open_world, tmp_path: Path) -> None:
     escape = ESCAPE.format(path=tmp_path)
     async with open_world(tmp_path / "runner") as world:
-        job = await world.start(script_job(f"{escape} while ! [ -e {tmp_path}/pid ]; do sleep 0.01; done"))
+        job = await world.start(script_job(held.script(f"{escape} hold")))
+        await pid_in(tmp_path / "pid")
+        held.release()
         assert (await world.ended(job)).phase is Phase.SUCCEEDED
         assert not alive(await pid_in(tmp_path / "pid"))
 

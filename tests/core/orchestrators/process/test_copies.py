@@ -16,10 +16,10 @@ from tests.core.orchestrators.process.support.world import (
     script_job,
     start_host,
     unlocked,
-    until,
 )
 from tests.support.ports import free_port
 from tests.support.processes import alive, copy_while_paused
+from tests.timing import until
 
 
 def first_attempt_stays(path):

@@ -19,13 +19,14 @@ from tests.core.orchestrators.process.support.world import (
     open_world,
     parent,
     pid_in,
+    ready,
     script_job,
     start_host,
     unlocked,
-    until,
 )
 from tests.support.ports import free_port
 from tests.support.processes import alive
+from tests.timing import until
 
 ESCAPE = "(setsid env -i sh -c 'echo $$ > {path}/new; mv {path}/new {path}/escaped; exec sleep 600' < /dev/null &);"
 STAY = "echo $$ > {path}/pid; exec sleep 600"
@@ -66,11 +67,11 @@ async def test_lost_attempt_counts_against_backoff_limit(tmp_path: Path) -> None
 
 
 @pytest.mark.slow
-async def test_sigterm_stops_children_and_exits_cleanly(tmp_path: Path) -> None:
+async def test_sigterm_stops_children_and_exits_cleanly(held, tmp_path: Path) -> None:
     directory = tmp_path / "runner"
-    script = f'trap "echo bye > {tmp_path}/bye; exit 1" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'
+    script = held.script(f'trap "echo bye > {tmp_path}/bye; exit 1" TERM; hold')
     with start_host(directory, script) as host:
-        pid = await pid_in(tmp_path / "pid")
+        pid = await ready(held)
         host.terminate()
         assert await trio.to_thread.run_sync(host.wait, TIMEOUT_SECONDS) == 0
         assert not alive(pid)
@@ -82,27 +83,23 @@ async def test_sigterm_stops_children_and_exits_cleanly(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-async def test_sigterm_kills_children_that_ignore_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_sigterm_kills_children_that_ignore_it(held, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("GRACE_SECONDS", "0.2")
-    with start_host(
-        tmp_path / "runner", f'trap "" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'
-    ) as host:
-        pid = await pid_in(tmp_path / "pid")
+    with start_host(tmp_path / "runner", held.script('trap "" TERM; hold')) as host:
+        pid = await ready(held)
         host.terminate()
         assert await trio.to_thread.run_sync(host.wait, TIMEOUT_SECONDS) == 0
         assert not alive(pid)
 
 
-async def test_attempt_survives_its_guard(open_world, tmp_path: Path) -> None:
+async def test_attempt_survives_its_guard(held, open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
-        job = await world.start(
-            script_job(f"echo $$ > {tmp_path}/pid; while ! [ -e {tmp_path}/go ]; do sleep 0.01; done")
-        )
-        guard = parent(parent(await pid_in(tmp_path / "pid")))
+        job = await world.start(script_job(held.script()))
+        guard = parent(parent(await ready(held)))
         os.kill(guard, signal.SIGKILL)
         await until(lambda: not alive(guard))  # a request for a keeper that it has not read is lost with it
         assert (await world.run(script_job("echo still here"))).phase is Phase.SUCCEEDED
-        (tmp_path / "go").touch()
+        held.release()
         assert (await world.ended(job)).phase is Phase.SUCCEEDED
 
 
@@ -187,16 +184,14 @@ async def test_next_node_kills_service_orphans(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("signum", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP], ids=lambda signum: signum.name)
-async def test_guard_ignores_node_signals(tmp_path: Path, signum: signal.Signals) -> None:
+async def test_guard_ignores_node_signals(held, tmp_path: Path, signum: signal.Signals) -> None:
     async with open_world(tmp_path / "runner") as world:
-        job = await world.start(
-            script_job(f"echo $$ > {tmp_path}/pid; while ! [ -e {tmp_path}/go ]; do sleep 0.01; done")
-        )
-        keeper = parent(await pid_in(tmp_path / "pid"))
+        job = await world.start(script_job(held.script()))
+        keeper = parent(await ready(held))
         guard = parent(keeper)
         for pid in (keeper, guard):
             os.kill(pid, signum)
         await trio.testing.wait_all_tasks_blocked(0.05)
         assert alive(guard)
-        (tmp_path / "go").touch()
+        held.release()
         assert (await world.ended(job)).phase is Phase.SUCCEEDED

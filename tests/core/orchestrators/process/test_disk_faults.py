@@ -18,12 +18,12 @@ from tests.core.orchestrators.process.support.world import (
     TIMEOUT_SECONDS,
     make_job,
     open_world,
-    pid_in,
+    ready,
     script_job,
-    until,
 )
 from tests.support.ports import free_port
 from tests.support.processes import alive
+from tests.timing import until
 
 FULL = Unavailable("the runner's disk: No space left on device")
 LONG_BACKOFF = RunnerSettings(backoff_seconds=3600)
@@ -46,9 +46,8 @@ def full(tmp_path, monkeypatch):
     return marker
 
 
-def waiting_job(directory, at_sigterm="exit 1", **options):
-    script = f"trap '{at_sigterm}' TERM; echo $$ > pid; until [ -e go ]; do sleep 0.01; done"
-    return script_job(f"cd {directory}; {script}", backoff_limit=5, **options)
+def waiting_job(held, at_sigterm="exit 1", **options):
+    return script_job(held.script(f"trap '{at_sigterm}' TERM; hold"), backoff_limit=5, **options)
 
 
 def request(world, effect, job):
@@ -62,10 +61,10 @@ async def objects_after_restart(directory):
 
 
 @both_effects
-async def test_running_job_is_stopped_on_a_full_disk(tmp_path, full, effect):
+async def test_running_job_is_stopped_on_a_full_disk(held, tmp_path, full, effect):
     async with open_world(tmp_path / "runner") as world:
-        job = await world.start(waiting_job(tmp_path))
-        pid = await pid_in(tmp_path / "pid")
+        job = await world.start(waiting_job(held))
+        pid = await ready(held)
         full.touch()
         assert await request(world, effect, job) == FULL  # a crash now would forget it, so the node must repeat it
         last = await world.gone(job)
@@ -76,20 +75,20 @@ async def test_running_job_is_stopped_on_a_full_disk(tmp_path, full, effect):
 
 
 @both_effects
-async def test_stop_is_completed_if_the_disk_fills_in_the_grace_period(tmp_path, full, effect):
+async def test_stop_is_completed_if_the_disk_fills_in_the_grace_period(held, tmp_path, full, effect):
     async with open_world(tmp_path / "runner") as world:
-        job = await world.start(waiting_job(tmp_path, at_sigterm=":"))
-        await pid_in(tmp_path / "pid")
+        job = await world.start(waiting_job(held, at_sigterm=":"))
+        await ready(held)
         assert await request(world, effect, job) == Accepted()
         full.touch()
-        (tmp_path / "go").touch()
+        held.release()
         await world.gone(job)
 
 
-async def test_stopped_job_that_frees_the_disk_stays_and_is_not_retried(tmp_path, full):
+async def test_stopped_job_that_frees_the_disk_stays_and_is_not_retried(held, tmp_path, full):
     async with open_world(tmp_path / "runner") as world:
-        job = await world.start(waiting_job(tmp_path, at_sigterm="rm full; exit 1"))
-        await pid_in(tmp_path / "pid")
+        job = await world.start(waiting_job(held, at_sigterm=f"rm {tmp_path}/full; exit 1"))
+        await ready(held)
         full.touch()
         assert await request(world, Stop, job) == FULL
         ended = await world.ended(job)
@@ -98,12 +97,12 @@ async def test_stopped_job_that_frees_the_disk_stays_and_is_not_retried(tmp_path
 
 
 @both_effects
-async def test_job_whose_end_cannot_be_written_is_stopped(tmp_path, full, effect):
+async def test_job_whose_end_cannot_be_written_is_stopped(held, tmp_path, full, effect):
     async with open_world(tmp_path / "runner") as world:
-        job = await world.start(waiting_job(tmp_path))
-        await pid_in(tmp_path / "pid")
+        job = await world.start(waiting_job(held))
+        await ready(held)
         full.touch()
-        (tmp_path / "go").touch()
+        held.release()
         await until(lambda: full.stat().st_size > 0)
         await request(world, effect, job)
         await world.gone(job)
@@ -119,11 +118,11 @@ async def test_job_between_attempts_is_stopped_on_a_full_disk(tmp_path, full, ef
     assert await objects_after_restart(tmp_path / "runner") == {}
 
 
-async def test_deadline_stops_a_job_on_a_full_disk(tmp_path, full, mock_clock):
+async def test_deadline_stops_a_job_on_a_full_disk(held, tmp_path, full, mock_clock):
     mock_clock.rate = 1
     async with open_world(tmp_path / "runner") as world:
-        job = await world.start(waiting_job(tmp_path, deadline_seconds=1000))
-        pid = await pid_in(tmp_path / "pid")
+        job = await world.start(waiting_job(held, deadline_seconds=1000))
+        pid = await ready(held)
         full.touch()
         mock_clock.jump(1000)
         await until(lambda: not alive(pid))
@@ -131,11 +130,11 @@ async def test_deadline_stops_a_job_on_a_full_disk(tmp_path, full, mock_clock):
         assert (await world.ended(job)).reason == "DeadlineExceeded"
 
 
-async def test_end_that_cannot_be_written_is_a_fault_until_it_is(tmp_path, full):
+async def test_end_that_cannot_be_written_is_a_fault_until_it_is(held, tmp_path, full):
     async with open_world(tmp_path / "runner") as world:
-        job = await world.start(waiting_job(tmp_path))
+        job = await world.start(waiting_job(held))
         full.touch()
-        (tmp_path / "go").touch()
+        held.release()
         await until(
             lambda: world.runner.storage_condition().disk_fault == "cannot be written (No space left on device)"
         )
@@ -163,12 +162,12 @@ async def test_reserve_is_for_existing_runs_and_receivers_and_is_refilled(tmp_pa
     assert await objects_after_restart(tmp_path) == {job.name: job for job in ended}
 
 
-async def test_full_disk_does_not_delay_a_shutdown(tmp_path, full):
+async def test_full_disk_does_not_delay_a_shutdown(held, tmp_path, full):
     async with open_world(tmp_path / "runner", RunnerSettings(grace_seconds=3600)) as world:
-        await world.start(waiting_job(tmp_path))
-        await pid_in(tmp_path / "pid")
+        await world.start(waiting_job(held))
+        await ready(held)
         full.touch()
-        (tmp_path / "go").touch()
+        held.release()
         await until(lambda: full.stat().st_size > 0)
         with trio.fail_after(TIMEOUT_SECONDS):
             await world.runner.close()
@@ -176,16 +175,16 @@ async def test_full_disk_does_not_delay_a_shutdown(tmp_path, full):
 
 @pytest.mark.slow_after(1)
 @pytest.mark.parametrize("folder", ["objects", "outputs", "."])
-async def test_runner_goes_on_after_a_folder_was_deleted(tmp_path, folder):
+async def test_runner_goes_on_after_a_folder_was_deleted(held, tmp_path, folder):
     directory = tmp_path / "runner"
     async with open_world(directory) as world:
         suspended = [await world.create(make_job("true")) for _ in range(20)]
-        running = await world.start(waiting_job(tmp_path))
-        await pid_in(tmp_path / "pid")
+        running = await world.start(waiting_job(held))
+        await ready(held)
         shutil.rmtree((directory / folder).resolve())
         later = await world.run(make_job("echo", "hello"))
         assert await world.output(later) == b"hello\n"
-        (tmp_path / "go").touch()
+        held.release()
         assert (await world.ended(running)).phase is Phase.SUCCEEDED
         assert {path.stat().st_mode & 0o777 for path in (directory / "objects", directory / "outputs")} == {0o700}
     assert (await objects_after_restart(directory)).keys() == {job.name for job in (*suspended, running, later)}

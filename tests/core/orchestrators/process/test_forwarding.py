@@ -12,8 +12,8 @@ from slimjobs.core.orchestrators.process import runner
 from slimjobs.core.orchestrators.process.outputs import forwarding
 from slimjobs.eventlog.events.definitions import EnvironmentVariable
 from slimjobs.eventlog.events.runs import run_id_text
-from tests.core.orchestrators.process.support.world import QUICK, open_world, script_job, until
-from tests.timing import HANG_SECONDS
+from tests.core.orchestrators.process.support.world import QUICK, open_world, script_job
+from tests.timing import HANG_SECONDS, until
 
 FORWARDING = replace(QUICK, forward_output=True)
 

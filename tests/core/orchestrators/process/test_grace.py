@@ -18,38 +18,34 @@ from tests.core.orchestrators.process.support.world import (
     open_world,
     parent,
     pid_in,
+    ready,
     script_job,
-    until,
     watched,
 )
+from tests.support.jobs import HeldJob
 from tests.support.ports import free_port
 from tests.support.processes import alive
+from tests.timing import until
 
 # No test may depend on the end of this grace period, or on the retry after this back-off.
 PATIENT = RunnerSettings(backoff_seconds=3600, grace_seconds=2 * TIMEOUT_SECONDS)
-
-WORKER = """
-cd "$(dirname "$0")"
-trap 'touch cleaning; until [ -e go ]; do sleep 0.01; done; touch cleaned; exit 0' TERM
-echo $$ > pid
-while :; do sleep 0.01; done
-"""
 
 
 class Worker:
     """A program below a shell that dies at SIGTERM. Its clean-up lasts until the test lets it finish."""
 
     def __init__(self, directory, launcher=""):
-        self.directory = directory
-        (directory / "worker").write_text(WORKER)
+        self.directory, self._held = directory, HeldJob(directory)
+        script = f"trap 'hold cleanup; touch {directory}/cleaned; exit 0' TERM; hold"
+        (directory / "worker").write_text(self._held.script(script))
         self.script = f"echo $$ > {directory}/shell; {launcher} sh {directory}/worker; echo end"
 
     async def started(self):
-        return await pid_in(self.directory / "pid")
+        return await ready(self._held)
 
     async def outlived_its_shell(self):
         shell = await pid_in(self.directory / "shell")
-        await until(lambda: not os.path.exists(f"/proc/{shell}") and (self.directory / "cleaning").exists())
+        await until(lambda: not os.path.exists(f"/proc/{shell}") and self._held.pids("cleanup"))
         keeper = parent(await self.started())  # it has adopted the worker, and sleeps once it has decided to wait
         await until(lambda: is_sleeping(keeper))
 
@@ -58,7 +54,7 @@ class Worker:
         if clock is not None:
             clock.jump(PATIENT.grace_seconds / 2)
             await trio.testing.wait_all_tasks_blocked()
-        (self.directory / "go").touch()
+        self._held.release("cleanup")
 
     @property
     def cleaned_up(self):
@@ -154,9 +150,8 @@ async def test_cancelled_shutdown_kills_at_once(tmp_path, nursery):
     assert not worker.cleaned_up
 
 
-def exits_with_0_at_sigterm(directory):
-    script = f'trap "exit 0" TERM; echo $$ > {directory}/pid; until [ -e {directory}/go ]; do sleep 0.01; done'
-    return script_job(script)
+def exits_with_0_at_sigterm(held):
+    return script_job(held.script('trap "exit 0" TERM; hold'))
 
 
 async def first_attempt_after_restart(directory, job):
@@ -165,20 +160,20 @@ async def first_attempt_after_restart(directory, job):
         return ended.phase, ended.attempts[0].reason
 
 
-async def test_attempt_that_a_shutdown_interrupts_is_lost(tmp_path):
+async def test_attempt_that_a_shutdown_interrupts_is_lost(held, tmp_path):
     async with open_world(tmp_path / "runner", PATIENT) as world:
-        job = await world.start(exits_with_0_at_sigterm(tmp_path))
-        await pid_in(tmp_path / "pid")
+        job = await world.start(exits_with_0_at_sigterm(held))
+        await ready(held)
     assert await first_attempt_after_restart(tmp_path / "runner", job) == (Phase.FAILED, "NodeLost")
 
 
-async def test_attempt_that_ended_before_the_signal_succeeds(tmp_path):
+async def test_attempt_that_ended_before_the_signal_succeeds(held, tmp_path):
     async with open_world(tmp_path / "runner", PATIENT) as world:
-        job = await world.start(exits_with_0_at_sigterm(tmp_path))
-        pid = await pid_in(tmp_path / "pid")
+        job = await world.start(exits_with_0_at_sigterm(held))
+        pid = await ready(held)
         keeper = parent(pid)
         os.kill(keeper, signal.SIGSTOP)  # so that it finds the exit and the command to terminate together
-        (tmp_path / "go").touch()
+        held.release()
         await until(lambda: not alive(pid))
         async with trio.open_nursery() as nursery:
             nursery.start_soon(world.runner.close)
@@ -187,11 +182,11 @@ async def test_attempt_that_ended_before_the_signal_succeeds(tmp_path):
     assert await first_attempt_after_restart(tmp_path / "runner", job) == (Phase.SUCCEEDED, "Completed")
 
 
-async def test_attempt_that_an_init_system_signals_with_its_node_is_lost(tmp_path):
+async def test_attempt_that_an_init_system_signals_with_its_node_is_lost(held, tmp_path):
     closing = trio.Event()
     async with open_runner(tmp_path / "runner", PATIENT, closing=closing) as runner, watched(runner) as world:
-        job = await world.start(exits_with_0_at_sigterm(tmp_path))
-        pid = await pid_in(tmp_path / "pid")
+        job = await world.start(exits_with_0_at_sigterm(held))
+        pid = await ready(held)
         closing.set()
         for each in (parent(pid), pid):
             os.kill(each, signal.SIGTERM)

@@ -11,17 +11,9 @@ import trio
 from slimjobs.core.orchestrators.process import attempts
 from slimjobs.core.orchestrators.process.guard import codes
 from slimjobs.core.ports import Phase
-from tests.core.orchestrators.process.support.world import (
-    is_sleeping,
-    make_job,
-    open_world,
-    parent,
-    pid_in,
-    script_job,
-    until,
-)
+from tests.core.orchestrators.process.support.world import is_sleeping, make_job, open_world, parent, pid_in, script_job
 from tests.support.processes import alive
-from tests.timing import HANG_SECONDS
+from tests.timing import HANG_SECONDS, until
 
 
 @pytest.fixture(autouse=True)

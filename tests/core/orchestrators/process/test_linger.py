@@ -18,9 +18,9 @@ from tests.core.orchestrators.process.support.world import (
     script_job,
     start_host,
     unlocked,
-    until,
 )
 from tests.support.processes import alive
+from tests.timing import until
 
 PATIENT = RunnerSettings(backoff_seconds=9000, grace_seconds=9000, linger_seconds=2000)
 KILLED = "background processes were killed after the program had exited: sleep; "
@@ -53,13 +53,13 @@ def with_result(job):
 SUCCESS = Phase.SUCCEEDED, [("Completed", 0)]
 
 
-async def test_background_process_finishes_with_its_output_and_result(open_world, tmp_path):
-    late = "until [ -e go ]; do sleep 0.01; done; echo late | tee $SLIMFAAS_RESULT_FILE"
+async def test_background_process_finishes_with_its_output_and_result(held, open_world, tmp_path):
+    late = held.script("hold; echo late | tee $SLIMFAAS_RESULT_FILE")
     async with open_world(tmp_path / "runner", PATIENT) as world:
         job = await world.start(with_result(script_job(f"cd {tmp_path}; ({late}) & echo $! > pid; echo early")))
         await lingering(tmp_path)
         assert outcome(await world.reached(job, Phase.RUNNING)) == (Phase.RUNNING, [("", None)])
-        (tmp_path / "go").touch()
+        held.release()
         ended = await world.ended(job)
         assert outcome(ended) == SUCCESS
         assert (ended.attempts[0].warning, ended.result.content) == ("", b"late\n")
@@ -123,9 +123,12 @@ async def test_program_is_not_repeated_if_the_node_ends_during_the_wait(tmp_path
         assert ended.attempts[0].warning.startswith(warning)
 
 
-async def test_name_of_a_process_cannot_break_the_report(tmp_path):
+async def test_name_of_a_process_cannot_break_the_report(held, tmp_path):
     rename = r"printf '\377\nended 9' > /proc/self/comm; : > named; read _ < fifo"
     async with open_world(tmp_path / "runner") as world:
-        ended = await world.run(script_job(f"cd {tmp_path}; mkfifo fifo; ({rename}) & until [ -e named ]; do :; done"))
+        job = await world.start(script_job(held.script(f"cd {tmp_path}; mkfifo fifo; ({rename}) & hold")))
+        await until((tmp_path / "named").exists)
+        held.release()
+        ended = await world.ended(job)
         assert outcome(ended) == SUCCESS
         assert ": ??ended?9; " in ended.attempts[0].warning

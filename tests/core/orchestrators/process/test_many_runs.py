@@ -11,7 +11,8 @@ import pytest
 import trio
 
 from slimjobs.core.ports import Phase
-from tests.core.orchestrators.process.support.world import descriptors, make_job, open_world, until
+from tests.core.orchestrators.process.support.world import descriptors, make_job, open_world
+from tests.timing import until
 
 RUNS = 200
 

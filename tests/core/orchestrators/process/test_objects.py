@@ -11,7 +11,8 @@ import trio
 from slimjobs.core import ports
 from slimjobs.core.orchestrators.process import DamagedObject, watch
 from slimjobs.eventlog.events.definitions import EnvironmentVariable
-from tests.core.orchestrators.process.support.world import World, make_job, open_world, script_job, until
+from tests.core.orchestrators.process.support.world import World, make_job, open_world, script_job
+from tests.timing import until
 
 
 async def test_object_is_suspended_until_released(open_world, tmp_path: Path) -> None:
@@ -168,13 +169,13 @@ async def test_idle_object_is_deleted_on_a_full_disk(open_world, tmp_path: Path)
 
 
 @pytest.mark.slow_after(1)
-async def test_exit_is_persisted_after_a_disk_error(open_world, tmp_path: Path) -> None:
+async def test_exit_is_persisted_after_a_disk_error(held, open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
-        job = await world.start(script_job(f"while ! [ -e {tmp_path}/go ]; do sleep 0.01; done"))
+        job = await world.start(script_job(held.script()))
         await world.reached(job, ports.Phase.RUNNING)
         blocked = tmp_path / "runner" / "objects" / f".{job.name}.json.new"
         blocked.mkdir()
-        (tmp_path / "go").touch()
+        held.release()
         assert await world.runner.carry_out(ports.Expire(job.run, job.name, job.uid, 60)) == ports.Unavailable(
             "the runner's disk: Is a directory"
         )

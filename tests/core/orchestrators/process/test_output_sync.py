@@ -13,8 +13,8 @@ from slimjobs.core.orchestrators.process import RunnerSettings, run_drivers
 from slimjobs.core.orchestrators.process.outputs.syncing import OutputSyncer
 from slimjobs.core.ports import OutputMissing, Phase
 from slimjobs.core.ports.output import OutputGap, OutputQuery, OutputSummary
-from tests.core.orchestrators.process.support.world import open_world, script_job, until
-from tests.timing import HANG_SECONDS
+from tests.core.orchestrators.process.support.world import open_world, script_job
+from tests.timing import HANG_SECONDS, until
 
 
 def on_sync(monkeypatch, observe):

@@ -20,7 +20,8 @@ from slimjobs.core.orchestrators.process.outputs.reading import OutputReader, Ou
 from slimjobs.core.ports import OutputMissing, Phase
 from slimjobs.core.ports.output import OutputBytes, OutputGap, OutputPosition, OutputQuery, OutputSelection
 from slimjobs.eventlog.utc import utc_millis
-from tests.core.orchestrators.process.support.world import make_job, script_job, until
+from tests.core.orchestrators.process.support.world import make_job, ready, script_job
+from tests.timing import until
 
 
 def reader(file, tail=None, follow=False, **selection):
@@ -127,26 +128,25 @@ async def test_stdout_and_stderr_keep_their_order(open_world, tmp_path: Path) ->
         assert await world.output(ended, tail=2) == b"three\nend"
 
 
-async def test_output_is_readable_while_running(open_world, tmp_path: Path) -> None:
+async def test_output_is_readable_while_running(held, open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
-        script = f"echo early; touch {tmp_path}/said; while ! [ -e {tmp_path}/go ]; do sleep 0.01; done; echo late"
-        job = await world.start(script_job(script))
-        await until((tmp_path / "said").exists)
+        job = await world.start(script_job(held.script("echo early; hold; echo late")))
+        await ready(held)
         await world.has_written(job, b"early\n")
-        (tmp_path / "go").touch()
+        held.release()
         await world.ended(job)
         assert await world.output(job) == b"early\nlate\n"
 
 
-async def test_follow_streams_until_the_end(open_world, tmp_path: Path) -> None:
+async def test_follow_streams_until_the_end(held, open_world, tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
-        script = f"for n in 1 2 3; do echo line $n; while ! [ -e {tmp_path}/$n ]; do sleep 0.005; done; done"
+        script = held.script("for n in 1 2 3; do echo line $n; hold $n; done")
         job = await world.start(script_job(script))
         await world.reached(job, Phase.RUNNING)
         lines = []
         async for chunk in world.runner.output(job.name, job.uid, None, None, True):
             lines.append(chunk)
-            (tmp_path / str(len(lines))).touch()
+            held.release(len(lines))
         assert lines == [b"line 1\n", b"line 2\n", b"line 3\n"]
 
 

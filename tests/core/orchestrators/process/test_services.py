@@ -21,9 +21,10 @@ from tests.core.orchestrators.process.support.service_world import (
     serving,
     started,
 )
-from tests.core.orchestrators.process.support.world import parent, pid_in, until
+from tests.core.orchestrators.process.support.world import parent, pid_in, ready
 from tests.support.ports import free_port
 from tests.support.processes import alive
+from tests.timing import until
 
 GONE_9 = "its process ended with exit code 137, and is being restarted"
 
@@ -53,16 +54,15 @@ async def test_service_wakes_and_sleeps(serving, tmp_path: Path) -> None:
         assert len(started(tmp_path)) == 2
 
 
-async def test_service_is_unready_until_it_listens(serving, tmp_path: Path) -> None:
-    program = "import os, sys, time\nwhile not os.path.exists(sys.argv[2] + '/go'): time.sleep(0.01)\n"
-    program += "import socket\nwith socket.create_server(('127.0.0.1', int(sys.argv[1]))) as server: time.sleep(600)"
-    web = server_service(tmp_path, program=program)
+async def test_service_is_unready_until_it_listens(held, serving, tmp_path: Path) -> None:
+    server = server_service(tmp_path)
+    web = Service((*held.command('hold; exec "$@"'), *server.command), server.ready_port)
     async with serving(tmp_path / "runner", {"web": web}) as world:
         await world.scale("web", 1)
         await world.wait_for_reason(f"nothing answers on port {web.ready_port} yet")
         await trio.testing.wait_all_tasks_blocked(0.1)
         assert not world.services["web"].ready
-        (tmp_path / "go").touch()
+        held.release()
         await world.ready()
 
 
@@ -296,21 +296,21 @@ async def test_service_has_minimal_env_and_bounded_output(tmp_path: Path, monkey
         assert kept.stat().st_size < 11_000
 
 
-async def test_shutdown_allows_the_grace_period(serving, tmp_path: Path) -> None:
-    script = f'trap "echo bye > {tmp_path}/bye; exit 0" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'
+async def test_shutdown_allows_the_grace_period(held, serving, tmp_path: Path) -> None:
+    script = held.script(f'trap "echo bye > {tmp_path}/bye; exit 0" TERM; hold')
     async with serving(tmp_path / "runner", {"web": Service(("sh", "-c", script), free_port())}) as world:
         await world.scale("web", 1)
-        pid = await pid_in(tmp_path / "pid")
+        pid = await ready(held)
     assert (tmp_path / "bye").exists()
     assert not alive(pid)
 
 
-async def test_shutdown_kills_services_that_ignore_sigterm(serving, tmp_path: Path) -> None:
-    script = f'trap "" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'
+async def test_shutdown_kills_services_that_ignore_sigterm(held, serving, tmp_path: Path) -> None:
+    script = held.script('trap "" TERM; hold')
     services = {"web": Service(("sh", "-c", script), free_port())}
     async with serving(tmp_path / "runner", services, RunnerSettings(grace_seconds=0.1)) as world:
         await world.scale("web", 1)
-        pid = await pid_in(tmp_path / "pid")
+        pid = await ready(held)
         began = trio.current_time()
     assert trio.current_time() - began >= 0.1
     await until(lambda: not alive(pid))

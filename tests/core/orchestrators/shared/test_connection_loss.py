@@ -14,7 +14,7 @@ from slimjobs.core.orchestrators.process import open_runner, watch
 from slimjobs.core.orchestrators.shared import calls, handlers, protocol, server, streams
 from slimjobs.core.orchestrators.shared.protocol import list_parts
 from slimjobs.core.orchestrators.shared.remote import open_remote
-from tests.core.orchestrators.process.support.world import QUICK, World, make_job, script_job, until
+from tests.core.orchestrators.process.support.world import QUICK, World, make_job, script_job
 from tests.core.orchestrators.shared.support.shared_world import (
     WithoutServices,
     free_address,
@@ -23,6 +23,7 @@ from tests.core.orchestrators.shared.support.shared_world import (
     served,
 )
 from tests.support.ports import free_port
+from tests.timing import until
 
 
 class Gated(WithoutServices):

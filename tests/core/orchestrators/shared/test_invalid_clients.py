@@ -21,8 +21,9 @@ from slimjobs.core.orchestrators.shared import AddressTaken, connection, listeni
 from slimjobs.core.orchestrators.shared.connection import dial
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.transport.frames import FrameReader, frame
-from tests.core.orchestrators.process.support.world import QUICK, make_job, until
+from tests.core.orchestrators.process.support.world import QUICK, make_job
 from tests.core.orchestrators.shared.support.shared_world import WithoutServices, free_address, open_client, served
+from tests.timing import until
 
 HELLO = protocol.framed(protocol.RunnerHello(protocol.PROTOCOL, protocol.ForEffects()))
 

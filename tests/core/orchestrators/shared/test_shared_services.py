@@ -14,9 +14,10 @@ from slimjobs.core.orchestrators.process import open_runner
 from slimjobs.core.orchestrators.shared import open_remote, protocol
 from slimjobs.core.ports import Accepted, DefinitionsFound, DiscoveryUnavailable, Scale, ServicesListed, Unavailable
 from tests.core.orchestrators.process.support.service_world import gone, server_service, started, watching_services
-from tests.core.orchestrators.process.support.world import QUICK, until
+from tests.core.orchestrators.process.support.world import QUICK
 from tests.core.orchestrators.shared.support.shared_world import free_address, served, shared_serving
 from tests.support.processes import alive
+from tests.timing import until
 
 
 async def test_service_stays_awake_without_a_watcher(tmp_path: Path) -> None:

@@ -13,7 +13,7 @@ from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
 from tests.core.orchestrators.process.support.world import World
 
 OTHER_UID = "00000000-0000-0000-0000-000000000000"
-UNTIL_TERMINATED = "trap 'echo stopping; exit 7' TERM; echo ready; while :; do sleep 0.1 & wait; done"
+UNTIL_TERMINATED = "sleep 86400 & trap 'echo stopping; exit 7' TERM; echo ready; wait"
 
 
 def job_of(**fields: Any) -> ports.Job:

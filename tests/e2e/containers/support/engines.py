@@ -192,13 +192,13 @@ def real_engine(kind: str) -> Iterator[RealEngine]:
         isolation.isolating(_namespaces()) as prefix,
         Process([*prefix, sys.executable, "-m", __name__, folder], Path(folder, "host.log"), cwd=PROJECT_ROOT) as host,
     ):
-        host.wait_for_output("isolated")
+        host.expect_log("isolated")
         engine = RealEngine(kind, Path(folder), _child(host))
         containerd = engine.process("containerd", "--config", f"{folder}/containerd.toml")
         try:
             if kind == "docker":
                 Path(folder, "containerd.toml").write_text('disabled_plugins = ["cri", "opt"]')
-                containerd.start().wait_for_output("successfully booted")
+                containerd.start().expect_log("successfully booted")
             engine.start()
             engine.load_busybox(BUSYBOX)
             yield engine

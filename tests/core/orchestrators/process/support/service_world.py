@@ -15,8 +15,9 @@ from slimjobs.core import ports
 from slimjobs.core.configuration.services import Service
 from slimjobs.core.node.declared_services import Declaration, DeclaredServices
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
-from tests.core.orchestrators.process.support.world import QUICK, TIMEOUT_SECONDS, until
+from tests.core.orchestrators.process.support.world import QUICK, TIMEOUT_SECONDS
 from tests.support.ports import free_port
+from tests.timing import until
 
 # Writes its pid before it listens, and accepts connections for ever. All replicas share the port (SO_REUSEPORT).
 LISTENING = """

@@ -17,7 +17,8 @@ from slimjobs.core import ports
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
-from tests.timing import HANG_SECONDS
+from tests.support.jobs import HeldJob
+from tests.timing import HANG_SECONDS, until
 
 TIMEOUT_SECONDS = HANG_SECONDS
 
@@ -55,10 +56,10 @@ def parent(pid: int) -> int:
     return int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
 
 
-async def until(condition: Callable[[], bool], within_seconds: float = TIMEOUT_SECONDS) -> None:
-    with trio.fail_after(within_seconds):
-        while not condition():  # noqa: ASYNC110  # processes and files set no event
-            await trio.sleep(0.002)
+async def ready(held: HeldJob) -> int:
+    """Like `held.ready()`, while the runner in this event loop goes on."""
+    await until(held.pids)
+    return held.pids()[0]
 
 
 async def pid_in(path: Path) -> int:

@@ -6,11 +6,11 @@ from http.server import SimpleHTTPRequestHandler
 import pytest
 
 from tests.e2e.dashboard.support.browser import chromium
+from tests.support.jobs import ENDLESS
 from tests.support.mock_server import MockServer
 from tests.support.nodes import node
-from tests.support.processes import until
 
-JOBS = {"open": {"Command": ["sleep", "600"]}, "secret": {"Command": ["true"], "Visibility": "Private"}}
+JOBS = {"open": {"Command": ENDLESS}, "secret": {"Command": ["true"], "Visibility": "Private"}}
 SEND = "([url, options]) => fetch(url, options).then((response) => response.type, () => 'blocked')"
 
 
@@ -26,18 +26,19 @@ def test_other_origin_neither_reads_nor_acts(tmp_path, other_port):
         run = served.trigger("open")
         served.until_status("open", run, "Running")
         actions = [f"/runs/{run}/cancel", "/runs/cancel?job=open", "/queues/open/pause", "/job/secret"]
-        for host in ("127.0.0.1", "localhost"):  # the same site as the node, and another one
-            page, logged = browser.new_page(), len(served.logged("request"))
+        hosts = ("127.0.0.1", "localhost")  # the same site as the node, and another one
+        for visits, host in enumerate(hosts, 1):
+            page = browser.new_page()
             page.goto(f"http://{host}:{other_port}/")
             for path in actions:
                 assert page.evaluate(SEND, [served.url + path, {"method": "POST", "mode": "no-cors"}]) == "opaque"
             assert page.evaluate(SEND, [f"{served.url}/jobs/status", {}]) == "blocked"
             assert page.evaluate(SEND, [f"{served.url}/job/open/{run}", {"method": "DELETE"}]) == "blocked"
-            until(lambda start=logged: len(served.logged("request")) == start + len(actions), "all are refused")
-        assert {each["status"] for each in served.logged("request")} == {403}
-        assert [(each["Id"], each["Status"]) for each in served.client.request("GET", "/runs").body] == [
-            (run, "Running")
-        ]
+            served.expect_log("request", status="403", times=visits * len(actions))
+        assert [(each["Id"], each["Status"]) for each in served.get("/runs")] == [(run, "Running")]
         page.goto(served.url)
         page.evaluate(SEND, [served.url + actions[0], {"method": "POST"}])
         served.until_status("open", run, "Failed")
+        page.close()
+        served.stop()
+    assert [each["status"] for each in served.logged("request")] == [403] * len(hosts) * len(actions)

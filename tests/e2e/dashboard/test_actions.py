@@ -7,7 +7,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.e2e.dashboard.support.browser import card, confirm, fact, press, row, visit
-from tests.e2e.dashboard.support.jobs import FAILS, SLEEPS, SUCCEEDS, WAITS, ended, get, post, runs_of
+from tests.e2e.dashboard.support.jobs import FAILS, SLEEPS, SUCCEEDS, WAITS, ended, post, runs_of
 from tests.support.nodes import node
 from tests.support.processes import until
 
@@ -203,6 +203,7 @@ def test_overview_retries_failure(page, served):
 @pytest.mark.usefixtures("failing_requests")  # an update may ask for what has just been removed
 def test_cancel_and_delete_ask_first(page, served):
     run = served.trigger("stopped")
+    served.until_status("stopped", run, "Running")
     visit(page, f"{served.url}/#/stopped/{run}")
     expect(page.get_by_role("log")).to_have_text("started")
     for name in ("Cancel", "Delete"):
@@ -217,7 +218,7 @@ def test_cancel_and_delete_ask_first(page, served):
     press(page, "Delete")
     confirm(page, "Delete run")
     expect(page.get_by_role("main")).to_contain_text("It was deleted at")
-    assert get(served, "/job/stopped") == []
+    assert served.get("/job/stopped") == []
 
 
 def test_selection_is_cancelled_retried_and_deleted(page, served):
@@ -252,7 +253,7 @@ def test_all_matches_are_cancelled_but_no_later_run(page, served):
     expect(page.get_by_role("dialog")).to_contain_text("Cancel 120 runs?")
     later = served.trigger("many")
     confirm(page, "Cancel 120 runs")
-    assert [run["Id"] for run in get(served, "/job/many?status=Queued")] == [later]
+    assert [run["Id"] for run in served.get("/job/many?status=Queued")] == [later]
 
 
 @pytest.mark.usefixtures("failing_requests")
@@ -294,7 +295,7 @@ def test_schedule_is_added_run_paused_and_removed(page, served):
     form.get_by_label("Arguments").fill("42")
     expect(form.locator(".preview li")).to_have_text([re.compile("-01-01 11:00:00 UTC.5:30")] * 5)
     confirm(page, "Add schedule")
-    [schedule] = get(served, "/job-schedules/timed")
+    [schedule] = served.get("/job-schedules/timed")
     assert (schedule["Schedule"], schedule["TimeZone"], schedule["Args"]) == ("30 6 1 1 *", "Europe/Paris", ["42"])
     listed = row(page, "timed")
     listed.get_by_role("button", name="Run now").click()
@@ -303,7 +304,7 @@ def test_schedule_is_added_run_paused_and_removed(page, served):
     for name, next_name, is_paused in (("Pause", "Resume", True), ("Resume", "Pause", False)):
         listed.get_by_role("button", name=name).click()
         expect(listed.get_by_role("button", name=next_name)).to_be_focused()
-        assert get(served, "/job-schedules/timed")[0]["Paused"] is is_paused
+        assert served.get("/job-schedules/timed")[0]["Paused"] is is_paused
     listed.get_by_role("link", name="At 06:30 on the 1st of January (Europe/Paris)").click()
     expect(card(page, "Past runs")).to_be_visible()
     page.get_by_role("button", name="Remove").click()
@@ -372,7 +373,7 @@ def test_form_opens_again_in_the_frame_in_which_it_was_closed(page, served):
 
 def test_markup_stays_text(page, served):
     body = {"Args": [MARKUP], "Environments": [{"name": "A", "value": MARKUP}]}
-    run = post(served, "/job/hostile?wait=30", body)["Id"]
+    run = ended(served, "hostile", **body)
     schedule = post(served, "/job-schedules/hostile", {"Schedule": "@yearly", **body})["Id"]
     post(served, "/queues/hostile/pause", {"Reason": MARKUP})
     views = ["/", "/hostile", f"/hostile/schedules/{schedule}", "runs", "schedules", "changes", "events"]

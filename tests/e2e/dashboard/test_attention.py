@@ -2,15 +2,14 @@
 
 import json
 import re
-import subprocess
 
 import pytest
 from playwright.sync_api import expect
 
 from tests.e2e.dashboard.support.browser import card, fact, row, visit
 from tests.e2e.dashboard.support.jobs import FAILS, SUCCEEDS, ended, post, runs_of
-from tests.support.nodes import SLIMJOBS, node
-from tests.support.processes import environment, until
+from tests.support.nodes import node, slimjobs
+from tests.support.processes import until
 
 BROKEN = [f"broken-{number}" for number in range(7)]
 JOBS = {
@@ -38,8 +37,7 @@ def served(tmp_path_factory):
 
 
 def test_lines_are_those_of_status_and_failures_hide_no_pause(page, served):
-    command = [*SLIMJOBS, "status", "--json", "--url", served.url]
-    status = json.loads(subprocess.run(command, env=environment({}), capture_output=True, check=False).stdout)
+    status = json.loads(slimjobs("status", "--json", "--url", served.url).stdout)
     visit(page, served.url)
     attention = card(page, "Needs attention")
     for text in ("paused is paused", "limited is limited to 1 slot", "The pool all is paused"):

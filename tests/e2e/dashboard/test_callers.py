@@ -49,7 +49,7 @@ def sign_in(page, token=TOKEN, *, lasting=False):
 def test_external_caller_has_no_dead_buttons(page, served):
     """No request of this test may fail."""
     headers = {"Authorization": f"Bearer {TOKEN}"}
-    internal = served.client.request("POST", "/job/open?wait=30", None, headers).body["Id"]
+    internal = ended(served, "open", headers=headers)
     own = ended(served, "open")
     for view in ("runs", "schedules", "changes", "events", "at", "/"):
         visit(page, f"{served.url}/#{view}")

@@ -4,6 +4,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.e2e.dashboard.support.browser import card, confirm, fact, press, row, visit
+from tests.support.jobs import HeldJob
 from tests.support.nodes import node
 
 MARKUP = "<img src=x onerror=alert(1)>"
@@ -15,14 +16,19 @@ PARAMETERS = {
 }
 JOBS = {
     "bill": {"Command": ["sh", "-c", 'echo "$CUSTOMER $DAYS $DRY $REGION"'], "Parameters": PARAMETERS},
-    "resize": {"Command": ["sh", "-c", '[ "$0" != bad ] && until [ -e "$0" ]; do sleep 0.1; done'], "BackoffLimit": 0},
     "album": {"GroupOf": ["resize"]},
 }
 
 
 @pytest.fixture(scope="module")
-def served(tmp_path_factory):
-    with node(tmp_path_factory.mktemp("node"), JOBS) as running:
+def job(tmp_path_factory):
+    return HeldJob(tmp_path_factory.mktemp("job"))
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory, job):
+    resize = {"Command": job.command('case "$1" in bad) exit 1;; held) hold;; esac'), "BackoffLimit": 0}
+    with node(tmp_path_factory.mktemp("node"), JOBS | {"resize": resize}) as running:
         yield running
 
 
@@ -47,7 +53,7 @@ def test_form_follows_from_the_parameters(page, served, failing_requests):
     expect(form.get_by_label("DRY")).to_have_value("false")
 
 
-def test_group_shows_progress_and_failed_items(page, served, tmp_path, failing_requests):
+def test_group_shows_progress_and_failed_items(page, served, job, failing_requests):
     visit(page, f"{served.url}/#/album")
     press(page, "Trigger")
     form = page.get_by_role("dialog")
@@ -55,7 +61,7 @@ def test_group_shows_progress_and_failed_items(page, served, tmp_path, failing_r
     form.get_by_label("Items").fill('{}\n{"Name": "other"}')
     press(form, "Check")
     expect(form).to_contain_text("Item 2: 'other' is not in GroupOf")
-    form.get_by_label("Items").fill(f"/\nbad\n\n{tmp_path}/gate\n/\n")
+    form.get_by_label("Items").fill("/\nbad\n\nheld\n/\n")
     confirm(page, "Trigger")
     [group] = served.client.runs(job="album")
     visit(page, f"{served.url}/#/{group.ref}")
@@ -63,7 +69,7 @@ def test_group_shows_progress_and_failed_items(page, served, tmp_path, failing_r
     expect(counts).to_have_text(["1 succeeded", "1 failed", "1 running", "1 queued"])
     expect(row(card(page, "Failed items"), "resize")).to_contain_text("bad")
     expect(card(page, "Output")).to_have_count(0)
-    (tmp_path / "gate").touch()
+    job.release()
     press(page, "Retry failed items")
     expect(counts).to_have_text(["0 succeeded", "1 failed", "0 running", "0 queued"])
     page.get_by_role("link", name="1 item", exact=True).click()

@@ -1,18 +1,17 @@
 """The page follows the service without disturbing the viewer, and survives the loss of nodes."""
 
 import re
-import signal
 from urllib.parse import urlsplit
 
 import pytest
 from playwright.sync_api import expect
 
-from tests.deploy.cluster.support.machines import cluster
 from tests.e2e.dashboard.support.browser import NARROW, card, confirm, fact, press, row, visit
 from tests.e2e.dashboard.support.jobs import SLEEPS, SUCCEEDS, WAITS, ended, post
+from tests.support.clusters import cluster
 from tests.support.nodes import node
-from tests.support.ports import free_ports
-from tests.support.processes import until
+from tests.support.ports import free_port
+from tests.support.processes import paused, until
 
 LONG_NAME = "a_very.long-name-of-a-job-that-a-cron-job-has-000052"
 COUNTS = 'for line in $(seq 3000); do echo "line $line"; [ $line -lt 200 ] || sleep 0.2; done'
@@ -321,33 +320,28 @@ def test_page_works_without_history(start, page, served):
 @pytest.mark.usefixtures("failing_requests")
 def test_suspended_node_shows_alert_until_resumed(page, served):
     visit(page, served.url)
-    served.signal(signal.SIGSTOP)
-    try:
+    with paused(served.pid):
         expect(page.get_by_role("alert")).to_contain_text("does not respond")
-    finally:
-        served.signal(signal.SIGCONT)
     expect(page.get_by_role("alert")).to_be_hidden()
 
 
 @pytest.mark.usefixtures("failing_requests", "no_fallback_poll")
 def test_page_reconnects_after_restart(page, tmp_path):
-    jobs, [port] = {"greet": SLEEPS}, free_ports(1)
-    with node(tmp_path, jobs, SlimFaas__HttpPort=str(port)) as first:
-        visit(page, first.url)
-        first.kill()
+    with node(tmp_path, {"greet": SLEEPS}, SlimFaas__HttpPort=free_port()) as own:
+        visit(page, own.ready().url)
+        own.kill()
         expect(page.get_by_role("alert")).to_contain_text("does not respond")
         expect(card(page, "Jobs")).to_contain_text("greet")
-    with node(tmp_path, jobs, SlimFaas__HttpPort=str(port)) as second:
-        expect(card(page, "Running")).to_contain_text(second.trigger("greet"))
+        own.start().ready()
+        expect(card(page, "Running")).to_contain_text(own.trigger("greet"))
         expect(page.get_by_role("alert")).to_be_hidden()
 
 
 @pytest.mark.usefixtures("failing_requests")
 def test_page_survives_leader_kill_and_loss_of_quorum(page, tmp_path):
     with cluster(tmp_path, {"greet": SUCCEEDS}) as nodes:
-        leader = nodes.until_ready()
-        shown, other = nodes.followers()
-        visit(page, f"{shown.node.url}/#/greet")
+        leader, shown, other = nodes.leader_first()
+        visit(page, f"{shown.url}/#/greet")
         expect(page.locator("#nodes")).to_contain_text(f"{leader.name} leader")
         press(page, "Trigger")
         page.get_by_label("Arguments").fill("typed before")

@@ -27,7 +27,7 @@ from tests.e2e.dashboard.support.oauth2_proxy import PROGRAMS, oauth2_proxy
 from tests.e2e.dashboard.support.sign_in_service import is_listening, sign_in_service
 from tests.support.documents import read
 from tests.support.nodes import node
-from tests.support.ports import free_ports
+from tests.support.ports import free_port, free_ports
 from tests.support.processes import environment, until
 from tests.support.transcripts import Transcript, saved_files
 from tests.timing import HANG_SECONDS
@@ -93,6 +93,17 @@ def site(request):
     transcript.check(started.output)
 
 
+def reads_up_to(site, **fields):
+    """Wait until the recipe's node has logged a read with these fields. Returns all reads that it has logged."""
+
+    def logged():
+        messages = map(json.loads, site.log.read_text().split("\n")[:-1])
+        reads = [each for each in messages if each["event"] == "read"]
+        return any(fields.items() <= each.items() for each in reads) and reads
+
+    return until(logged, f"a read with {fields} is logged")
+
+
 def sign_in(page, site, user):
     page.goto("about:blank")
     page.context.clear_cookies()
@@ -126,7 +137,10 @@ def test_operator_triggers_follows_and_cancels_under_their_name(page, site):
     assert (caller["User"], caller["Role"]) == ("bob@example.com", "operate")
     visit(page, f"{site.url}#/report-daily/schedules/{schedule['Id']}")
     expect(page.get_by_role("main")).to_contain_text("(user bob@example.com)")
-    reads = [each for each in map(json.loads, site.log.read_text().splitlines()) if each["event"] == "read"]
+    # Messages keep their order. Once this last read is in the log, so are all earlier ones.
+    last = f"job/payroll/{page.request.post(f'{site.url}job/payroll?wait=60').json()['Id']}/logs"
+    assert page.request.get(site.url + last).status == 200
+    reads = reads_up_to(site, path=f"/{last}")
     assert {each["user"] for each in reads if run["Id"] in each["path"]} == {"bob@example.com"}
 
 
@@ -172,7 +186,7 @@ def test_cache_gives_nobody_the_responses_of_an_administrator(page, site):
     urls = [site.url + path for path in (*paths, "cluster", "cluster/backup")]
     assert {page.request.get(url).status for url in urls} == {200}
     assert "payroll" in page.request.get(f"{site.url}metrics").text()
-    assert '"what":"backup"' in site.log.read_text().replace(" ", "")
+    assert reads_up_to(site, what="backup")
     for user in ("carol", "guest"):
         sign_in(page, site, user)
         assert {page.request.get(url).status for url in urls} == {403}
@@ -218,7 +232,7 @@ def test_links_lead_through_the_proxy(page, site):
 
 
 def role_through_bare_proxy(served, nginx, directives=""):
-    [port] = free_ports(1)
+    port = free_port()
     head = saved_files(PAGE)["nginx.conf"].partition("listen")[0]
     server = f"listen 127.0.0.1:{port}; {directives} location / {{ proxy_pass {served.url}; }}"
     script = f"{nginx} & read; kill $!; wait"
@@ -239,7 +253,7 @@ def test_bare_proxy_with_http_1_0_is_reported(tmp_path):
     older_defaults = "proxy_http_version 1.0; proxy_set_header Connection close;"  # before nginx 1.29.7
     with node(tmp_path) as served:
         assert role_through_bare_proxy(served, NGINX, older_defaults) == "admin"
-        until(lambda: HIDDEN_PROXY in served.output, "the warning")
+        served.expect_log("new problem", problem=HIDDEN_PROXY)
         assert HIDDEN_PROXY in served.client.request("GET", "/jobs/status").body["Problems"]
 
 

@@ -1,6 +1,7 @@
 """A run's output: after its expiry, with gaps and times, resumed, and searched."""
 
 import re
+import shlex
 import sys
 from datetime import datetime
 from zoneinfo import ZoneInfo
@@ -9,13 +10,16 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.e2e.dashboard.support.browser import card, confirm, press, visit
-from tests.e2e.dashboard.support.jobs import ended, get
+from tests.e2e.dashboard.support.jobs import ended
+from tests.support.jobs import HeldJob, held_command
 from tests.support.nodes import node
 from tests.support.processes import until
 
 LIMIT = 32 * 1024 * 1024
 PYTHON = {"Command": [sys.executable, "-u", "-X", "utf8", "-c"], "BackoffLimit": 0, "TtlSecondsAfterFinished": 600}
+WRITE = shlex.join([sys.executable, "-c", "import os, sys; os.write(1, eval(sys.argv[1]))"])
 JOBS = {
+    "held": PYTHON | {"Command": held_command(f'{WRITE} "$1"; hold; {WRITE} "$2"'), "NumberParallelJob": 5},
     "live": PYTHON | {"NumberParallelJob": 5},
     "stored": PYTHON | {"TtlSecondsAfterFinished": 1},
     "kept": PYTHON | {"TtlSecondsAfterFinished": 1, "StoreOutputDays": 0, "KeepSucceededOutputBytes": 100},
@@ -29,21 +33,21 @@ def served(tmp_path_factory):
 
 
 @pytest.fixture
-def gate(tmp_path):
-    return tmp_path / "gate"
+def job(tmp_path):
+    return HeldJob(tmp_path)
 
 
-def gated(served, gate, before, after):
-    """The id of a run that writes `before`, and `after` once the gate exists. Both are expressions."""
-    wait = f"while not os.path.exists({str(gate)!r}): time.sleep(0.02)"
-    run = served.trigger("live", f"import os, time\nos.write(1, {before})\n{wait}\nos.write(1, {after})")
+def held_between(served, job, before, after):
+    """The id of a run that has written `before`, and writes `after` once it is released. Both are expressions."""
+    run = served.trigger("held", job.argument, before, after)
+    job.ready()
     next(served.client.follow_logs(run))
     return run
 
 
 def expired(served, job, program):
     run = ended(served, job, program)
-    until(lambda: get(served, f"/runs/{run}")["Events"][-1]["Type"] == "RunsExpired", "the expiry", pause=0.1)
+    until(lambda: served.get(f"/runs/{run}")["Events"][-1]["Type"] == "RunsExpired", "the expiry", pause=0.1)
     return run
 
 
@@ -117,11 +121,11 @@ def test_largest_output_is_searched_and_its_gap_is_counted(page, served):
     expect(card(page, "Output").locator(".notice")).to_have_text(gap)
 
 
-def test_gap_that_arises_while_following_is_counted(page, served, gate):
-    run = gated(served, gate, "b'begun'", f"b'x' * {LIMIT} + b'done'")
+def test_gap_that_arises_while_following_is_counted(page, served, job):
+    run = held_between(served, job, "b'begun'", f"b'x' * {LIMIT} + b'done'")
     visit(page, f"{served.url}/#runs/{run}")
     expect(page.get_by_role("log")).to_have_text("begun")
-    gate.touch()
+    job.release()
     expect(card(page, "Output").locator(".notice")).to_contain_text("lacks 9 bytes", timeout=120_000)
     expect(page.get_by_role("log")).to_contain_text("xdone", timeout=120_000)
     assert len(page.get_by_role("log").text_content()) <= 200_000
@@ -143,11 +147,11 @@ def test_search_is_literal_and_has_context_and_pages(page, served):
     expect(page.get_by_label("Search the whole output")).to_have_value("")
 
 
-def test_search_is_repeated_when_the_run_ends(page, served, gate):
-    run = gated(served, gate, r"b'one\n'", r"b'two\n'")
+def test_search_is_repeated_when_the_run_ends(page, served, job):
+    run = held_between(served, job, r"b'one\n'", r"b'two\n'")
     visit(page, f"{served.url}/#runs/{run}?q=two")
     expect(status(page)).to_contain_text("Found in 0 of 1 line so far.")
-    gate.touch()
+    job.release()
     expect(status(page)).to_have_text("Found in 1 of 2 lines.")
 
 
@@ -175,15 +179,15 @@ def break_next_response(page):
     page.route("**/logs?*", respond, times=1)
 
 
-def test_broken_output_resumes_within_a_character(page, served, gate, failing_requests):
-    run = gated(served, gate, r"b'one\ncaf\xc3'", r"b'\xa9\n' + b'more\n' * 2500")
+def test_broken_output_resumes_within_a_character(page, served, job, failing_requests):
+    run = held_between(served, job, r"b'one\ncaf\xc3'", r"b'\xa9\n' + b'more\n' * 2500")
     page.route("**/logs?*", lambda route: route.abort())
     break_next_response(page)
     visit(page, f"{served.url}/#runs/{run}")
     expect(status(page)).to_contain_text("The service does not respond.")
     expect(page.get_by_role("log")).to_have_text("one caf")
-    gate.touch()
-    served.until_status("live", run, "Succeeded")
+    job.release()
+    served.until_status("held", run, "Succeeded")
     page.unroute("**/logs?*")
     expect(page.get_by_role("log")).to_have_js_property("textContent", "one\ncafé\n" + "more\n" * 2500)
     expect(status(page)).to_have_count(0)

@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.e2e.dashboard.support.browser import card, confirm, fact, keep_signed_in, press, visit
-from tests.e2e.dashboard.support.jobs import FAILS, WAITS
+from tests.e2e.dashboard.support.jobs import FAILS, WAITS, ended
 from tests.support.nodes import node
 
 RIGHTS = {
@@ -44,8 +44,8 @@ def served(tmp_path_factory):
 def failed(served):
     """An administrator's failed run of `deploy-web`. `payroll` has one too."""
     headers = {"Authorization": f"Bearer {TOKENS['root']}"}
-    served.client.request("POST", "/job/payroll?wait=30", None, headers)
-    return served.client.request("POST", "/job/deploy-web?wait=30", None, headers).body["Id"]
+    ended(served, "payroll", headers=headers)
+    return ended(served, "deploy-web", headers=headers)
 
 
 def actions(page):

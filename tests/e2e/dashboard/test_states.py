@@ -10,16 +10,16 @@ from playwright.sync_api import expect
 from slimjobs.projections.history.rows import OUTCOME_UNKNOWN
 from slimjobs.projections.history.views import HistoryCondition, HistoryStatus
 from tests.e2e.dashboard.support.browser import card, confirm, fact, press, row, visit
-from tests.e2e.dashboard.support.jobs import FAILS, SUCCEEDS, WAITS, ended, get, post, runs_of
+from tests.e2e.dashboard.support.jobs import FAILS, SUCCEEDS, WAITS, ended, post, runs_of
+from tests.support.jobs import HeldJob, held_command
 from tests.support.nodes import configuration, node
-from tests.support.processes import until
 
 JOBS = {
     "delayed": SUCCEEDS,
     "waits": WAITS,
     "backs-off": {**FAILS, "BackoffLimit": 1},
     "pasted": SUCCEEDS,
-    "stubborn": {"Command": ["/bin/sh", "-c", 'trap "" TERM; echo started; until [ -e "$0" ]; do sleep 0.1; done']},
+    "stubborn": {"Command": held_command('trap "" TERM; hold')},
     "imaged": {**SUCCEEDS, "Image": "app:1"},
     "bulk": {**FAILS, "NumberParallelJob": 8},
 }
@@ -39,7 +39,7 @@ def served(tmp_path_factory, jobs_file):
         "SlimFaas__JobsConfiguration": "",
         "SlimFaas__JobsConfigurationFile": str(jobs_file),
         "SlimFaas__BackoffSeconds": "300",
-        "SlimFaas__GraceSeconds": "60",
+        "SlimFaas__GraceSeconds": "600",
         "SlimFaas__LogsUrl": "https://logs.example/?q={run}",
     }
     with node(tmp_path_factory.mktemp("node"), **settings) as running:
@@ -83,12 +83,14 @@ def test_pause_between_attempts_counts_down(page, served):
 
 
 def test_cancelled_run_is_stopping_until_its_process_ends(page, served, tmp_path):
-    run = served.client.trigger("stubborn", [tmp_path / "end"])
-    next(served.client.follow_logs(run))
+    job = HeldJob(tmp_path)
+    run = served.trigger("stubborn", job.argument)
+    job.ready()
+    served.until_status("stubborn", run, "Running")
     served.client.cancel(run)
-    visit(page, f"{served.url}/#/{run}")
+    visit(page, f"{served.url}/#/stubborn/{run}")
     expect(page.locator(".page-header .status")).to_have_text("Stopping")
-    (tmp_path / "end").touch()
+    job.release()
     expect(page.locator(".page-header .status")).to_have_text("Cancelled")
 
 
@@ -185,7 +187,7 @@ def test_bulk_retry_says_what_it_leaves_out(page, served):
     served.client.wait(served.client.retry(retried))
     served.client.cancel(served.client.trigger("bulk", not_before=timedelta(days=1)))
     post(served, "/jobs", [{"Name": "bulk"}] * 50)
-    until(lambda: all(run["Status"] == "Failed" for run in runs_of(served, "bulk")), "all have failed")
+    served.until(lambda: all(run["Status"] == "Failed" for run in runs_of(served, "bulk")), "all have failed")
     post(served, "/queues/bulk/pause")
     visit(page, f"{served.url}/#runs?job=bulk&status=Failed")
     dialog = page.get_by_role("dialog")
@@ -207,7 +209,7 @@ def test_bulk_retry_says_what_it_leaves_out(page, served):
     )
     press(page, "Include retried runs")
     confirm(page, "Retry 52 runs")
-    assert len(get(served, "/job/bulk?status=Queued")) == 51 + 52
+    assert len(served.get("/job/bulk?status=Queued")) == 51 + 52
     page.get_by_role("row").nth(1).get_by_role("checkbox").check()
     press(card(page, "Selection"), "Retry")
     expect(dialog).to_contain_text("Included: 1 run already has a retry.")
@@ -218,7 +220,9 @@ def test_bulk_retry_says_what_it_leaves_out(page, served):
 def test_invalid_configuration_names_its_file(page, served, jobs_file):
     served.ready()
     jobs_file.write_text(json.dumps({"Configurations": {"delayed": {"Comand": []}}}))
-    until(lambda: get(served, "/jobs/status")["Problems"], "the node has read the file")
+    served.until(
+        lambda: "$.Configurations" in str(served.get("/jobs/status")["Problems"]), "the node has read the file"
+    )
     visit(page, f"{served.url}/#/")
     expect(card(page, "Needs attention")).to_contain_text(
         f"The changed configuration in {jobs_file} is invalid, so the previous one stays active: $.Configurations"
@@ -227,7 +231,7 @@ def test_invalid_configuration_names_its_file(page, served, jobs_file):
 
 
 def test_long_number_keeps_its_digits(page, served):
-    [added] = get(served, "/changes?kind=Member")
+    [added] = served.get("/changes?kind=Member")
     [node_id] = (field["To"] for field in added["Fields"] if field["Field"] == "Node")
     visit(page, f"{served.url}/#changes?kind=Member")
     expect(page.locator("ins").first).to_have_text(str(node_id))

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.e2e.dashboard.support.browser import card, row
-from tests.e2e.dashboard.support.jobs import WAITS, get, post
+from tests.e2e.dashboard.support.jobs import WAITS, post
 from tests.support.nodes import node
 from tests.support.processes import until
 
@@ -55,7 +55,7 @@ class Tab:
 
     def _settle(self):
         def waits_only_for_a_change():
-            long_poll = f"log/index?after={get(self._served, '/log/index')['Index']}&"
+            long_poll = f"log/index?after={self._served.get('/log/index')['Index']}&"
             return all(url.startswith(long_poll) for url in self._page.evaluate("pending"))
 
         until(waits_only_for_a_change, "the page has all its responses")

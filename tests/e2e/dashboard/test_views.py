@@ -70,12 +70,12 @@ def test_overview_shows_problems_and_jobs(page, shown, failing_requests):
     expect(row(jobs, "transcode").locator("[data-label=Queued]")).to_have_text("3")
     expect(row(jobs, "transcode").locator("[data-label='Oldest wait']")).to_have_text(re.compile(r"\d+ (s|min)"))
     expect(row(jobs, "send-digest").locator("[data-label=Next]")).to_have_text(re.compile(r"in \d"))
-    steps = shown.call("GET", "/stats?job=export-invoices")
+    steps = shown.node.get("/stats?job=export-invoices")
     failed, succeeded = (sum(step[key] for step in steps) for key in ("Failed", "Succeeded"))
     expect(row(jobs, "export-invoices").locator("a.bad")).to_have_text(
         f"{int(100 * failed / (failed + succeeded) + 0.5)}%"
     )
-    recent = next(job["Runs"] for job in shown.call("GET", "/jobs/recent") if job["Job"] == "export-invoices")
+    recent = next(job["Runs"] for job in shown.node.get("/jobs/recent") if job["Job"] == "export-invoices")
     strip = row(jobs, "export-invoices").locator(".strip")
     expect(strip.locator(".mark.bad")).to_have_count(sum(run["Status"] == "Failed" for run in recent))
     strip.locator(".mark").first.click()
@@ -85,7 +85,7 @@ def test_overview_shows_problems_and_jobs(page, shown, failing_requests):
 def test_period_changes_chart_and_figures(page, shown):
     visit(page, shown.views()["overview"])
     page.get_by_role("link", name="7d", exact=True).click()
-    total = len(shown.call("GET", "/runs?status=Failed"))
+    total = len(shown.node.get("/runs?status=Failed"))
     expect(card(page, "Outcomes")).to_contain_text(f"succeeded, {total} failed.")
     page.reload()
     expect(page.get_by_role("link", name="7d", exact=True)).to_have_attribute("aria-current", "true")
@@ -130,7 +130,7 @@ def test_schedule_shows_instants_and_ledger(page, shown, failing_requests):
 def test_skipped_instant_is_made_up(page, shown):
     visit(page, shown.views()["schedule"])
     [skipped] = [
-        fire for fire in shown.call("GET", f"/job-schedules/backup/{shown.schedule}/fires")["Fires"] if not fire["Id"]
+        fire for fire in shown.node.get(f"/job-schedules/backup/{shown.schedule}/fires")["Fires"] if not fire["Id"]
     ]
     row(page, "Skipped").get_by_role("button", name="Make up").click()
     expect(row(page, "Made up")).to_contain_text(local(skipped["Instant"], "%H:%M:%S"))
@@ -144,7 +144,7 @@ def test_runs_are_filtered(page, shown):
     page.get_by_label("Caller").fill("billing-1")
     page.get_by_label("Arguments or id").fill("north & west")
     page.keyboard.press("Enter")
-    expected = [run["Id"] for run in shown.call("GET", "/runs?status=Failed&caller=billing-1&q=north%20%26%20west")]
+    expected = [run["Id"] for run in shown.node.get("/runs?status=Failed&caller=billing-1&q=north%20%26%20west")]
     expect(listed_ids(page)).to_have_text(expected)
     expect(page.get_by_label("Arguments or id")).to_be_focused()
     expect(row(page, shown.failed)).to_contain_text("export-invoices--region 'North & West'Failed exit 3billing-1")
@@ -169,7 +169,7 @@ def test_search_for_id_opens_run(page, shown):
 
 
 def test_runs_are_paged_and_exported(page, shown):
-    ids = [run["Id"] for run in shown.call("GET", "/runs?job=transcode&limit=1000")]
+    ids = [run["Id"] for run in shown.node.get("/runs?job=transcode&limit=1000")]
     visit(page, f"{shown.views()['runs']}?job=transcode")
     for name, first in (("Older", 50), ("Older", 100), ("Newer", 50), ("Newest", 0)):
         page.get_by_role("link", name=name).click()
@@ -248,7 +248,7 @@ def test_time_travel_shows_past_runs(page, shown):
     page.get_by_label("Moment").fill(local(moment, "%Y-%m-%dT%H:%M:%S").removesuffix(":00"))
     press(page, "Show")
     expect(row(card(page, "Queued then"), shown.failed)).to_contain_text("Failed")
-    running = [run["Id"] for run in shown.call("GET", f"/runs?activeAt={moment}")]
+    running = [run["Id"] for run in shown.node.get(f"/runs?activeAt={moment}")]
     expect(listed_ids(card(page, "Running then"))).to_have_text(running)
     expect(row(card(page, "Jobs then"), "export-invoices").locator("[data-label=Running]")).to_have_text("2")
     page.get_by_role("link", name="\N{MINUS SIGN}10 s").click()

@@ -13,9 +13,10 @@ from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.roles import Rights
 from tests.e2e.dashboard.support.browser import card, fact, row, visit
 from tests.eventlog.events.support.samples import AT, EVENTS
+from tests.support.jobs import HeldJob, held_command
 from tests.support.nodes import node
 
-STEPS = 'printf %s "$1"; until [ -e "$0" ]; do sleep 0.1; done; printf %s "$2"'
+STEPS = held_command('printf %s "$1"; hold; printf %s "$2"')
 SCHEDULES = {
     "* * * * *": "Every minute",
     "*/15 * * * *": "Every 15 minutes",
@@ -47,7 +48,7 @@ OUTPUTS = {
 
 @pytest.fixture(scope="module")
 def served(tmp_path_factory):
-    with node(tmp_path_factory.mktemp("node"), {"steps": {"Command": ["sh", "-c", STEPS]}}) as running:
+    with node(tmp_path_factory.mktemp("node"), {"steps": {"Command": STEPS}}) as running:
         yield running
 
 
@@ -93,12 +94,13 @@ def test_control_codes_act_as_in_a_terminal(apply):
 
 
 def test_run_shows_progress_colours_and_sentences(page, served, tmp_path):
-    served.trigger("steps", str(tmp_path / "gate"), "\x1b[31m<b>red</b>\x1b[0m\n10%", "\r\x1b[32m100%")
+    job = HeldJob(tmp_path)
+    served.trigger("steps", job.argument, "\x1b[31m<b>red</b>\x1b[0m\n10%", "\r\x1b[32m100%")
     visit(page, served.url)
-    row(card(page, "Running"), "steps").get_by_text(str(tmp_path)[:40]).click()
+    row(card(page, "Running"), "steps").get_by_text(job.argument[:40]).click()
     output = page.get_by_role("log")
     expect(output).to_have_text("<b>red</b> 10%")
-    (tmp_path / "gate").touch()
+    job.release()
     expect(output).to_have_text("<b>red</b> 100%")
     expect(output.locator("*")).to_have_class(["red", "green"])
     expect(output.get_by_text("red")).to_have_css("color", "rgb(185, 40, 32)")
@@ -112,7 +114,9 @@ def test_run_shows_progress_colours_and_sentences(page, served, tmp_path):
 
 
 def test_ttl_does_not_read_as_the_lifetime_of_the_output(page, served, tmp_path):
-    run = served.trigger("steps", str(tmp_path), "one", "two")
+    job = HeldJob(tmp_path)
+    job.release()
+    run = served.trigger("steps", job.argument, "one", "two")
     for view in ("steps", f"steps/{run}"):
         visit(page, f"{served.url}/#/{view}")
         expect(fact(page, "Expires after")).to_have_text("1 min; the history and any stored output stay")

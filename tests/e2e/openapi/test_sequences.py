@@ -47,7 +47,7 @@ def test_api_conforms_to_openapi_document(tmp_path: Path) -> None:
                 each.communicate()
         for output, code in results:
             assert code == 0, output
-        assert running.stop() == 0
+        running.stop()
 
 
 def start_schemathesis(url: str, operations: Sequence[str], directory: Path) -> subprocess.Popen[str]:

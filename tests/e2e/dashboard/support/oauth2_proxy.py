@@ -3,7 +3,6 @@
 import base64
 import json
 import secrets
-import subprocess
 import sys
 import time
 from contextlib import contextmanager
@@ -15,8 +14,8 @@ from cryptography.hazmat.primitives.asymmetric import padding, rsa
 
 from tests.e2e.dashboard.support.sign_in_service import GROUPS, is_listening
 from tests.support.mock_server import MockHandler, MockServer
-from tests.support.ports import free_ports
-from tests.support.processes import until
+from tests.support.ports import free_port
+from tests.support.processes import Process
 
 PROGRAMS = Path(sys.prefix, "proxies")
 CLIENT = "slimjobs"
@@ -65,7 +64,7 @@ class Provider(MockHandler):
 @contextmanager
 def oauth2_proxy(flags):
     """Yields its port."""
-    [port] = free_ports(1)
+    port = free_port()
     with MockServer(Provider).running() as provider:
         command = [
             PROGRAMS / "bin/oauth2-proxy",
@@ -78,9 +77,6 @@ def oauth2_proxy(flags):
             "--email-domain=example.com",
             *flags,
         ]
-        with subprocess.Popen(command, env={}) as process:
-            try:
-                until(lambda: is_listening(port), "oauth2-proxy listens")
-                yield port
-            finally:
-                process.kill()
+        with Process(command, env={}) as process:
+            process.until(lambda: is_listening(port), "oauth2-proxy listens")
+            yield port

@@ -25,9 +25,9 @@ from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage
 from slimjobs.projections.fold import apply
 from slimjobs.projections.snapshot import restore
+from tests.e2e.dashboard.support.jobs import post
 from tests.support.clocks import shifted_clock
 from tests.support.nodes import Node
-from tests.support.processes import until
 
 SECOND, MINUTE, HOUR = 1000, 60_000, 3_600_000
 PAST_MS = 26 * HOUR
@@ -98,10 +98,6 @@ class Showcase:
     def views(self):
         """The URL of each view, by a name for it."""
         return {name: f"{self.node.url}/#{fragment.format_map(vars(self))}" for name, fragment in VIEWS.items()}
-
-    def call(self, method, path, body=None):
-        """The JSON of a request by an internal caller."""
-        return self.node.client.request(method, path, body, {"Authorization": f"Bearer {TOKEN}"}).body
 
 
 class PastDay:
@@ -191,14 +187,14 @@ def append_past_day(directory):
     return fields
 
 
-def start_node(settings, configuration, at_ms):
+def node_at(settings, configuration, at_ms):
     clock = shifted_clock(at_ms / SECOND - time.time())
     return Node({**settings, **clock, "SlimFaas__JobsConfiguration": json.dumps(configuration)})
 
 
 @contextmanager
 def showcase(directory):
-    """Callers are external unless they send `TOKEN`."""
+    """Callers are external unless they send `TOKEN`, as the requests of `Showcase.node` do."""
     (directory / "tokens").write_text(f"on-call:{TOKEN}\n")
     settings = {
         "SlimData__Directory": str(directory / "data"),
@@ -210,29 +206,28 @@ def showcase(directory):
         **JOBS,
         "transcode": {**JOBS["transcode"], "Resources": {**RESOURCES, "Limits": {"cpu": "1", "memory": "1Gi"}}},
     }
-    with start_node(settings, {"Configurations": earlier, "Pools": POOLS}, START_MS - PAST_MS - HOUR) as founder:
+    with node_at(settings, {"Configurations": earlier, "Pools": POOLS}, START_MS - PAST_MS - HOUR) as founder:
         founder.ready().stop()
     fields = append_past_day(directory / "data")
     schedules = {
         "send-digest": [{"Schedule": "30 6 * * MON-FRI", "TimeZone": "Europe/Paris", "Args": ["--list", "daily"]}]
     }
     configuration = {"Configurations": JOBS, "Schedules": schedules, "Pools": POOLS}
-    shown = Showcase(start_node(settings, configuration, START_MS), *fields)
-    try:
-        call = shown.call
-        call("POST", "/queues/reindex/pause", {"Reason": "the search cluster is being upgraded"})
-        call("POST", "/jobs", [{"Name": "reindex", "Args": [index]} for index in ("products", "orders")])
-        call("POST", "/job/send-digest", {"Args": ["--list", "weekly"], "NotBefore": START_MS + HOUR})
+    with node_at(settings, configuration, START_MS) as node:
+        node.headers = {"Authorization": f"Bearer {TOKEN}"}
+        shown = Showcase(node, *fields)
+        node.settle()
+        post(node, "/queues/reindex/pause", {"Reason": "the search cluster is being upgraded"})
+        post(node, "/jobs", [{"Name": "reindex", "Args": [index]} for index in ("products", "orders")])
+        node.trigger("send-digest", "--list", "weekly", NotBefore=START_MS + HOUR)
         items = [{"Args": [name]} for name in ("beach.jpg", "notes.txt", "harbour.jpg", "market.jpg")]
-        shown.group = call("POST", "/job/resize-album?wait=30", {"Items": items})["Id"]
-        shown.item = call("GET", f"/runs?group={shown.group}&status=Succeeded")[0]["Id"]
-        runs = [
-            call("POST", "/job/transcode", {"Args": [f"uploads/{5120 + n}.mov", "--height", "1080"]})["Id"]
-            for n in range(7)
-        ]
+        shown.group = node.trigger("resize-album", Items=items)
+        node.until_status("resize-album", shown.group, "Failed")
+        shown.item = node.get(f"/runs?group={shown.group}&status=Succeeded")[0]["Id"]
+        runs = [node.trigger("transcode", f"uploads/{5120 + n}.mov", "--height", "1080") for n in range(7)]
         shown.running, shown.queued = runs[0], runs[-1]
-        call("POST", "/job/export-invoices?wait=30", {"Args": ["--region", "North & West"]})
-        until(lambda: call("GET", f"/runs/{shown.running}")["Status"] == "Running", "the history has the running run")
+        node.until_status("export-invoices", node.trigger("export-invoices", "--region", "North & West"), "Failed")
+        for run in runs[: JOBS["transcode"]["NumberParallelJob"]]:
+            node.until_status("transcode", run, "Running")
+        node.settle()
         yield shown
-    finally:
-        shown.node.kill()

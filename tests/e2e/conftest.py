@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ssl
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -15,6 +16,8 @@ from tests.e2e.support.limit_scenario import grant_access
 from tests.e2e.support.manifests import DEMO, NAMESPACE, Manifest, apply, built, one
 from tests.e2e.support.namespaces import await_account, remove_namespace
 from tests.scheduling import ONE_AT_A_TIME, is_listed
+
+MIDNIGHT_MARGIN_SECONDS = 240
 
 collect_ignore = ["host", "kubelet"]  # `make e2e-host` and `make e2e-kubelet` name their folder
 
@@ -47,7 +50,7 @@ def plane(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
 
 @pytest.fixture(scope="session")
 def quiet_plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
-    """A control plane that keeps the namespace and rights of a `LimitedCluster`, for tests that start few Jobs."""
+    """A control plane that keeps the namespace and rights of `limited_pods`, for tests that start few Jobs."""
     with control_plane(tmp_path_factory.mktemp("quiet-plane")) as running:
         grant_access(running)
         yield running
@@ -60,7 +63,17 @@ def admin(plane: ControlPlane) -> AdminApi:
 
 
 @pytest.fixture
-def demo(admin: AdminApi) -> Iterator[list[Manifest]]:
+def _no_midnight() -> None:
+    """Shortly before midnight UTC, wait until it has passed. The schedules of the manifests would add runs then.
+
+    A node with a shifted clock would disagree with the times that Kubernetes reports.
+    """
+    if (seconds := -time.time() % 86_400) < MIDNIGHT_MARGIN_SECONDS:
+        time.sleep(seconds + 1)
+
+
+@pytest.fixture
+def demo(admin: AdminApi, _no_midnight: None) -> Iterator[list[Manifest]]:
     """The objects of the demonstration, applied, with one pod in the StatefulSet."""
     objects = built(DEMO)
     one(objects, "StatefulSet", "slimfaas")["spec"]["replicas"] = 1

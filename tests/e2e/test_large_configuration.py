@@ -2,9 +2,10 @@
 
 from contextlib import ExitStack
 
-from tests.bench.bulk import until_history_is_current
-from tests.e2e.support.cgroups import POD_MIB, processor_limit
-from tests.e2e.support.limited_cluster import LEADER, LimitedCluster
+import pytest
+
+from tests.e2e.support.cgroups import processor_limit
+from tests.e2e.support.limited_pods import LEADER, SETTLE_SECONDS, limited_pods, take_peaks_mib
 from tests.support.nodes import slimjobs
 from tests.support.processes import until
 
@@ -31,6 +32,8 @@ JOB = """\
 """
 SCHEDULE = "  {name}: [{{Schedule: {minute} {hour} 29 2 *, TimeZone: Europe/Paris, Args: [{version}]}}]\n"
 
+pytestmark = pytest.mark.real_start
+
 
 def deploy(link, version, files=100):
     """Swap in a folder in which every job and every schedule has changed."""
@@ -48,27 +51,26 @@ def deploy(link, version, files=100):
 def test_reload_fits_the_pods_and_causes_no_election(quiet_plane, tmp_path, record_property):
     deploy(link := tmp_path / "jobs", 0, files=1)
     settings = {"SlimFaas__JobsConfigurationFile": str(link), "SlimData__ElectionMilliseconds": ""}  # the default
-    with ExitStack() as stack:
-        cluster = LimitedCluster(quiet_plane, tmp_path, POD_MIB, stack, "", **settings)
-        client = cluster.nodes[LEADER].client
+    with limited_pods(quiet_plane, tmp_path, settings) as cluster, ExitStack() as stack:
+        client = cluster[LEADER].client
 
-        def settle(version):
+        def settle_and_measure(version):
             def is_active():
                 jobs = client.request("GET", "/jobs/status?job=job-0&consistency=stale").body["Definitions"]
                 return any(each["Definition"]["Image"].endswith(f":{version}") for each in jobs)
 
             until(is_active, f"version {version} is active", pause=0.5)
-            for node in cluster.nodes.values():
-                until_history_is_current(node.client)
-            record_property(f"MiB at version {version}", max(pod.take_peak_mib() for pod in cluster.groups.values()))
+            cluster.settle(SETTLE_SECONDS)
+            record_property(f"MiB at version {version}", max(take_peaks_mib(cluster)))
 
-        for node in cluster.nodes.values():
-            stack.enter_context(processor_limit(node.popen.pid, 400))
+        for node in cluster:
+            stack.enter_context(processor_limit(node.pid, 400))
+        cluster.settle()
         term = client.request("GET", "/cluster").body["Term"]
         for version in (1, 2):
             deploy(link, version)
-            settle(version)
+            settle_and_measure(version)
         assert slimjobs("diff", str(link), "--url", client.url).returncode == 0
         client.trigger("job-0")
-        cluster.check_alive()
+        cluster.check()
         assert client.request("GET", "/cluster").body["Term"] == term

@@ -3,6 +3,8 @@
 Each default can be reached. When all are driven at once, the memory budget refuses the rest, and no node is killed.
 """
 
+import pytest
+
 from slimjobs.core.configuration.settings import SETTINGS
 from slimjobs.http.metrics.table import LIMITS
 from tests.cluster.control_plane import control_plane
@@ -17,6 +19,8 @@ NOT_DRIVEN = {
 }
 DRIVEN = LIMITS.keys() - NOT_DRIVEN.keys()
 """A new entry in `LIMITS` fails the test until the scenario reaches it."""
+
+pytestmark = pytest.mark.real_start
 
 
 def test_nodes_fit_pods_at_default_limits(tmp_path, record_property):

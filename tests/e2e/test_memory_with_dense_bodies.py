@@ -2,58 +2,49 @@
 
 import re
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
 
 import pytest
 
 from slimjobs.core.json.sizes import MAX_ERROR_BYTES
-from tests.bench.bulk import until_history_is_current
 from tests.e2e.support import dense_bodies
-from tests.e2e.support.cgroups import POD_MIB
 from tests.e2e.support.dense_bodies import BATCH_BYTES, BODY_BYTES, Case, compact, filling
-from tests.e2e.support.limited_cluster import LEADER, NAMES, LimitedCluster
+from tests.e2e.support.limit_filling import TIMEOUT_SECONDS
+from tests.e2e.support.limited_pods import FOLLOWER, LEADER, SETTLE_SECONDS, limited_pods, take_peaks_mib
+from tests.e2e.support.node_pods import PODS
 from tests.support.hook_senders import SECRET
-from tests.support.http_requests import try_request
 from tests.support.nodes import configuration
 
-FOLLOWER = NAMES[1]
 SHORT_OF_MEMORY = {429, 503}
 UNKNOWN_OUTCOME = 504  # on a slow machine
+
+pytestmark = pytest.mark.real_start
 
 
 @pytest.fixture
 def cluster(quiet_plane, tmp_path, record_property):
-    with ExitStack() as stack:
-        cluster = LimitedCluster(
-            quiet_plane, tmp_path, POD_MIB, stack, configuration(dense_bodies.JOBS), HOOK_SECRET=SECRET
-        )
-        cluster.lead_with(LEADER)
+    settings = {"SlimFaas__JobsConfiguration": configuration(dense_bodies.JOBS), "HOOK_SECRET": SECRET}
+    with limited_pods(quiet_plane, tmp_path, settings) as cluster:
+        cluster.lead_with(cluster[LEADER], TIMEOUT_SECONDS)
         yield cluster
-        record_property("MiB", max(pod.take_peak_mib() for pod in cluster.groups.values()))
+        record_property("MiB", max(take_peaks_mib(cluster)))
 
 
 def send(cluster, name, case, method="POST"):
-    response = try_request(cluster.nodes[name].port, method, case.target, case.body, headers=case.headers)
-    assert [pod.oom_kills for pod in cluster.groups.values()] == [0, 0, 0], (name, case.label, case.target)
+    response = cluster[name].try_request(method, case.target, case.body, headers=case.headers)
+    assert [node.cgroup.oom_kills for node in cluster] == [0, 0, 0], (name, case.label, case.target)
     return response
 
 
-def settle(cluster):
-    for node in cluster.nodes.values():
-        until_history_is_current(node.client)
-    cluster.check_alive()
-
-
 def restart(cluster):
-    for name in NAMES:
-        cluster.nodes.pop(name).kill()
-    cluster.start(*NAMES)
-    cluster.lead_with(LEADER)
-    settle(cluster)
+    for node in cluster:
+        node.kill()
+    cluster.start().ready(TIMEOUT_SECONDS)
+    cluster.lead_with(cluster[LEADER], TIMEOUT_SECONDS)
+    cluster.settle(SETTLE_SECONDS)
 
 
 def queued(cluster):
-    return cluster.nodes[LEADER].client.pools()[0].queued
+    return cluster[LEADER].client.pools()[0].queued
 
 
 def test_invalid_bodies_get_short_errors(cluster):
@@ -64,7 +55,7 @@ def test_invalid_bodies_get_short_errors(cluster):
                 assert response.status in ({400} if size < BODY_BYTES else {400, 503}), (case.label, response.text)
                 assert len(response.content) < 2 * MAX_ERROR_BYTES, case.label
 
-    paths = cluster.nodes[LEADER].client.request("GET", "/openapi.json").body["paths"]
+    paths = cluster[LEADER].client.request("GET", "/openapi.json").body["paths"]
     del paths["/hooks/{name}"]  # no JSON is invalid there
     junk = compact({"Args": filling(BODY_BYTES, 0, BODY_BYTES)})
     for path, operations in paths.items():
@@ -83,7 +74,7 @@ def test_valid_bodies_are_refused_or_survive_a_restart(cluster, name):
             assert response.status in {200, 201, 202, UNKNOWN_OUTCOME, *SHORT_OF_MEMORY}, (case.label, response.text)
             statuses.add(response.status)
     assert {200, 201, 202, 503} <= statuses
-    settle(cluster)
+    cluster.settle(SETTLE_SECONDS)
     before = queued(cluster)
     restart(cluster)
     assert queued(cluster) == before > 0
@@ -97,21 +88,21 @@ def test_hooks_accept_the_densest_bodies(cluster):
     with ThreadPoolExecutor(len(cases)) as pool:
         statuses = {each.status for each in pool.map(lambda each: send(cluster, *each), cases)}
     assert statuses <= {202, UNKNOWN_OUTCOME, *SHORT_OF_MEMORY}
-    settle(cluster)
+    cluster.settle(SETTLE_SECONDS)
     assert queued(cluster) > 0
 
 
 def test_dense_bodies_at_all_nodes_at_once(cluster):
     cases = [case for size in (BODY_BYTES, 4000) for case in dense_bodies.valid_cases(size) if case.target == "/job/g"]
-    with ThreadPoolExecutor(len(cases) * len(NAMES)) as pool:
-        responses = [pool.submit(send, cluster, name, case) for case in cases for name in NAMES]
+    with ThreadPoolExecutor(len(cases) * len(PODS)) as pool:
+        responses = [pool.submit(send, cluster, name, case) for case in cases for name in PODS]
     assert {each.result().status for each in responses} <= {202, UNKNOWN_OUTCOME, *SHORT_OF_MEMORY}
-    settle(cluster)
+    cluster.settle(SETTLE_SECONDS)
     assert queued(cluster) > 0
 
 
 def test_leader_refuses_what_only_the_follower_has_memory_for(cluster):
-    pod = cluster.groups[LEADER]
+    pod = cluster[LEADER].cgroup
     pod.set_limit(round(pod.anonymous_mib) + 8)  # as if other requests had taken the rest
     restart(cluster)
     items = compact({"Items": filling(BATCH_BYTES * 5 // 8, dense_bodies.OVERRIDES["arguments"])})
@@ -126,11 +117,13 @@ def test_many_dense_runs_are_listed_cancelled_and_retried(cluster):
     batch = Case("batch", "/jobs", compact([{"Name": "w", "Args": ["ab"] * 1000}] * 10))
     for _ in range(32):
         assert send(cluster, LEADER, batch).status == 202
+    cluster.settle(SETTLE_SECONDS)
     for name in (FOLLOWER, LEADER):
         for target in ("/runs?limit=1000", "/runs?format=csv", "/events", "/job/w", "/jobs/status", "/log/records"):
             assert send(cluster, name, Case("read", target, None), "GET").status == 200
-        assert len(list(cluster.nodes[name].client.runs())) == 320
-    assert cluster.nodes[LEADER].client.cancel_runs(job="w") == 320
+        assert len(list(cluster[name].client.runs())) == 320
+    assert cluster[LEADER].client.cancel_runs(job="w") == 320
+    cluster.settle(SETTLE_SECONDS)
     for name in (FOLLOWER, LEADER):
         response = send(cluster, name, Case("retry", "/runs/retry?reason=Cancelled", b""))
         assert (response.status, "short of memory" in response.text) == (503, True), response.text

@@ -1,20 +1,25 @@
 """A node migrates a large history, and a new node copies it, each within the memory of its pod."""
 
 import sqlite3
-from contextlib import ExitStack, closing, suppress
+from contextlib import closing, suppress
+from functools import partial
 
-from slimjobs.client import ClientError
+import pytest
+
 from slimjobs.core.node.history.store.migrations import FIRST_VERSION
 from slimjobs.core.node.history.store.schema import STORE_NAME, open_for_reading
 from tests.core.node.history.support.month import JOBS, NODE, write_month
 from tests.e2e.support.cgroups import POD_MIB, memory_group
-from tests.support.nodes import SLIMJOBS, Node, configuration
-from tests.support.ports import free_ports
+from tests.e2e.support.limited_pods import AS_IN_THE_IMAGE
+from tests.support.clusters import Cluster
+from tests.support.nodes import configuration
 from tests.support.processes import until
 from tests.timing import HANG_SECONDS
 
 RUNS = 100_000
 SECONDS = 15 * HANG_SECONDS
+
+pytestmark = pytest.mark.real_start
 
 
 def read_store(directory, select):
@@ -23,51 +28,42 @@ def read_store(directory, select):
     return None
 
 
+def store_version(node):
+    return read_store(node.directory, "PRAGMA user_version") or 0
+
+
 def conditions(node):
-    assert node.is_running, node.messages[-5:]
-    with suppress(ClientError):
-        return [member["History"] for member in node.client.request("GET", "/cluster").body["Members"]]
-    return None
+    response = node.try_request("GET", "/cluster")
+    return [member["History"] for member in response.body["Members"]] if response.status == 200 else None
 
 
 def test_migration_and_copy_fit_the_pod(tmp_path, record_property):
     write_month(tmp_path / NODE, RUNS, level=2)
-    ports = dict(zip((NODE, "new"), free_ports(2), strict=True))
-    shared = {
-        "SlimFaas__Runner": f"unix:{tmp_path}/runner.sock",
+    settings = {
         "SlimFaas__JobsConfiguration": configuration({JOBS[0]: {"Command": ["/bin/true"]}}),
         "SlimData__SnapshotIntervalEntries": "10",
-        "MALLOC_ARENA_MAX": "2",
+        **AS_IN_THE_IMAGE,
     }
-    with ExitStack() as stack:
-        pods = {name: stack.enter_context(memory_group(POD_MIB)) for name in ports}
-        stack.callback(Node(shared | {"SlimData__Directory": str(tmp_path / "runner")}, "runner").kill)
-
-        def start(name, **settings):
-            own = {"SlimData__Directory": str(tmp_path / name), "SlimData__Name": name}
-            stack.callback((node := Node(shared | own | settings, program=(*pods[name].launcher, *SLIMJOBS))).kill)
-            return node
-
-        old = start(NODE, SlimData__HoldEventLevel="true").ready()
-        until(lambda: conditions(old) == ["Complete"], "the history is built", SECONDS, pause=0.5)
-        assert read_store(tmp_path / NODE, "PRAGMA user_version") == FIRST_VERSION
+    with Cluster(tmp_path, settings, names=(NODE, "new"), cgroup=partial(memory_group, POD_MIB)) as cluster:
+        old, new = cluster
+        cluster.runner.start().ready()
+        old.start(SlimData__Peers=None, SlimData__HoldEventLevel="true").ready()
+        old.until(lambda: conditions(old) == ["Complete"], "the history is built", SECONDS, pause=0.5)
+        assert store_version(old) == FIRST_VERSION
         old.kill()
 
-        old = start(NODE).ready()
-        pods[NODE].take_peak_mib()
+        old.start(SlimData__Peers=None).ready()
+        old.cgroup.take_peak_mib()
         triggered = [old.trigger(JOBS[0]) for _ in range(30)]  # for snapshots at the new level
-        until(
-            lambda: read_store(tmp_path / NODE, "PRAGMA user_version") > FIRST_VERSION, "the store is migrated", SECONDS
-        )
-        record_property("MiB in the migration", pods[NODE].take_peak_mib())
+        cluster.until(lambda: store_version(old) > FIRST_VERSION, "the store is migrated", SECONDS)
+        record_property("MiB in the migration", old.cgroup.take_peak_mib())
         old.kill()
 
-        peers = ",".join(f"{name}=127.0.0.1:{port}" for name, port in ports.items())
-        old, new = (start(name, SlimData__Peers=peers) for name in ports)
-        new.ready()
-        until(lambda: conditions(old) == ["Complete"] * 2, "the history is copied", SECONDS, pause=0.5)
-        for name, pod in pods.items():
-            record_property(f"MiB of {name} in the copy", pod.take_peak_mib())
-            assert pod.oom_kills == 0
-        until(lambda: new.logged("fetched older history"), "the end of the copy is logged")
-        assert read_store(tmp_path / "new", "SELECT count(*) FROM runs") == RUNS + len(triggered)
+        cluster.start().ready()
+        until(lambda: cluster.check() or conditions(old) == ["Complete"] * 2, "it is copied", SECONDS, pause=0.5)
+        for node in cluster:
+            record_property(f"MiB of {node.name} in the copy", node.cgroup.take_peak_mib())
+            assert node.cgroup.oom_kills == 0
+        new.expect_log("fetched older history")
+        cluster.settle()
+        assert read_store(new.directory, "SELECT count(*) FROM runs") == RUNS + len(triggered)

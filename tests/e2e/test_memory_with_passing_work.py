@@ -1,54 +1,48 @@
 """Exports, reads and reloads do not kill a node in its pod, whatever their data looks like."""
 
 import json
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.bench.bulk import until_history_is_current
-from tests.e2e.support.cgroups import POD_MIB, memory_group
-from tests.support.http_requests import try_request
-from tests.support.nodes import SLIMJOBS, Node
+from tests.e2e.support.limited_pods import SETTLE_SECONDS, limited_node
 from tests.support.processes import until
 
 JOB = {"Command": ["/bin/true"], "DependsOn": ["absent"], "Visibility": "Public", "AllowedOverrides": ["Args"]}
 ANONYMOUS = {"X-Forwarded-For": "192.0.2.1"}
 EMOJI = "\N{ROCKET}"
 
+pytestmark = pytest.mark.real_start
+
 
 def settings_for(tmp_path):
     (tmp_path / "jobs").mkdir()
     (tmp_path / "jobs/jobs.json").write_text(json.dumps({"Configurations": {"waiting": JOB}}))
-    return {
-        "SlimData__Directory": str(tmp_path / "data"),
-        "SlimFaas__JobsConfigurationFile": str(tmp_path / "jobs"),
-        "MALLOC_ARENA_MAX": "2",
-    }
+    return {"SlimFaas__JobsConfiguration": None, "SlimFaas__JobsConfigurationFile": tmp_path / "jobs"}
 
 
 @pytest.fixture
 def node(tmp_path, record_property):
-    with memory_group(POD_MIB) as pod, Node(settings_for(tmp_path), program=(*pod.launcher, *SLIMJOBS)) as node:
-        until_history_is_current(node.client)
+    with limited_node(tmp_path / "data", **settings_for(tmp_path)) as node:
+        node.settle(SETTLE_SECONDS)
         yield node
-        record_property("MiB", pod.take_peak_mib())
-        assert (pod.oom_kills, node.popen.poll()) == (0, None)
+        record_property("MiB", node.cgroup.take_peak_mib())
+        assert (node.cgroup.oom_kills, node.popen.poll()) == (0, None)
 
 
 def test_wide_runs_are_exported_and_read_at_once(node):
     args = [EMOJI + '"' * 124] * 1000
     body = json.dumps({"Args": args}, ensure_ascii=False).encode()
     for _ in range(20):
-        response = try_request(node.port, "POST", "/job/waiting", body, headers=ANONYMOUS)
+        response = node.try_request("POST", "/job/waiting", body, headers=ANONYMOUS)
         assert response.status == 202, response.text
     run = json.loads(response.content)["Id"]
     assert node.client.cancel_runs(job="waiting") == 20
-    until_history_is_current(node.client)
+    node.settle(SETTLE_SECONDS)
 
     def get_all(targets):
         with ThreadPoolExecutor(len(targets)) as pool:
-            return list(pool.map(lambda each: try_request(node.port, "GET", each, headers=ANONYMOUS), targets))
+            return list(pool.map(lambda each: node.try_request("GET", each, headers=ANONYMOUS), targets))
 
     cell = json.dumps(args, ensure_ascii=False, separators=(",", ":")).replace('"', '""').encode()
     assert [(each.status, each.content.count(cell)) for each in get_all(["/runs?format=csv"] * 4)] == [(200, 20)] * 4
@@ -60,7 +54,7 @@ def test_wide_runs_are_exported_and_read_at_once(node):
 def test_status_lists_more_schedules_than_fit_a_response(node):
     body = json.dumps({"Schedule": "0 0 29 2 *", "Args": ["\x01" * 40_000]}).encode()
     for _ in range(100):
-        assert try_request(node.port, "POST", "/job-schedules/waiting", body).status == 201
+        assert node.try_request("POST", "/job-schedules/waiting", body).status == 201
     [status] = node.client.request("GET", "/jobs/status?job=waiting").body["Definitions"]
     assert [each["Args"] for each in status["Schedules"]] == [["\x01" * 40_000]] * 100
 
@@ -93,8 +87,5 @@ def test_file_that_does_not_fit_is_refused_by_name(node, tmp_path):
 def test_start_names_a_file_that_does_not_fit(tmp_path):
     settings = settings_for(tmp_path)
     (stray := tmp_path / "jobs/records.json").write_text(STRAY_FILES["records.json"]())
-    with memory_group(POD_MIB) as pod:
-        ended = subprocess.run(
-            [*pod.launcher, *SLIMJOBS, "serve"], env=settings, capture_output=True, text=True, check=False
-        )
-    assert (ended.returncode, f"lacks the memory to load {stray}" in ended.stderr) == (2, True), ended.stderr
+    with limited_node(tmp_path / "data", **settings) as ended:
+        assert (ended.exit_code(), f"lacks the memory to load {stray}" in ended.output) == (2, True)

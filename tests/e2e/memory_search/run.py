@@ -16,7 +16,7 @@ from functools import partial
 from pathlib import Path
 
 from tests.cluster.control_plane import control_plane
-from tests.e2e.memory_search.support.clusters import ProcessCluster, kubernetes_cluster
+from tests.e2e.memory_search.support.clusters import kubernetes_cluster, process_cluster
 from tests.e2e.memory_search.support.episode import run_episode
 from tests.e2e.support.limit_scenario import grant_access
 from tests.support.builds import CURRENT, RELEASED_CODE, extract_release
@@ -43,8 +43,8 @@ def parse_arguments():
 def installations(arguments, root, stack):
     build = extract_release(root / "release", release=RELEASES[arguments.release]) if arguments.release else CURRENT
     found = {
-        "own-runner": partial(ProcessCluster, build=build, size=1),
-        "shared-runner": partial(ProcessCluster, build=build, size=3),
+        "own-runner": partial(process_cluster, build=build, size=1),
+        "shared-runner": partial(process_cluster, build=build, size=3),
     }
     if "kubernetes" in arguments.on:
         grant_access(plane := stack.enter_context(control_plane(root / "plane")))

@@ -7,6 +7,7 @@ import time
 from collections import deque
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import count, islice
 from typing import NamedTuple
 
@@ -85,7 +86,7 @@ class Measured(NamedTuple):
 
 
 class Filler:
-    """Sends requests to the node at `port()`. `runs` and `schedules` are the paths of what it may delete again."""
+    """Sends requests to the node at `port`. `runs` and `schedules` are the paths of what it may delete again."""
 
     def __init__(self, port):
         self.port = port
@@ -136,12 +137,12 @@ class Filler:
 
     def _run_jobs(self, runs, size):
         self._post("finished_jobs", (("/job/ends", {"Args": _arguments(size)}) for _ in range(runs)))
-        deadline = time.monotonic() + TIMEOUT_SECONDS
         for status in ("Queued", "Pending", "Running"):
-            while json.loads(self._request("GET", f"/job/ends?status={status}&limit=1")):
-                assert time.monotonic() < deadline, f"runs are still {status}"
-                time.sleep(0.5)
+            until(partial(self._has_no_runs, status), f"no run is {status}", TIMEOUT_SECONDS, pause=0.5)
         self.measure()
+
+    def _has_no_runs(self, status):
+        return not json.loads(self._request("GET", f"/job/ends?status={status}&limit=1"))
 
     def fill_queue(self):
         self.long_run = self.add_long_run()
@@ -198,7 +199,7 @@ class Filler:
             measured = self.measure()
             return measured.used["connections"] < 3 and measured.used["memory_bytes"] < measured.limits["memory_bytes"]
 
-        until(is_free, "memory is free")
+        until(is_free, "memory is free", pause=0.1)
 
     def check_new_work(self):
         """Runs and schedules are accepted again, far above the minimum that is never refused."""
@@ -258,7 +259,7 @@ class Filler:
         """The body of a request that must succeed. A node that is short of memory may close the connection first."""
         for _ in range(ATTEMPTS):
             try:
-                with connect(port or self.port()) as connection:
+                with connect(port or self.port) as connection:
                     connection.request(method, path)
                     response = connection.getresponse()
                     result = response.read()
@@ -295,7 +296,7 @@ class Filler:
         requests, pending = iter(requests), deque()
         with ExitStack() as stack:
             for request in islice(requests, CALLERS):
-                connection = stack.enter_context(connect(self.port()))
+                connection = stack.enter_context(connect(self.port))
                 connection.request(*request)
                 pending.append((connection, request))
                 if request[0] == "POST" and len(request[2]) > 4096 and len(pending) == CALLERS_WITH_LONG_BODIES:

@@ -1,15 +1,17 @@
 """One cluster reaches each default limit, and is then driven to all of them at once."""
 
+import shutil
 from contextlib import ExitStack
+from functools import partial
 
-from tests.e2e.support.limit_filling import FEW, LONG_JOBS, Filler, Outcome
-from tests.e2e.support.limited_cluster import LEADER, NAMES, LimitedCluster
+from slimjobs.client.transport import INDEX_HEADER
+from tests.e2e.support.limit_filling import CONFIGURATION, FEW, LONG_JOBS, TIMEOUT_SECONDS, Filler, Outcome
+from tests.e2e.support.limited_pods import FOLLOWER, LEADER, SNAPSHOT_ENTRIES, limited_pods, take_peaks_mib
+from tests.e2e.support.log_seeding import append_events
 from tests.e2e.support.manifests import DEMO, NAMESPACE, apply, built, one
 from tests.e2e.support.namespaces import await_account
 from tests.e2e.support.node_pods import ACCOUNT
 from tests.e2e.support.request_filling import RequestFiller
-
-FOLLOWER = NAMES[1]
 
 
 def grant_access(plane):
@@ -26,25 +28,24 @@ def run_scenario(plane, directory, limit_mib, report):
     Calls `report` with each stage and the peak of each node in it.
     """
     grant_access(plane)
-    with ExitStack() as stack:
-        cluster = LimitedCluster(plane, directory, limit_mib, stack)
-        cluster.lead_with(LEADER)
-        filler, outcomes = Filler(lambda: cluster.nodes[cluster.leader].port), []
+    with limited_pods(plane, directory, {"SlimFaas__JobsConfiguration": CONFIGURATION}, limit_mib) as cluster:
+        cluster.lead_with(cluster[LEADER], TIMEOUT_SECONDS)
+        filler, outcomes = Filler(cluster[LEADER].port), []
         try:
-            for stages in (_one_at_a_time, _all_at_once):
+            for stages in (_one_at_a_time, partial(_all_at_once, admin=plane.api("admin"))):
                 filler.outcome = Outcome()
                 outcomes.append(filler.outcome)
                 for stage in stages(cluster, filler):
-                    report(stage, [group.take_peak_mib() for group in cluster.groups.values()])
+                    report(stage, take_peaks_mib(cluster))
         finally:
-            cluster.check_alive()  # also names the cause if a request failed because a node was killed
+            cluster.check()  # also names the cause if a request failed because a node was killed
         return outcomes
 
 
 def _one_at_a_time(cluster, filler):
     """Leaves the queue, the keys and the ended runs at their limits."""
     yield "idle"
-    requests = RequestFiller(filler, cluster.nodes[LEADER].port, filler.add_long_run())
+    requests = RequestFiller(filler, cluster[LEADER].port, filler.add_long_run())
     for stage, hold in requests.stages.items():
         with ExitStack() as stack:
             hold(stack)
@@ -54,14 +55,14 @@ def _one_at_a_time(cluster, filler):
     yield "bytes of queued runs"
     filler.delete(filler.runs)
     filler.add_long_schedules()
-    cluster.snapshot_and_back_up(filler.schedules)
+    _snapshot_and_back_up(cluster, filler.schedules)
     yield "bytes of schedules"
     filler.delete(filler.schedules)
 
     # Work follows without a restart: CPython keeps part of the memory of a flood, but must leave enough.
     flood = Filler(filler.port)
     with ExitStack() as stack:
-        RequestFiller(flood, cluster.nodes[LEADER].port, filler.add_long_run()).hold_all(stack)
+        RequestFiller(flood, cluster[LEADER].port, filler.add_long_run()).hold_all(stack)
     filler.wait_for_memory()
     yield "all requests at once"
     filler.delete(filler.runs)
@@ -69,53 +70,95 @@ def _one_at_a_time(cluster, filler):
     yield "4 MiB of queued runs after that"
     filler.delete(filler.runs)
 
-    cluster.append_to_log(filler.schedule_events)
+    _append_to_log(cluster, filler.schedule_events)
     filler.add_schedules()
-    cluster.snapshot_and_back_up(filler.schedules)
+    _snapshot_and_back_up(cluster, filler.schedules)
     yield "schedules with ledgers"
 
-    cluster.start_empty()
+    _start_empty(cluster)
     filler.schedules.clear()
     filler.run_long_jobs()
     yield "bytes of ended runs"
     filler.run_short_jobs()
     yield "ended runs"
-    cluster.append_to_log(filler.queue_and_key_events)
+    _append_to_log(cluster, filler.queue_and_key_events)
     filler.fill_queue()
     yield "queued runs, keys and ended runs"
 
 
-def _all_at_once(cluster, filler):
+def _all_at_once(cluster, filler, admin):
     filler.measure()
     filler.delete([filler.runs.pop() for _ in range(LONG_JOBS)])
     filler.run_long_jobs()
     yield "bytes of ended runs too"
     filler.grow()
     yield "schedules and bytes too"
-    cluster.append_to_log(filler.ledger_events)  # nothing can refuse these
+    _append_to_log(cluster, filler.ledger_events)  # nothing can refuse these
     filler.grow()
     yield "ledgers too"
 
     with ExitStack() as stack:
         for name in (LEADER, FOLLOWER):
-            RequestFiller(filler, cluster.nodes[name].port, filler.long_run).hold_all(stack)
+            RequestFiller(filler, cluster[name].port, filler.long_run).hold_all(stack)
         filler.check_service()
-        cluster.snapshot_and_back_up(filler.schedules)
+        _snapshot_and_back_up(cluster, filler.schedules)
         yield "all requests too; snapshot and backup"
         if filler.outcome.refused:
-            cluster.wait(lambda: any("Memory is short" in each for each in filler.problems()), "a problem is listed")
-            logged = cluster.nodes[LEADER].logged
-            cluster.wait(lambda: any("Memory is short" in each["problem"] for each in logged("new problem")), "logged")
+            cluster.until(lambda: "Memory is short" in str(filler.problems()), "a problem is listed", TIMEOUT_SECONDS)
+            cluster[LEADER].expect_log("new problem", problem="Memory is short")
 
-        cluster.nodes.pop(LEADER).kill()
-        cluster.lead_with(FOLLOWER)
-        cluster.wait_for_deletion(filler.delete_a_finished_run())  # a leader acts only after it has listed Jobs
-        cluster.start(LEADER)
+        cluster[LEADER].kill()
+        cluster.lead_with(cluster[FOLLOWER], TIMEOUT_SECONDS)
+        filler.port = cluster[FOLLOWER].port
+        # A leader acts only after it has listed Jobs.
+        job = f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs/{filler.delete_a_finished_run()}"
+        cluster.until(lambda: admin.get(job).status == 404, f"{job} is deleted", TIMEOUT_SECONDS)
+        cluster.start().ready(TIMEOUT_SECONDS)
         yield "failover"
 
     filler.delete(filler.schedules)
     filler.delete(filler.runs)
     filler.wait_for_memory()
     filler.check_new_work()
-    cluster.wait(lambda: not any("Memory" in each for each in filler.problems()), "no problem is listed")
+    cluster.until(lambda: "Memory" not in str(filler.problems()), "no problem is listed", TIMEOUT_SECONDS)
     yield "service resumed"
+
+
+def _snapshot_and_back_up(cluster, schedules):
+    """Pause and resume a schedule until every node has a snapshot and a backup of the present state."""
+    client = cluster[LEADER].client
+    filled = int(client.request("GET", "/cluster").headers[INDEX_HEADER.lower()])
+
+    def has_snapshot(node):
+        return any(int(file.stem[-20:]) > filled for file in node.directory.rglob("snapshot-*.snap"))
+
+    for _ in range(SNAPSHOT_ENTRIES // 2 + 1):
+        client.request("POST", f"{schedules[0]}/resume")
+        client.request("POST", f"{schedules[0]}/pause")
+    cluster.until(lambda: all(map(has_snapshot, cluster)), "every node has a snapshot", TIMEOUT_SECONDS)
+    for node in cluster:
+        backups = 1
+        while node.expect_log("schedules backed up", times=backups)["index"] <= filled:
+            backups += 1
+
+
+def _start_empty(cluster):
+    """Replace the cluster by a new one, without a log or a backup."""
+    for node in cluster:
+        node.kill()
+        shutil.rmtree(node.directory)
+        shutil.rmtree(node.settings["SlimData__BackupDirectory"])
+    cluster.start().ready(TIMEOUT_SECONDS)
+    cluster.lead_with(cluster[LEADER], TIMEOUT_SECONDS)
+
+
+def _append_to_log(cluster, make_events):
+    """Kill all nodes, extend the leader's log, and let the others catch up."""
+    cluster.lead_with(leader := cluster[LEADER], TIMEOUT_SECONDS)
+    for node in reversed(cluster.nodes):
+        node.kill()
+    append_events(leader.directory, make_events)
+    # Of two nodes, only the one with the longer log can be elected.
+    cluster.start(leader, cluster[FOLLOWER]).ready(TIMEOUT_SECONDS)
+    cluster.start().ready(TIMEOUT_SECONDS)
+    cluster.lead_with(leader, TIMEOUT_SECONDS)

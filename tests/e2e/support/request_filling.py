@@ -5,6 +5,7 @@ import socket
 from contextlib import suppress
 
 from tests.e2e.support.limit_filling import TIMEOUT_SECONDS, WAITING_JOBS, connect
+from tests.support import stall
 from tests.support.processes import until
 
 EXTERNAL_ADDRESS = "127.0.9.1"
@@ -28,6 +29,7 @@ class RequestFiller:
             "unread responses": self._hold_long_responses,
         }
 
+    @stall.pause_after()  # the node closes slow connections after a while
     def hold_all(self, stack):
         """All stages together. At the end, every connection begins a long head."""
         for hold in (self._send_largest_bodies, self._hold_long_bodies, self._hold_long_responses):

@@ -10,12 +10,14 @@ import random
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
 
 from slimjobs.client.transport import INDEX_HEADER
 from tests.e2e.memory_search.support.requests import Request, RequestGenerator
 from tests.e2e.memory_search.support.shapes import key_name
-from tests.support.http_requests import try_request
+from tests.e2e.support.limit_filling import TIMEOUT_SECONDS
+from tests.e2e.support.limited_pods import take_peaks_mib
+from tests.support.processes import until
+from tests.timing import HANG_SECONDS
 
 ADMINISTRATOR, STRANGER, MODEST = "127.0.0.1", "127.0.9.2", "127.0.9.3"
 HEAVY_JOBS = ("load", "many")
@@ -63,9 +65,7 @@ def run_episode(seed, directory, open_cluster):
     """Returns a summary. Raises AssertionError if a node is killed or the modest caller is not served."""
     chance = random.Random(seed)
     slots = chance.choice((4, 20, 20, 40))
-    with ExitStack() as stack:
-        gate = stack.enter_context((directory / "gate").open("w"))
-        cluster = open_cluster(directory, stack, settings(directory, slots))
+    with (directory / "gate").open("w") as gate, open_cluster(directory, settings(directory, slots)) as cluster:
         episode = Episode(cluster, chance, slots, directory / "ledger")
         try:
             episode.run(gate)
@@ -80,6 +80,8 @@ class Episode:
     def __init__(self, cluster, chance, slots, ledger):
         self._cluster, self._chance, self._slots, self._ledger = cluster, chance, slots, ledger
         self._modest_runs = set()
+        is_on_kubernetes = cluster.nodes[0].settings["SlimFaas__Orchestrator"] == "Kubernetes"
+        self._seconds = TIMEOUT_SECONDS if is_on_kubernetes else HANG_SECONDS
         self.stage, self.load, self.last = "starting", None, None
         self.peaks, self.statuses = [], Counter()
         self._requests = RequestGenerator(self._insist("GET", "/openapi.json"), chance, HEAVY_JOBS)
@@ -129,7 +131,7 @@ class Episode:
         self._enter("done")
 
     def _enter(self, stage):
-        self.peaks.append((max(group.take_peak_mib() for group in self._cluster.groups.values()), self.stage))
+        self.peaks.append((max(take_peaks_mib(self._cluster)), self.stage))
         self.stage = stage
 
     def _find_load(self, draws):
@@ -167,45 +169,44 @@ class Episode:
 
     def _restart(self):
         self._enter(f"restarted when {self.stage}")
-        names = list(self._cluster.nodes)
-        for name in names:
-            self._cluster.nodes.pop(name).kill()
-        self._cluster.start(*names)
-        for name in names:
-            self._insist("GET", "/runs?limit=1", name)  # waits for the history
+        for node in self._cluster:
+            node.kill()
+        self._cluster.start().ready(self._seconds)
+        for node in self._cluster:
+            self._insist("GET", "/runs?limit=1", node)  # waits for the history
 
     def _burst(self, request, callers, source=None):
         """Send a request several times at once to one node. Now and then, the modest caller is among them."""
-        name, self.last = self._chance.choice(sorted(self._cluster.nodes)), f"{callers} times {request}"
+        node, self.last = self._chance.choice(self._cluster.nodes), f"{callers} times {request}"
         source = source or self._chance.choice((ADMINISTRATOR, STRANGER))
         with ThreadPoolExecutor(callers) as pool:
-            sent = [pool.submit(self._send, name, request, source) for _ in range(callers)]
+            sent = [pool.submit(self._send, node, request, source) for _ in range(callers)]
             if self._chance.random() < 0.1:
-                self._trigger_modest(name)
+                self._trigger_modest(node)
         responses = [each.result() for each in sent]
-        self._cluster.check_alive()
+        self._cluster.check()
         for response in responses:
             assert response.status != 500, response.text
             self.statuses[response.status] += 1
-            self._remember(name, response)
+            self._remember(node, response)
         return responses
 
-    def _remember(self, name, response):
+    def _remember(self, node, response):
         """Let later requests refer to what was created. A new schedule gets a run."""
         if response.status == 202 and isinstance(response.body, list):
             self._requests.subjects.append((response.body[0]["Name"], response.body[0]["Id"]))
         elif location := response.headers["Location"]:
             self._requests.subjects.append(location.split("/")[-2:])
             if response.status == 201:
-                self._remember(name, self._send(name, Request("POST", f"{location}/run"), ADMINISTRATOR))
+                self._remember(node, self._send(node, Request("POST", f"{location}/run"), ADMINISTRATOR))
 
-    def _send(self, name, request, source):
-        return try_request(self._cluster.nodes[name].port, request.method, request.target, request.body, source=source)
+    def _send(self, node, request, source):
+        return node.try_request(request.method, request.target, request.body, source=source)
 
-    def _insist(self, method, target, name=None):
+    def _insist(self, method, target, node=None):
         """Repeat an administrator's request until it has an outcome, which must be a success."""
-        name, self.last = name or min(self._cluster.nodes), f"{method} {target}"
-        response = self._wait_for_outcome(lambda: self._send(name, Request(method, target), ADMINISTRATOR))
+        node, self.last = node or self._cluster.nodes[0], f"{method} {target}"
+        response = self._wait_for_outcome(lambda: self._send(node, Request(method, target), ADMINISTRATOR))
         assert response.status == 200, response.text
         return response.body
 
@@ -219,7 +220,7 @@ class Episode:
         return responses[-1]
 
     def _wait(self, condition, what):
-        self._cluster.wait(lambda: condition() or time.sleep(POLL_SECONDS), what)
+        until(lambda: self._cluster.check() or condition(), what, self._seconds, POLL_SECONDS)
 
     def _count(self, status):
         return len(self._insist("GET", f"/job/load?status={status}&limit=200"))
@@ -232,17 +233,17 @@ class Episode:
         [status] = self._insist("GET", "/jobs/status?job=load")["Definitions"]
         return not status["Active"] and not any("Requeues" in row for row in status["Queue"])
 
-    def _trigger_modest(self, name):
-        response = self._send(name, Request("POST", "/job/modest", b'{"Args": ["a"]}'), MODEST)
+    def _trigger_modest(self, node):
+        response = self._send(node, Request("POST", "/job/modest", b'{"Args": ["a"]}'), MODEST)
         if response.status == 202:
             self._modest_runs.add(response.body["Id"])
         return response
 
     def _assert_modest_caller_is_served(self):
         """Each node accepts its first trigger. Only an election or a timeout, as on a slow machine, is waited out."""
-        for name in self._cluster.nodes:
+        for node in self._cluster.nodes:
             response = self._wait_for_outcome(
-                lambda name=name: self._trigger_modest(name),
+                lambda node=node: self._trigger_modest(node),
                 lambda each: not each.is_retryable or "memory" in each.text,
             )
             assert response.status == 202, f"the modest caller was refused: {response.text}"

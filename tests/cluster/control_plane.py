@@ -95,7 +95,8 @@ class ControlPlane:
 
     def audit(self) -> list[Mapping[str, Any]]:
         """The requests of service accounts with their responses, oldest first (audit.k8s.io/v1, Event)."""
-        return [json.loads(line) for line in self.layout.audit_log.read_text().splitlines()]
+        *lines, _unfinished = self.layout.audit_log.read_text().split("\n")
+        return [json.loads(line) for line in lines]
 
     def start(self, name: str) -> None:
         """Start a component, and wait until it works.

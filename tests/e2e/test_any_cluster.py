@@ -1,7 +1,8 @@
 """A node whose jobs are Jobs of a real cluster, from the first `curl` on.
 
 These tests also hold on any other cluster: `make e2e KUBECONFIG=FILE`. They need nothing of it but the image busybox
-and a namespace each, and touch nothing outside of that.
+and a namespace each, and touch nothing outside of that. Their pods share no folder with the test, so they cannot use
+`HeldJob`.
 """
 
 from __future__ import annotations
@@ -19,10 +20,10 @@ import pytest
 from slimjobs.projections.runs.tables import MIN_LISTED_SECONDS
 from tests.cluster.api import by_kubeconfig
 from tests.core.orchestrators.kubernetes.support.cron_jobs import FIBONACCI
-from tests.e2e.support.any_cluster import SECONDS, Namespace, serving
+from tests.e2e.support.any_cluster import Namespace, serving
 from tests.e2e.support.namespaces import temporary_namespace
+from tests.support import stall
 from tests.support.nodes import Node, slimjobs
-from tests.support.processes import until
 
 IMAGE: Final = "busybox:1"
 FIBONACCI_OF: Final = ["sh", "-c", "a=0 b=1; for _ in $(seq $0); do b=$((a + b)); a=$((b - a)); done; echo $a"]
@@ -53,13 +54,14 @@ def calls(running: Node) -> Mapping[tuple[str, str], float]:
 
 
 def why(running: Node, job: str, run: str) -> list[str]:
-    return [each["Detail"] for each in running.client.request("GET", f"/job/{job}/{run}").body["Why"]]
+    return [each["Detail"] for each in running.row(job, run)["Why"]]
 
 
 def output(running: Node, job: str, run: str) -> str:
     return slimjobs("logs", f"{job}/{run}", "--url", running.url).stdout
 
 
+@pytest.mark.real_start  # a node imports only parts of the Kubernetes client
 def test_run_becomes_job_with_readable_output(namespace: Namespace, tmp_path: Path) -> None:
     with serving(namespace, tmp_path / "data", {"fibonacci": BATCH}) as running:
         run = running.trigger("fibonacci", "30")
@@ -69,15 +71,15 @@ def test_run_becomes_job_with_readable_output(namespace: Namespace, tmp_path: Pa
         assert job["metadata"]["labels"]["slimfaas-job-name"] == "fibonacci"
         assert job["metadata"]["labels"]["slimfaas-job-element-id"] == run
         assert output(running, "fibonacci", run) == "832040\n"
-        until(namespace.may_all_expire, "it may expire")
+        running.until(namespace.may_all_expire, "it may expire")
 
 
 def test_api_calls_appear_in_metrics(namespace: Namespace, tmp_path: Path) -> None:
     with serving(namespace, tmp_path / "data", {"fibonacci": BATCH}) as running:
         running.until_status("fibonacci", running.trigger("fibonacci", "3"), "Succeeded")
-        counted = calls(running)
-    assert counted["create", "2xx"] == 1
-    assert {("list", "2xx"), ("watch", "2xx"), ("patch", "2xx")} <= counted.keys()
+        expected = {(verb, "2xx") for verb in ("create", "list", "watch", "patch")}
+        running.until(lambda: expected <= calls(running).keys(), "each kind of call is counted")
+        assert calls(running)["create", "2xx"] == 1
 
 
 def test_run_takes_three_writes(namespace: Namespace, tmp_path: Path) -> None:
@@ -88,7 +90,7 @@ def test_run_takes_three_writes(namespace: Namespace, tmp_path: Path) -> None:
     with serving(namespace, tmp_path / "data", {"fibonacci": brief}) as running:
         runs = [running.trigger("fibonacci", "3") for _ in range(10)]
         running.until_status("fibonacci", runs[-1], "Succeeded")
-        until(lambda: not namespace.jobs(), "all Jobs are gone", SECONDS)
+        running.until(lambda: not namespace.jobs(), "all Jobs are gone")
         writes = {call: count for call, count in calls(running).items() if call[0] not in ("get", "list", "watch")}
     assert writes == {("create", "2xx"): len(runs), ("patch", "2xx"): 2 * len(runs)}
 
@@ -97,7 +99,7 @@ def test_restart_writes_nothing_for_old_runs(namespace: Namespace, tmp_path: Pat
     for _ in range(2):
         with serving(namespace, tmp_path / "data", {"fibonacci": BATCH}) as running:
             running.until_status("fibonacci", running.trigger("fibonacci", "3"), "Succeeded")
-            until(lambda: calls(running).get(("patch", "2xx"), 0) >= 2, "it is released, and may expire")
+            running.until(lambda: calls(running).get(("patch", "2xx"), 0) >= 2, "it is released, and may expire")
             assert namespace.may_all_expire()
             counted = calls(running)
             assert (counted["create", "2xx"], counted["patch", "2xx"]) == (1, 2)
@@ -110,7 +112,7 @@ def test_cap_holds_and_delete_frees_slot(namespace: Namespace, tmp_path: Path) -
         first, second, third = (running.trigger("slow") for _ in range(3))
         for run in (first, second):
             running.until_status("slow", run, "Running")
-        assert next(each["Status"] for each in running.client.request("GET", "/job/slow").body) == "Queued"
+        assert next(each["Status"] for each in running.get("/job/slow")) == "Queued"
         assert len(namespace.jobs()) == 2
         assert running.client.request("DELETE", f"/job/slow/{first}").status in (200, 202)
         running.until_status("slow", third, "Running")
@@ -120,7 +122,7 @@ def test_cap_holds_and_delete_frees_slot(namespace: Namespace, tmp_path: Path) -
 def test_replaced_job_keeps_slot_until_gone(namespace: Namespace, tmp_path: Path) -> None:
     def until_sigterm_is_ignored(pod_name: str) -> None:
         log = f"{namespace.path('', 'pods', pod_name)}/log"
-        until(lambda: namespace.api.get(log).body == "ready\n", f"{pod_name} ignores SIGTERM")
+        running.until(lambda: namespace.api.get(log).body == "ready\n", f"{pod_name} ignores SIGTERM")
 
     stubborn = ["sh", "-c", "trap '' TERM; echo ready; sleep 3600.375 & wait; wait"]
     template = {"spec": {"terminationGracePeriodSeconds": 5}}
@@ -133,25 +135,26 @@ def test_replaced_job_keeps_slot_until_gone(namespace: Namespace, tmp_path: Path
         [old_pod], other = namespace.running_pods(name), running.trigger("slow")
         until_sigterm_is_ignored(old_pod)
         running.signal(signal.SIGSTOP)  # or it may delete the new Job before that has a pod
-        assert namespace.api.request("DELETE", f"{path}?propagationPolicy=Background").status == 200
-        until(lambda: name not in namespace.jobs(), "it is gone")
-        # As `kubectl replace --force` recreates it.
-        metadata = {"name": name, "labels": written["metadata"]["labels"]}
-        pod = written["spec"]["template"]
-        for labels in (metadata["labels"], pod["metadata"]["labels"]):
-            for label in [each for each in labels if each.endswith(("controller-uid", "io/job-name"))]:
-                del labels[label]
-        namespace.post("batch", "jobs", {"metadata": metadata, "spec": {"template": pod}})
-        until(lambda: len(namespace.running_pods(name)) == 2, "both run")
-        [new_pod] = set(namespace.running_pods(name)) - {old_pod}
-        until_sigterm_is_ignored(new_pod)
-        running.signal(signal.SIGCONT)
-        until(lambda: "deletionTimestamp" in namespace.jobs()[name]["metadata"], "it is deleted", SECONDS)
-        namespace.api.request("DELETE", f"{namespace.path('', 'pods', old_pod)}?gracePeriodSeconds=0")
-        until(lambda: old_pod not in namespace.running_pods(name), "the old pod is gone")
-        assert (running.row("slow", other)["Status"], len(namespace.running_pods(name))) == ("Queued", 1)
-        until(lambda: running.row("slow", other)["Status"] != "Queued", "the slot is free", SECONDS)
-        assert namespace.running_pods(name) == []
+        with stall.pause_after():  # each pod outlives its Job only for the grace period
+            assert namespace.api.request("DELETE", f"{path}?propagationPolicy=Background").status == 200
+            running.until(lambda: name not in namespace.jobs(), "it is gone")
+            # As `kubectl replace --force` recreates it.
+            metadata = {"name": name, "labels": written["metadata"]["labels"]}
+            pod = written["spec"]["template"]
+            for labels in (metadata["labels"], pod["metadata"]["labels"]):
+                for label in [each for each in labels if each.endswith(("controller-uid", "io/job-name"))]:
+                    del labels[label]
+            namespace.post("batch", "jobs", {"metadata": metadata, "spec": {"template": pod}})
+            running.until(lambda: len(namespace.running_pods(name)) == 2, "both run")
+            [new_pod] = set(namespace.running_pods(name)) - {old_pod}
+            until_sigterm_is_ignored(new_pod)
+            running.signal(signal.SIGCONT)
+            running.until(lambda: "deletionTimestamp" in namespace.jobs()[name]["metadata"], "it is deleted")
+            namespace.api.request("DELETE", f"{namespace.path('', 'pods', old_pod)}?gracePeriodSeconds=0")
+            running.until(lambda: old_pod not in namespace.running_pods(name), "the old pod is gone")
+            assert (running.row("slow", other)["Status"], len(namespace.running_pods(name))) == ("Queued", 1)
+            running.until(lambda: running.row("slow", other)["Status"] != "Queued", "the slot is free")
+            assert namespace.running_pods(name) == []
         running.until_status("slow", other, "Running")
         assert "replaced from outside" in slimjobs("show", f"slow/{run}", "--url", running.url).stdout
 
@@ -166,10 +169,10 @@ def test_documented_cron_job_can_be_triggered(namespace: Namespace, tmp_path: Pa
         namespace.post("batch", "cronjobs", written)
 
         def is_known() -> bool:
-            rows = running.client.request("GET", "/jobs/status").body["Definitions"]
+            rows = running.get("/jobs/status")["Definitions"]
             return any((row["Name"], row["Source"]) == ("fibonacci5", "Annotation") for row in rows)
 
-        until(is_known, "the CronJob is found")
+        running.until(is_known, "the CronJob is found")
         run = running.trigger("fibonacci5")
         running.until_status("fibonacci5", run, "Succeeded")
         assert output(running, "fibonacci5", run) == "55\n"
@@ -183,19 +186,20 @@ def test_run_scales_up_its_dependency(namespace: Namespace, tmp_path: Path) -> N
     deployment = {"metadata": {"name": "db"}, "spec": {"replicas": 0, "selector": selector, "template": template}}
     with serving(namespace, tmp_path / "data", {"fibonacci": {**BATCH, "DependsOn": ["db"]}}) as running:
         run = running.trigger("fibonacci", "10")
-        until(lambda: why(running, "fibonacci", run) == ["'db' is not ready: it does not exist"], "the reason is shown")
+        running.until(
+            lambda: why(running, "fibonacci", run) == ["'db' is not ready: it does not exist"], "the reason is shown"
+        )
         namespace.post("apps", "deployments", deployment)
         running.until_status("fibonacci", run, "Succeeded")
         path = namespace.path("apps", "deployments", "db")
-        until(lambda: namespace.api.get(path).body["spec"]["replicas"] == 0, "it is scaled down again")
+        running.until(lambda: namespace.api.get(path).body["spec"]["replicas"] == 0, "it is scaled down again")
 
 
 def test_image_pull_failure_is_reported(namespace: Namespace, tmp_path: Path) -> None:
     with serving(namespace, tmp_path / "data", {"absent": ABSENT}) as running:
         run = running.trigger("absent")
-        running.until_status("absent", run, "ImagePullBackOff")
-        [text] = why(running, "absent", run)
-        assert str(ABSENT["Image"]) in text
+        [reason] = running.until_status("absent", run, "ImagePullBackOff")["Why"]
+        assert str(ABSENT["Image"]) in reason["Detail"]
 
 
 def test_pull_deadline_fails_run_and_frees_slot(namespace: Namespace, tmp_path: Path) -> None:
@@ -203,8 +207,7 @@ def test_pull_deadline_fails_run_and_frees_slot(namespace: Namespace, tmp_path: 
     with serving(namespace, tmp_path / "data", definitions) as running:
         runs = [running.trigger("absent") for _ in range(2)]
         for run in runs:
-            running.until_status("absent", run, "Failed")
-            row = running.row("absent", run)
+            row = running.until_status("absent", run, "Failed")
             assert (row["Reason"], row["Attempts"]) == ("ImagePullBackOff", 0)
         pods = namespace.api.get(namespace.path("", "pods")).body["items"]
         assert pods == [], "none of them waits for its image any more"
@@ -215,7 +218,7 @@ def test_backoff_reports_last_attempt_and_delay(namespace: Namespace, tmp_path: 
     with serving(namespace, tmp_path / "data", {"broken": broken}) as running:
         run = running.trigger("broken")
         text = "attempt 1: Error with exit code 3; retrying in 10 s"
-        until(lambda: why(running, "broken", run) == [text], "the reason is shown", SECONDS)
+        running.until(lambda: why(running, "broken", run) == [text], "the reason is shown")
         running.until_status("broken", run, "Failed")
         pods = namespace.api.get(namespace.path("", "pods")).body["items"]
     [first, second] = sorted(pods, key=lambda pod: str(pod["metadata"]["creationTimestamp"]))
@@ -224,6 +227,7 @@ def test_backoff_reports_last_attempt_and_delay(namespace: Namespace, tmp_path: 
     assert 10 <= waited.total_seconds() < 15
 
 
+@pytest.mark.real_start
 def test_unreadable_kubeconfig_fails_startup(tmp_path: Path) -> None:
     ended = slimjobs(
         "serve",

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import http.client
 import itertools
 import json
 from collections.abc import Iterator
@@ -19,8 +18,9 @@ from tests.cluster.control_plane import ControlPlane
 from tests.e2e.support.manifests import KUSTOMIZATIONS, Manifest, apply, built, one, path_of
 from tests.e2e.support.namespaces import new_namespace
 from tests.e2e.support.node_pods import ACCOUNT, only_pod
+from tests.support.jobs import ENDLESS
 from tests.support.nodes import Node, configuration
-from tests.support.processes import until
+from tests.support.ports import free_port
 
 NAMES: Final = (f"callers-{number}" for number in itertools.count())
 TOKENS: Final = "slimfaas-tokens"
@@ -65,7 +65,7 @@ class CallersNamespace:
 
     def start(self, name: str, *command: str, metadata: dict[str, Any] | None = None, **spec: Any) -> str:
         """Start a pod. Returns its address, once it has one."""
-        container = {"name": "main", "image": "none", "command": command or ("sleep", "3600.875")}
+        container = {"name": "main", "image": "none", "command": command or ENDLESS}
         variables = [
             {"name": "ADDRESS", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}},
             {"name": "PORT", "value": str(self.node.port)},
@@ -76,7 +76,7 @@ class CallersNamespace:
         }
         response = self.admin.post(self.pods, pod)
         assert response.status == 201, response
-        until(lambda: "podIP" in self.status(name), f"{name} has an address")
+        self.node.until(lambda: "podIP" in self.status(name), f"{name} has an address")
         return str(self.status(name)["podIP"])
 
     def status(self, name: str) -> Any:
@@ -84,12 +84,7 @@ class CallersNamespace:
 
     def status_from(self, address: str, **headers: str) -> int:
         """The status of a request for the private job from this address."""
-        connection = http.client.HTTPConnection("127.0.0.1", self.node.port, timeout=20, source_address=(address, 0))
-        try:
-            connection.request("GET", "/job/closed", headers=headers)
-            return connection.getresponse().status
-        finally:
-            connection.close()
+        return self.node.request("GET", "/job/closed", headers=headers, source=address).status
 
     def status_with_token(self, token: str) -> int:
         """The status for an external caller with this token."""
@@ -102,7 +97,7 @@ class CallersNamespace:
         return str(response.body["status"]["token"])
 
     def until_status_from(self, address: str, status: int) -> None:
-        until(lambda: self.status_from(address) == status, f"{address} gets {status}")
+        self.node.until(lambda: self.status_from(address) == status, f"{address} gets {status}")
 
 
 @pytest.fixture
@@ -123,7 +118,7 @@ def cluster(plane: ControlPlane, tmp_path: Path) -> Iterator[CallersNamespace]:
         "SlimFaas__HttpPort": "0",
         "SlimFaas__LogLevel": "debug",
         "SlimFaas__TrustedNetworks": "127.0.0.1/32",
-        "SlimData__Peers": "slimfaas-0=127.0.0.1:3262",
+        "SlimData__Peers": f"slimfaas-0=127.0.0.1:{free_port()}",
     }
     with only_pod(plane, name, settings, tmp_path / "pod") as node:
         yield CallersNamespace(admin, name, rights, node)
@@ -134,7 +129,7 @@ def cluster(plane: ControlPlane, tmp_path: Path) -> Iterator[CallersNamespace]:
 
 def test_running_pod_is_internal(plane: ControlPlane, cluster: CallersNamespace) -> None:
     address = cluster.start("caller", "python3", "-c", CALL)
-    until(lambda: cluster.status("caller")["phase"] == "Succeeded", "it has called")
+    cluster.node.until(lambda: cluster.status("caller")["phase"] == "Succeeded", "it has called")
     output = plane.layout.directory / "pods-0" / cluster.name / "caller" / "main.log"
     assert output.read_text() == "202\n"
     cluster.until_status_from(address, FORBIDDEN)
@@ -181,21 +176,22 @@ def test_missing_review_permission_affects_only_tokens(cluster: CallersNamespace
     first = cluster.token()
     assert cluster.status_with_token(first) == ALLOWED
     assert cluster.admin.request("DELETE", f"{path_of(binding)}/{TOKENS}").status == 200
-    until(lambda: cluster.status_with_token(cluster.token()) == FORBIDDEN, "the right is gone")
-    until(lambda: cluster.status_with_token(first) == FORBIDDEN, "the cached review has expired")
+    cluster.node.until(lambda: cluster.status_with_token(cluster.token()) == FORBIDDEN, "the right is gone")
+    cluster.node.until(lambda: cluster.status_with_token(first) == FORBIDDEN, "the cached review has expired")
     cluster.until_status_from(cluster.start("caller"), ALLOWED)
     assert cluster.status_from("127.0.0.1") == ALLOWED
+    apply(cluster.admin, [binding])
+    cluster.node.until(lambda: cluster.status_with_token(cluster.token()) == ALLOWED, "the right is back")
+    cluster.node.stop()
     [message] = cluster.node.logged("cannot review tokens of callers")
     assert "cannot create resource" in message["reason"]
-    apply(cluster.admin, [binding])
-    until(lambda: cluster.status_with_token(cluster.token()) == ALLOWED, "the right is back")
 
 
 def test_logs_contain_no_tokens_or_variable_values(cluster: CallersNamespace) -> None:
     token = cluster.token()
     assert cluster.status_with_token(token) == ALLOWED
     variables = [{"name": "SECRET", "value": VALUE}]
-    run = cluster.node.client.request("POST", "/job/closed", {"Environments": variables}).body["Id"]
+    run = cluster.node.trigger("closed", Environments=variables)
     assert VALUE in json.dumps(cluster.node.row("closed", run))
     with pytest.raises(RequestRefused, match="unknown key 'Unknown'"):
         cluster.node.client.request("POST", "/job/closed", {"Environments": variables, "Unknown": VALUE})
@@ -217,10 +213,8 @@ def test_actor_names_pod_and_service_account(cluster: CallersNamespace) -> None:
         (EXTERNAL_ADDRESS, issued.body["status"]["token"]),
         (EXTERNAL_ADDRESS, cluster.token()),
     ):
-        connection = http.client.HTTPConnection("127.0.0.1", cluster.node.port, timeout=20, source_address=(source, 0))
-        connection.request("POST", "/job/closed", headers={"Authorization": f"Bearer {token}"} if token else {})
-        assert connection.getresponse().status == 202
-        connection.close()
+        headers = {"Authorization": f"Bearer {token}"} if token else {}
+        assert cluster.node.request("POST", "/job/closed", headers=headers, source=source).status == 202
     lines = b"".join(cluster.node.client.stream("/events?type=RunEnqueued")).splitlines()
     actors = [json.loads(line)["Actor"] for line in lines]
     assert [(actor["Address"], actor.get("Pod"), actor["ServiceAccount"]) for actor in actors] == [

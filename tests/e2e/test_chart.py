@@ -21,6 +21,7 @@ from typing import Any, Final
 import pytest
 import yaml
 
+from slimjobs.client import Client
 from tests.cluster.api import AdminApi
 from tests.cluster.binary import KUBERNETES
 from tests.cluster.control_plane import ControlPlane
@@ -473,7 +474,7 @@ def test_release_forms_tls_cluster_and_runs_job(plane: ControlPlane, admin: Admi
         names = [f"reports-slimfaas-{ordinal}" for ordinal in range(3)]
         pods = [pod_by_name(plane, "jobs", name, environment, tmp_path / name) for name in names]
         nodes = [running.enter_context(pod) for pod in pods]
-        runs = [node.ready().trigger("fibonacci") for node in nodes]
+        runs = [Client(node.url).trigger("fibonacci").id for node in nodes]  # it retries during an election
         for run in runs:
             nodes[0].until_status("fibonacci", run, "Succeeded")
     remove_namespace(admin, "jobs")

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import itertools
 import os
+import ssl
 from collections.abc import Iterator, Mapping
+from contextlib import closing
+from http.client import HTTPSConnection
 from pathlib import Path
 from typing import Any, Final
 
@@ -12,7 +15,9 @@ import pytest
 
 from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane, control_plane
+from tests.support.jobs import HeldJob
 from tests.support.processes import until
+from tests.timing import HANG_SECONDS
 
 JOBS: Final = "/apis/batch/v1/namespaces/default/jobs"
 PODS: Final = "/api/v1/namespaces/default/pods"
@@ -52,9 +57,9 @@ def is_running(api: AdminApi, name: str) -> bool:
     return bool(pod_of(api, name)["status"]["phase"] == "Running")
 
 
-def output(api: AdminApi, name: str, query: str = "") -> str:
+def output(api: AdminApi, name: str) -> str:
     pod = pod_of(api, name)["metadata"]["name"]
-    return str(api.get(f"{PODS}/{pod}/log?container=main{query}").body)
+    return str(api.get(f"{PODS}/{pod}/log?container=main").body)
 
 
 def unique_seconds() -> str:
@@ -89,10 +94,17 @@ def test_failing_container_fails_job(admin: AdminApi) -> None:
     assert container["state"]["terminated"]["exitCode"] == 3
 
 
-def test_output_is_followed_until_exit(admin: AdminApi) -> None:
-    name = create(admin, command=["sh", "-c", "echo begun; sleep 1; echo ended"])
-    until(lambda: output(admin, name).startswith("begun"), "the container has written")
-    assert output(admin, name, "&follow=true") == "begun\nended\n"
+def test_output_is_followed_until_exit(plane: ControlPlane, admin: AdminApi, held: HeldJob) -> None:
+    name = create(admin, command=held.command("echo begun; hold; echo ended"))
+    held.ready()
+    path = f"{PODS}/{pod_of(admin, name)['metadata']['name']}/log?container=main&follow=true"
+    layout, trust = plane.layout, ssl.create_default_context(cafile=plane.layout.certificate)
+    with closing(HTTPSConnection(layout.address, layout.api_port, timeout=HANG_SECONDS, context=trust)) as connection:
+        connection.request("GET", path, headers={"Authorization": "Bearer admin"})
+        response = connection.getresponse()
+        assert response.readline() == b"begun\n"
+        held.release()
+        assert response.read() == b"ended\n"
 
 
 def test_unknown_image_is_not_pulled(admin: AdminApi) -> None:
@@ -115,10 +127,11 @@ def test_unauthorized_user_is_rejected(plane: ControlPlane) -> None:
     assert plane.api("nobody").get(PODS).status == 401
 
 
-def test_jobs_survive_api_server_restart(plane: ControlPlane, admin: AdminApi) -> None:
-    name = create(admin, command=["sh", "-c", "sleep 1; echo done"])
+def test_jobs_survive_api_server_restart(plane: ControlPlane, admin: AdminApi, held: HeldJob) -> None:
+    name = create(admin, command=held.command())
     until(lambda: is_running(admin, name), "the container runs")
     plane.components["kube-apiserver"].kill()
+    held.release()
     with pytest.raises(OSError, match="refused"):
         admin.get(PODS)
     plane.start("kube-apiserver")

@@ -7,9 +7,8 @@ import pytest
 from slimjobs.client.errors import RequestRefused
 from tests.cluster.api import by_kubeconfig
 from tests.core.orchestrators.kubernetes.support.cron_jobs import ADOPT, FAIL_ON_2, KUEUE_LABELS, TOKYO, cron_job
-from tests.e2e.support.any_cluster import SECONDS, Namespace, serving
+from tests.e2e.support.any_cluster import Namespace, serving
 from tests.e2e.support.namespaces import temporary_namespace
-from tests.support.processes import until
 
 EXPORT = {"Image": "busybox:1", "Command": ["echo"], "Environments": [{"name": "TARGET", "value": "archive"}]}
 DEFINITIONS = {
@@ -28,9 +27,9 @@ class Installation:
         self.request = node.client.request
 
     def apply(self, name, **parts):
-        """Create a CronJob, and wait until the node has declared or reported it."""
+        """Create a CronJob, and wait until the node has declared it."""
         self.namespace.post("batch", "cronjobs", cron_job(name, **parts))
-        until(lambda: name in self.declared() or self.problems(name), f"{name} is seen", SECONDS)
+        self.node.until(lambda: name in self.declared(), f"{name} is declared")
 
     def patch(self, name, change):
         assert self.namespace.api.request("PATCH", self.namespace.path("batch", "cronjobs", name), change).status == 200
@@ -46,14 +45,17 @@ class Installation:
     def problems(self, name):
         return [each for each in self.request("GET", "/jobs/status").body["Problems"] if f"CronJob '{name}'" in each]
 
+    def expect_problem(self, name, text):
+        """Wait until the CronJob's first problem has this text. Problems and definitions arrive separately."""
+        self.node.until(lambda: any(text in each for each in self.problems(name)[:1]), f"{name} has the problem {text}")
+
     def schedules(self, name):
         return self.request("GET", f"/job-schedules/{name}").body
 
     def finish(self, name, run=None, status="Succeeded"):
         """Wait for a run, by default a new one. Returns its row, its Job and its output."""
         run = run or self.node.trigger(name)
-        until(lambda: self.request("GET", f"/job/{name}/{run}").body["Status"] == status, f"it is {status}", SECONDS)
-        row = self.request("GET", f"/job/{name}/{run}").body
+        row = self.node.until_status(name, run, status)
         return row, self.namespace.jobs()[row["Name"]], b"".join(self.node.client.stream(f"/job/{name}/{run}/logs"))
 
 
@@ -71,15 +73,15 @@ def test_timing_is_reported_until_adopted_and_ends_when_resumed(service):
         return [[each[key] for key in keys] for each in service.schedules("tokyo-night")]
 
     service.apply("tokyo-night", annotations={"SlimFaas/Schedules": '[{"Schedule": "0 3 * * *"}]'}, spec=TOKYO)
-    assert timings() == [["UTC", "Allow", 200]]
-    [problem] = service.problems("tokyo-night")
+    assert service.node.until(timings, "its schedule is in force") == [["UTC", "Allow", 200]]
+    [problem] = service.node.until(lambda: service.problems("tokyo-night"), "its timing is reported")
     assert "timeZone" in problem
     service.patch("tokyo-night", {"metadata": {"annotations": ADOPT}})
-    until(lambda: not service.problems("tokyo-night"), "it is adopted", SECONDS)
-    assert timings() == [["Asia/Tokyo", "Forbid", 3600]]
+    service.node.until(lambda: not service.problems("tokyo-night"), "it is adopted")
+    service.node.until(lambda: timings() == [["Asia/Tokyo", "Forbid", 3600]], "its timing is in force")
     service.patch("tokyo-night", {"spec": {"suspend": False}})
-    until(lambda: not timings(), "only Kubernetes starts it", SECONDS)
-    assert "spec.suspend" in service.problems("tokyo-night")[0]
+    service.node.until(lambda: not timings(), "only Kubernetes starts it")
+    service.expect_problem("tokyo-night", "spec.suspend")
 
 
 def test_job_template_metadata_reaches_the_job(service):
@@ -87,7 +89,7 @@ def test_job_template_metadata_reaches_the_job(service):
     metadata = service.finish("with-labels")[1]["metadata"]
     assert [metadata["labels"].get(key) for key in KUEUE_LABELS] == [None, "42"]
     assert metadata["annotations"]["example.com/owner"] == "reports"
-    assert "Kueue" in service.problems("with-labels")[0]
+    service.expect_problem("with-labels", "Kueue")
 
 
 def test_pod_failure_policy_prevents_retries(service):
@@ -100,14 +102,15 @@ def test_pod_failure_policy_prevents_retries(service):
 
 
 def test_refused_cron_job_is_409(service):
-    service.apply("parallel", job={"parallelism": 3})
+    service.namespace.post("batch", "cronjobs", cron_job("parallel", job={"parallelism": 3}))
+    service.expect_problem("parallel", "parallelism")
     assert re.match("409 .*parallelism", service.refusal("POST", "/job/parallel"))
     assert service.refusal("POST", "/job-schedules/parallel", {"Schedule": "@daily"}).startswith("409")
 
 
 def test_misspelled_annotation_is_reported(service):
     service.apply("near-misses", annotations={"SlimFaas/Schedule": '[{"Schedule": "0 3 * * *"}]'})
-    assert "did you mean 'SlimFaas/Schedules'?" in service.problems("near-misses")[0]
+    service.expect_problem("near-misses", "did you mean 'SlimFaas/Schedules'?")
 
 
 def test_every_kind_of_name_runs(service):
@@ -166,8 +169,8 @@ def test_variables_expand_only_in_declared_schedules(service):
 
     schedule = '[{"Schedule": "0 3 * * *", "Args": ["--to=$(TARGET)"]}]'
     service.apply("export", annotations={"SlimFaas/Schedules": schedule})
-    until(lambda: service.schedules("export"), "the hidden CronJob's schedule is in force", SECONDS)
-    assert "the configuration declares" in service.problems("export")[0]
+    service.node.until(lambda: service.schedules("export"), "the hidden CronJob's schedule is in force")
+    service.expect_problem("export", "the configuration declares")
     [declared] = service.schedules("export")
     added = service.request("POST", "/job-schedules/export", {"Schedule": "@yearly", "Args": ["--to=$(TARGET)"]}).body
     for each, expected in ((declared, ["--to=$(TARGET)"]), (added, ["--to=$$(TARGET)"])):

@@ -1,7 +1,7 @@
 """The real Job controller creates two pods for one Job, because it gets no response for the first.
 
 It reaches the API server through a proxy, which drops that response and delays its watch of pods. A crash of the API
-server does the same by chance. Each pod that starts writes a line to a ledger.
+server does the same by chance.
 """
 
 import json
@@ -13,8 +13,8 @@ from tests.cluster.components import Component
 from tests.cluster.control_plane import commands, control_plane, kubeconfig
 from tests.e2e.support.namespaces import temporary_namespace
 from tests.e2e.support.proxy import DropResponse, Hold, Refuse, api_proxy
+from tests.support.jobs import HeldJob
 from tests.support.nodes import node
-from tests.support.processes import until
 
 SECONDS = 90.0
 OTHER_GATE = {"name": "example.com/other"}
@@ -48,11 +48,11 @@ class Scene:
         self.admin, self.namespace, self.folder = admin, namespace, folder
         self.controller, self.leader = controller, leader
         self.path = f"/api/v1/namespaces/{namespace}/pods"
-        (folder / "ledger").touch()
+        self.held = HeldJob(folder)
 
     def serve(self, gates, **keys):
-        script = f"cd {self.folder}; trap 'exit 0' TERM; echo >> ledger; until [ -e finish ]; do sleep 0.1; done"
-        job = {"Image": "none", "Command": ["sh", "-c", script], "BackoffLimit": 0, "TtlSecondsAfterFinished": 600}
+        command = self.held.command("trap 'exit 0' TERM; hold")
+        job = {"Image": "none", "Command": command, "BackoffLimit": 0, "TtlSecondsAfterFinished": 600}
         return node(
             self.folder / "node",
             {"work": job | keys},
@@ -67,7 +67,7 @@ class Scene:
 
     @property
     def starts(self):
-        return len((self.folder / "ledger").read_text())
+        return len(self.held.pids())
 
     def pods(self):
         return self.admin.get(self.path).body["items"]
@@ -82,9 +82,9 @@ class Scene:
         silence = self.controller.silence_watches("/pods")
         try:
             first.release()
-            until(lambda: self.starts and served.row("work", run)["Status"] == "Running", "a pod runs", SECONDS)
+            served.until(lambda: self.starts and served.row("work", run)["Status"] == "Running", "a pod runs", SECONDS)
             second.release()
-            until(lambda: len(self.pods()) == 2, "the Job has two pods", SECONDS)
+            served.until(lambda: len(self.pods()) == 2, "the Job has two pods", SECONDS)
             yield run
         finally:
             self.controller.resume_watches()
@@ -97,8 +97,8 @@ class Scene:
         assert self.admin.request("DELETE", path).status == 200
 
     def finish(self, served, run):
-        (self.folder / "finish").touch()
-        until(lambda: served.row("work", run)["Status"] in ("Succeeded", "Failed"), "the run ends", SECONDS)
+        self.held.release()
+        served.until(lambda: served.row("work", run)["Status"] in ("Succeeded", "Failed"), "the run ends", SECONDS)
         return served.row("work", run)
 
 
@@ -116,11 +116,13 @@ def scene(cluster, tmp_path):
 def test_without_gates_both_pods_run_and_the_run_gets_a_warning(scene):
     with scene.serve(gates=False) as served:
         with scene.duplicated(served) as run:
-            until(lambda: scene.starts == 2 and served.row("work", run).get("Warnings"), "both pods run", SECONDS)
-        until(lambda: len(scene.pods()) == 1, "the controller deletes one", SECONDS)
+            served.until(
+                lambda: scene.starts == 2 and served.row("work", run).get("Warnings"), "both pods run", SECONDS
+            )
+        served.until(lambda: len(scene.pods()) == 1, "the controller deletes one", SECONDS)
         row = scene.finish(served, run)
         assert (row["Status"], ["ran twice" in each for each in row["Warnings"]]) == ("Succeeded", [True])
-        assert served.client.request("GET", f"/runs/{run}").body["Warnings"] == row["Warnings"]
+        assert served.get(f"/runs/{run}")["Warnings"] == row["Warnings"]
 
 
 def test_with_gates_the_second_pod_never_starts(scene):
@@ -141,7 +143,7 @@ def test_backoff_limit_decides_if_the_running_pod_is_deleted(scene, limit, event
     with scene.serve(gates=True, BackoffLimit=limit) as served:
         with scene.duplicated(served) as run:
             scene.delete_as_duplicate(next(pod for pod in scene.pods() if "nodeName" in pod["spec"]))
-            until(is_decided, "the leader decides about the second pod", SECONDS)
+            served.until(is_decided, "the leader decides about the second pod", SECONDS)
         row = scene.finish(served, run)
         assert (row["Reason"], row.get("Warnings"), scene.starts) == (reason, None, limit + 1)
 
@@ -163,9 +165,9 @@ def test_only_our_gate_is_lifted_also_after_the_setting_is_switched_off(scene):
     with scene.serve(gates=True, PodTemplate={"spec": {"schedulingGates": [OTHER_GATE]}}) as served:
         run = served.trigger("work")
         assert late.matched.wait(SECONDS)
-        assert "cannot lift the scheduling gate" in str(served.row("work", run)["Why"])
+        served.until(lambda: "cannot lift the scheduling gate" in str(served.row("work", run)["Why"]), "it says why")
     with scene.serve(gates=False) as served:
-        until(lambda: scene.pods()[0]["spec"]["schedulingGates"] == [OTHER_GATE], "our gate is lifted", SECONDS)
+        served.until(lambda: scene.pods()[0]["spec"]["schedulingGates"] == [OTHER_GATE], "our gate is lifted", SECONDS)
         path = f"{scene.path}/{scene.pods()[0]['metadata']['name']}"
         assert scene.admin.request("PATCH", path, {"spec": {"schedulingGates": None}}).status == 200
         late.release()

@@ -5,10 +5,10 @@ import yaml
 
 from tests.e2e.support.namespaces import temporary_namespace
 from tests.support.documents import blocks
+from tests.support.jobs import HeldJob
 from tests.support.nodes import node
 from tests.support.processes import until
 
-SECONDS = 60.0
 IGNORE_DISRUPTIONS = {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]}
 
 
@@ -18,10 +18,11 @@ class Scene:
     def __init__(self, plane, admin, namespace, folder):
         self.plane, self.admin, self.namespace, self.folder = plane, admin, namespace, folder
         self.pods, self.jobs = f"/api/v1/namespaces/{namespace}/pods", f"/apis/batch/v1/namespaces/{namespace}/jobs"
+        self.held = HeldJob(folder)
 
     def command(self, name, on_stop="exit 0"):
         mark = self.folder / name
-        return ["sh", "-c", f"trap '{on_stop}' TERM; mkdir {mark} || exit 0; while :; do sleep 0.1 & wait; done"]
+        return self.held.command(f"trap '{on_stop}' TERM; mkdir {mark} || exit 0; hold {name}")
 
     def serve(self, **jobs):
         kept = {"Image": "none", "TtlSecondsAfterFinished": 600}
@@ -38,7 +39,7 @@ class Scene:
         )
 
     def running_pod(self, job):
-        until((self.folder / job).exists, f"{job} handles SIGTERM", SECONDS)
+        self.held.ready(job)
         names = (each["metadata"]["name"] for each in self.admin.get(self.pods).body["items"])
         return next(name for name in names if name.startswith(f"{job}-"))
 
@@ -55,13 +56,13 @@ def scene(plane, admin, tmp_path):
 
 
 def end_of(served, job, run):
-    until(lambda: served.row(job, run)["Status"] in ("Succeeded", "Failed"), f"{job} ends", SECONDS)
+    served.until(lambda: served.row(job, run)["Status"] in ("Succeeded", "Failed"), f"{job} ends")
     return served.row(job, run)
 
 
 def test_stopped_pod_fails_its_run_where_a_plain_job_is_retried(scene, admin):
     # Kubernetes fails a plain Job's pod only if the controller sees it terminate, so that pod waits for this.
-    command = scene.command("plain", f"while [ -e {scene.folder}/plain ]; do sleep 0.1; done; exit 0")
+    command = scene.command("plain", "hold stopping; exit 0")
     pod = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "none", "command": command}]}
     assert admin.post(scene.jobs, {"metadata": {"name": "plain"}, "spec": {"template": {"spec": pod}}}).status == 201
     jobs = {
@@ -82,9 +83,9 @@ def test_stopped_pod_fails_its_run_where_a_plain_job_is_retried(scene, admin):
         assert [each["Job"] for each in rows["evicted"]["FollowUps"]] == ["mend"]
         assert any("stopped (EvictionByEvictionAPI)" in each["Detail"] for each in rows["evicted"]["Events"])
         assert end_of(served, "requeued", rows["requeued"]["RequeuedAs"])["Status"] == "Succeeded"
-    until(lambda: admin.get(f"{scene.jobs}/plain").body["status"].get("failed"), "the plain Job fails a pod", SECONDS)
-    until(lambda: admin.get(f"{scene.jobs}/plain").body["status"].get("succeeded"), "its next pod ends", SECONDS)
-    (scene.folder / "plain").rmdir()
+    until(lambda: admin.get(f"{scene.jobs}/plain").body["status"].get("failed"), "the plain Job fails a pod", pause=0.1)
+    until(lambda: admin.get(f"{scene.jobs}/plain").body["status"].get("succeeded"), "its next pod ends", pause=0.1)
+    scene.held.release("stopping")
 
 
 @pytest.mark.release_check
@@ -95,9 +96,11 @@ def test_recipes_job_outlasts_the_evictions_that_fail_a_default_one(scene):
     with scene.serve(**jobs) as served:
         runs = {job: served.trigger(job) for job in jobs}
         for job in jobs:
-            scene.evict(job)
+            scene.held.ready(job)
             (scene.folder / job).rmdir()
+            scene.evict(job)
         for job in jobs:
+            scene.held.ready(job, times=2)
             scene.evict(job)
         assert [end_of(served, job, run)["Reason"] for job, run in runs.items()] == ["", "BackoffLimitExceeded"]
 
@@ -107,7 +110,7 @@ def test_pod_that_is_evicted_while_no_node_runs_leaves_a_warning(scene, admin):
         run = served.trigger("unseen")
         served.until_status("unseen", run, "Running")
     scene.evict("unseen")
-    until(lambda: not admin.get(scene.pods).body["items"], "the pod is gone", SECONDS)
+    until(lambda: not admin.get(scene.pods).body["items"], "the pod is gone", pause=0.1)
     with scene.serve(unseen={}) as served:
         row = end_of(served, "unseen", run)
         assert row["Status"] == "Succeeded"

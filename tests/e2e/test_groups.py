@@ -2,7 +2,6 @@
 
 from tests.e2e.support.namespaces import new_namespace
 from tests.support.nodes import node
-from tests.support.processes import until
 
 NAMESPACE = "groups"
 PODS = f"/api/v1/namespaces/{NAMESPACE}/pods"
@@ -40,7 +39,7 @@ def test_items_get_parameters_and_return_results(plane, admin, tmp_path, request
     with node(tmp_path / "data", JOBS, **settings) as running:
         client = running.client
         group = client.trigger("quotes", parameters={"CUSTOMER": "$(DAYS)"}, items=[{}, {"Parameters": {"DAYS": 7}}])
-        until(lambda: len(admin.get(PODS).body["items"]) == 2, "each item has a pod", SECONDS)
+        running.until(lambda: len(admin.get(PODS).body["items"]) == 2, "each item has a pod")
         for pod in admin.get(PODS).body["items"]:
             assert client.get(group).status == "Running"
             variables = {each["name"]: each.get("value") for each in pod["spec"]["containers"][0]["env"]}

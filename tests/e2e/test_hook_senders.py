@@ -61,8 +61,7 @@ def example(page, key):
 
 
 def runs(served, job):
-    rows = request(served.port, "GET", f"/job/{job}").json()
-    return [request(served.port, "GET", f"/runs/{each['Id']}").json() for each in rows]
+    return [served.get(f"/runs/{each['Id']}") for each in served.get(f"/job/{job}")]
 
 
 def kept(job):

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import os
 import re
-import signal
 import subprocess
 import tempfile
 from collections.abc import Iterator, Mapping
@@ -26,9 +25,12 @@ from tests.e2e.containers.support.engines import BUSYBOX, real_engine
 from tests.e2e.support.image import Image, built_image
 from tests.e2e.support.manifests import DEMO, NAMESPACE, Manifest, built, one
 from tests.e2e.support.node_pods import container_environment, service_account
+from tests.support.builds import Build
 from tests.support.nodes import Node
 from tests.support.processes import until
 from tests.support.transcripts import Transcript
+
+pytestmark = pytest.mark.real_start
 
 ACCOUNT_FILES: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 MAX_SIZE_MIB: Final = 100
@@ -75,13 +77,12 @@ def test_image_runs_job_as_pod_and_stops_on_sigterm(
     }
     mounted = volumes(demo, tmp_path) | {ACCOUNT_FILES: service_account(plane, NAMESPACE, tmp_path / "account")}
     options = [*as_started(demo, mounted), "--hostname=slimfaas-0", *(f"--env={name}" for name in environment)]
-    with Node(environment, program=image.command(*options)) as node:
+    with Node(environment, build=Build("image", tuple(image.command(*options)))) as node:
         for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
             assert node.client.request("GET", container[probe]["httpGet"]["path"]).status == 200
         run = node.trigger("fibonacci", "10")
         node.until_status("fibonacci", run, "Succeeded")
-        node.signal(signal.SIGTERM)
-        assert node.exit_code(GRACE_SECONDS) == 0, node.messages
+        node.stop(GRACE_SECONDS)
 
 
 @pytest.fixture(scope="module")

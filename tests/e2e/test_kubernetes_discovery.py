@@ -19,6 +19,7 @@ from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
 from tests.core.orchestrators.kubernetes.support.cron_jobs import FIBONACCI
 from tests.e2e.support.namespaces import temporary_namespace
+from tests.support.jobs import ENDLESS
 
 SECONDS: Final = 60.0
 
@@ -92,7 +93,7 @@ def cron_job(namespace: str) -> dict[str, Any]:
 
 def workload(name: str, replicas: int, **annotations: str) -> dict[str, Any]:
     notes = {f"SlimFaas/{key}": value for key, value in annotations.items()}
-    container = {"name": "main", "image": "none", "command": ["sleep", "3600.125"]}
+    container = {"name": "main", "image": "none", "command": ENDLESS}
     template = {"metadata": {"labels": {"app": name}, "annotations": notes}, "spec": {"containers": [container]}}
     return {
         "metadata": {"name": name},

@@ -20,6 +20,7 @@ from tests.core.orchestrators.process.support.world import World, watched
 from tests.core.orchestrators.support.contract import OrchestratorContract
 from tests.e2e.support.kubernetes_jobs import JobsWorld, jobs_in, jobs_of, shell, world_of
 from tests.e2e.support.webhooks import silent_webhook
+from tests.support.jobs import ENDLESS, HeldJob
 from tests.support.processes import paused, until
 
 NO_UID: Final = "00000000-0000-0000-0000-000000000000"
@@ -95,12 +96,11 @@ async def test_run_takes_three_writes_without_polling(world: JobsWorld) -> None:
     assert world.requests - before == {("create", "jobs"): 1, ("patch", "jobs"): 2}
 
 
-async def test_success_is_reported_before_job_condition(world: JobsWorld) -> None:
-    may_end = world.directory / "may-end"
-    job = await world.start(shell(f"until test -e {may_end}; do sleep 0.05; done"))
+async def test_success_is_reported_before_job_condition(world: JobsWorld, held: HeldJob) -> None:
+    job = await world.start(shell(held.script()))
     await world.phase(job, ports.Phase.RUNNING)
     with paused(world.plane.components["kube-controller-manager"].pid):  # it would add the condition within a second
-        may_end.touch()
+        held.release()
         await world.phase(job, ports.Phase.SUCCEEDED)
         conditions = (await world.object(job))["status"].get("conditions", ())
     assert "Complete" not in {condition["type"] for condition in conditions}
@@ -246,7 +246,7 @@ async def test_attempt_number_survives_lost_pod(world: JobsWorld) -> None:
 
 
 async def test_eviction_ends_attempt_with_reason(world: JobsWorld) -> None:
-    job = await world.start(shell("sleep 60", backoff_limit=1))
+    job = await world.start(shell(ENDLESS[-1], backoff_limit=1))
     await world.phase(job, ports.Phase.RUNNING)
     (pod,) = await world.pods(job)
     name = pod["metadata"]["name"]
@@ -258,8 +258,8 @@ async def test_eviction_ends_attempt_with_reason(world: JobsWorld) -> None:
     assert (second.number, second.ended_at_ms) == (2, None)
 
 
-async def test_deadline_ends_run(world: JobsWorld) -> None:
-    job = await world.start(shell("trap 'exit 0' TERM; sleep 60 & wait", active_deadline_seconds=1))
+async def test_deadline_ends_run(world: JobsWorld, held: HeldJob) -> None:
+    job = await world.start(shell(held.script("trap 'exit 0' TERM; hold"), active_deadline_seconds=1))
     failed = await world.phase(job, ports.Phase.FAILED)
     assert failed.reason == "DeadlineExceeded"
     assert all(
@@ -279,15 +279,15 @@ async def test_missing_image_is_given_up(world: JobsWorld) -> None:
     assert await world.pods(job) == []
 
 
-async def test_container_restart_is_new_attempt(world: JobsWorld) -> None:
-    script = "echo $SLIMFAAS_JOB_ID; test -e $0 && touch $0-again && exec sleep 60; touch $0; exit 3"
+async def test_container_restart_is_new_attempt(world: JobsWorld, held: HeldJob) -> None:
+    script = held.script("echo $SLIMFAAS_JOB_ID; test -e $0 && hold; touch $0; exit 3")
     mark = str(world.directory / "was-here")
     job = await world.start(shell(script, args=(mark,), backoff_limit=2, restart_policy=RestartPolicy.ON_FAILURE))
     again = await world.wait_for(lambda seen: any(len(each.attempts) == 2 for each in jobs_in(seen)))
     first, second = jobs_in(again)[0].attempts
     assert (first.number, first.exit_code, first.reason) == (1, 3, "Error")
     assert (second.number, second.ended_at_ms, len(await world.pods(job))) == (2, None, 1)
-    await until_exists(Path(f"{mark}-again"))
+    await trio.to_thread.run_sync(held.ready)
     assert await world.output(job, 1) == await world.output(job, 2) == f"{run_id_text(job.run)}\n".encode()
 
 
@@ -345,8 +345,8 @@ async def test_blocking_containers_are_named(world: JobsWorld) -> None:
 # Deletions ------------------------------------------------------------------------------------------------------------
 
 
-async def test_deleted_job_vanishes_after_its_pods(world: JobsWorld) -> None:
-    job = await started(world, "trap '' TERM", then="sleep 3600.5 & wait; wait")
+async def test_deleted_job_vanishes_after_its_pods(world: JobsWorld, held: HeldJob) -> None:
+    job = await started(world, held, "trap '' TERM; hold")
     for _ in range(2):
         assert await world.jobs.carry_out(ports.Delete(job.run, job.name, job.uid)) == ports.Accepted()
     await world.wait_for(lambda seen: any(each.ending and each.phase is ports.Phase.RUNNING for each in jobs_in(seen)))
@@ -356,9 +356,8 @@ async def test_deleted_job_vanishes_after_its_pods(world: JobsWorld) -> None:
     assert gone.attempts[0].ended_at_ms is not None
 
 
-async def test_externally_deleted_job_vanishes_after_pods(world: JobsWorld) -> None:
-    may_end = world.directory / "may-end"
-    job = await started(world, "trap '' TERM", then=f"until test -e {may_end}; do sleep 0.05; done")
+async def test_externally_deleted_job_vanishes_after_pods(world: JobsWorld, held: HeldJob) -> None:
+    job = await started(world, held, "trap '' TERM; hold")
     await world.admin("DELETE", f"{world.path}/{job.name}", BACKGROUND)
     running = await world.wait_for(lambda seen: any(each.uid == job.uid and each.ending for each in jobs_in(seen)))
     assert [each.phase for each in jobs_in(running)] == [ports.Phase.RUNNING]
@@ -368,13 +367,13 @@ async def test_externally_deleted_job_vanishes_after_pods(world: JobsWorld) -> N
     assert await world.jobs.carry_out(ports.Delete(job.run, job.name, job.uid)) == ports.Accepted()
     (later,) = (each for each in (await fresh_list(world)).jobs if each.uid == job.uid)
     assert (later.phase, later.ending) == (ports.Phase.RUNNING, True)
-    may_end.touch()
+    held.release()
     await world.vanishes(job)
     assert all(pod["status"]["phase"] != "Running" for pod in await world.pods(job))
 
 
 async def test_orphaned_pods_are_named(world: JobsWorld) -> None:
-    job = await world.start(shell("sleep 3600.75"))
+    job = await world.start(shell(ENDLESS[-1]))
     await world.phase(job, ports.Phase.RUNNING)
     (pod,) = await world.pods(job)
     await world.admin("DELETE", f"{world.path}/{job.name}", {**BACKGROUND, "propagationPolicy": "Orphan"})
@@ -422,10 +421,9 @@ async def test_terminating_namespace_rejects_create(world: JobsWorld) -> None:
     await remove_finalizers(world, f"/api/v1/namespaces/{world.namespace}/configmaps/held")
 
 
-async def test_watch_survives_api_server_restart(plane: ControlPlane, world: JobsWorld) -> None:
-    may_end = world.directory / "may-end"
-    ends = await world.start(shell(f"until test -e {may_end}; do sleep 0.05; done"))
-    runs = await world.start(shell("sleep 60"))
+async def test_watch_survives_api_server_restart(plane: ControlPlane, world: JobsWorld, held: HeldJob) -> None:
+    ends = await world.start(shell(held.script()))
+    runs = await world.start(shell(ENDLESS[-1]))
     await world.phase(ends, ports.Phase.RUNNING)
     await world.phase(runs, ports.Phase.RUNNING)
     since = len(world.seen)
@@ -437,7 +435,7 @@ async def test_watch_survives_api_server_restart(plane: ControlPlane, world: Job
         await world.output(runs)
     since = len(world.seen)
     await trio.to_thread.run_sync(plane.start, "kube-apiserver")
-    may_end.touch()
+    held.release()
     await world.listed(since)
     assert (await world.phase(ends, ports.Phase.SUCCEEDED, since)).attempts[0].exit_code == 0
     assert (await world.phase(runs, ports.Phase.RUNNING, since)).attempts[0].number == 1
@@ -448,15 +446,17 @@ async def test_watch_survives_api_server_restart(plane: ControlPlane, world: Job
 # Output ---------------------------------------------------------------------------------------------------------------
 
 
-async def test_output_is_followed_until_attempt_ends(world: JobsWorld) -> None:
-    job = await started(world, "echo begun", then="sleep 1; echo ended")
-    chunks = [chunk async for chunk in world.jobs.output(job.name, job.uid, None, None, follow=True)]
-    assert b"".join(chunks) == b"begun\nended\n"
+async def test_output_is_followed_until_attempt_ends(world: JobsWorld, held: HeldJob) -> None:
+    job = await started(world, held, "echo begun; hold; echo ended")
+    chunks = world.jobs.output(job.name, job.uid, None, None, follow=True)
+    assert await anext(chunks) == b"begun\n"
+    held.release()
+    assert b"".join([chunk async for chunk in chunks]) == b"ended\n"
     assert await world.output(job, tail_lines=1) == b"ended\n"
 
 
-async def test_cancelled_follow_leaks_nothing(world: JobsWorld) -> None:
-    job = await started(world, "echo begun", then="sleep 60")
+async def test_cancelled_follow_leaks_nothing(world: JobsWorld, held: HeldJob) -> None:
+    job = await started(world, held, "echo begun; hold")
     chunks = world.jobs.output(job.name, job.uid, None, None, follow=True)
     assert await anext(chunks) == b"begun\n"
     with trio.move_on_after(0.1) as scope:
@@ -476,17 +476,12 @@ def uid_of(outcome: Any) -> str:
     return str(outcome.job.uid)
 
 
-async def started(world: JobsWorld, first: str, then: str) -> ports.ObservedJob:
-    """A job that has carried out its first command. The tests' node reports `Running` before it starts the process."""
-    mark = world.directory / "started"
-    job = await world.start(shell(f"{first}; touch {mark}; {then}"))
+async def started(world: JobsWorld, held: HeldJob, script: str) -> ports.ObservedJob:
+    """A job whose script has reached `hold`. The tests' node reports `Running` before it starts the process."""
+    job = await world.start(shell(held.script(script)))
     await world.phase(job, ports.Phase.RUNNING)
-    await until_exists(mark)
+    await trio.to_thread.run_sync(held.ready)
     return job
-
-
-async def until_exists(file: Path) -> None:
-    await trio.to_thread.run_sync(until, file.exists, f"{file.name} exists")
 
 
 async def fresh_list(world: JobsWorld) -> ports.Listed:

@@ -15,13 +15,13 @@ JOBS = f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs"
 
 
 @pytest.fixture
-def start(plane, admin, tmp_path):
-    """Starts the pod with the named directory. A run of `wait` lasts until the file in its argument exists."""
+def start(plane, admin, tmp_path, held):
+    """Starts the pod with the named directory. A run of `wait` is held at the step in its argument."""
     ours = built(DEMO)
     apply(admin, read(PRINTED))
     apply(admin, [one(ours, kind, "slimfaas") for kind in ("ServiceAccount", "Role", "RoleBinding")])
     await_account(admin, NAMESPACE)
-    command = ["sh", "-c", 'until [ -e "$0" ]; do sleep 0.1; done']
+    command = held.command('hold "$1"')
     jobs = configuration({"wait": {"Image": "none", "Command": command, "NumberParallelJob": 1}})
     environment = {"SlimFaas__JobsConfiguration": jobs, "SlimFaas__HttpPort": "0"}
     environment["SlimFaas__TrustedNetworks"] = "127.0.0.0/8"
@@ -30,7 +30,7 @@ def start(plane, admin, tmp_path):
 
 
 @pytest.mark.parametrize("recovered", [False, True], ids=["lost", "recovered"])
-def test_successor_handles_only_predecessor_jobs(start, admin, tmp_path, recovered):
+def test_successor_handles_only_predecessor_jobs(start, admin, tmp_path, held, recovered):
     def path(run):
         return f"{JOBS}/wait-slimfaas-job-{run}"
 
@@ -39,13 +39,13 @@ def test_successor_handles_only_predecessor_jobs(start, admin, tmp_path, recover
 
     def run_until_lost(name, **settings):
         with start(name, **settings) as node:
-            run = node.trigger("wait", str(tmp_path / f"{name}.end"))
+            run = node.trigger("wait", name)
             node.until_status("wait", run, "Running")
         return run
 
     def finish(name, run, hours_ago):
-        (tmp_path / f"{name}.end").touch()
-        until(lambda: "completionTime" in job(run)["status"], "the Job is complete")
+        held.release(name)
+        until(lambda: "completionTime" in job(run)["status"], "the Job is complete", pause=0.1)
         backdate(run, hours_ago)
 
     def backdate(run, hours):
@@ -66,12 +66,13 @@ def test_successor_handles_only_predecessor_jobs(start, admin, tmp_path, recover
     with start("second" if recovered else "third") as node:
 
         def problems():
-            return node.client.request("GET", "/jobs/status").body["Problems"]
+            return node.get("/jobs/status")["Problems"]
 
         def cap_reasons():
             return [why["Detail"] for why in node.row("wait", waiting)["Why"] if why["Kind"] == "Cap"]
 
-        waiting = node.trigger("wait", str(tmp_path))
+        held.release("waiting")
+        waiting = node.trigger("wait", "waiting")
         until(lambda: any("before the log was lost" in each for each in cap_reasons()), "the run waits for the slot")
         clusters = [job(run)["metadata"]["labels"]["slimfaas-cluster"] for run in (running, abandoned)]
         until(lambda: [each.rpartition("=")[2] for each in problems()] == clusters, "both predecessors are listed")
@@ -84,4 +85,4 @@ def test_successor_handles_only_predecessor_jobs(start, admin, tmp_path, recover
         assert {job(run)["spec"]["ttlSecondsAfterFinished"] for run in (running, neighbour)} == {MAX_TTL_SECONDS}
         backdate(abandoned, hours=25)
         until(lambda: admin.get(path(abandoned)).status == 404, "Kubernetes has removed the abandoned Job")
-    (tmp_path / "neighbour.end").touch()
+    held.release("neighbour")

@@ -29,8 +29,9 @@ from tests.e2e.support.namespaces import new_namespace, remove_namespace
 from tests.e2e.support.node_pods import ACCOUNT, as_mounted, container_environment, only_pod, three_pods
 from tests.e2e.support.recorder import check_history, recording
 from tests.e2e.support.sidecars import end_main_container
+from tests.support import stall
+from tests.support.jobs import ENDLESS, HeldJob
 from tests.support.nodes import Node, configuration, slimjobs
-from tests.support.processes import until
 
 Right = tuple[str, str, str]
 """API group, resource and verb."""
@@ -100,16 +101,16 @@ def test_role_has_exactly_the_used_verbs(
         run = node.trigger("fibonacci", "10")
         node.until_status("fibonacci", run, "Succeeded")
         assert slimjobs("logs", f"fibonacci/{run}", "--url", node.url).stdout == "55\n"
-        depending = node.client.request("POST", "/job/fibonacci", {"DependsOn": ["database"]}).body["Id"]
+        depending = node.trigger("fibonacci", DependsOn=["database"])
         node.until_status("fibonacci", depending, "Succeeded")
-        until(lambda: "meshed" in str(node.client.request("GET", "/jobs/status").body), "the CronJob is found")
+        node.until(lambda: "meshed" in str(node.get("/jobs/status")), "the CronJob is found")
         meshed = node.trigger("meshed")
         end_main_container(admin, NAMESPACE, meshed, 0)
         node.until_status("meshed", meshed, "Succeeded")
         output = slimjobs("logs", f"meshed/{meshed}", "--url", node.url).stdout
         assert output == f"http://slimfaas.{NAMESPACE}.svc:{node.port}\n"
         assert node.client.request("DELETE", f"/job/fibonacci/{run}").status in (200, 202)
-        until(lambda: used_rights(plane, started) >= allowed(demo), "every right is used")
+        node.until(lambda: used_rights(plane, started) >= allowed(demo), "every right is used")
     assert used_rights(plane, started) == allowed(demo)
     assert refused(plane, started) == []
 
@@ -120,16 +121,15 @@ def test_three_nodes_pass_probes_and_survive_one_loss(
     started = len(plane.audit())
     [container] = one(demo, "StatefulSet", "slimfaas")["spec"]["template"]["spec"]["containers"]
     settings = {**as_mounted(demo, tmp_path), "SlimFaas__TrustedNetworks": "127.0.0.0/8"}
-    with three_pods(plane, NAMESPACE, container_environment(demo), tmp_path / "pods", **settings) as nodes:
-        for node in nodes:
+    with three_pods(plane, NAMESPACE, {**container_environment(demo), **settings}, tmp_path / "pods") as nodes:
+        for node in nodes.start().ready():
             for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
-                assert node.client.request("GET", container[probe]["httpGet"]["path"]).status == 200
-        runs = [node.trigger("fibonacci", "10") for node in nodes]
-        leader = leader_of(nodes)
-        leader.kill()
-        others = [node for node in nodes if node is not leader]
+                assert nodes.request("GET", container[probe]["httpGet"]["path"], via=node).status == 200
+        with stall.pause_after():  # the loss should meet runs that are under way
+            runs = [nodes.trigger("fibonacci", "10", via=node) for node in nodes]
+            nodes.leader().kill()
         for run in runs:
-            others[0].until_status("fibonacci", run, "Succeeded")
+            nodes.started[0].until_status("fibonacci", run, "Succeeded")
     jobs = admin.get(f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs").body["items"]
     assert {each["metadata"]["name"] for each in jobs} == {f"fibonacci-slimfaas-job-{run}" for run in runs}
     assert refused(plane, started) == []
@@ -145,25 +145,23 @@ def test_lost_write_permission_is_reported_and_recovers(
     less[0]["verbs"].remove(verb)
     with checked_demonstration(plane, demo, tmp_path) as node:
         assert admin.request("PATCH", path, {"rules": less}).status == 200
-        until(lambda: not may(admin, verb), "the right is gone")
-        runs = [node.client.request("POST", "/job/fibonacci", {"DependsOn": []}).body["Id"] for _ in range(3)]
+        node.until(lambda: not may(admin, verb), "the right is gone")
+        runs = [node.trigger("fibonacci", DependsOn=[]) for _ in range(3)]
         text = f'cannot {verb} resource "jobs"'
-        until(lambda: any(text in each for each in problems(node)), "the missing permission is listed")
-        assert any(text in each["Detail"] for each in node.row("fibonacci", runs[0])["Why"])
+        node.until(lambda: any(text in each for each in problems(node)), "the missing permission is listed")
+        node.until(lambda: any(text in each["Detail"] for each in node.row("fibonacci", runs[0])["Why"]), "it says why")
         assert admin.request("PATCH", path, {"rules": role["rules"]}).status == 200
         for run in runs:
             node.until_status("fibonacci", run, "Succeeded")
-        until(lambda: problems(node) == [], "all is well again")
+        node.until(lambda: problems(node) == [], "all is well again")
 
 
 def test_lost_watch_permission_is_reported_and_recovers(
-    plane: ControlPlane, admin: AdminApi, demo: list[Manifest], tmp_path: Path
+    plane: ControlPlane, admin: AdminApi, demo: list[Manifest], tmp_path: Path, held: HeldJob
 ) -> None:
     role = one(demo, "Role", ACCOUNT)
     path = f"{path_of(role)}/{ACCOUNT}"
-    may_end = tmp_path / "may-end"
-    command = ["sh", "-c", f"until test -e {may_end}; do sleep 0.05; done"]
-    configured = {"fibonacci": {"Image": "none", "Command": command, "NumberParallelJob": CAP}}
+    configured = {"fibonacci": {"Image": "none", "Command": held.command(), "NumberParallelJob": CAP}}
     one(demo, "ConfigMap", "slimfaas-config")["data"]["SlimFaas__JobsConfiguration"] = configuration(configured)
     with checked_demonstration(plane, demo, tmp_path) as node:
         runs = [node.trigger("fibonacci") for _ in range(CAP + 1)]
@@ -172,13 +170,15 @@ def test_lost_watch_permission_is_reported_and_recovers(
         assert admin.request("PATCH", path, {"rules": []}).status == 200
         plane.components["kube-apiserver"].kill()  # watches that were allowed would continue otherwise
         plane.start("kube-apiserver")
-        until(lambda: "cannot list resource" in str(problems(node)), "the missing permission is listed")
-        may_end.touch()
+        node.until(lambda: "cannot list resource" in str(problems(node)), "the missing permission is listed")
+        held.release()
         jobs = f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs"
-        until(lambda: all(job["status"].get("succeeded") for job in admin.get(jobs).body["items"]), "they end unseen")
+        node.until(
+            lambda: all(job["status"].get("succeeded") for job in admin.get(jobs).body["items"]), "they end unseen"
+        )
         assert [node.row("fibonacci", run)["Status"] for run in runs] == ["Running"] * CAP + ["Queued"]
         assert admin.request("PATCH", path, {"rules": role["rules"]}).status == 200
-        until(lambda: "cannot list resource" not in str(problems(node)), "it sees again")
+        node.until(lambda: "cannot list resource" not in str(problems(node)), "it sees again")
         for run in runs:
             node.until_status("fibonacci", run, "Succeeded")
 
@@ -202,13 +202,11 @@ def checked_demonstration(plane: ControlPlane, objects: list[Manifest], director
         demonstration(plane, objects, directory, SlimFaas__TrustedNetworks="127.0.0.0/8") as node,
     ):
         yield node
-        check_history(
-            recorder.until_current(), node.client.request("GET", "/cluster").body["ClusterId"], {"fibonacci": CAP}, {}
-        )
+        check_history(recorder.until_current(), node.get("/cluster")["ClusterId"], {"fibonacci": CAP}, {})
 
 
 def problems(node: Node) -> list[str]:
-    return list(node.client.request("GET", "/jobs/status").body["Problems"])
+    return list(node.get("/jobs/status")["Problems"])
 
 
 def may(admin: AdminApi, verb: str) -> bool:
@@ -218,12 +216,6 @@ def may(admin: AdminApi, verb: str) -> bool:
     return bool(
         admin.post("/apis/authorization.k8s.io/v1/subjectaccessreviews", {"spec": spec}).body["status"]["allowed"]
     )
-
-
-def leader_of(nodes: list[Node]) -> Node:
-    """The leader, according to the first node."""
-    name = nodes[0].client.request("GET", "/cluster").body["Leader"]
-    return nodes[int(name.removeprefix("slimfaas-"))]
 
 
 def claimed(*names: str) -> list[Mapping[str, Any]]:
@@ -244,7 +236,7 @@ def add_a_dependency_of_the_other_kind(admin: AdminApi) -> None:
 
 def add_a_job_with_a_sidecar(admin: AdminApi) -> None:
     """Create a CronJob that declares a public job with `StopSidecars`."""
-    main = {"name": "main", "image": "none", "command": ["sh", "-c", "echo $SLIMJOBS_URL; exec sleep 600"]}
+    main = {"name": "main", "image": "none", "command": ["sh", "-c", f"echo $SLIMJOBS_URL; {ENDLESS[-1]}"]}
     pod = {"spec": {"restartPolicy": "Never", "containers": [main, {"name": "proxy", "image": "none"}]}}
     annotations = {"SlimFaas/Job": "true", "SlimFaas/DefaultVisibility": "Public", "SlimFaas/StopSidecars": "true"}
     metadata = {"name": "meshed", "namespace": NAMESPACE, "annotations": annotations}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import signal
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final
@@ -18,7 +17,7 @@ from slimjobs.core.orchestrators.kubernetes.stateful_sets import LookupTimeout, 
 from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
 from tests.deploy.support.pods import pod
-from tests.support.processes import until
+from tests.timing import until
 
 NAMESPACES: Final = (f"peers-{number}" for number in itertools.count())
 RBAC: Final = "rbac.authorization.k8s.io"
@@ -137,11 +136,11 @@ async def test_lookup_waits_for_permission(namespace: PeersNamespace) -> None:
     found: list[StatefulSet | None] = []
 
     async def look_up() -> None:
-        found.append(await namespace.found())
+        found.append(await find_stateful_set(api, namespace.name, "slimjobs", LONG))
 
-    async with trio.open_nursery() as nursery:
+    async with open_api(PodAccess(namespace.files, namespace.environment)) as api, trio.open_nursery() as nursery:
         nursery.start_soon(look_up)
-        await trio.sleep(0.5)
+        await until(lambda: api.counts["get", "statefulsets"] > 1)
         assert found == []
         await trio.to_thread.run_sync(namespace.grant_role)
     assert found == [StatefulSet("slimjobs", namespace.name, "nodes", 1, is_ordered=True)]
@@ -153,21 +152,22 @@ async def test_invalid_token_times_out(namespace: PeersNamespace) -> None:
         await namespace.found(SHORT)
 
 
+@pytest.mark.real_start
 def test_startup_waits_for_api_server(plane: ControlPlane, namespace: PeersNamespace, tmp_path: Path) -> None:
     namespace.create(1)
     namespace.grant_role()
     plane.components["kube-apiserver"].kill()
     with pod("slimjobs-0", tmp_path / "data", namespace.files, namespace.environment) as node:
-        until(lambda: bool(node.logged("cannot read the StatefulSet; retrying")), "the first lookup has failed")
+        node.expect_log("cannot read the StatefulSet; retrying")
         plane.start("kube-apiserver")
-        assert [row["Name"] for row in node.client.request("GET", "/cluster").body["Members"]] == ["slimjobs-0"]
-        assert node.stop() == 0
+        assert [row["Name"] for row in node.get("/cluster")["Members"]] == ["slimjobs-0"]
+        node.stop()
 
 
+@pytest.mark.real_start
 def test_pod_without_permission_never_starts_alone(namespace: PeersNamespace, tmp_path: Path) -> None:
     namespace.create(3)
     with pod("slimjobs-0", tmp_path / "data", namespace.files, namespace.environment) as node:
-        until(lambda: bool(node.logged("cannot read the StatefulSet; retrying")), "the first lookup has failed")
-        node.signal(signal.SIGTERM)
-        assert node.exit_code() == 0
+        node.expect_log("cannot read the StatefulSet; retrying")
+        node.stop()
     assert not (tmp_path / "data").exists()

@@ -10,6 +10,7 @@ from tests.e2e.support.chart import release
 from tests.e2e.support.manifests import apply, one, path_of
 from tests.e2e.support.namespaces import temporary_namespace
 from tests.e2e.support.platforms import MANUAL, documented
+from tests.support.jobs import ENDLESS
 from tests.support.processes import until
 
 pytestmark = pytest.mark.release_check
@@ -41,7 +42,7 @@ class Installation:
         objects = release("slimfaas", namespace, **values)
         self.nodes, self.budget = (one(objects, kind, "slimfaas") for kind in ("StatefulSet", "PodDisruptionBudget"))
         pod = self.nodes["spec"]["template"]["spec"]
-        pod["containers"] = [{"name": "main", "image": "none", "command": ["sleep", "3600"]}]
+        pod["containers"] = [{"name": "main", "image": "none", "command": ENDLESS}]
         del pod["volumes"], pod["serviceAccountName"]
 
     def pods(self):
@@ -125,7 +126,7 @@ def test_documented_restore_works_from_a_backup_in_another_zone(admin):
     steps = (MANUAL / "kubernetes.md").read_text().partition("### Restore a backup")[2].partition("\n#")[0]
     claim, recover = documented("kubernetes.md", "Restore a backup")
     claim["spec"]["storageClassName"] = "zonal"
-    recover["spec"]["containers"] = [{"name": "recover", "image": "none", "command": ["sleep", "3600"]}]
+    recover["spec"]["containers"] = [{"name": "recover", "image": "none", "command": ENDLESS}]
     with temporary_namespace(admin) as namespace:
         installation = Installation(admin, namespace, storage={"className": "zonal"})
         apply(admin, [installation.nodes])

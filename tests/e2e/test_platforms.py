@@ -2,13 +2,12 @@
 
 import pytest
 
-from tests.e2e.support.any_cluster import SECONDS, Namespace, serving
+from tests.e2e.support.any_cluster import Namespace, serving
 from tests.e2e.support.chart import release
 from tests.e2e.support.manifests import apply, one
 from tests.e2e.support.namespaces import temporary_namespace
 from tests.e2e.support.node_pods import as_mounted, container_environment, only_pod
 from tests.e2e.support.platforms import documented, job_policy, mutation, restrict, try_job
-from tests.support.processes import until
 
 JOBS = {"greet": {"Image": "busybox:1", "Command": ["echo", "hello"], "NumberParallelJob": 2}}
 KUEUE_QUEUE = "kueue.x-k8s.io/queue-name"
@@ -21,7 +20,7 @@ def namespace(plane, admin):
 
 
 def why(node, run):
-    return " ".join(each["Detail"] for each in node.client.request("GET", f"/job/greet/{run}").body.get("Why", ()))
+    return " ".join(each["Detail"] for each in node.row("greet", run).get("Why", ()))
 
 
 def test_restricted_namespace_with_quota_admits_helper_pods(admin, namespace):
@@ -43,14 +42,14 @@ def test_job_in_a_default_queue_is_left_to_kueue(admin, namespace, tmp_path):
     with job_policy(admin, namespace.name, default_queue, lambda job: KUEUE_QUEUE in job.body["metadata"]["labels"]):
         with serving(namespace, tmp_path, JOBS) as node:
             admitted, waiting = node.trigger("greet"), node.trigger("greet")
-            until(lambda: all("Kueue" in why(node, run) for run in (admitted, waiting)), "both wait for Kueue")
+            node.until(lambda: all("Kueue" in why(node, run) for run in (admitted, waiting)), "both wait for Kueue")
         with serving(namespace, tmp_path, JOBS) as node:
             path = namespace.path("batch", "jobs", f"greet-slimfaas-job-{admitted}")
             assert admin.request("PATCH", path, {"spec": {"suspend": False}}).status == 200
             node.until_status("greet", admitted, "Succeeded")
             assert namespace.jobs()[f"greet-slimfaas-job-{waiting}"]["spec"]["suspend"]
             node.client.cancel(waiting)
-            until(lambda: f"greet-slimfaas-job-{waiting}" not in namespace.jobs(), "its Job is gone", SECONDS)
+            node.until(lambda: f"greet-slimfaas-job-{waiting}" not in namespace.jobs(), "its Job is gone")
 
 
 def test_documented_exemption_from_the_annotation_policy(plane, admin, namespace, tmp_path):
@@ -64,7 +63,7 @@ def test_documented_exemption_from_the_annotation_policy(plane, admin, namespace
         only_pod(plane, namespace.name, environment, tmp_path, SlimFaas__TrustedNetworks="127.0.0.0/8") as node,
     ):
         run = node.trigger("greet")
-        until(lambda: "not an editor" in why(node, run), "the run names the policy", SECONDS)
+        node.until(lambda: "not an editor" in why(node, run), "the run names the policy")
         [exemption] = documented("migrating.md", "The annotation policy", NAMESPACE=namespace.name)
         assert admin.request("PATCH", path, exemption).status == 200
         node.until_status("greet", run, "Succeeded")

@@ -36,7 +36,7 @@ class ScaledPods:
         assert {node.exit_code() for node in gone} <= {0}
         self.nodes += [self._start(f"slimfaas-{ordinal}") for ordinal in range(len(self.nodes), replicas)]
         assert all(node.ready() for node in self.nodes)
-        members = self.nodes[0].client.request("GET", "/cluster").body["Members"]
+        members = self.nodes[0].get("/cluster")["Members"]
         assert [row["Name"] for row in members if row["Voter"]] == [f"slimfaas-{each}" for each in range(replicas)]
 
     def _start(self, name: str) -> Node:
@@ -63,7 +63,7 @@ def continuous_triggers(node: Node) -> Iterator[list[str]]:
 
     def trigger() -> None:
         while not enough.wait(0.01):
-            accepted.append(node.client.request("POST", "/job/fibonacci", {"DependsOn": ["nobody"]}).body["Id"])
+            accepted.append(node.trigger("fibonacci", DependsOn=["nobody"]))
 
     thread = Thread(target=trigger)
     thread.start()

@@ -16,7 +16,6 @@ from tests.e2e.support.manifests import DEMO, NAMESPACE, PRINTED, Manifest, appl
 from tests.e2e.support.namespaces import await_account, remove_namespace
 from tests.e2e.support.node_pods import container_environment, only_pod
 from tests.support.nodes import Node
-from tests.support.processes import until
 
 OVERRIDES: Final = {
     "Image": "axaguildev/fibonacci-batch:1.0.1",
@@ -34,7 +33,7 @@ OVERRIDES: Final = {
 
 
 @pytest.fixture
-def serving(plane: ControlPlane, admin: AdminApi, tmp_path: Path) -> Iterator[Node]:
+def serving(plane: ControlPlane, admin: AdminApi, tmp_path: Path, _no_midnight: None) -> Iterator[Node]:
     """The pod of the printed StatefulSet, as a process with the environment that the manifests define.
 
     The manifests are applied as printed. What they mention but do not print is added: a service account with our Role,
@@ -84,7 +83,7 @@ def test_job_is_triggered_listed_and_deleted(serving: Node, admin: AdminApi) -> 
     assert (row["Id"], row["Name"]) == (run, f"fibonacci-slimfaas-job-{run}")
     assert (row["Status"], row["PositionInQueue"]) == ("Succeeded", -1)
     assert curl(serving, "DELETE", f"/job/fibonacci/{run}")[0] == 200
-    until(lambda: job_of(admin, run)["kind"] == "Status", "its Job is gone")
+    serving.until(lambda: job_of(admin, run)["kind"] == "Status", "its Job is gone")
     assert curl(serving, "DELETE", f"/job/fibonacci/{run}")[0] == 404
     assert curl(serving, "GET", "/job/daisy")[0] == 403, "it would be run by Default, which is private"
 
@@ -100,7 +99,7 @@ def test_overrides_must_be_allowed(serving: Node, admin: AdminApi) -> None:
     assert replicas(admin, "fibonacci2") == 1
     [container] = job_of(admin, run)["spec"]["template"]["spec"]["containers"]
     assert container["resources"]["limits"] == {"cpu": "200m", "memory": "200Mi"}
-    until(lambda: job_of(admin, run)["spec"].get("ttlSecondsAfterFinished") == 100, "it may expire")
+    serving.until(lambda: job_of(admin, run)["spec"].get("ttlSecondsAfterFinished") == 100, "it may expire")
 
 
 def test_cron_job_is_triggered_like_any_job(serving: Node, admin: AdminApi) -> None:
@@ -108,7 +107,7 @@ def test_cron_job_is_triggered_like_any_job(serving: Node, admin: AdminApi) -> N
         rows = curl(serving, "GET", "/jobs/status")[1]["Definitions"]
         return any((row["Name"], row["Source"]) == ("fibonacci5", "Annotation") for row in rows)
 
-    until(is_known, "the CronJob is found")
+    serving.until(is_known, "the CronJob is found")
     run = curl(serving, "POST", "/job/fibonacci5", {})[1]["Id"]
     serving.until_status("fibonacci5", run, "Succeeded")
     assert (replicas(admin, "fibonacci1"), replicas(admin, "fibonacci2")) == (1, 1)

@@ -5,9 +5,8 @@ from __future__ import annotations
 import pytest
 
 from tests.e2e.support.namespaces import temporary_namespace
-from tests.e2e.support.sidecars import SECONDS, WITH_SIDECAR, end_main_container
+from tests.e2e.support.sidecars import WITH_SIDECAR, end_main_container
 from tests.support.nodes import node, slimjobs
-from tests.support.processes import until
 
 LIMITED = {"Image": "none", "Command": ["true"], "StartDeadlineSeconds": 4, "TtlSecondsAfterFinished": 600}
 JOBS = {
@@ -39,7 +38,7 @@ def start(plane, namespace, tmp_path):
 
 
 def result(served, job, run):
-    until(lambda: served.row(job, run)["Status"] in ("Succeeded", "Failed"), "the run ends", SECONDS)
+    served.until(lambda: served.row(job, run)["Status"] in ("Succeeded", "Failed"), "the run ends")
     row = served.row(job, run)
     return row["Status"], row["Reason"], row["Attempts"], row["Events"][-1]["Detail"]
 
@@ -76,7 +75,7 @@ def test_run_that_cannot_start_fails_with_the_cause(admin, namespace, start, job
         jobs, pods = objects(admin, namespace)
         assert all(map(has_failed, jobs))
         assert pods == []
-        until(lambda: objects(admin, namespace) == [[], []], "its Job is deleted", SECONDS)
+        served.until(lambda: objects(admin, namespace) == [[], []], "its Job is deleted")
 
 
 def test_run_ends_with_its_own_container(admin, namespace, start):
@@ -90,7 +89,7 @@ def test_run_ends_with_its_own_container(admin, namespace, start):
     with start() as served:  # after kill -9
         end_main_container(admin, namespace, run, 0)
         assert result(served, "meshed", run)[:3] == ("Succeeded", "", 2)
-        until(lambda: all(map(has_failed, objects(admin, namespace)[0])), "no Job creates another pod", SECONDS)
+        served.until(lambda: all(map(has_failed, objects(admin, namespace)[0])), "no Job creates another pod")
         assert [pod["status"]["phase"] for pod in objects(admin, namespace)[1]] == ["Failed"] * 3
         for attempt in "12":
             output = slimjobs("logs", f"meshed/{run}", "--attempt", attempt, "--url", served.url)

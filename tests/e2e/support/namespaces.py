@@ -32,11 +32,11 @@ def temporary_namespace(api: AdminApi) -> Iterator[str]:
 def await_account(api: AdminApi, namespace: str) -> None:
     """Wait for the default service account, which the control plane creates. Pods need it."""
     path = f"/api/v1/namespaces/{namespace}/serviceaccounts/default"
-    until(lambda: api.get(path).status == 200, "pods have an account", 60)
+    until(lambda: api.get(path).status == 200, "pods have an account", pause=0.05)
 
 
 def remove_namespace(api: AdminApi, name: str) -> None:
     """Delete a namespace, and wait until it is gone."""
     path = f"/api/v1/namespaces/{name}"
     api.request("DELETE", path)
-    until(lambda: api.get(path).status == 404, f"{name} is gone", 60)
+    until(lambda: api.get(path).status == 404, f"{name} is gone", pause=0.2)

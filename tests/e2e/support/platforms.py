@@ -25,7 +25,9 @@ def restrict(admin, namespace):
     path, labels = f"/api/v1/namespaces/{namespace}", {"pod-security.kubernetes.io/enforce": "restricted"}
     assert admin.request("PATCH", path, {"metadata": {"labels": labels}}).status == 200
     assert admin.post(f"{path}/resourcequotas", {"metadata": {"name": "all"}, "spec": {"hard": QUOTA}}).status == 201
-    until(lambda: admin.get(f"{path}/resourcequotas/all").body["status"].get("used"), "the quota is in force", 60)
+    until(
+        lambda: admin.get(f"{path}/resourcequotas/all").body["status"].get("used"), "the quota is in force", pause=0.1
+    )
 
 
 @contextmanager
@@ -43,7 +45,7 @@ def job_policy(admin, namespace, spec, is_in_force):
         for path, each in specs.items():
             response = admin.post(path, {"metadata": metadata, "spec": each})
             assert response.status == 201, response
-        until(lambda: is_in_force(try_job(admin, namespace)), "the policy is in force", 60)
+        until(lambda: is_in_force(try_job(admin, namespace)), "the policy is in force", pause=0.1)
         yield f"{root}policies/{namespace}"
     finally:
         for path in reversed(specs):

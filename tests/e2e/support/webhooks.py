@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from tests.cluster.api import AdminApi
+from tests.support.ports import free_port
 from tests.support.processes import until
 
 PATH: Final = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
@@ -40,10 +41,10 @@ def silent_webhook(admin: AdminApi, namespace: str, resource: str, seconds: int)
 
     with socket.create_server(("127.0.0.1", 0)) as silent:
         silent.settimeout(SECONDS)
-        hooks = [hook(resource, silent.getsockname()[1], "Ignore"), hook("secrets", 1, "Fail")]
+        hooks = [hook(resource, silent.getsockname()[1], "Ignore"), hook("secrets", free_port(), "Fail")]
         assert admin.post(PATH, {"metadata": {"name": namespace}, "webhooks": hooks}).status == 201
         try:
-            until(is_in_force, "the webhook is in force", SECONDS)
+            until(is_in_force, "the webhook is in force", pause=0.1)
             yield silent
         finally:
             admin.request("DELETE", f"{PATH}/{namespace}")

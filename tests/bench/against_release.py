@@ -8,6 +8,7 @@ Both use this interpreter and its libraries, and have their bytecode cached.
 from __future__ import annotations
 
 import json
+import os
 import statistics
 import subprocess
 import sys
@@ -21,10 +22,10 @@ from typing import Final
 from tests.bench.contenders import in_rounds, ratio
 from tests.bench.served import served_node
 from tests.bench.table import Row, at_least, print_table
-from tests.bench.three_nodes import HOST
 from tests.core.node.history.support.month import RECORDS_PER_RUN, write_month
-from tests.support.builds import CURRENT, FIRST_CODE, Build, extract_release
+from tests.support.builds import CURRENT, FIRST_CODE, Build, extract_release, from_tree
 from tests.support.nodes import SLIMJOBS
+from tests.support.processes import environment
 
 TITLE: Final = f"Beside release {FIRST_CODE.version}"
 ROUNDS: Final = 3
@@ -40,10 +41,8 @@ def main(runs: int = RUNS, seeds: int = SEEDS) -> list[Row]:
         directory = Path(folder).resolve()
         builds = [CURRENT, extract_release(directory / "release", "tests")]
         for build in builds:
-            report = directory / "imports"
             _run(build, [sys.executable, "-m", "compileall", "-q", "tests", *map(str, build.tree.glob("*/slimjobs"))])
-            _run(build, build.command(report, "replay", "--help"))
-            build.check_imports(report)
+            _run(build, [*from_tree(build.name, build.tree).program, "replay", "--help"])  # it checks its imports
         return [*_starts(builds), *_reading(builds, directory / "data", runs), *_simulator(builds, seeds)]
 
 
@@ -51,7 +50,7 @@ def _starts(builds: Sequence[Build]) -> list[Row]:
     rows = []
     with served_node() as node:
         node.client.request("POST", "/job/fibonacci")
-        for first, *others in (["--version"], ["--help"], ["list", "fibonacci", f"--url=http://{HOST}:{node.port}"]):
+        for first, *others in (["--version"], ["--help"], ["list", "fibonacci", f"--url={node.url}"]):
             ours, released = _seconds(builds, [first, *others], STARTS)
             now, before = (1000 * statistics.median(each) for each in (ours, released))
             shown = f"{now:.0f} ms beside {before:.0f}: {ratio(released, ours):.2f} times as fast"
@@ -103,8 +102,9 @@ def _seconds(builds: Sequence[Build], arguments: Sequence[str], repeats: int) ->
 
 def _run(build: Build, command: Sequence[str]) -> str:
     """Run a command with the build's modules first on the path. Returns its output."""
-    environment = build.environment({})
-    process = subprocess.run(command, cwd=build.tree, env=environment, capture_output=True, text=True, check=False)
+    roots = os.pathsep.join(str(portion.parent) for portion in build.tree.glob("*/slimjobs"))
+    variables = environment({"PYTHONPATH": roots, "PYTHONDONTWRITEBYTECODE": None})
+    process = subprocess.run(command, cwd=build.tree, env=variables, capture_output=True, text=True, check=False)
     if process.returncode:
         raise RuntimeError(f"{build.name}: {command} failed:\n{process.stdout[-2000:]}{process.stderr[-2000:]}")
     return process.stdout

@@ -16,6 +16,7 @@ QUEUED = 50_000
 RETRIED = 10_000
 BATCH = 100
 PAUSE_SECONDS = 0.02
+SETTLE_SECONDS = 120
 
 
 @contextmanager
@@ -75,10 +76,9 @@ def main():
         full = memory_mib(node.pid, "VmHWM")
         count, seconds, longest_ms = timed(node, "/runs/cancel?job=fibonacci")
         assert count == QUEUED
-        until_history_is_current(node.client)
+        node.settle(SETTLE_SECONDS)
         cancelled = memory_mib(node.pid, "VmHWM")
-        while node.client.request("GET", "/runs?job=fibonacci&status=Pending,Running").body:
-            time.sleep(0.1)
+        node.until(lambda: not node.get("/runs?job=fibonacci&status=Pending,Running"), "all have ended", pause=0.1)
         count, retry_seconds, retry_longest_ms = timed(node, "/runs/retry?job=fibonacci&reason=Cancelled&q=777")
         assert count == RETRIED
         retried = memory_mib(node.pid, "VmHWM")

@@ -26,7 +26,8 @@ from slimjobs.eventlog.storage.store import Storage
 from tests.bench.contenders import ROUNDS
 from tests.bench.http_callers import PADDING
 from tests.bench.table import Row, with_result
-from tests.bench.three_nodes import JOB, START_SECONDS, Member, three_nodes
+from tests.bench.three_nodes import JOB, START_SECONDS, three_nodes
+from tests.support.nodes import Node
 from tests.support.processes import until
 
 RECORDS: Final = 1_000_000
@@ -53,7 +54,7 @@ def _seconds() -> float:
         directory = Path(folder)
         write_logs([directory / "node-0", directory / "node-1"])
         with three_nodes(directory, absent=("node-2",), **NO_SNAPSHOTS) as nodes:
-            leader, late = nodes.leader, nodes.all[2]
+            leader, late = nodes.leader(), nodes["node-2"]
             late.start()
             return until_caught_up(leader, late)
 
@@ -93,15 +94,15 @@ def _decisions(members: Mapping[str, NodeId]) -> Iterator[tuple[Event, ...]]:
         yield (RunEnqueued(RunId(secrets.token_bytes(10)), JOB, 2, overrides),)
 
 
-def until_caught_up(leader: Member, late: Member) -> float:
+def until_caught_up(leader: Node, late: Node) -> float:
     """The seconds from the leader's first report of that node's log until the node has applied all of it, and votes."""
     until(lambda: _row(leader, late.name)["Index"] >= 0, "it has joined", START_SECONDS)
     started = time.perf_counter()
-    until(lambda: late.get("/ready").status == 200, "it is ready", START_SECONDS)
+    until(lambda: late.is_ready, "it is ready", START_SECONDS)
     return time.perf_counter() - started
 
 
-def _row(leader: Member, name: str) -> Mapping[str, Any]:
-    response = leader.get("/cluster")
+def _row(leader: Node, name: str) -> Mapping[str, Any]:
+    response = leader.try_request("GET", "/cluster", seconds=2)
     rows = response.body["Members"] if response.status == 200 else []
     return next((row for row in rows if row["Name"] == name), {"Index": -1})

@@ -11,21 +11,13 @@ import time
 from contextlib import closing
 from pathlib import Path
 
-from slimjobs.client import RequestRefused
 from tests.bench.table import Row, print_table
 from tests.core.node.history.support.month import JOBS, NODE, write_month
 from tests.support.nodes import SLIMJOBS, node, started
-from tests.support.processes import environment, until
+from tests.support.processes import environment
 
 RUNS = 1_000_000
 PAUSE_SECONDS = 0.01
-
-
-def has_history(running):
-    try:
-        return bool(running.client.request("GET", "/runs?limit=1").body)
-    except RequestRefused:
-        return False
 
 
 def trigger_ms(connection):
@@ -64,7 +56,7 @@ def main(runs=RUNS):
         write_month(directory, runs)
         settings = {"SlimData__Name": NODE, "SlimData__RetentionBytes": "100Gi"}
         with node(directory, {JOBS[0]: {"Command": ["/bin/true"]}}, **settings) as running:
-            until(lambda: has_history(running), "the history is built", 3600)
+            running.settle(3600)
             seconds, waits = back_up(running, file)
         return [
             Row(f"backup of {runs:,} runs", f"{seconds:.1f} s", "under 60 s for 1,000,000"),

@@ -16,7 +16,7 @@ from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import RunBound, RunSucceeded
 from slimjobs.projections.fold import apply_events
-from tests.bench.bulk import until_history_is_current
+from tests.bench.bulk import SETTLE_SECONDS
 from tests.bench.table import Row, print_table, with_result
 from tests.core.decide.support.log_builder import FIB, LogBuilder, run_of
 from tests.support.nodes import Node, configuration
@@ -68,7 +68,7 @@ def main():
             began = time.perf_counter()
             group = node.client.request("POST", "/job/album", BODY).body["Id"]
             accepted[group] = time.perf_counter() - began
-            until_history_is_current(node.client)
+            node.settle(SETTLE_SECONDS)
         began = time.perf_counter()
         cancel(node.client, next(iter(accepted)))
         cancelled = time.perf_counter() - began

@@ -31,7 +31,8 @@ from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
 from tests.bench.contenders import PAYLOAD_BYTES
 from tests.bench.outage import MAX_SECONDS, REQUEST_TIMEOUT_SECONDS
-from tests.bench.three_nodes import HOST, JOB
+from tests.bench.three_nodes import JOB
+from tests.support.ports import LOOPBACK
 
 PAUSE_NS: Final = 5_000_000
 """How often failed callers retry. It equals the pause of etcd's callers after a failure."""
@@ -103,7 +104,7 @@ class Callers:
         """On loopback a connection is usually made at once. If it is not, the next send fails."""
         caller.connection = socket.socket()
         caller.connection.setblocking(wait)
-        caller.connection.connect_ex((HOST, self._ports[caller.node % len(self._ports)]))
+        caller.connection.connect_ex((LOOPBACK, self._ports[caller.node % len(self._ports)]))
         caller.connection.setblocking(False)
         self._selector.register(caller.connection, selectors.EVENT_READ, caller)
 

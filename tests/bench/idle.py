@@ -85,7 +85,7 @@ def _idle_cluster(definitions: int) -> Iterator[tuple[int, int]]:
             SlimFaas__JobsConfigurationFile=str(file),
             SlimData__BackupDirectory=str(directory / "backups"),
         ) as nodes:
-            leader, follower, _ = nodes.leader_first
+            leader, follower, _ = nodes.leader_first()
             yield leader.pid, follower.pid
 
 

@@ -6,10 +6,9 @@ import tempfile
 from pathlib import Path
 
 from slimjobs.client import Client
-from slimjobs.deploy.cli.client import connect
 from tests.bench.served import served_node
 from tests.bench.table import Row
-from tests.bench.three_nodes import HOST, JOB, three_nodes
+from tests.bench.three_nodes import JOB, three_nodes
 from tests.eventlog.transport.support.certificates import Authority
 from tests.support.processes import alive, descendants, memory_mib
 
@@ -52,10 +51,10 @@ def _most_of_three() -> float:
         files = authority.files("node-0", "node-1", "node-2")
         tls = {"Certificate": files.certificate, "Key": files.key, "Authority": files.authority}
         with three_nodes(Path(directory), **{f"SlimData__Tls{name}": str(path) for name, path in tls.items()}) as nodes:
-            clients = [connect(f"http://{HOST}:{member.http_port}") for member in nodes.leader_first]
+            clients = [member.client for member in nodes.leader_first()]
             _fill(clients[0], JOB)
             assert all(b"".join(client.stream("/metrics")) for client in clients)
-            return max(memory_mib(member.pid, "VmHWM") for member in nodes.all)
+            return max(memory_mib(member.pid, "VmHWM") for member in nodes)
 
 
 def _fill(client: Client, job: str) -> None:

@@ -33,7 +33,7 @@ def end_runs(served, count):
     """A job with only an image fails at once, without a process."""
     for _ in range(count):
         last = served.trigger("job")
-    until(lambda: served.row("job", last)["Status"] == "Failed", "the runs have ended", 120)
+    served.until_status("job", last, "Failed", 120)
 
 
 @contextmanager
@@ -53,7 +53,7 @@ def notifying(bundle):
             url.write_text(ops.url)
             webhooks = {"ops": {"UrlFile": str(url), "Secret": SECRET}}
             file.write_text(json.dumps({"Configurations": {"job": job | {"Notify": ["ops"]}}, "Webhooks": webhooks}))
-            until(lambda: len(served.logged("new configuration active")) == 2, "the webhook is configured")
+            served.expect_log("new configuration active", times=2)
             end_runs(served, 1)
             until(lambda: ops.requests, "the first notification has arrived")
             yield served, ops, url, growth(without, settled_mib(served))

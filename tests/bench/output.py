@@ -20,7 +20,7 @@ from slimjobs.core.orchestrators.process.outputs.losses import OutputLosses
 from slimjobs.core.orchestrators.process.outputs.store import OutputLabel, OutputStore, SizeLimit
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from tests.bench.table import Row, at_least, at_most, print_table, with_result
-from tests.support.builds import CURRENT, THIRD_CODE, Build, extract_release
+from tests.support.builds import REPOSITORY, THIRD_CODE, Build, extract_release, from_tree
 from tests.support.nodes import Node, configuration
 from tests.support.processes import until
 
@@ -32,6 +32,8 @@ JOBS: Final = {
     "script": {"Command": ["sh", "-c"], "TtlSecondsAfterFinished": 1},
     "true": {"Command": ["/bin/true"], "TtlSecondsAfterFinished": 1, "NumberParallelJob": 16},
 }
+WORKING_TREE: Final = from_tree("current", REPOSITORY)
+"""It starts like a release, with cached bytecode."""
 
 
 def main() -> list[Row]:
@@ -40,9 +42,9 @@ def main() -> list[Row]:
         return [*_large_output(root), *(_start(root, count) for count in (1, 10_000, 100_000)), _short_runs(root)]
 
 
-def _node(directory: Path, build: Build = CURRENT) -> Node:
+def _node(directory: Path, build: Build = WORKING_TREE) -> Node:
     settings = {"SlimData__Directory": str(directory), "SlimFaas__JobsConfiguration": configuration(JOBS)}
-    return Node(build.environment(settings), program=build.command(directory.parent / "imports"))
+    return Node(settings, build=build)
 
 
 def _peak_mib(node: Node) -> float:
@@ -103,7 +105,7 @@ def _short_runs(root: Path) -> Row:
 
     (root / "release").mkdir()
     release = extract_release(root / "release", release=THIRD_CODE)
-    rounds = [(measure(release, each), measure(CURRENT, each)) for each in range(ROUNDS)]
+    rounds = [(measure(release, each), measure(WORKING_TREE, each)) for each in range(ROUNDS)]
     rate = statistics.median(old[0] / new[0] for old, new in rounds)
     cost = statistics.median(new[1] / old[1] for old, new in rounds)
     shown = f"{rate:.2f} times the rate, {cost:.2f} times the node's processor time"

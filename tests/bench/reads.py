@@ -21,9 +21,11 @@ from typing import Final
 from tests.bench.cpu_time import processor_seconds
 from tests.bench.slimjobs_contender import BODY
 from tests.bench.table import Row, at_most, print_table
-from tests.bench.three_nodes import HOST, JOB, Member, three_nodes
+from tests.bench.three_nodes import JOB, three_nodes
 from tests.bench.wrk import KEY, HttpRequest, WrkResult, require_wrk, wrk
 from tests.e2e.support.cgroups import processor_limit
+from tests.support.nodes import Node
+from tests.support.ports import LOOPBACK
 
 COSTS_TITLE: Final = "The leader's processor time for a read, as a multiple of a trigger's"
 LIMITED_TITLE: Final = "Triggers beside readers, with a leader that is limited to 400m"
@@ -49,17 +51,17 @@ UNSHARED: Final = {"Accept": f"application/json, x/{KEY}"}
 
 
 @contextmanager
-def _leader_with_runs(count: int) -> Iterator[tuple[Member, list[str]]]:
+def _leader_with_runs(count: int) -> Iterator[tuple[Node, list[str]]]:
     """The leader of new nodes with so many queued runs, and their ids."""
     require_wrk()
     with tempfile.TemporaryDirectory(dir=".") as folder, three_nodes(Path(folder)) as nodes:
-        leader = nodes.leader
+        leader = nodes.leader()
         _trigger(leader)._replace(body="{}").send()  # it keeps the only slot
         yield leader, [_trigger(leader).send()["Id"] for _ in range(count)]
 
 
-def _trigger(leader: Member) -> HttpRequest:
-    return HttpRequest(leader.http_port, "POST", f"/job/{JOB}", BODY)
+def _trigger(leader: Node) -> HttpRequest:
+    return HttpRequest(leader.port, "POST", f"/job/{JOB}", BODY)
 
 
 def costs() -> list[Row]:
@@ -79,14 +81,14 @@ def _costs_in_triggers() -> dict[str, float]:
     with _leader_with_runs(200) as (leader, runs):
         seconds = {}
         for path in AIMS:
-            read = HttpRequest(leader.http_port, "GET", path.replace("{name}", JOB))
+            read = HttpRequest(leader.port, "GET", path.replace("{name}", JOB))
             seconds[path] = _seconds_each(leader, read, runs[-1:])
             seconds[f"{path} unshared"] = _seconds_each(leader, read._replace(headers=UNSHARED), runs)
         trigger = _seconds_each(leader, _trigger(leader))
     return {"trigger": trigger} | {key: each / trigger for key, each in seconds.items()}
 
 
-def _seconds_each(leader: Member, request: HttpRequest, ids: Sequence[str] = ()) -> float:
+def _seconds_each(leader: Node, request: HttpRequest, ids: Sequence[str] = ()) -> float:
     before = processor_seconds(leader.pid)
     responses = wrk(request, CLIENTS, SECONDS, ids=ids).responses
     return (processor_seconds(leader.pid) - before) / responses
@@ -94,7 +96,7 @@ def _seconds_each(leader: Member, request: HttpRequest, ids: Sequence[str] = ())
 
 def limited() -> list[Row]:
     with _leader_with_runs(1000) as (leader, _), processor_limit(leader.pid, MILLICORES), ThreadPoolExecutor() as pool:
-        page, term = HttpRequest(leader.http_port, "GET", "/runs?limit=1000"), leader.get("/cluster").body["Term"]
+        page, term = HttpRequest(leader.port, "GET", "/runs?limit=1000"), leader.get("/cluster")["Term"]
         alone = _paced_triggers(
             leader
         )  # first, because the node still serves readers for a while after `wrk` has ended
@@ -111,14 +113,14 @@ def limited() -> list[Row]:
             )
             rows.append(Row("  the readers", _served(readers.result()), ""))
         rows.append(Row("512 callers of triggers", _served(wrk(_trigger(leader), 512, LIMITED_SECONDS)), ""))
-        rows.append(Row("elections", str(leader.get("/cluster").body["Term"] - term), ""))
+        rows.append(Row("elections", str(leader.get("/cluster")["Term"] - term), ""))
     return rows
 
 
-def _paced_triggers(leader: Member) -> list[float]:
+def _paced_triggers(leader: Node) -> list[float]:
     """The percentiles from 1 to 99 of the time of a trigger, in seconds."""
     times, end = [], time.perf_counter() + LIMITED_SECONDS
-    with closing(http.client.HTTPConnection(HOST, leader.http_port, timeout=30)) as connection:
+    with closing(http.client.HTTPConnection(LOOPBACK, leader.port, timeout=30)) as connection:
         while (began := time.perf_counter()) < end:
             connection.request("POST", f"/job/{JOB}", BODY)
             response = connection.getresponse()

@@ -22,7 +22,7 @@ from tests.bench.cpu_time import children_seconds
 from tests.bench.table import Row, at_least
 from tests.e2e.host.support.guest import PROGRAMS, Guest, booted
 from tests.e2e.host.support.host import install_package, until
-from tests.support.builds import CURRENT, FOURTH_CODE, REPOSITORY, extract_release
+from tests.support.builds import FOURTH_CODE, REPOSITORY, extract_release, from_tree
 from tests.support.nodes import Node, configuration
 
 PARALLEL: Final = 8
@@ -52,9 +52,10 @@ def on_this_machine() -> list[Row]:
     timer = REPOSITORY / "tests/e2e/host/support/programs/time_runs.py"
     with tempfile.TemporaryDirectory(dir=".") as folder, ExitStack() as stack:
         directory, nodes = Path(folder).resolve(), []
-        for name, build in (RELEASED, extract_release(directory / "release", release=FOURTH_CODE)), (PLAIN, CURRENT):
+        release = extract_release(directory / "release", release=FOURTH_CODE)
+        for name, build in (RELEASED, release), (PLAIN, from_tree("current", REPOSITORY)):
             settings = {"SlimData__Directory": str(directory / build.name), "SlimFaas__JobsConfiguration": JOBS}
-            node = Node(build.environment(settings), program=build.command(directory / "imports"))
+            node = stack.enter_context(Node(settings, build=build))
             stack.callback(node.stop)
             command = [sys.executable, timer, str(node.port), str(RUNS)]
             nodes.append(TimedNode(name, partial(subprocess.check_output, command, text=True)))

@@ -27,6 +27,7 @@ from tests.e2e.support.manifests import DEMO, apply, built, one
 from tests.e2e.support.namespaces import await_account
 from tests.e2e.support.node_pods import ACCOUNT, only_pod
 from tests.support.nodes import Node, configuration
+from tests.support.ports import LOOPBACK, free_port
 
 CAP: Final = 50
 NAMESPACE: Final = "slimfaas-demo"
@@ -84,7 +85,7 @@ async def bench_cluster(ttl_seconds: int = 36_000, **more_settings: str) -> Asyn
         settings = {
             "SlimFaas__JobsConfiguration": configuration({"once": {**once, "Resources": resources}}),
             "SlimFaas__HttpPort": "0",
-            "SlimData__Peers": "slimfaas-0=127.0.0.1:3262",
+            "SlimData__Peers": f"slimfaas-0={LOOPBACK}:{free_port()}",
             **more_settings,
         }
         with only_pod(plane, NAMESPACE, {}, Path(directory) / "pod", **settings) as node:
